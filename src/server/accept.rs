@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use model::{Code, Error, Result};
+use model::{Backoff, Code, Error, Result};
+use rand::Rng as _;
 use tokio::net::{TcpListener, TcpStream};
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -50,7 +51,7 @@ where
     A: Future<Output = io::Result<T>>,
     S: Future<Output = ()>,
 {
-    let mut pause = PAUSE_MIN;
+    let mut backoff = None;
     loop {
         let error = match accept().await {
             Ok(accepted) => return accepted,
@@ -60,12 +61,12 @@ where
         if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) {
             continue;
         }
-        if pause == PAUSE_MIN {
+        let backoff = backoff.get_or_insert_with(|| {
             let open_files_max = crate::server::descriptors::limit();
             tracing::warn!(%error, open_files_max, "cannot accept connections, retrying with backoff");
-        }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+            Backoff::new(PAUSE_MIN..=PAUSE_MAX, rand::rng().random())
+        });
+        sleep(backoff.next_pause()).await;
     }
 }
 
@@ -83,10 +84,14 @@ mod tests {
         let mut pauses = Vec::new();
         let accept = || ready(errors.next().map_or(Ok(()), |errno| Err(errno.into())));
         let sleep = |pause: Duration| {
-            pauses.push(pause.as_millis());
+            pauses.push(pause);
             ready(())
         };
         with_backoff(accept, sleep).await;
-        assert_eq!(pauses, [5, 10, 20, 40, 80, 160, 320, 640, 1_000, 1_000]);
+        let nominal = [5, 10, 20, 40, 80, 160, 320, 640, 1_000, 1_000].map(Duration::from_millis);
+        assert_eq!(pauses.len(), nominal.len());
+        for (pause, nominal) in pauses.iter().zip(nominal) {
+            assert!((nominal * 3 / 4..=nominal).contains(pause), "{pause:?} instead of {nominal:?}");
+        }
     }
 }

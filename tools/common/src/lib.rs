@@ -4,7 +4,7 @@
 //!
 //! 1. `print`, `text_file`, `child`: one statement's result, small files, and child processes.
 //! 2. `output`, `connect`, `text_reader`: output formats, connection flags, and text decoding.
-//! 3. `report`, `signals`, `flags`, `quoting`, `clock`: stderr, Ctrl-C, flag values, SQL strings, and the time.
+//! 3. `report`, `signals`, `flags`, `clock`: stderr, Ctrl-C, flag values, and the time.
 
 pub mod child;
 mod clock;
@@ -12,7 +12,6 @@ pub mod connect;
 mod flags;
 pub mod output;
 pub mod print;
-mod quoting;
 mod report;
 mod signals;
 pub mod text_file;
@@ -24,7 +23,6 @@ use futures::future::LocalBoxFuture;
 
 pub use clock::unix_time_ns;
 pub use flags::{SqlName, machine_zone, parse_dialect, parse_duration, parse_zone};
-pub use quoting::{quoted, text_literal};
 pub use report::{io_error, is_broken_pipe, note, output_failed, print_error};
 pub use signals::{Signals, stdout_abandoned};
 

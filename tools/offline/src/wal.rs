@@ -8,7 +8,6 @@ use std::sync::Arc;
 use clap::{Args, Subcommand};
 use model::{Code, Error, Precision, Result, TableUid, Zone, format_timestamp, parse_timestamp};
 use node::local::data_dir;
-use tool_common::output::json_string;
 use tool_common::{note, output_failed};
 use vnode::record::data::DataHeader;
 use wal::repair::Repair;
@@ -192,7 +191,7 @@ fn json(dumped: &Dumped) -> String {
     format!(
         "{{\"vgroup\":{vgroup},\"segment\":{},\"version\":{},\"term\":{},\"time\":\"{time}\",\"kind\":\"{kind}\",\
          \"bytes\":{},\"tables\":{tables},\"rows\":{rows}}}",
-        json_string(&name),
+        text::json::string(&name),
         record.version,
         record.term,
         record.body.len(),

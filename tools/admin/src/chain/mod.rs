@@ -10,11 +10,11 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use client::Connection;
-use model::{Error, Result};
+use model::{Error, Result, quote_text};
 use tool_common::connect::ConnectArgs;
+use tool_common::note;
 use tool_common::output::Format;
 use tool_common::print::{print_line, print_notes, print_rows};
-use tool_common::{note, text_literal};
 
 use self::file::FileArgs;
 
@@ -112,9 +112,9 @@ pub(super) async fn run(ChainArgs { command, connect }: ChainArgs) -> Result<Exi
             }
             print_line(&file)?;
         }
-        Command::Drop(Name { name }) => change(format!("DROP RULE CHAIN {}", text_literal(&name))).await?,
+        Command::Drop(Name { name }) => change(format!("DROP RULE CHAIN {}", quote_text(&name))).await?,
         Command::SetRoot { name: Name { name }, queue } => {
-            let (name, queue) = (text_literal(&name), text_literal(&queue));
+            let (name, queue) = (quote_text(&name), quote_text(&queue));
             change(format!("ALTER RULE CHAIN {name} SET ROOT OF QUEUE {queue}")).await?;
         }
         Command::TestScript(args) => return script::run(&args),
@@ -124,11 +124,11 @@ pub(super) async fn run(ChainArgs { command, connect }: ChainArgs) -> Result<Exi
 }
 
 async fn import(args: &ImportArgs, connect: &ConnectArgs) -> Result<ExitCode> {
-    let file = text_literal(&args.file.read()?);
+    let file = quote_text(&args.file.read()?);
     let verb = if args.overwrite { "CREATE OR REPLACE" } else { "CREATE" };
-    let name = args.name.as_deref().map(text_literal).unwrap_or_default();
+    let name = args.name.as_deref().map(quote_text).unwrap_or_default();
     let mut options = format!("'root' = {}, 'unsupported' = '{}'", args.root, args.file.unsupported);
-    options.extend(args.queue.as_deref().map(|queue| format!(", 'queue' = {}", text_literal(queue))));
+    options.extend(args.queue.as_deref().map(|queue| format!(", 'queue' = {}", quote_text(queue))));
     let statement = format!("{verb} RULE CHAIN {name} FROM JSON {file} WITH ({options})");
     let rows = match connect.connect("", "UTC").await?.sql(&statement).await {
         // It has a line for each problem of the file.
@@ -148,7 +148,6 @@ async fn import(args: &ImportArgs, connect: &ConnectArgs) -> Result<ExitCode> {
 }
 
 async fn export(connection: &Connection, name: &str) -> Result<String> {
-    let rows =
-        connection.sql(&format!("SHOW CREATE RULE CHAIN {}", text_literal(name))).await?.rows().await?;
+    let rows = connection.sql(&format!("SHOW CREATE RULE CHAIN {}", quote_text(name))).await?.rows().await?;
     rows.iter().next().ok_or_else(|| Error::internal("the server returned no row"))?.get(0)
 }

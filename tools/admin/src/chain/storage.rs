@@ -7,10 +7,9 @@ use async_trait::async_trait;
 use client::{Column, Connection, Row, Rows};
 use executor::dry_run::Storage;
 use model::rules::{Device, EntityType, HistoryQuery, Originator, Point, Scope};
-use model::{Code, DataType, Precision, Result, Value};
+use model::{Code, DataType, Precision, Result, Value, quote_name, quote_text};
 use text::json::Encoder;
 use tokio::sync::Mutex;
-use tool_common::{quoted, text_literal};
 
 type Attributes = Vec<(Scope, String, String)>;
 
@@ -66,8 +65,8 @@ impl Storage for SqlStorage {
         let sql = format!(
             "SELECT stable_name, table_comment, create_time FROM information_schema.ins_tables \
              WHERE db_name = {} AND table_name = {}",
-            text_literal(database),
-            text_literal(name)
+            quote_text(database),
+            quote_text(name)
         );
         let rows = self.query(&sql).await?;
         let Some(row) = rows.iter().next() else {
@@ -101,7 +100,8 @@ impl Storage for SqlStorage {
         let Some(precision) = columns.first().map(|time| time.precision) else { return Ok(points) };
         let middle_ms = Precision::Ms.ticks_from_ns(query.start_ns.midpoint(query.end_ns));
         for key in query.keys.iter().filter(|key| columns.iter().any(|column| column.name == **key)) {
-            for row in self.query(&history_sql(&table, &quoted(key), query, now_ns, precision)).await?.iter()
+            for row in
+                self.query(&history_sql(&table, &quote_name(key), query, now_ns, precision)).await?.iter()
             {
                 let ts_ms = ms_at(&row, 1).unwrap_or(middle_ms);
                 points.extend(json_at(&row, 0).map(|value| Point { key: key.clone(), ts_ms, value }));
@@ -119,7 +119,7 @@ fn history_sql(table: &str, column: &str, query: &HistoryQuery, now_ns: i64, pre
 }
 
 fn qualified(database: &str, name: &str) -> String {
-    format!("{}.{}", quoted(database), quoted(name))
+    format!("{}.{}", quote_name(database), quote_name(name))
 }
 
 /// The JSON text of a value that is not NULL.

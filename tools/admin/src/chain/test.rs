@@ -11,10 +11,10 @@ use executor::Settings;
 use executor::dry_run::DryRun;
 use model::integration::SecretJson;
 use model::rules::{Chain, Imported, POST_TELEMETRY, RuleCatalog, Uuid};
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, quote_name};
 use rand::Rng as _;
 use tool_common::connect::ConnectArgs;
-use tool_common::{Signals, note, quoted};
+use tool_common::{Signals, note};
 
 use super::file::{self, FileArgs};
 use super::storage::SqlStorage;
@@ -203,7 +203,7 @@ impl<'a> Group<'a> {
     }
 
     async fn drop_if_exists(&self) -> Result<()> {
-        let (group, topic) = (quoted(&self.name), quoted(self.topic));
+        let (group, topic) = (quote_name(&self.name), quote_name(self.topic));
         self.connection
             .sql(&format!("DROP CONSUMER GROUP IF EXISTS FORCE {group} ON {topic}"))
             .await

@@ -6,12 +6,12 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use client::Connection;
-use model::{Error, Result};
+use model::{Error, Result, quote_text};
 use serde_json::Value;
 use tool_common::connect::ConnectArgs;
 use tool_common::output::Format;
 use tool_common::print::{print_line, print_notes, print_rows};
-use tool_common::{note, print_error, text_literal};
+use tool_common::{note, print_error};
 
 /// The members of an entity that the server sets.
 const SERVER_MEMBERS: [&str; 7] =
@@ -92,7 +92,7 @@ struct Name {
 
 impl Name {
     fn literal(&self) -> String {
-        text_literal(&self.name)
+        quote_text(&self.name)
     }
 }
 
@@ -158,7 +158,7 @@ async fn send_file(connect: &ConnectArgs, path: &str, action: Action) -> Result<
             Action::Save { check } => ("CREATE", if check { " CHECK" } else { "" }, done),
             Action::Check => ("CHECK", "", "checked"),
         };
-        let statement = format!("{verb} INTEGRATION FROM JSON {}{option}", text_literal(&entity.to_string()));
+        let statement = format!("{verb} INTEGRATION FROM JSON {}{option}", quote_text(&entity.to_string()));
         let locate = |error: Error| error.located(format!("at {path}, entry {number}, name={name}"));
         match connection.sql(&statement).await.map_err(locate) {
             Ok(result) => {

@@ -11,7 +11,7 @@ use client::{Column, value_at};
 use model::Zone;
 use text::{Style, cell, csv};
 
-pub use json::{json_row, json_string, unique_names};
+pub use json::{json_row, unique_names};
 use table::Table;
 use width::width;
 

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use client::Connection;
-use model::{Code, Result};
-use tool_common::text_literal;
+use model::{Code, Result, quote_text};
 
 /// Bounds the disk and memory of a demo that runs for days.
 const RETENTION: &str = "DURATION 6h KEEP 1d BUFFER 8 WAL_SEGMENT_SIZE 1024 WAL_RETENTION_PERIOD 3600";
@@ -35,7 +34,7 @@ pub(super) async fn create_pipelines(connection: &Connection, webhook_url: &str)
         &format!(
             "CREATE INTEGRATION voltage_webhook TYPE HTTP FROM TOPIC high_voltage \
              WITH ('restEndpointUrl' = {}, 'ackStrategy' = 'RETRY_ALL', 'retries' = 1)",
-            text_literal(webhook_url)
+            quote_text(webhook_url)
         ),
         // Main gets the alarm events, for which ten vgroups are too many.
         "ALTER QUEUE Main SET ('partitions' = 1)",
@@ -43,7 +42,7 @@ pub(super) async fn create_pipelines(connection: &Connection, webhook_url: &str)
          'processingStrategy.type' = 'RETRY_FAILED_AND_TIMED_OUT')",
         &format!(
             "CREATE RULE CHAIN FROM JSON {} WITH ('root' = true, 'queue' = 'Boilers')",
-            text_literal(CHAIN)
+            quote_text(CHAIN)
         ),
         "ALTER QUEUE Boilers BIND TOPIC boilers",
     ];

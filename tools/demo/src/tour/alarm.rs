@@ -1,7 +1,6 @@
 //! The demo's rule chain step.
 
-use model::Result;
-use tool_common::text_literal;
+use model::{Result, quote_text};
 
 use super::Story;
 use crate::check::{wait_for, wrong};
@@ -22,7 +21,7 @@ impl Story<'_> {
         }
         self.screen.say("tidemark chain import examples/chains/high_temperature.json --root --queue heat");
         let options = "'root' = true, 'queue' = 'heat'";
-        self.sql(&format!("CREATE RULE CHAIN FROM JSON {} WITH ({options})", text_literal(CHAIN))).await?;
+        self.sql(&format!("CREATE RULE CHAIN FROM JSON {} WITH ({options})", quote_text(CHAIN))).await?;
         self.screen.say(BIND);
         self.sql(BIND).await?;
         for (temperature, state) in [(60, "ACTIVE"), (40, "CLEARED")] {

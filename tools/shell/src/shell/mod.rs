@@ -14,10 +14,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use encoding_rs::Encoding;
-use model::{Error, Place, Result, SqlDialect, Zone};
+use model::{Error, Place, Result, SqlDialect, Zone, quote_name};
 use tool_common::connect::ConnectArgs;
 use tool_common::output::{Format, Printer};
-use tool_common::{Signals, machine_zone, parse_dialect, parse_zone, print_error, quoted};
+use tool_common::{Signals, machine_zone, parse_dialect, parse_zone, print_error};
 
 use super::subscribe::statement::Ended;
 use run::Runner;
@@ -88,7 +88,7 @@ pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
     let connection = args.connect.connect(&args.database, &zone_name).await?;
     if !args.database.is_empty() {
         // Else nothing would say that it is not there before a statement needs it, and then in other words.
-        connection.sql(&format!("USE {}", quoted(&args.database))).await?;
+        connection.sql(&format!("USE {}", quote_name(&args.database))).await?;
     }
     connection.set_dialect(args.dialect);
     let runner = Runner {

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::Connection;
-use model::{Result, SqlDialect};
+use model::{Result, SqlDialect, quote_name};
 use sql::ast::{CreateTopic, ObjectName, Statement, TopicSource, relations_named};
 use sql::lexer::{Lexer, Token, TokenKind, unquote_text};
 use sql::parser;
-use tool_common::quoted;
 
 /// How long the lookup can delay the next statement.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,8 +20,8 @@ pub(super) async fn warnings(connection: &Connection, sql: &str) -> Vec<String> 
     let mut warnings = Vec::new();
     let lookup = async {
         let names = tables(sql).into_iter().map(|table| match &table.database {
-            Some(database) => format!("{}.{}", quoted(database), quoted(&table.name)),
-            None => quoted(&table.name),
+            Some(database) => format!("{}.{}", quote_name(database), quote_name(&table.name)),
+            None => quote_name(&table.name),
         });
         for table in BTreeSet::from_iter(names) {
             if strings.is_empty() {
@@ -33,7 +32,7 @@ pub(super) async fn warnings(connection: &Connection, sql: &str) -> Vec<String> 
                 format!(
                     "warning: \"{name}\" is a string, not the column of {table}; \
                      write {} for the column, or SET sql_dialect = 'standard'",
-                    quoted(name)
+                    quote_name(name)
                 )
             }));
         }

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use client::Connection;
-use model::{Error, Result, SqlDialect};
+use model::{Error, Result, SqlDialect, quote_name};
 use parking_lot::Mutex;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Editor};
 use tool_common::output::Printer;
-use tool_common::{note, print_error, quoted};
+use tool_common::{note, print_error};
 
 use super::complete::{SqlHelper, TablesOf, is_command};
 use super::run::Runner;
@@ -164,7 +164,7 @@ impl Tables {
 
 /// Super tables and tables of a database; `None` where there is none.
 async fn tables(connection: &Connection, database: &str) -> Option<Vec<String>> {
-    let database = quoted(database);
+    let database = quote_name(database);
     let mut names = first_column(connection, &format!("SHOW {database}.STABLES")).await.ok()?;
     names.extend(first_column(connection, &format!("SHOW {database}.TABLES")).await.unwrap_or_default());
     Some(names)

@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message, MessageKind};
-use model::{Code, Error, Result, Zone};
+use model::{Code, Error, Result, Zone, quote_text};
 use tool_common::connect::{self, ConnectArgs};
 use tool_common::{
     Signals, is_broken_pipe, note, output_failed, parse_duration, parse_zone, print_error, stdout_abandoned,
-    text_literal,
 };
 
 use print::{Gap, RowFormat, RowPrinter};
@@ -315,7 +314,7 @@ fn hand_back(consumer: &Consumer, message: &Message) {
 async fn hidden_events(args: &SubscribeArgs) -> Result<()> {
     let sql = format!(
         "SELECT `meta` FROM information_schema.ins_topics WHERE topic_name = {}",
-        text_literal(&args.topic)
+        quote_text(&args.topic)
     );
     let connection = connect::shared(&args.connect.options()).await?;
     let rows = connection.sql_with_dialect(model::SqlDialect::Tdengine, &sql).await?.rows().await?;

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use clap::ValueEnum;
 use client::{Block, Column, Message};
 use model::Zone;
-use text::formula;
-use tool_common::output::{Format, Printer, json_row, json_string, unique_names};
+use text::{formula, json};
+use tool_common::output::{Format, Printer, json_row, unique_names};
 
 /// How rows are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -138,7 +138,7 @@ impl<W: Write> RowPrinter<W> {
         if self.format == RowFormat::Json {
             let names = unique_names(block.columns().iter().map(|column| column.name.as_str()));
             let table =
-                block.table().map(|table| format!(",\"table\":{}", json_string(table))).unwrap_or_default();
+                block.table().map(|table| format!(",\"table\":{}", json::string(table))).unwrap_or_default();
             let place = place(message);
             for (row, version) in block.rows().take(rows).zip(versions) {
                 let row = json_row(&names, block.columns(), row.values(), self.zone);
@@ -158,7 +158,7 @@ impl<W: Write> RowPrinter<W> {
 
 fn place(message: &Message) -> String {
     let snapshot = if message.is_snapshot() { ",\"snapshot\":true" } else { "" };
-    format!("\"topic\":{},\"vgroup\":{}{snapshot}", json_string(message.topic()), message.vgroup())
+    format!("\"topic\":{},\"vgroup\":{}{snapshot}", json::string(message.topic()), message.vgroup())
 }
 
 /// The first rows of a block, with the table's name as their first column where it has one.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{AutoOffsetReset, Consumer, Message};
-use model::{Code, Error, Result};
-use tool_common::{connect, note, text_literal};
+use model::{Code, Error, Result, quote_text};
+use tool_common::{connect, note};
 
 /// Up to where each vgroup was read and printed.
 #[derive(Debug, Default)]
@@ -82,8 +82,8 @@ async fn has_group(topic: &str, consumer: &Consumer) -> Result<bool> {
     let config = consumer.config();
     let sql = format!(
         "SELECT COUNT(*) FROM information_schema.ins_subscriptions WHERE topic_name = {} AND consumer_group = {}",
-        text_literal(topic),
-        text_literal(&config.group)
+        quote_text(topic),
+        quote_text(&config.group)
     );
     let connection = connect::shared(&config.connect).await?;
     let rows = connection.sql_with_dialect(model::SqlDialect::Tdengine, &sql).await?.rows().await?;

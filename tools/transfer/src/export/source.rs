@@ -3,11 +3,10 @@
 use arrow::array::AsArray as _;
 use client::{Column, Connection, Rows};
 use model::limits::COLUMNS_MAX;
-use model::{Code, DataType, Error, Result, SqlDialect};
+use model::{Code, DataType, Error, Result, SqlDialect, quote_name, quote_text};
 use sql::ast::Statement;
 use sql::parser::{self, ParseOptions, SQL_BYTES_MAX_LIMIT};
 use tool_common::output::unique_names;
-use tool_common::{quoted, text_literal};
 
 use crate::export_schema::{ExportColumn, ExportSchema, Role};
 
@@ -45,7 +44,7 @@ impl Selection {
         table: &str,
         keep_days: Option<u32>,
     ) -> Result<Self> {
-        let name = format!("{}.{}", quoted(database), quoted(table));
+        let name = format!("{}.{}", quote_name(database), quote_name(table));
         let mut items: Vec<(String, Role)> = Vec::new();
         for row in &rows(connection, &format!("DESCRIBE {name}")).await? {
             let role = match row.by_name::<Option<String>>("note")?.as_deref() {
@@ -57,15 +56,15 @@ impl Selection {
             if role == Role::Tag && items.last().is_some_and(|(_, last)| *last != Role::Tag) {
                 items.push(("tbname".to_owned(), Role::Table));
             }
-            items.push((quoted(&row.by_name::<String>("field")?), role));
+            items.push((quote_name(&row.by_name::<String>("field")?), role));
         }
         let (items, mut roles): (Vec<_>, Vec<_>) = items.into_iter().unzip();
         // With its tags, a table can exceed the limit of a select list. Standard SQL expands `*` beyond that, but there
         // a column named `tbname` would hide the table's name.
-        if items.len() > COLUMNS_MAX && !items.contains(&quoted("tbname")) {
-            let [database, table] = [database, table].map(|name| name.replace('"', "\"\""));
+        if items.len() > COLUMNS_MAX && !items.contains(&quote_name("tbname")) {
+            let [database, table] = [database, table].map(|name| SqlDialect::Standard.quote_name(name));
             roles.sort_by_key(|role| *role == Role::Table);
-            let sql = format!("SELECT *, tbname FROM \"{database}\".\"{table}\"");
+            let sql = format!("SELECT *, tbname FROM {database}.{table}");
             return Ok(Self { sql, dialect: SqlDialect::Standard, roles, keep_days });
         }
         let sql = format!("SELECT {} FROM {name}", items.join(", "));
@@ -113,8 +112,8 @@ pub(super) async fn tables(connection: &Connection, database: &str) -> Result<Ve
             .hint(format!("export one of them as {database}.TABLE")));
     }
     // Fails if the database is missing or hidden, where the listings would only be empty.
-    connection.sql(&format!("USE {}", quoted(database))).await?;
-    let (literal, mut names) = (text_literal(database), Vec::new());
+    connection.sql(&format!("USE {}", quote_name(database))).await?;
+    let (literal, mut names) = (quote_text(database), Vec::new());
     for sql in [
         format!("SELECT stable_name FROM information_schema.ins_stables WHERE db_name = {literal}"),
         format!(
@@ -142,10 +141,8 @@ pub(super) async fn tables(connection: &Connection, database: &str) -> Result<Ve
 
 /// The database's `KEEP`, rounded up to days. `None` if the user cannot see it.
 pub(super) async fn keep_days(connection: &Connection, database: &str) -> Result<Option<u32>> {
-    let sql = format!(
-        "SELECT `keep` FROM information_schema.ins_databases WHERE name = {}",
-        text_literal(database)
-    );
+    let sql =
+        format!("SELECT `keep` FROM information_schema.ins_databases WHERE name = {}", quote_text(database));
     let keep = rows(connection, &sql).await?.iter().next().and_then(|row| row.get::<String>(0).ok());
     Ok(keep.and_then(|keep| {
         let last = keep.rsplit(',').next()?;

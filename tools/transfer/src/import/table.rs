@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use client::{Column, Target};
-use tool_common::quoted;
+use model::quote_name;
 
 #[derive(Clone, Debug)]
 pub(super) struct Table {
@@ -32,7 +32,7 @@ impl Table {
         let define = |columns: &[Column]| {
             let shown = columns.iter().take(columns_max).map(|column| {
                 let key = if self.key.as_ref() == Some(&column.name) { " COMPOSITE KEY" } else { "" };
-                format!("{} {}{key}", quoted(&column.name), column.data_type)
+                format!("{} {}{key}", quote_name(&column.name), column.data_type)
             });
             let more =
                 (columns.len() > columns_max).then(|| format!("and {} more", columns.len() - columns_max));

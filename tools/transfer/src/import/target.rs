@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 
 use client::{Connection, Rows, Writer};
-use model::{Code, Error, ErrorKind, Precision, Result, Value};
+use model::{Code, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
 use tool_common::connect::shared;
-use tool_common::{parse_duration, quoted, text_literal};
+use tool_common::parse_duration;
 
 use super::args::{ImportArgs, Into};
 use super::table::{Database, Table};
@@ -50,7 +50,7 @@ impl<'a> Target<'a> {
 
     /// The database, if it exists.
     pub async fn database(&self) -> Result<Option<Database>> {
-        let name = text_literal(&self.into.database);
+        let name = quote_text(&self.into.database);
         let rows = self
             .query(&format!(
                 "SELECT `precision`, `keep` FROM information_schema.ins_databases WHERE name = {name}"
@@ -67,7 +67,7 @@ impl<'a> Target<'a> {
 
     /// The tags of the existing children by name; `None` if the user may write but not read.
     pub async fn children(&self, table: &Table) -> Result<Option<HashMap<String, Vec<Value>>>> {
-        let tags: Vec<_> = table.tags.iter().map(|tag| quoted(&tag.name)).collect();
+        let tags: Vec<_> = table.tags.iter().map(|tag| quote_name(&tag.name)).collect();
         let sql = format!("SELECT TAGS tbname, {} FROM {}", tags.join(", "), self.name());
         let Some(rows) = self.query_if_allowed(&sql).await? else { return Ok(None) };
         rows.iter()
@@ -83,8 +83,11 @@ impl<'a> Target<'a> {
     }
 
     pub async fn create_database(&self, database: Database) -> Result<()> {
-        let sql =
-            format!("CREATE DATABASE IF NOT EXISTS {} {}", quoted(&self.into.database), database.options());
+        let sql = format!(
+            "CREATE DATABASE IF NOT EXISTS {} {}",
+            quote_name(&self.into.database),
+            database.options()
+        );
         self.connection.sql(&sql).await.map(drop)
     }
 
@@ -103,7 +106,7 @@ impl<'a> Target<'a> {
     }
 
     fn name(&self) -> String {
-        format!("{}.{}", quoted(&self.into.database), quoted(&self.into.table))
+        format!("{}.{}", quote_name(&self.into.database), quote_name(&self.into.table))
     }
 
     async fn query(&self, sql: &str) -> Result<Rows> {

@@ -7,8 +7,7 @@ use arrow::array::{ArrayRef, AsArray as _, BooleanArray};
 use arrow::compute::{cast, filter};
 use arrow::datatypes::{DataType as Arrow, Int64Type};
 use client::{Batch, Block, Connection, Message, Row, Writer};
-use model::{Code, Error, Result};
-use tool_common::text_literal;
+use model::{Code, Error, Result, quote_text};
 
 use super::event::{Change, Child, Column, Definition, Delete, Event, On};
 use super::layout::Tables;
@@ -68,7 +67,7 @@ impl Copy {
         for catalog in ["ins_stables", "ins_tables"] {
             let sql = format!(
                 "SELECT db_name FROM information_schema.{catalog} WHERE db_name = {} LIMIT 1",
-                text_literal(&self.database)
+                quote_text(&self.database)
             );
             if self.connection.sql(&sql).await?.rows().await?.iter().next().is_some() {
                 return Ok(false);
@@ -80,7 +79,7 @@ impl Copy {
     async fn learn(&mut self, condition: &str) -> Result<()> {
         let sql = format!(
             "SELECT table_name, stable_name FROM information_schema.ins_tables WHERE db_name = {}{condition}",
-            text_literal(&self.database)
+            quote_text(&self.database)
         );
         let rows = self.connection.sql(&sql).await?.rows().await?;
         for row in &rows {
@@ -92,7 +91,7 @@ impl Copy {
 
     /// What rows of `table` are written through: its super table, or itself.
     async fn owner(&mut self, table: &str) -> Result<String> {
-        let this = format!(" AND table_name = {}", text_literal(table));
+        let this = format!(" AND table_name = {}", quote_text(table));
         if !self.owners.contains_key(table) {
             self.learn(&this).await?;
         }
@@ -331,8 +330,8 @@ impl Copy {
         }
         let sql = format!(
             "SELECT table_name FROM information_schema.ins_tables WHERE db_name = {} AND stable_name = {}",
-            text_literal(&self.database),
-            text_literal(&delete.table)
+            quote_text(&self.database),
+            quote_text(&delete.table)
         );
         let rows = self.connection.sql(&sql).await?.rows().await?;
         let names = rows.iter().map(|row: Row<'_>| row.get::<String>(0)).collect::<Result<Vec<_>>>()?;

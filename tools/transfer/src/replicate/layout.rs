@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::Connection;
-use model::{Result, vgroup_slot};
-use tool_common::text_literal;
+use model::{Result, quote_text, vgroup_slot};
 
 /// The live vgroups of a database, and the retired ones that they were split from.
 #[derive(Debug, Default)]
@@ -47,7 +46,7 @@ impl Layout {
     async fn of_release_without_splits(connection: &Connection, database: &str) -> Result<Self> {
         let sql = format!(
             "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = {} ORDER BY vgroup_id",
-            text_literal(database)
+            quote_text(database)
         );
         let rows = connection.sql(&sql).await?.rows().await?;
         Ok(Self { slots: rows.iter().map(|row| row.get(0)).collect::<Result<_>>()?, ..Self::default() })

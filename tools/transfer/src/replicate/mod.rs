@@ -18,9 +18,9 @@ mod width;
 
 use clap::{Args, ValueEnum};
 use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig};
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::connect::{self, TlsArgs, with_token};
-use tool_common::{note, quoted, text_literal};
+use tool_common::note;
 
 use copy::Copy;
 use origin::Origin;
@@ -211,7 +211,7 @@ async fn is_same_server(
 async fn database_of(from: &Connection, topic: &str) -> Result<String> {
     let sql = format!(
         "SELECT db_name, `sql` FROM information_schema.ins_topics WHERE topic_name = {}",
-        text_literal(topic)
+        quote_text(topic)
     );
     let rows = from.sql(&sql).await?.rows().await?;
     let row = rows.iter().next().ok_or_else(|| Error::with(Code::TopicNotExist, topic))?;
@@ -243,8 +243,8 @@ async fn check_group_fits_target(
     let sql = format!(
         "SELECT vgroup_id FROM information_schema.ins_subscriptions \
          WHERE topic_name = {} AND consumer_group = {} AND `committed` IS NOT NULL LIMIT 1",
-        text_literal(topic),
-        text_literal(group)
+        quote_text(topic),
+        quote_text(group)
     );
     if from.sql(&sql).await?.rows().await?.iter().next().is_none() {
         return Ok(());
@@ -255,8 +255,8 @@ async fn check_group_fits_target(
     )
     .hint(format!(
         "use another --group for each target, or run DROP CONSUMER GROUP {} ON {} to copy again",
-        quoted(group),
-        quoted(topic)
+        quote_name(group),
+        quote_name(topic)
     )))
 }
 
@@ -264,23 +264,24 @@ async fn check_group_fits_target(
 async fn has_views(from: &Connection, database: &str) -> bool {
     let sql = format!(
         "SELECT view_name FROM information_schema.ins_views WHERE db_name = {} LIMIT 1",
-        text_literal(database)
+        quote_text(database)
     );
     let rows = async { from.sql(&sql).await?.rows().await }.await;
     rows.is_ok_and(|rows| rows.iter().next().is_some())
 }
 
 async fn create_text(connection: &Connection, database: &str) -> Result<String> {
-    let rows = connection.sql(&format!("SHOW CREATE DATABASE {}", quoted(database))).await?.rows().await?;
+    let rows =
+        connection.sql(&format!("SHOW CREATE DATABASE {}", quote_name(database))).await?.rows().await?;
     rows.iter().next().ok_or_else(|| Error::with(Code::DatabaseNotExist, database))?.get(1)
 }
 
 /// Makes the copy's database with the options of the source's, if it is missing; one that is there must keep time alike.
 async fn make_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
     let wanted = create_text(from, database).await?;
-    let prefix = format!("CREATE DATABASE {}", quoted(database));
+    let prefix = format!("CREATE DATABASE {}", quote_name(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
-    let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quoted(into));
+    let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quote_name(into));
     match to.sql(&create).await {
         Err(error) if error.code() == Code::NotEnoughDnodes => {
             to.sql(&create.replace(" REPLICA 3", " REPLICA 1")).await?;

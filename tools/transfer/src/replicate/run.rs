@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use client::{Connection, Consumer, Message, MessageKind};
 use indicatif::ProgressBar;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, quote_name};
 use tokio::time::Instant;
-use tool_common::{Signals, note, quoted};
+use tool_common::{Signals, note};
 
 use super::barrier::{Around, Arrival, Barrier, unfinished};
 use super::copy::Copy;
@@ -66,7 +66,7 @@ impl Source {
 
     /// The remedy when the target cannot be completed.
     pub(super) fn rebuild_hint(&self, consumer: &Consumer) -> String {
-        let (group, topic) = (quoted(&consumer.config().group), quoted(&self.topic));
+        let (group, topic) = (quote_name(&consumer.config().group), quote_name(&self.topic));
         format!(
             "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
         )

@@ -1,15 +1,14 @@
 //! SQL that makes again what an event tells.
 
 use client::Target;
-use model::{Code, DataType, Error, Result, Value};
+use model::{Code, DataType, Error, Result, Value, quote_name, quote_text};
 use serde_json::Value as Json;
-use tool_common::{quoted, text_literal};
 
 use super::event::{Change, Child, Column, Definition, Delete, Storage};
 
 /// A table of a database, as statements name it.
 pub(super) fn full_name(database: &str, table: &str) -> String {
-    format!("{}.{}", quoted(database), quoted(table))
+    format!("{}.{}", quote_name(database), quote_name(table))
 }
 
 pub(super) fn create_stable(database: &str, stable: &Definition) -> String {
@@ -27,13 +26,13 @@ fn definitions(columns: &[Column]) -> String {
 
 fn definition(column: &Column) -> String {
     let key = if column.is_key { " PRIMARY KEY" } else { "" };
-    format!("{} {}{key}{}", quoted(&column.name), column.data_type, storage(&column.storage))
+    format!("{} {}{key}{}", quote_name(&column.name), column.data_type, storage(&column.storage))
 }
 
 fn storage(storage: &Storage) -> String {
     let words = [("ENCODE", &storage.encode), ("COMPRESS", &storage.compress), ("LEVEL", &storage.level)];
     let given = words.iter().filter_map(|(word, value)| value.as_ref().map(|value| (word, value)));
-    given.map(|(word, value)| format!(" {word} {}", text_literal(value))).collect()
+    given.map(|(word, value)| format!(" {word} {}", quote_text(value))).collect()
 }
 
 /// A child for a CREATE TABLE of many, with tags in the order of its super table.
@@ -53,15 +52,15 @@ pub(super) fn child(database: &str, child: &Child, stable: &Target) -> Result<St
 pub(super) fn alter(database: &str, kind: &str, table: &str, change: &Change) -> Option<String> {
     let what = match change {
         Change::AddColumn(column) => format!("ADD COLUMN {}", definition(column)),
-        Change::DropColumn(name) => format!("DROP COLUMN {}", quoted(name)),
-        Change::RenameColumn { from, to } => format!("RENAME COLUMN {} {}", quoted(from), quoted(to)),
+        Change::DropColumn(name) => format!("DROP COLUMN {}", quote_name(name)),
+        Change::RenameColumn { from, to } => format!("RENAME COLUMN {} {}", quote_name(from), quote_name(to)),
         Change::ModifyColumn(column) => format!("MODIFY COLUMN {}", definition(column)),
         Change::AddTag(tag) => format!("ADD TAG {}", definition(tag)),
-        Change::DropTag(name) => format!("DROP TAG {}", quoted(name)),
-        Change::RenameTag { from, to } => format!("RENAME TAG {} {}", quoted(from), quoted(to)),
+        Change::DropTag(name) => format!("DROP TAG {}", quote_name(name)),
+        Change::RenameTag { from, to } => format!("RENAME TAG {} {}", quote_name(from), quote_name(to)),
         Change::ModifyTag(tag) => format!("MODIFY TAG {}", definition(tag)),
         Change::Storage { column, storage: how } => {
-            format!("MODIFY COLUMN {}{}", quoted(column), storage(how))
+            format!("MODIFY COLUMN {}{}", quote_name(column), storage(how))
         }
         Change::Options => return None,
     };
@@ -70,7 +69,7 @@ pub(super) fn alter(database: &str, kind: &str, table: &str, change: &Change) ->
 
 /// `table`, or the children of it that are `among`.
 pub(super) fn delete(database: &str, delete: &Delete, among: Option<&[String]>) -> String {
-    let timestamp = quoted(&delete.timestamp);
+    let timestamp = quote_name(&delete.timestamp);
     let mut conditions = Vec::new();
     if delete.first > i64::MIN {
         conditions.push(format!("{timestamp} >= {}", delete.first));
@@ -79,7 +78,7 @@ pub(super) fn delete(database: &str, delete: &Delete, among: Option<&[String]>) 
         conditions.push(format!("{timestamp} <= {}", delete.last_inclusive));
     }
     if let Some(names) = among {
-        let names: Vec<_> = names.iter().map(|name| text_literal(name)).collect();
+        let names: Vec<_> = names.iter().map(|name| quote_text(name)).collect();
         conditions.push(format!("tbname IN ({})", names.join(", ")));
     }
     let mut sql = format!("DELETE FROM {}", full_name(database, &delete.table));
@@ -101,7 +100,7 @@ pub(super) fn set_tags(
         let tag = stable.tags().find(|tag| tag.name == *name);
         let tag = tag.ok_or_else(|| Error::with(Code::InvalidTag, format!("tag={name} table={table}")))?;
         let value = value.as_deref().map_or(Ok(Value::Null), |text| tag_value(tag.data_type, name, text))?;
-        Ok(format!("{} = {}", quoted(name), literal(tag.data_type, &value)))
+        Ok(format!("{} = {}", quote_name(name), literal(tag.data_type, &value)))
     };
     let sets = tags.iter().map(one).collect::<Result<Vec<_>>>()?;
     Ok(format!("ALTER TABLE {} SET TAG {}", full_name(database, table), sets.join(", ")))
@@ -162,7 +161,7 @@ fn literal(data_type: DataType, value: &Value) -> String {
     match value {
         Value::Float(v) => format!("{v:e}"),
         Value::Double(v) => format!("{v:e}"),
-        Value::Text(text) => text_literal(text),
+        Value::Text(text) => quote_text(text),
         Value::Bytes(_) => format!("'{value}'"),
         Value::Null | Value::Bool(_) | Value::Int(_) | Value::UInt(_) | Value::Timestamp(_) => {
             debug_assert!(!data_type.is_string() || value.is_null());
@@ -185,7 +184,7 @@ mod tests {
         assert_eq!(value(DataType::Float, "3.250000e+00"), Value::Float(3.25));
         assert_eq!(value(DataType::Bool, "0"), Value::Bool(false));
         assert!(tag_value(DataType::Int, "g", "x").is_err());
-        assert_eq!(literal(DataType::Varchar(9), &Value::Text("it's \\".into())), r"'it\'s \\'");
+        assert_eq!(literal(DataType::Varchar(9), &Value::Text("it's \\".into())), r"'it''s \\'");
         assert_eq!(literal(DataType::Varbinary(9), &Value::Bytes(vec![0, 255])), r"'\x00FF'");
     }
 

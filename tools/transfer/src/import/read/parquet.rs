@@ -176,24 +176,11 @@ fn format_column<'a>(
     Ok(None)
 }
 
-/// Lengths are filled in from the data later.
+/// `None` for a column whose type is detected from its text. Lengths are filled in from the data later.
 fn data_type(arrow: &Arrow) -> Option<DataType> {
-    Some(match arrow {
-        Arrow::Boolean => DataType::Bool,
-        Arrow::Int8 => DataType::TinyInt,
-        Arrow::Int16 => DataType::SmallInt,
-        Arrow::Int32 => DataType::Int,
-        Arrow::Int64 => DataType::BigInt,
-        Arrow::UInt8 => DataType::UTinyInt,
-        Arrow::UInt16 => DataType::USmallInt,
-        Arrow::UInt32 => DataType::UInt,
-        Arrow::UInt64 => DataType::UBigInt,
-        Arrow::Float16 | Arrow::Float32 => DataType::Float,
-        Arrow::Float64 => DataType::Double,
-        Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64 => DataType::Timestamp,
-        Arrow::Binary | Arrow::FixedSizeBinary(_) => DataType::Varbinary(0),
-        _ => return None,
-    })
+    let is_typed =
+        arrow.is_primitive() || matches!(arrow, Arrow::Boolean | Arrow::Binary | Arrow::FixedSizeBinary(_));
+    DataType::from_arrow(arrow, 0).filter(|data_type| is_typed && !data_type.is_decimal())
 }
 
 /// Runs a step of the decoder, which panics on some damaged files.
