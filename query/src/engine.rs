@@ -9,6 +9,12 @@ use std::sync::Arc;
 
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Field, Schema, SchemaRef};
+use compute::error::{from_datafusion, to_datafusion};
+use compute::memory::{Budget, QueryMemory, SpillSettings};
+use compute::operator::cooperative::hide_yields;
+use compute::operator::scan::VnodeTable;
+use compute::signed_zeros;
+use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::datasource::source_as_provider;
@@ -22,19 +28,12 @@ use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, displa
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use model::{Error, Result, SqlDialect};
+use sql::ast::Query;
+use sql::opaque::Opaque;
 use tokio::runtime::Handle;
 
-use crate::ast::Query;
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
-use crate::error::{from_datafusion, to_datafusion};
-use crate::memory::{Budget, QueryMemory, SpillSettings};
-use crate::opaque::Opaque;
-use crate::operator::cooperative::hide_yields;
-use crate::operator::scan::VnodeTable;
 use crate::plan::{OutputColumn, Plan, Relations, Session, finish_standard, plan, standard_error};
-use crate::signed_zeros;
-use crate::tree::PlanTree as _;
-
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
 use states::States;
 
@@ -382,15 +381,15 @@ pub fn block_on_collect(engine: &Engine, plan: &Plan) -> Result<Vec<RecordBatch>
 #[cfg(test)]
 mod tests {
     use arrow::array::{ArrayRef, Int32Array};
+    use compute::memory::GROUPS;
+    use compute::source::{Relation, RelationKind};
     use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
     use model::{DatabaseId, DatabaseInfo, DatabaseOptions};
     use parking_lot::Mutex;
+    use sql::ast::Statement;
 
     use super::*;
-    use crate::ast::Statement;
-    use crate::memory::GROUPS;
     use crate::plan::{Relations, Session, plan, relations_named};
-    use crate::source::{Relation, RelationKind};
 
     /// The physical plan of `aggregates` averages of a column each.
     fn averages(aggregates: usize) -> Arc<dyn ExecutionPlan> {
@@ -410,7 +409,7 @@ mod tests {
         });
         let batch = RecordBatch::try_from_iter(columns).unwrap();
         let sql = format!("SELECT {items} FROM information_schema.w");
-        let Statement::Query(query) = crate::parser::parse(&sql).unwrap() else { panic!("not a query") };
+        let Statement::Query(query) = sql::parser::parse(&sql).unwrap() else { panic!("not a query") };
         let database = DatabaseInfo {
             id: DatabaseId(1),
             name: "information_schema".into(),

@@ -1,19 +1,19 @@
 //! Binds expressions above an aggregation: grouping keys, aggregate calls and columns of a selected row.
 
+use compute::error::from_datafusion;
+use compute::expr::Typed;
+use compute::function::multi_row::{Choice, chooses_rows, histogram};
+use compute::function::statistics::group_concat;
+use compute::function::{self, Aggregation, Call, Function, Kind};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr as DfExpr, lit, when};
 use model::{Code, DataType, Error, Result};
+use sql::ast::{At, Expr};
 
-use crate::ast::{At, Expr};
 use crate::binder::expr::{Binder, Clause};
 use crate::binder::groups::{Groups, ungrouped_in_window};
 use crate::binder::scope::Role;
 use crate::binder::visit::{has_aggregate, has_window_column};
-use crate::error::from_datafusion;
-use crate::expr::Typed;
-use crate::function::multi_row::{Choice, chooses_rows, histogram};
-use crate::function::statistics::group_concat;
-use crate::function::{self, Aggregation, Call, Function, Kind};
 
 impl<'a> Binder<'a, '_> {
     /// Binds `expr` if it is a constant, key, aggregate call or column. `None` tells the caller to bind its operands.

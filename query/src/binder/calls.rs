@@ -1,11 +1,11 @@
 //! Checks the function names of a SELECT and where they are used, so that these errors are reported before others.
 
+use compute::function::{self, Category};
 use model::{Code, Error, Result};
+use sql::ast::{At, Expr, Fill, OrderBy, Select};
 
-use crate::ast::{At, Expr, Fill, OrderBy, Select};
 use crate::binder::items::Item;
 use crate::binder::visit::walk;
-use crate::function::{self, Category};
 
 /// A call of a function over several rows.
 struct Found {

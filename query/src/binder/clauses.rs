@@ -1,14 +1,14 @@
 //! Binds the select list, grouping keys and ORDER BY.
 
+use compute::expr::Typed;
+use compute::function::BindContext;
 use datafusion::logical_expr::Expr as DfExpr;
 use model::{Code, Error, Result, Value};
+use sql::ast::{At, Expr, OrderBy};
 
-use crate::ast::{At, Expr, OrderBy};
 use crate::binder::expr::{Binder, Clause};
 use crate::binder::items::{Item, ItemSource};
 use crate::binder::scope::Scope;
-use crate::expr::Typed;
-use crate::function::BindContext;
 
 /// A bound item of the select list.
 #[derive(Clone, Debug)]

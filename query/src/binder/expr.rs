@@ -1,23 +1,23 @@
 //! Binds scalar expressions, following the dialect's rules for types and NULL.
 
+use compute::expr::{Ty, Typed, binary};
+use compute::function::coerce::{self, to_double};
+use compute::function::compare::{compare, null_as_false, to_condition, unify};
+use compute::function::decimal::{self, unary::Unary};
+use compute::function::{
+    self, BindContext, Call, Function, Kind, cast, conditional, long_integers, math, pattern, time,
+};
+use compute::source::TimeRange;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr as DfExpr, Operator, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, Value};
+use sql::ast::{BinaryOp, Expr};
 
-use crate::ast::{BinaryOp, Expr};
 use crate::binder::calls::{misplaced, misplaced_over};
 use crate::binder::groups::Groups;
 use crate::binder::items::star_qualifier;
 use crate::binder::scope::Scope;
 use crate::binder::visit::WINDOW_ROWS;
-use crate::expr::{Ty, Typed, binary};
-use crate::function::coerce::{self, to_double};
-use crate::function::compare::{compare, null_as_false, to_condition, unify};
-use crate::function::decimal::{self, unary::Unary};
-use crate::function::{
-    self, BindContext, Call, Function, Kind, cast, conditional, long_integers, math, pattern, time,
-};
-use crate::source::TimeRange;
 
 /// The clause being bound, which determines the allowed expressions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,14 +2,13 @@
 
 use std::collections::HashMap;
 
+use compute::expr::Typed;
+use compute::function::multi_row::{Choice, POSITION};
+use compute::function::selector;
 use datafusion::common::Column;
 use datafusion::functions_aggregate::expr_fn as df;
 use datafusion::logical_expr::{Expr as DfExpr, lit};
 use model::{Code, Error};
-
-use crate::expr::Typed;
-use crate::function::multi_row::{Choice, POSITION};
-use crate::function::selector;
 
 /// What a window gives its group: the columns behind `_wstart`, `_wend`, `_wduration`.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! The select list: wildcards, and functions that stand for several columns.
 
 use model::{Code, Error, Result};
+use sql::ast::{At, Expr, SelectItem};
 
-use crate::ast::{At, Expr, SelectItem};
 use crate::binder::scope::{Role, Scope, ScopeColumn, ScopeTable, SourceKind};
 
 /// Longest column name of a result, in bytes.

@@ -9,5 +9,5 @@ pub(crate) mod items;
 pub(crate) mod scope;
 pub(crate) mod visit;
 
-pub(crate) use crate::function::BindContext;
+pub(crate) use compute::function::BindContext;
 pub(crate) use expr::{Binder, Clause};

@@ -4,12 +4,11 @@ use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use compute::expr::{Ty, Typed};
 use datafusion::common::Column;
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, Precision, Result};
-
-use crate::ast;
-use crate::expr::{Ty, Typed};
+use sql::ast;
 
 /// How `tbname` is declared: a name has at most 192 bytes, TDengine's clients are told 270.
 pub(crate) const TBNAME: DataType = DataType::Varchar(270);

@@ -1,8 +1,8 @@
 //! Searches in unbound expressions.
 
-use crate::ast::Expr;
-pub(crate) use crate::ast::{any, walk};
-use crate::function;
+use compute::function;
+use sql::ast::Expr;
+pub(crate) use sql::ast::{any, walk};
 
 /// A pseudo column for the number of rows in a window. Unlike `COUNT(*)`, selecting it does not change the meaning of
 /// the other items. It cannot be written in SQL.

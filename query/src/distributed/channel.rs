@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
+use compute::error::to_datafusion;
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_datafusion_err, internal_err};
 use datafusion::execution::TaskContext;
@@ -27,8 +29,6 @@ use url::Url;
 
 use super::task::TaskExec;
 use super::{Dnodes, failure};
-use crate::error::to_datafusion;
-use crate::tree::Tree as _;
 
 /// Workers are named `dnode:<id>`. Addresses are left to [`Dnodes`].
 const SCHEME: &str = "dnode";

@@ -5,6 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow_schema::{Schema, SchemaRef};
+use compute::error::to_datafusion;
+use compute::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
 use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
@@ -18,9 +20,6 @@ use datafusion_proto::protobuf::physical_expr_node::ExprType;
 use datafusion_proto::protobuf::{self, PhysicalExprNode, PhysicalExtensionExprNode, PhysicalPlanNode};
 use model::Error;
 use prost::Message as _;
-
-use crate::error::to_datafusion;
-use crate::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
 
 /// Marks an expression that is wrapped in [`Compiled`].
 const COMPILED: &[u8] = b"compiled";

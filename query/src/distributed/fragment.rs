@@ -2,6 +2,13 @@
 
 use std::sync::Arc;
 
+use compute::function::encode_udf;
+use compute::operator::aggregate::StrategyKind;
+use compute::operator::cooperative::{InsertYields, YieldExec};
+use compute::operator::scan::{Reading, ScanParts, VnodeScan};
+use compute::operator::spill::{SpillExec, UseSpilling};
+use compute::source::VnodeSource;
+use compute::tree::Tree as _;
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -21,13 +28,6 @@ use serde::{Deserialize, Serialize};
 
 use super::codec::{decode_operator, decode_schema, encode_operator, encode_schema, malformed};
 use super::request::WireScanRequest;
-use crate::function::encode_udf;
-use crate::operator::aggregate::StrategyKind;
-use crate::operator::cooperative::{InsertYields, YieldExec};
-use crate::operator::scan::{Reading, ScanParts, VnodeScan};
-use crate::operator::spill::{SpillExec, UseSpilling};
-use crate::source::VnodeSource;
-use crate::tree::Tree as _;
 
 /// A chain of operators over one scan, without its yield and spill nodes.
 #[derive(Debug)]

@@ -19,6 +19,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
+use compute::memory::Budget;
+use compute::source::VnodeSource;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::TaskContext;
 use datafusion::execution::runtime_env::RuntimeEnv;
@@ -32,11 +34,9 @@ use datafusion_distributed::{
 use model::{DnodeId, Result, VgroupId};
 use tokio::runtime::Handle;
 
-use crate::memory::Budget;
-use crate::source::VnodeSource;
-
 pub use datafusion_distributed::grpc::BoxCloneSyncChannel as WorkerConnection;
 pub use failure::is_transient;
+pub use request::{decode_table_list_request, encode_table_list_request};
 pub use worker::WorkerService;
 
 /// Bytes that the coordinator reads ahead from one task.

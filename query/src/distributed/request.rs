@@ -1,40 +1,37 @@
 //! The wire format of scan and table list requests. It is meant for nodes of one version and is never stored.
 
 use bytes::Bytes;
+use compute::error::from_datafusion;
+use compute::memory::QueryMemory;
+use compute::source::{
+    RowFilter, ScanColumn, ScanOrder, ScanRequest, TableFilter, TableListRequest, TagCondition, TimeRange,
+    TopN,
+};
 use datafusion::common::Result as DfResult;
 use datafusion::execution::TaskContext;
 use model::{ColumnId, Error, Result, TableUid, Version};
 use serde::{Deserialize, Serialize};
 
 use super::codec::{decode_expr, decode_schema, encode_expr, encode_schema, malformed};
-use crate::error::from_datafusion;
-use crate::memory::QueryMemory;
-use crate::source::{
-    RowFilter, ScanColumn, ScanOrder, ScanRequest, TableFilter, TableListRequest, TagCondition, TimeRange,
-    TopN,
-};
 
-impl TableListRequest {
-    /// Encodes the request for another node.
-    ///
-    /// # Errors
-    /// If the filter calls a function that cannot be encoded.
-    pub fn encode(&self) -> Result<Bytes> {
-        let filter =
-            self.filter.as_ref().map(WireTableFilter::encode).transpose().map_err(from_datafusion)?;
-        Ok(postcard::to_stdvec(&(self.stable, filter)).map_err(Error::internal)?.into())
-    }
+/// Encodes `request` for another node.
+///
+/// # Errors
+/// If the filter calls a function that cannot be encoded.
+pub fn encode_table_list_request(request: &TableListRequest) -> Result<Bytes> {
+    let filter = request.filter.as_ref().map(WireTableFilter::encode).transpose().map_err(from_datafusion)?;
+    Ok(postcard::to_stdvec(&(request.stable, filter)).map_err(Error::internal)?.into())
+}
 
-    /// Reverses [`Self::encode`].
-    ///
-    /// # Errors
-    /// If the bytes are malformed.
-    pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let (stable, filter): (TableUid, Option<WireTableFilter>) =
-            postcard::from_bytes(bytes).map_err(|error| from_datafusion(malformed(error)))?;
-        let filter = filter.map(|filter| filter.decode(&TaskContext::default()));
-        Ok(Self { stable, filter: filter.transpose().map_err(from_datafusion)? })
-    }
+/// Reverses [`encode_table_list_request`].
+///
+/// # Errors
+/// If the bytes are malformed.
+pub fn decode_table_list_request(bytes: &[u8]) -> Result<TableListRequest> {
+    let (stable, filter): (TableUid, Option<WireTableFilter>) =
+        postcard::from_bytes(bytes).map_err(|error| from_datafusion(malformed(error)))?;
+    let filter = filter.map(|filter| filter.decode(&TaskContext::default()));
+    Ok(TableListRequest { stable, filter: filter.transpose().map_err(from_datafusion)? })
 }
 
 #[derive(Serialize, Deserialize)]

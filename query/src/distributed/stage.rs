@@ -5,6 +5,9 @@
 
 use std::sync::Arc;
 
+use compute::operator::scan::VnodeScan;
+use compute::source::VnodeSource;
+use compute::tree::Tree as _;
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
@@ -14,9 +17,6 @@ use model::DnodeId;
 
 use super::fragment::Fragment;
 use super::task::{StageTasks, TaskExec};
-use crate::operator::scan::VnodeScan;
-use crate::source::VnodeSource;
-use crate::tree::Tree as _;
 
 pub(super) fn has_remote_scan(plan: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
     plan.any_node(&mut |node| {

@@ -5,6 +5,11 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::record_batch::RecordBatch;
+use compute::error::from_datafusion;
+use compute::memory::QueryMemory;
+use compute::source::{
+    ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, UnboundVnode, VnodeSource,
+};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -21,11 +26,6 @@ use tokio::sync::mpsc::error::TrySendError;
 use super::codec::malformed;
 use super::fragment::Fragment;
 use super::{Dnodes, failure, task_context};
-use crate::error::from_datafusion;
-use crate::memory::QueryMemory;
-use crate::source::{
-    ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, UnboundVnode, VnodeSource,
-};
 
 /// What the coordinator knows of a stage. Task `i` reads `vnodes[i]`.
 #[derive(Debug)]

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use compute::memory::Budget;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::session_state::SessionStateBuilder;
@@ -19,7 +20,6 @@ use tonic::server::NamedService;
 use tower::{Service, ServiceExt as _};
 
 use super::task::TaskCodec;
-use crate::memory::Budget;
 
 /// A worker whose tasks each reserve memory in `budget`, as a query does.
 pub(super) fn new(codec: TaskCodec, runtime: Arc<RuntimeEnv>, budget: Arc<Budget>) -> Worker {

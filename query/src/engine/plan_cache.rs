@@ -4,16 +4,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use compute::operator::scan::{ScanParameters, VnodeScan};
+use compute::tree::Tree as _;
 use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
 use parking_lot::Mutex;
+use sql::ast::Query;
 
-use crate::ast::Query;
-use crate::operator::scan::{ScanParameters, VnodeScan};
 use crate::plan::{OutputColumn, Relations, Session, parameterize};
-use crate::tree::Tree as _;
 
 const PLANS_MAX: usize = 64;
 /// Plans over more columns than this are not cached, because they can take megabytes.

@@ -3,6 +3,15 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use compute::memory::configure_spilling;
+use compute::operator::aggregate;
+use compute::operator::compile::CompileExpressions;
+use compute::operator::cooperative::InsertYields;
+use compute::operator::input_guard::GuardInputs;
+use compute::operator::join::MergeJoinPlanner;
+use compute::operator::node::{OperatorPlanner, ScanInTableOrder};
+use compute::operator::spill::{LimitConcurrency, UseSpilling, partitions_max};
+use compute::operator::top_n::PushTopNIntoScan;
 use datafusion::catalog::Session as DfSession;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::context::{QueryPlanner, SessionState};
@@ -36,15 +45,6 @@ use datafusion::prelude::SessionConfig;
 use model::SqlDialect;
 
 use super::EngineSettings;
-use crate::memory::configure_spilling;
-use crate::operator::aggregate;
-use crate::operator::compile::CompileExpressions;
-use crate::operator::cooperative::InsertYields;
-use crate::operator::input_guard::GuardInputs;
-use crate::operator::join::MergeJoinPlanner;
-use crate::operator::node::{OperatorPlanner, ScanInTableOrder};
-use crate::operator::spill::{LimitConcurrency, UseSpilling, partitions_max};
-use crate::operator::top_n::PushTopNIntoScan;
 use crate::plan::{FilterPushdown, MarkJoins};
 
 /// The states for the plans of one SQL mode.

@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
 use datafusion::logical_expr::{Aggregate, Expr, Filter, LogicalPlan, Projection, Sort, SortExpr};
 use model::Result;
-
-use crate::error::from_datafusion;
 
 pub(super) fn project(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPlan> {
     Projection::try_new(exprs, Arc::new(plan)).map(LogicalPlan::Projection).map_err(from_datafusion)

@@ -3,12 +3,12 @@
 //! DataFusion splits a predicate at its ANDs and rejoins the parts as a chain. Later passes recurse along that chain and
 //! compare all pairs. Conjuncts past a per-statement budget are therefore hidden inside an identity function.
 
+use compute::expr::{all_of, conjuncts};
+use compute::function::conditional::opaque;
 use datafusion::common::Column;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 use model::Result;
 
-use crate::expr::{all_of, conjuncts};
-use crate::function::conditional::opaque;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::join::push_into_join;

@@ -2,10 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 
+use compute::session::Session;
+use compute::source::Relations;
+
 use crate::binder::BindContext;
 use crate::binder::scope::Scope;
-use crate::session::Session;
-use crate::source::Relations;
 
 /// Conjuncts per statement that DataFusion's optimizer sees. Planning this many takes some tenths of a second.
 const CONJUNCTS_MAX: usize = 256;

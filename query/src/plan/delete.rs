@@ -1,19 +1,19 @@
 //! The condition of DELETE: one range of time and, for super tables, a condition on children.
 
+use compute::error::from_datafusion;
+use compute::expr::{Typed, conjuncts};
+use compute::operator::scan::Reading;
+use compute::session::Session;
+use compute::source::{Relation, RelationKind, TableFilter, TimeRange};
 use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::scalar::ScalarValue;
 use model::{Code, DataType, Error, Precision, Result, StableInfo, Value};
+use sql::ast::{BinaryOp, Expr};
 
-use crate::ast::{BinaryOp, Expr};
 use crate::binder::scope::Scope;
 use crate::binder::visit::{any, walk};
 use crate::binder::{BindContext, Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::{Typed, conjuncts};
-use crate::operator::scan::Reading;
 use crate::plan::from::vnode_table;
-use crate::session::Session;
-use crate::source::{Relation, RelationKind, TableFilter, TimeRange};
 
 /// What a DELETE takes.
 #[derive(Clone, Debug)]
@@ -116,12 +116,12 @@ fn holds(constant: &DfExpr) -> Result<bool> {
 mod tests {
     use std::sync::Arc;
 
+    use compute::source::ScanColumn;
     use model::{ColumnId, DatabaseId, DatabaseInfo, DatabaseOptions, TableSchema, TableUid};
+    use sql::ast::Statement;
+    use sql::parser::parse;
 
     use super::*;
-    use crate::ast::Statement;
-    use crate::parser::parse;
-    use crate::source::ScanColumn;
 
     fn relation() -> Relation {
         let database = DatabaseInfo {

@@ -1,22 +1,22 @@
 //! Makes COUNT grouped by tags report 0 for child tables without rows, by adding a placeholder row per child.
 
+use compute::error::from_datafusion;
+use compute::expr::{all_of, conjuncts};
+use compute::operator::scan::Reading;
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Column, ScalarValue};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, cast, lit};
 use model::Result;
+use sql::ast::TableRef;
 
-use crate::ast::TableRef;
 use crate::binder::clauses::bind_key;
 use crate::binder::scope::{Role, Scope, ScopeColumn, ScopeTable, SourceKind};
-use crate::error::from_datafusion;
-use crate::expr::{all_of, conjuncts};
-use crate::operator::scan::Reading;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::from::relation_table;
 use crate::plan::input::SelectInput;
-use crate::tree::Tree as _;
 
 /// Adds the placeholder rows to `input` if it groups a super table by tags only. Returns a column that is true on
 /// real rows and NULL on placeholders.

@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use compute::error::{from_datafusion, to_datafusion};
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use model::{Code, Error, Result};
-
-use crate::error::{from_datafusion, to_datafusion};
-use crate::tree::{PlanTree as _, Tree as _};
 
 /// Expression nodes that pushdown may copy into one filter.
 const INLINED_MAX: usize = 1 << 18;

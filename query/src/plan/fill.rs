@@ -3,25 +3,25 @@
 use std::sync::Arc;
 
 use arrow_schema::Field;
+use compute::calendar::grid::Grid;
+use compute::error::from_datafusion;
+use compute::expr::Typed;
+use compute::function::cast;
+use compute::operator::fill::{FillMode, FillOperator, FilledColumn, Points};
+use compute::operator::node::OperatorNode;
+use compute::source::TimeRange;
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, SortExpr};
 use model::{Code, Error, Precision, Result};
+use sql::ast::{Expr, Fill, Select, WindowDuration};
 
-use crate::ast::{Expr, Fill, Select, WindowDuration};
 use crate::binder::clauses::{BoundItem, SortKey};
 use crate::binder::items::Item;
 use crate::binder::scope::Scope;
 use crate::binder::visit::walk;
 use crate::binder::{Binder, Clause};
-use crate::calendar::grid::Grid;
-use crate::error::from_datafusion;
-use crate::expr::Typed;
-use crate::function::cast;
-use crate::operator::fill::{FillMode, FillOperator, FilledColumn, Points};
-use crate::operator::node::OperatorNode;
 use crate::plan::build;
 use crate::plan::context::Context;
-use crate::source::TimeRange;
 
 /// What FILL works on.
 pub(crate) struct Input<'a> {

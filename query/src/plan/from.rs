@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field, Schema, TimeUnit as ArrowUnit};
+use compute::error::from_datafusion;
+use compute::expr::Ty;
+use compute::operator::scan::{Reading, VnodeTable};
+use compute::source::{Relation, RelationKind, ScanColumn};
 use datafusion::common::Column;
 use datafusion::datasource::{MemTable, TableProvider, provider_as_source};
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableKind};
+use sql::ast::ObjectName;
 
-use crate::ast::ObjectName;
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind, TBNAME};
-use crate::error::from_datafusion;
-use crate::expr::Ty;
-use crate::operator::scan::{Reading, VnodeTable};
 use crate::plan::context::Context;
 use crate::plan::output::Planned;
-use crate::source::{Relation, RelationKind, ScanColumn};
 
 /// A planned FROM.
 pub(crate) struct From {

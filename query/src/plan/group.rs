@@ -2,26 +2,26 @@
 
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
+use compute::expr::binary;
+use compute::function::conditional::any_not_null;
+use compute::function::multi_row::chooses_rows;
+use compute::function::{self, Category};
+use compute::operator::barrier::Barrier;
+use compute::operator::node::OperatorNode;
+use compute::operator::top_n::ANY_ROW;
 use datafusion::common::{Column, UnnestOptions};
 use datafusion::functions_aggregate::expr_fn::count;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, lit};
 use model::{Code, Error, Result};
+use sql::ast::{Expr, Fill, Select};
 
-use crate::ast::{Expr, Fill, Select};
 use crate::binder::clauses::{BoundItem, SortKey, bind_items, bind_key, bind_order};
 use crate::binder::groups::Groups;
 use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
 use crate::binder::visit::{aggregate_calls, walk};
 use crate::binder::{Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::binary;
-use crate::function::conditional::any_not_null;
-use crate::function::multi_row::chooses_rows;
-use crate::function::{self, Category};
-use crate::operator::barrier::Barrier;
-use crate::operator::node::OperatorNode;
-use crate::operator::top_n::ANY_ROW;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::empty_children::add_placeholders;

@@ -1,13 +1,13 @@
 //! The intermediate state between planning FROM and WHERE and planning the rest of a SELECT.
 
 use arrow_schema::DataType;
+use compute::source::TimeRange;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
+use sql::ast::{Expr, Limit, OrderBy, Select};
 
-use crate::ast::{Expr, Limit, OrderBy, Select};
 use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
 use crate::plan::output::Planned;
-use crate::source::TimeRange;
 
 /// A SELECT and its trailing clauses. `plan` produces the rows that pass WHERE.
 pub(crate) struct SelectInput<'a> {

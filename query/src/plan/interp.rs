@@ -6,23 +6,22 @@ mod select_list;
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field};
+use compute::error::from_datafusion;
+use compute::expr::{Ty, Typed};
+use compute::operator::fill::FillOperator;
+use compute::operator::node::OperatorNode;
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr as DfExpr, SortExpr, cast};
 use model::{Code, DataType, Error, Result};
+use sql::ast::{At, Expr};
 
-use crate::ast::{At, Expr};
 use crate::binder::items::{Item, ItemSource};
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
 use crate::binder::visit::has_window_column;
-use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed};
-use crate::operator::fill::FillOperator;
-use crate::operator::node::OperatorNode;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::fill::{check_window_fill, filled_column};
 use crate::plan::input::SelectInput;
-
 use clauses::Clauses;
 use select_list::{Keys, bind_calls, find_calls};
 

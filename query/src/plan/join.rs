@@ -4,15 +4,15 @@ mod condition;
 mod merge;
 mod pushdown;
 
+use compute::error::from_datafusion;
+use compute::expr::conjuncts;
 use datafusion::common::JoinType;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder};
 use model::{Code, DurationLiteral, Error, Result};
+use sql::ast::{Expr, JoinKind, Select, TableRef};
 
-use crate::ast::{Expr, JoinKind, Select, TableRef};
 use crate::binder::scope::Scope;
 use crate::binder::{Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::conjuncts;
 use crate::plan::context::Context;
 use crate::plan::from::From;
 

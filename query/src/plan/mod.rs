@@ -27,31 +27,23 @@ mod union;
 mod view;
 mod window;
 
-pub use crate::session::Session;
-pub use crate::source::{Relations, no_table};
+pub use compute::session::Session;
+pub use compute::source::{Relations, no_table};
 pub use delete::{DeletePlan, plan_delete};
 pub(crate) use filter_pushdown::FilterPushdown;
 pub(crate) use parameterize::parameterize;
+pub use sql::ast::relations_named;
 pub(crate) use standard::{MarkJoins, RowQuery, finish_standard, plan_row_query, standard_error};
 pub use view::check_view_columns;
 
-use std::collections::BTreeSet;
-
+use compute::operator::scan::Reading;
 use datafusion::logical_expr::LogicalPlan;
 use model::{DataType, Precision, Result};
+use sql::ast::{ObjectName, Query};
+use sql::opaque::Opaque;
 
-use crate::ast::{ObjectName, Query};
 use crate::binder::scope::Scope;
-use crate::opaque::Opaque;
-use crate::operator::scan::Reading;
 use context::Context;
-
-/// The tables that a query and all of its subqueries read, each once. Those of FROM come first.
-#[must_use]
-pub fn relations_named(query: &Query) -> Vec<ObjectName> {
-    let mut seen = BTreeSet::new();
-    query.tables().into_iter().filter(|name| seen.insert((&name.database, &name.name))).cloned().collect()
-}
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,18 +1,18 @@
 //! The last steps of every SELECT: projection, order, limits.
 
+use std::sync::Arc;
+
+use compute::error::from_datafusion;
+use compute::expr::{Ty, Typed};
+use compute::function::json;
+use compute::operator::node::OperatorNode;
+use compute::operator::partition::PartitionLimit;
 use datafusion::common::Column;
 use datafusion::logical_expr::{Distinct, Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, SortExpr};
 use model::{Code, Error, Result};
+use sql::ast::Limit;
 
-use std::sync::Arc;
-
-use crate::ast::Limit;
 use crate::binder::clauses::{BoundItem, SortKey};
-use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed};
-use crate::function::json;
-use crate::operator::node::OperatorNode;
-use crate::operator::partition::PartitionLimit;
 use crate::plan::build;
 use crate::plan::context::Context;
 

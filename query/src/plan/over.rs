@@ -9,20 +9,20 @@ mod stage;
 
 use std::collections::HashSet;
 
+use compute::expr::Typed;
+use compute::function::coerce::to_double;
+use compute::function::over::{OverWindow, bind, needs_order};
+use compute::function::{self, Call, Category, json};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, SortExpr, lit};
 use model::{Code, Error, Result};
+use sql::ast::{Expr, Fill, WindowSpec};
 
-use crate::ast::{Expr, Fill, WindowSpec};
 use crate::binder::clauses::SortKey;
 use crate::binder::groups::Groups;
 use crate::binder::items::{Item, ItemSource};
 use crate::binder::visit::{any, walk};
 use crate::binder::{Binder, Clause};
-use crate::expr::Typed;
-use crate::function::coerce::to_double;
-use crate::function::over::{OverWindow, bind, needs_order};
-use crate::function::{self, Call, Category, json};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;

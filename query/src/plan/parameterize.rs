@@ -5,21 +5,21 @@
 
 use std::sync::Arc;
 
+use compute::expr::Ty;
+use compute::operator::pushdown::time_range;
+use compute::operator::scan::ScanParameters;
+use compute::session::Session;
+use compute::source::{Relation, RelationKind, Relations, TimeRange};
 use datafusion::common::Column;
 use model::{ColumnId, DataType, TableInfo, TableKind, TableUid, Value, Version};
-
-use crate::ast::{
+use sql::ast::{
     At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, TableRef, Window,
     WindowDuration,
 };
+
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
 use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
-use crate::expr::Ty;
-use crate::operator::pushdown::time_range;
-use crate::operator::scan::ScanParameters;
-use crate::session::Session;
-use crate::source::{Relation, RelationKind, Relations, TimeRange};
 
 /// Removes the parameters from `query` and `relations` and returns them. Only single-table queries have any.
 /// `query` must have no subquery outside FROM.

@@ -1,11 +1,11 @@
 //! The recursion over set operations, joins and subqueries. The other modules each plan one node from planned inputs.
 
+use compute::expr::Typed;
+use compute::operator::scan::Reading;
 use model::{Code, Error, Result};
+use sql::ast::{Expr, ObjectName, OrderBy, Query, Select, SetExpr, TableRef, Window};
 
-use crate::ast::{Expr, ObjectName, OrderBy, Query, Select, SetExpr, TableRef, Window};
 use crate::binder::clauses::{BoundItem, SortKey};
-use crate::expr::Typed;
-use crate::operator::scan::Reading;
 use crate::plan::context::Context;
 use crate::plan::from::{self, From};
 use crate::plan::join::{self, JoinClause};

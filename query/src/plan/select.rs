@@ -1,20 +1,21 @@
 //! Plans WHERE, and the rest of a SELECT without aggregation.
 
+use compute::expr::{Typed, conjuncts};
+use compute::function;
+use compute::operator::pushdown::time_range;
+use compute::source::{RelationKind, TimeRange};
 use datafusion::logical_expr::Expr as DfExpr;
 use model::limits::COLUMNS_MAX;
 use model::{Code, Error, Result, Value};
+use sql::ast::{At, BinaryOp, Expr, Limit, OrderBy, Select, SelectItem, TableRef};
+use sql::parser::words;
 
-use crate::ast::{At, BinaryOp, Expr, Limit, OrderBy, Select, SelectItem, TableRef};
 use crate::binder::calls::check_calls;
 use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
 use crate::binder::items::{Item, expand};
 use crate::binder::scope::{Scope, SourceKind};
 use crate::binder::visit::{has_aggregate, walk};
 use crate::binder::{Binder, Clause};
-use crate::expr::{Typed, conjuncts};
-use crate::function;
-use crate::operator::pushdown::time_range;
-use crate::parser::words;
 use crate::plan::context::Context;
 use crate::plan::from::From;
 use crate::plan::group::plan_groups;
@@ -24,7 +25,6 @@ use crate::plan::join::check_where;
 use crate::plan::output::{Planned, Tail, finish};
 use crate::plan::over::plan_over;
 use crate::plan::sequence::{SequenceOrder, plan_sequences};
-use crate::source::{RelationKind, TimeRange};
 
 /// Plans a SELECT over its planned FROM clause.
 pub(super) fn plan_select(

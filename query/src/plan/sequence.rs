@@ -8,19 +8,19 @@ mod layout;
 
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
+use compute::expr::{Ty, Typed};
+use compute::function::sequence::{Algorithm, Fold};
+use compute::operator::node::{Operator, OperatorNode};
+use compute::operator::partition::PartitionLimit;
+use compute::operator::sequence::{EqualTimes, FoldCall, Folds, LastRows, RowNumber, Shift, Unique};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, SortExpr};
 use model::{Code, DataType, Error, Result};
+use sql::ast::{Expr, Limit};
 
-use crate::ast::{Expr, Limit};
 use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
 use crate::binder::scope::{Role, SourceKind};
 use crate::binder::{Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed};
-use crate::function::sequence::{Algorithm, Fold};
-use crate::operator::node::{Operator, OperatorNode};
-use crate::operator::partition::PartitionLimit;
-use crate::operator::sequence::{EqualTimes, FoldCall, Folds, LastRows, RowNumber, Shift, Unique};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;

@@ -48,12 +48,13 @@ pub(crate) use errors::standard_error;
 pub(crate) use mark_joins::MarkJoins;
 pub(crate) use row_query::{RowQuery, plan_row_query};
 
-use crate::ast::StandardQuery;
-use crate::expr::Ty;
+use compute::expr::Ty;
+use compute::session::Session;
+use sql::ast::StandardQuery;
+
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::output::{Output, Planned};
-use crate::session::Session;
 use provider::Provider;
 use source::Source;
 use types::TimeTypes;

@@ -3,31 +3,28 @@
 //! Each is reduced to one value, which DataFusion computes before the main query starts. For IN, ANY and ALL that value
 //! is a sorted list, and a UDF searches it.
 
-mod collect;
-mod udf;
-
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
+use compute::expr::Typed;
+use compute::function::compare::unify;
+use compute::function::long_integers::check_equality;
+use compute::operator::node::OperatorNode;
+use compute::operator::subquery::collect::{self, CollectValues, SingleRow};
+use compute::operator::subquery::udf::{self, Quantifier};
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{
     Expr as DfExpr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, lit, scalar_subquery,
 };
 use model::{Code, Error, Result};
+use sql::ast::{BinaryOp, Expr, OrderBy, Query, Select, SelectItem, SubqueryKind, Window};
 
-use crate::ast::{BinaryOp, Expr, OrderBy, Query, Select, SelectItem, SubqueryKind, Window};
 use crate::binder::Binder;
 use crate::binder::scope::Scope;
 use crate::binder::visit::walk;
-use crate::error::from_datafusion;
-use crate::expr::Typed;
-use crate::function::compare::unify;
-use crate::function::long_integers::check_equality;
-use crate::operator::node::OperatorNode;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::output::Planned;
-use collect::{CollectValues, SingleRow};
-use udf::Quantifier;
 
 /// Plans the subqueries in the expressions of `select` with `plan_query`, so that [`Binder::subquery`] finds them.
 pub(super) fn plan_subqueries(

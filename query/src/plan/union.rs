@@ -1,12 +1,12 @@
 //! Plans UNION.
 
+use compute::error::from_datafusion;
+use compute::expr::{Ty, Typed};
+use compute::function::{cast, decimal};
 use datafusion::common::Column;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use model::{Code, DataType, Error, NCHAR_CHARS_MAX, Result, VARCHAR_BYTES_MAX};
 
-use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed};
-use crate::function::{cast, decimal};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::output::{Output, Planned};

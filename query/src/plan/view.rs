@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use compute::error::from_datafusion;
+use compute::source::{RelationKind, ResolvedView, error_in_view};
+use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::LogicalPlan;
 use model::{Code, Error, Result};
+use sql::ast::{JoinKind, ObjectName, TableRef};
 
-use crate::ast::{JoinKind, ObjectName, TableRef};
-use crate::error::from_datafusion;
 use crate::plan::context::Context;
 use crate::plan::output::Planned;
 use crate::plan::query::plan_query;
-use crate::source::{RelationKind, ResolvedView, error_in_view};
-use crate::tree::PlanTree as _;
 
 /// Subqueries and views around a view. The parser limits each text by itself, so this bounds the stack for all of them.
 const DEPTH_MAX: usize = 64;

@@ -8,20 +8,20 @@ mod numbered;
 mod ordered;
 mod rows;
 
+use compute::calendar::grid::Grid;
+use compute::error::from_datafusion;
+use compute::expr::{Typed, binary};
+use compute::function::cast::ticks;
+use compute::function::window;
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, cast};
 use model::{Code, Error, Result};
+use sql::ast::{Expr, Window};
 
-use crate::ast::{Expr, Window};
 use crate::binder::groups::{Groups, WindowColumns, ungrouped_in_window};
 use crate::binder::items::Item;
 use crate::binder::visit::{has_aggregate, has_window_column};
 use crate::binder::{Binder, Clause};
-use crate::calendar::grid::Grid;
-use crate::error::from_datafusion;
-use crate::expr::{Typed, binary};
-use crate::function::cast::ticks;
-use crate::function::window;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
 use ordered::OrderedCalls;

@@ -1,6 +1,10 @@
 //! Turns CREATE STREAM into a [`StreamPlan`].
 
+use compute::calendar::grid::Grid;
+use compute::session::Session;
+use compute::source::{RelationKind, Relations};
 use model::{Error, Precision, Result};
+use sql::ast::{CreateStream, Select, Window, WindowDuration, any};
 
 use super::outputs::Outputs;
 use super::partition::Partitions;
@@ -11,13 +15,9 @@ use super::selectors::keep_selector_rules;
 use super::source::Source;
 use super::syntax::{column, pseudo, query};
 use super::{StreamPlan, WindowKind};
-use crate::ast::{CreateStream, Select, Window, WindowDuration, any};
 use crate::binder::BindContext;
 use crate::binder::visit::WINDOW_ROWS;
-use crate::calendar::grid::Grid;
 use crate::plan::{plan, table_scope};
-use crate::session::Session;
-use crate::source::{RelationKind, Relations};
 
 /// Analyzes the query of a stream. `relations` has the tables that the query names.
 ///

@@ -26,10 +26,10 @@ pub use value::value_at;
 
 use std::ops::Deref;
 
+use compute::calendar::grid::Grid;
 use model::{ColumnDef, Precision};
+use sql::ast::{Expr, ObjectName, Select};
 
-use crate::ast::{Expr, ObjectName, Select};
-use crate::calendar::grid::Grid;
 use outputs::Outputs;
 use partition::Partitions;
 

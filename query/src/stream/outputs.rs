@@ -1,10 +1,10 @@
 //! The select list of a stream, with the primary key that its results are stored under.
 
 use model::{DataType, JSON_BYTES_MAX, Result};
+use sql::ast::{Expr, Select, SelectItem, any};
 
 use super::source::Source;
 use super::syntax::{column, is_pseudo, pseudo};
-use crate::ast::{Expr, Select, SelectItem, any};
 use crate::binder::items::{Item, ItemSource, expand};
 use crate::plan::OutputColumn;
 

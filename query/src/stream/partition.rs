@@ -1,13 +1,13 @@
 //! PARTITION BY, TAGS and SUBTABLE: what identifies a child table of the target.
 
 use model::{Code, DataType, Error, Result, Value};
+use sql::ast::{CreateStream, Expr, PartitionBy, Select, StreamTag, walk};
 
 use super::Partitioning;
 use super::outputs::{JSON_TEXT, Output, expression};
 use super::refusals::check_expression;
 use super::source::Source;
 use super::syntax::{column, is_pseudo, pseudo, substitute};
-use crate::ast::{CreateStream, Expr, PartitionBy, Select, StreamTag, walk};
 use crate::binder::items::{Item, expand};
 
 /// The partitions of a stream.

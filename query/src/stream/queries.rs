@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use arrow::record_batch::RecordBatch;
+use compute::source::TimeRange;
 use model::{Result, Value};
+use sql::ast::{Expr, Query, Select, TableRef, Window};
 
 use super::syntax::{all_of, any_of, call, column, pseudo, query, table_in, within};
 use super::value::integer_at;
 use super::{FittedPlan, Partitioning, Segment, StreamPlan, WindowKind};
-use crate::ast::{Expr, Query, Select, TableRef, Window};
-use crate::source::TimeRange;
 
 impl StreamPlan {
     /// `COUNT(*)`, `FIRST` and `LAST` of the timestamps of the source rows in `range`, without the stream's WHERE.

@@ -1,8 +1,9 @@
 //! Which results a change can affect, and which source rows they depend on.
 
+use compute::source::TimeRange;
+use sql::ast::Window;
+
 use super::{StreamPlan, WindowKind};
-use crate::ast::Window;
-use crate::source::TimeRange;
 
 /// Results to recompute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 
+use compute::function::{self, Category};
 use model::{Code, Error, Result};
+use sql::ast::{Expr, Fill, ObjectName, Query, Select, SetExpr, TableRef, Window, WindowDuration, walk};
 
 use super::source::Source;
-use crate::ast::{Expr, Fill, ObjectName, Query, Select, SetExpr, TableRef, Window, WindowDuration, walk};
 use crate::binder::visit::has_aggregate;
-use crate::function::{self, Category};
 
 const ON_TARGET: &str = "remove it from the stream, and use it when you query the target";
 const ONE_TABLE: &str = "a stream reads one table; create a stream for each table or step";

@@ -3,13 +3,14 @@
 //! - If the only aggregate is a selector, as in `SELECT MAX(v), ts`, other columns come from the row that it chooses.
 //! - If no such column is selected and the selector is FIRST or LAST, a window is omitted when it is NULL.
 
+use compute::function::is_aggregate;
+use compute::function::multi_row::chooses_rows;
+use sql::ast::{Expr, Select, walk};
+
 use super::outputs::Outputs;
 use super::source::Source;
 use super::syntax::all_of;
-use crate::ast::{Expr, Select, walk};
 use crate::binder::visit::{aggregate_calls, has_window_column};
-use crate::function::is_aggregate;
-use crate::function::multi_row::chooses_rows;
 
 /// Makes the rule that applies to the user's query explicit. The user wrote the first `written_keys` partition keys.
 pub(super) fn keep_selector_rules(

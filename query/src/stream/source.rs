@@ -1,11 +1,11 @@
 //! Name resolution against the source table of a stream.
 
+use compute::expr::Typed;
 use model::{Result, TableSchema};
+use sql::ast::Expr;
 
-use crate::ast::Expr;
 use crate::binder::scope::{Role, Scope};
 use crate::binder::{BindContext, Binder, Clause};
-use crate::expr::Typed;
 
 /// The table in FROM.
 pub(super) struct Source<'a> {

@@ -1,9 +1,8 @@
 //! Constructors for syntax trees.
 
+use compute::source::TimeRange;
 use model::Value;
-
-use crate::ast::{At, BinaryOp, Expr, Query, Select, SelectItem, SetExpr};
-use crate::source::TimeRange;
+use sql::ast::{At, BinaryOp, Expr, Query, Select, SelectItem, SetExpr};
 
 /// A column or tag, even if its name is that of a pseudo column.
 pub(super) fn column(name: &str) -> Expr {

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use compute::function::ColumnCast;
 use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnDef, DataType, Error, Precision, Result, TableSchema, Value, Zone};
+use sql::ast::Expr;
 
 use super::outputs::{JSON_TEXT, KeyPart, Output};
 use super::{FittedPlan, StreamPlan, TagSource};
-use crate::ast::Expr;
-use crate::function::ColumnCast;
 
 /// The tag of a target whose stream has no TAGS clause.
 const GROUP_ID: &str = "group_id";

@@ -2,10 +2,9 @@
 
 use arrow::array::Array;
 use arrow::record_batch::RecordBatch;
+use compute::error::from_datafusion;
 use datafusion::common::ScalarValue;
 use model::{Decimal, Error, Result, Value};
-
-use crate::error::from_datafusion;
 
 /// The value in one row of a result column.
 ///

@@ -7,6 +7,9 @@ use arrow::array::{ArrayRef, StringArray};
 use arrow::compute::cast;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType as Arrow, Field};
+use compute::function::{decode_udaf, decode_udf, encode_udaf, encode_udf, registered_names};
+use compute::source::{Relation, RelationKind, ScanRequest, TableChunks, TableListRequest, VnodeSource};
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF};
 use datafusion::physical_plan::SendableRecordBatchStream;
@@ -16,13 +19,10 @@ use model::{
     TableKind, TableSchema, TableUid, Version, Zone,
 };
 use regex::Regex;
+use sql::ast::{JSON_CONTAINS, JSON_MEMBER, Statement};
 
-use crate::ast::{JSON_CONTAINS, JSON_MEMBER, Statement};
 use crate::engine::{Engine, EngineSettings, block_on_collect};
-use crate::function::{decode_udaf, decode_udf, encode_udaf, encode_udf, registered_names};
 use crate::plan::{Plan, Relations, Session, plan, relations_named};
-use crate::source::{Relation, RelationKind, ScanRequest, TableChunks, TableListRequest, VnodeSource};
-use crate::tree::{PlanTree as _, Tree as _};
 
 /// Must call every registered function and produce every registered UDF.
 const CORPUS: &[&str] = &[
@@ -124,7 +124,7 @@ fn relation(name: &str) -> Relation {
 }
 
 fn planned(sql: &str, zone: &str) -> Plan {
-    let Statement::Query(query) = crate::parser::parse(sql).expect(sql) else { panic!("{sql}") };
+    let Statement::Query(query) = sql::parser::parse(sql).expect(sql) else { panic!("{sql}") };
     let mut relations = Relations::new();
     for name in relations_named(&query) {
         relations.insert(name.clone(), relation(&name.name));
@@ -164,7 +164,7 @@ impl Encoded {
         let rebuilt = (*plan.logical).clone().rewrite_up(&mut |node| {
             node.rewrite_expressions(&mut |expr| expr.rewrite_up(&mut |expr| Ok(self.rebuild_call(expr))))
         });
-        Plan { logical: crate::opaque::Opaque::new(rebuilt.unwrap().data), ..plan }
+        Plan { logical: sql::opaque::Opaque::new(rebuilt.unwrap().data), ..plan }
     }
 
     fn rebuild_call(&mut self, original: Expr) -> Transformed<Expr> {

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, BooleanArray};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
+use compute::error::from_datafusion;
+use compute::expr::physical_expr;
+use compute::session::Session;
+use compute::source::{Relation, RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::physical_expr::PhysicalExpr;
 use model::{Code, Error, Result, SqlDialect};
+use sql::ast::Expr;
 
-use crate::ast::Expr;
 use crate::binder::scope::Role;
 use crate::binder::visit::{has_aggregate, walk};
 use crate::binder::{BindContext, Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::physical_expr;
-use crate::session::Session;
-use crate::source::{Relation, RelationKind, ScanColumn};
 use crate::topic::{Parsed, TopicDefinition, parse, required};
 
 /// The condition of `AS STABLE s WHERE ..`, ready to evaluate over children.

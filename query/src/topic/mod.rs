@@ -14,19 +14,19 @@ pub use query::CompiledTopic;
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field};
+use compute::calendar::zone_text;
+use compute::expr::Ty;
+use compute::session::Session;
+use compute::source::{Relation, RelationKind, ScanColumn};
 use datafusion::common::Column;
 use model::{
     Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, SqlDialect, TableKind, TableUid, Zone,
 };
 use serde::{Deserialize, Serialize};
+use sql::ast::{CreateTopic, Expr, Query, ReloadTopic, Statement, TopicSource};
+use sql::parser::{ParseOptions, parse_with};
 
-use crate::ast::{CreateTopic, Expr, Query, ReloadTopic, Statement, TopicSource};
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind, TBNAME};
-use crate::calendar::zone_text;
-use crate::expr::Ty;
-use crate::parser::{ParseOptions, parse_with};
-use crate::session::Session;
-use crate::source::{Relation, RelationKind, ScanColumn};
 
 /// A topic as it lies in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

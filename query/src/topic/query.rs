@@ -5,21 +5,21 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
+use compute::error::from_datafusion;
+use compute::expr::physical_expr;
+use compute::function::{self, json};
+use compute::source::{RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::physical_expr::PhysicalExpr;
 use model::{Code, Error, Result, SqlDialect};
+use sql::ast::{Expr, ObjectName, Query, Select, SetExpr, StandardQuery, TableRef};
 
-use crate::ast::{Expr, ObjectName, Query, Select, SetExpr, StandardQuery, TableRef};
 use crate::binder::clauses::bind_items;
 use crate::binder::items::expand;
 use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::physical_expr;
-use crate::function::{self, json};
 use crate::plan::{OutputColumn, Relations, Session, no_table, plan};
-use crate::source::{RelationKind, ScanColumn};
 use crate::topic::{Parsed, TopicDefinition, parse, required, standard};
 
 /// A topic over a SELECT, ready to evaluate.

@@ -6,19 +6,19 @@ use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::concat;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType as Arrow, Field, Schema};
+use compute::error::from_datafusion;
+use compute::source::ScanColumn;
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::{Expr, cast};
 use datafusion::physical_expr::PhysicalExpr;
 use model::Result;
+use sql::ast::StandardQuery;
 
-use crate::ast::StandardQuery;
 use crate::binder::scope::TBNAME;
-use crate::error::from_datafusion;
 use crate::plan::{RowQuery, plan_row_query};
-use crate::source::ScanColumn;
 use crate::topic::TopicDefinition;
-use crate::tree::Tree as _;
 
 /// Plans `query` over `sources`, which are the definition's columns and then the table name.
 pub(super) fn plan(

@@ -11,6 +11,7 @@ use futures::{StreamExt as _, stream};
 use model::{Code, DnodeId, Error, Result};
 use query::ast::Statement;
 use query::distributed::is_transient;
+use query::distributed::{decode_table_list_request, encode_table_list_request};
 use query::engine::{QueryRequest, QueryStream};
 use query::memory::SCAN_ROWS;
 use query::plan::{Relations, plan, relations_named};
@@ -273,14 +274,15 @@ fn table_list_requests_survive_encoding() {
     let relation = store.relation(&table).unwrap();
     let query::source::RelationKind::Stable(stable) = &relation.kind else { panic!("not a super table") };
     let plan = query::plan::plan_delete(filter.as_ref(), &relation, &store.session).unwrap();
-    let bytes = TableListRequest { stable: stable.uid, filter: plan.children }.encode().unwrap();
+    let bytes =
+        encode_table_list_request(&TableListRequest { stable: stable.uid, filter: plan.children }).unwrap();
     let tables = relation
         .vnodes
         .iter()
-        .flat_map(|vnode| vnode.tables(TableListRequest::decode(&bytes).unwrap()).unwrap());
+        .flat_map(|vnode| vnode.tables(decode_table_list_request(&bytes).unwrap()).unwrap());
     let names: Vec<_> = tables.flat_map(Result::unwrap).map(|table| table.name.to_string()).collect();
     assert_eq!(names, ["d2", "d3"]);
     for length in 0..bytes.len() {
-        assert!(TableListRequest::decode(&bytes[..length]).is_err());
+        assert!(decode_table_list_request(&bytes[..length]).is_err());
     }
 }

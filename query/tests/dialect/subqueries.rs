@@ -168,3 +168,11 @@ fn subqueries_combine_with_joins_windows_and_sequences() {
     let sql = "SELECT v > (SELECT 2), count(*) FROM a GROUP BY v > (SELECT 2) ORDER BY 1";
     answer(&s, sql, json!([[false, 3], [true, 1]]));
 }
+
+#[test]
+fn long_aliases_are_kept_and_can_be_referenced() {
+    let long = "a".repeat(70);
+    let sql = format!("SELECT t.{long} FROM (SELECT 1 AS {long}) t ORDER BY {long}");
+    let answer = Store::with("UTC", &[]).query(&sql).unwrap();
+    assert_eq!(answer.columns[0].name, long);
+}

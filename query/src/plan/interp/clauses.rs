@@ -1,17 +1,17 @@
 //! Reads the RANGE, EVERY and FILL clauses of INTERP.
 
+use compute::expr::{Typed, all_of, binary, scalar_ticks};
+use compute::function::cast;
+use compute::operator::fill::{FillMode, Points};
+use compute::source::TimeRange;
 use datafusion::logical_expr::{Expr as DfExpr, Operator};
 use model::{Code, Error, Precision, Result, Value};
+use sql::ast::{BinaryOp, Expr, Fill, InterpRange, Select};
 
-use crate::ast::{BinaryOp, Expr, Fill, InterpRange, Select};
 use crate::binder::scope::Scope;
 use crate::binder::{Binder, Clause};
-use crate::expr::{Typed, all_of, binary, scalar_ticks};
-use crate::function::cast;
-use crate::operator::fill::{FillMode, Points};
 use crate::plan::context::Context;
 use crate::plan::fill::{Method, positive_ticks, values_mismatch};
-use crate::source::TimeRange;
 
 /// The checked clauses.
 pub(super) struct Clauses<'a> {

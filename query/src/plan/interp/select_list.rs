@@ -1,16 +1,16 @@
 //! Checks and binds what an INTERP query selects.
 
+use compute::expr::{Ty, Typed};
+use compute::function;
 use datafusion::logical_expr::Expr as DfExpr;
 use model::{Code, Error, Result};
+use sql::ast::Expr;
 
-use crate::ast::Expr;
 use crate::binder::clauses::bind_key;
 use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
 use crate::binder::visit::walk;
 use crate::binder::{Binder, Clause};
-use crate::expr::{Ty, Typed};
-use crate::function;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
 

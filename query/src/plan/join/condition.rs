@@ -1,15 +1,15 @@
 //! Finds the comparisons of primary timestamps in join conditions.
 
 use arrow_schema::DataType as Arrow;
+use compute::expr::conjuncts;
+use compute::function::kernel::base_name;
+use compute::function::time::is_shift;
 use datafusion::common::Column;
 use datafusion::logical_expr::{BinaryExpr, Expr as DfExpr, LogicalPlan, Operator};
 use model::{Code, Error, Result};
+use sql::ast::{Select, TableRef};
 
-use crate::ast::{Select, TableRef};
 use crate::binder::scope::{Scope, ScopeTable};
-use crate::expr::conjuncts;
-use crate::function::kernel::base_name;
-use crate::function::time::is_shift;
 
 /// The index of the table whose primary timestamp `expr` is, possibly truncated or in another precision. All of these
 /// keep the order of the timestamps.

@@ -1,19 +1,19 @@
 //! Plans ASOF, WINDOW and SEMI JOIN as merge joins.
 
 use arrow_schema::DataType as Arrow;
+use compute::error::from_datafusion;
+use compute::expr::{Ty, Typed, all_of, conjuncts};
+use compute::function::compare::unify;
+use compute::operator::join::{JoinSide, Keep, Matching, MergeJoin};
 use datafusion::common::Column;
 use datafusion::logical_expr::{BinaryExpr, Expr as DfExpr, ExprSchemable as _, LogicalPlan, Operator, cast};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result};
+use sql::ast::{BinaryOp, Expr, JSON_MEMBER};
 
 use super::condition::time_of;
 use super::{JoinClause, is_asof};
-use crate::ast::{BinaryOp, Expr, JSON_MEMBER};
 use crate::binder::scope::{Role, Scope, ScopeColumn, ScopeTable};
 use crate::binder::visit::walk;
-use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed, all_of, conjuncts};
-use crate::function::compare::unify;
-use crate::operator::join::{JoinSide, Keep, Matching, MergeJoin};
 use crate::plan::context::Context;
 use crate::plan::from::From;
 

@@ -3,18 +3,18 @@
 //! A condition on the driving table selects the same rows before and after the join. A condition on the other table
 //! does not: applied earlier, it would make a more distant row the match.
 
+use compute::error::from_datafusion;
+use compute::expr::all_of;
+use compute::operator::join::MergeJoin;
+use compute::operator::pushdown::time_range;
+use compute::source::TimeRange;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr as DfExpr, ExprSchemable as _, LogicalPlan, lit};
 use model::Result;
 
 use super::merge::reads_only;
-use crate::error::from_datafusion;
-use crate::expr::all_of;
-use crate::operator::join::MergeJoin;
-use crate::operator::pushdown::time_range;
 use crate::plan::build;
 use crate::plan::context::Context;
-use crate::source::TimeRange;
 
 /// If `plan` is a merge join, applies those of `conditions` that read only its driving table and removes them.
 pub(in crate::plan) fn push_into_join(

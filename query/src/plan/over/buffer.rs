@@ -7,12 +7,11 @@ use std::collections::VecDeque;
 
 use arrow::array::Array as _;
 use arrow::record_batch::RecordBatch;
+use compute::error::to_datafusion;
+use compute::expr::scalar_ticks;
+use compute::memory::Reservation;
+use compute::operator::node::{Operator, Running};
 use datafusion::common::{Result as DfResult, ScalarValue};
-
-use crate::error::to_datafusion;
-use crate::expr::scalar_ticks;
-use crate::memory::Reservation;
-use crate::operator::node::{Operator, Running};
 
 /// An estimate of the result and the state of one function for one row.
 const FUNCTION_BYTES: usize = 24;

@@ -1,16 +1,16 @@
 //! Binds ROWS and RANGE frames.
 
+use compute::expr::Typed;
+use compute::function::coerce::to_double;
+use compute::function::over::ROW_OFFSET_MAX;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{WindowFrame, WindowFrameBound, WindowFrameUnits};
 use model::{Code, DataType, Error, Precision, Result};
+use sql::ast::{Expr, Frame, FrameBound};
 
 use super::buffer::{Reach, number};
-use crate::ast::{Expr, Frame, FrameBound};
 use crate::binder::scope::Scope;
 use crate::binder::{BindContext, Binder, Clause};
-use crate::expr::Typed;
-use crate::function::coerce::to_double;
-use crate::function::over::ROW_OFFSET_MAX;
 
 /// A timestamp plus this many ticks cannot overflow.
 const TICKS_MAX: i64 = 1 << 62;

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
+use compute::function::over::Reads;
+use compute::operator::node::OperatorNode;
+use compute::operator::sequence::{FrameAggregates, FrameCall};
 use datafusion::common::Column;
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr, Window, WindowFunctionDefinition};
@@ -9,10 +13,6 @@ use model::Result;
 
 use super::buffer::{Reach, WindowBuffer};
 use super::frame::BoundFrame;
-use crate::error::from_datafusion;
-use crate::function::over::Reads;
-use crate::operator::node::OperatorNode;
-use crate::operator::sequence::{FrameAggregates, FrameCall};
 use crate::plan::build;
 
 /// A projection of keys and arguments, a sort, and a window operator.

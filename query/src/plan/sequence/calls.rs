@@ -1,16 +1,16 @@
 //! Finds and binds the calls of sequence functions.
 
+use compute::expr::{Ty, Typed};
+use compute::function::sequence::{self, SequenceCall};
+use compute::function::{self, Category};
 use datafusion::common::Column;
 use model::Result;
+use sql::ast::Expr;
 
-use crate::ast::Expr;
 use crate::binder::clauses::{BoundItem, SortKey, bind_items, bind_order};
 use crate::binder::items::Item;
 use crate::binder::visit::walk;
 use crate::binder::{Binder, Clause};
-use crate::expr::{Ty, Typed};
-use crate::function::sequence::{self, SequenceCall};
-use crate::function::{self, Category};
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
 

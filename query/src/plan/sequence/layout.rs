@@ -3,13 +3,13 @@
 use std::collections::{HashMap, HashSet};
 
 use arrow_schema::Field;
+use compute::expr::Ty;
+use compute::function::json;
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use model::Result;
 
 use crate::binder::clauses::SortKey;
-use crate::expr::Ty;
-use crate::function::json;
 use crate::plan::build;
 
 /// A projection under construction. An input column keeps its name, so the scope stays valid above the operator.

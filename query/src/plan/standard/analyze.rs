@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use compute::function::standard;
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, NullEquality, Result as DfResult};
 use datafusion::functions_window::expr_fn::row_number;
@@ -13,8 +15,6 @@ use datafusion::optimizer::Analyzer;
 use super::source::column_named;
 use super::types::TimeTypes;
 use super::{bytes, cast_names, casts, comparisons, floats, subqueries};
-use crate::function::standard;
-use crate::tree::{PlanTree as _, Tree as _};
 
 pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
     let plan = plan.rewrite_up_with_subqueries(&mut count_duplicates)?.data;

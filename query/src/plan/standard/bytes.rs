@@ -4,10 +4,10 @@ use arrow_schema::DataType as Arrow;
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, lit};
 use model::{Code, DataType, Error};
+use sql::literal::{Raw, parse_binary};
 
 use super::comparisons::literal_text;
 use super::operands::common_type_groups;
-use crate::literal::{Raw, parse_binary};
 
 /// Decodes the operands of `expr` that are cast to bytes or combined with bytes.
 pub(super) fn decode_literals(expr: &mut Expr, schema: &DFSchema) -> DfResult<()> {

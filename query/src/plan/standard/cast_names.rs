@@ -6,15 +6,15 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
+use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use model::Error;
+use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{self, Query, Value};
 
 use super::syntax::operator;
-use crate::tree::PlanTree as _;
-use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// The operator that gives `left` an alias.
 pub(super) const NAMED: &str = "NAMED";

@@ -1,11 +1,11 @@
 //! Replaces Arrow's casts and timestamp arithmetic where they differ from PostgreSQL's.
 
 use arrow_schema::{DataType as Arrow, TimeUnit};
+use compute::function::conversion::{Target, instant_type};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, cast};
 
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
-use crate::function::conversion::{Target, instant_type};
 
 /// Corrects what the user wrote, before type coercion adds casts of its own.
 pub(super) fn before_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) -> Expr {

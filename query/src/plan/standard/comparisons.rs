@@ -4,12 +4,12 @@
 //! compare intervals field by field. Operands of different types are compared as nanoseconds instead.
 
 use arrow_schema::DataType as Arrow;
+use compute::function::conversion::time::{parse_instant, unit_ns};
+use compute::function::conversion::{INTERVAL, Target};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast, lit};
 
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
-use crate::function::conversion::time::{parse_instant, unit_ns};
-use crate::function::conversion::{INTERVAL, Target};
 
 /// The value of a string literal.
 pub(super) fn literal_text(expr: &Expr) -> Option<&str> {

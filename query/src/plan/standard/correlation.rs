@@ -3,13 +3,13 @@
 //! DataFusion turns a scalar subquery into a join only if it is correlated by equalities. Here the subquery is joined
 //! with the distinct values of the outer columns, which it compares with instead, and is correlated by their equality.
 
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, LogicalPlanBuilder, Operator};
 
 use super::subqueries::check_size;
-use crate::tree::Tree as _;
 
 const VALUES: &str = "outer#values";
 

@@ -5,16 +5,16 @@
 
 use std::sync::LazyLock;
 
+use compute::error::{from_datafusion, plain_text};
+use compute::function;
 use datafusion::common::{Column, DataFusionError, SchemaError};
 use model::{Code, Error, Place};
 use regex::Regex;
+use sql::ast::StandardQuery;
+use sql::visitor::{Node, for_each_expr};
 use sqlparser::ast::{Expr, Spanned as _};
 
 use super::names::{folded, folded_parts, shown_name};
-use crate::ast::StandardQuery;
-use crate::error::{from_datafusion, plain_text};
-use crate::function;
-use crate::visitor::{Node, for_each_expr};
 
 pub(super) const DIALECT: &str =
     "this belongs to the TDengine dialect: run SET sql_dialect = 'tdengine' first";

@@ -1,16 +1,15 @@
 //! Corrects how DataFusion's windows treat floats.
 
 use arrow_schema::DataType;
+use compute::function::comoments::statistic;
+use compute::function::over::Sliding;
+use compute::signed_zeros::unify;
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan};
-
-use crate::function::comoments::statistic;
-use crate::function::over::Sliding;
-use crate::signed_zeros::unify;
-use crate::tree::{PlanTree as _, Tree as _};
 
 /// `plan` must be optimized already, so that arguments have their final types.
 pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> {

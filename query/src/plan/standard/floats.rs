@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use arrow_schema::DataType as Arrow;
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result as DfResult};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, Union, cast};
 
 use super::operands::common_type_groups;
-use crate::tree::Tree as _;
 
 /// The widest float among `types`.
 fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {

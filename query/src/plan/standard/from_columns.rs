@@ -3,6 +3,7 @@
 //! USING and NATURAL become ON here, because DataFusion does not merge the join columns of an outer join.
 
 use model::{Code, Error, Result};
+use sql::ast::span_place;
 use sqlparser::ast::{
     BinaryOperator, Expr, Ident, JoinConstraint, JoinOperator, SelectItem, SetExpr, Spanned as _, TableAlias,
     TableAliasColumnDef, TableFactor, TableWithJoins, Value,
@@ -11,7 +12,6 @@ use sqlparser::ast::{
 use super::names::{folded, folded_parts, quoted};
 use super::source::Source;
 use super::syntax::{binary, call};
-use crate::ast::span_place;
 
 /// A column and the expression that refers to it.
 #[derive(Clone)]

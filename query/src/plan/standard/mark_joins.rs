@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
-
-use crate::tree::{PlanTree as _, Tree as _};
 
 /// Replaces each such subquery with the column of a mark join. Must run after ANY and ALL have become EXISTS.
 #[derive(Debug)]

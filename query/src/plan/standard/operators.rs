@@ -1,6 +1,9 @@
 //! Operators whose result type in PostgreSQL differs from DataFusion's.
 
 use arrow_schema::DataType as Arrow;
+use compute::error::to_datafusion;
+use compute::function::conversion::time::parse_instant;
+use compute::function::conversion::{Conversion, INTERVAL, Target};
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
@@ -10,9 +13,6 @@ use sqlparser::ast::BinaryOperator as Op;
 use super::cast_names;
 use super::comparisons::literal_text;
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
-use crate::error::to_datafusion;
-use crate::function::conversion::time::parse_instant;
-use crate::function::conversion::{Conversion, INTERVAL, Target};
 
 // Syntax whose meaning depends on types is rewritten to these operators: only their planning can see the schema.
 /// `left AT TIME ZONE right`.

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, SchemaRef};
+use compute::error::to_datafusion;
+use compute::function::standard;
+use compute::session::Session;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::{Result as DfResult, TableReference};
 use datafusion::datasource::cte_worktable::CteWorkTable;
@@ -15,9 +18,6 @@ use super::operators::Operators;
 use super::series;
 use super::source::Source;
 use super::types::TimeTypes;
-use crate::error::to_datafusion;
-use crate::function::standard;
-use crate::session::Session;
 
 pub(super) struct Provider<'a> {
     sources: &'a [Source],

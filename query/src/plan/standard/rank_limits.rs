@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType, SortOptions};
+use compute::function::selector::is_number;
+use compute::operator::node::OperatorNode;
+use compute::operator::rank_limit::RankLimit;
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Column, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Window};
-
-use crate::function::selector::is_number;
-use crate::operator::node::OperatorNode;
-use crate::operator::rank_limit::RankLimit;
-use crate::tree::{PlanTree as _, Tree as _};
 
 /// With a larger N, a batch loses too few rows.
 const ROWS_MAX: usize = 500;

@@ -1,6 +1,7 @@
 //! Converts result columns to our data types.
 
 use arrow_schema::DataType as Arrow;
+use compute::function::conversion::{Target, of_udf};
 use datafusion::logical_expr::{Expr, LogicalPlan, cast};
 use model::{DataType, Result, VARCHAR_BYTES_MAX};
 
@@ -8,7 +9,6 @@ use super::lineage::origin;
 use super::names::shown_name;
 use super::source::Source;
 use super::types::TimeTypes;
-use crate::function::conversion::{Target, of_udf};
 use crate::plan::OutputColumn;
 
 const LONGEST_TEXT: DataType = DataType::Varchar(VARCHAR_BYTES_MAX);

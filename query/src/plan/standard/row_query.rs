@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Schema, SchemaRef};
+use compute::function::conversion::Target;
+use compute::session::Session;
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::logical_plan::builder::LogicalTableSource;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use model::{Code, Error, Result};
+use sql::ast::StandardQuery;
 
 use super::analyze::simplify;
 use super::source::{Source, SourceColumn, column_named, zoned};
 use super::types::{TimeTypes, precision_of};
 use super::{logical_plan, result, standard_error};
-use crate::ast::StandardQuery;
-use crate::function::conversion::Target;
 use crate::plan::OutputColumn;
-use crate::session::Session;
-use crate::tree::Tree as _;
 
 /// A query that works on each row separately. Its expressions read unqualified columns in their storage types.
 #[derive(Debug)]

@@ -6,6 +6,8 @@ use std::collections::HashSet;
 use std::ops::ControlFlow;
 
 use model::{Code, Error, Result};
+use sql::ast::span_place;
+use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{
     Distinct, Expr, OrderByKind, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr,
     Spanned as _, Value, WildcardAdditionalOptions,
@@ -14,8 +16,6 @@ use sqlparser::ast::{
 use super::from_columns::{Cte, FromColumns, Named, output_names, rename, selected_names};
 use super::names::{default_name, folded, folded_parts, numbered, quoted, shown_name, unique_name};
 use super::source::Source;
-use crate::ast::span_place;
-use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// The most columns in one select list. Repeating `*` in nested queries multiplies them.
 const COLUMNS_MAX: usize = 8192;

@@ -5,11 +5,10 @@
 
 use std::sync::Arc;
 
+use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{JoinType, Result as DfResult};
 use datafusion::logical_expr::{Aggregate, Expr, Join, LogicalPlan};
-
-use crate::tree::PlanTree as _;
 
 /// `plan` must be optimized already, so that subqueries are joins and return only their keys.
 pub(super) fn deduplicate_semi_joins(plan: LogicalPlan) -> DfResult<LogicalPlan> {

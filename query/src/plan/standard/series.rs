@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field, Schema, TimeUnit};
+use compute::error::to_datafusion;
+use compute::expr::Typed;
+use compute::function::conversion::{INTERVAL, instant_type};
+use compute::tree::Tree as _;
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
 use datafusion::datasource::provider_as_source;
 use datafusion::functions_table::generate_series::{GenSeriesArgs, GenerateSeriesTable};
@@ -13,10 +17,6 @@ use model::{Code, Error, Precision};
 
 use super::analyze::{analyze, simplify};
 use super::types::TimeTypes;
-use crate::error::to_datafusion;
-use crate::expr::Typed;
-use crate::function::conversion::{INTERVAL, instant_type};
-use crate::tree::Tree as _;
 
 pub(super) const NAME: &str = "generate_series";
 

@@ -3,25 +3,24 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field, Schema};
+use compute::calendar::zone_text;
+use compute::expr::Typed;
+use compute::function::conversion::{Conversion, Target};
+use compute::function::json;
+use compute::operator::scan::{Reading, VnodeTable};
+use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result as DfResult};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::logical_plan::builder::LogicalTableSource;
 use datafusion::logical_expr::{Expr, LogicalPlan, SubqueryAlias, TableScan, TableSource};
 use model::{DataType, Precision, Result, Zone};
-
-use crate::ast::{ObjectName, StandardQuery};
-use crate::binder::scope::{Role, ScopeTable, SourceKind};
-use crate::calendar::zone_text;
-use crate::expr::Typed;
-use crate::function::conversion::{Conversion, Target};
-use crate::function::json;
-use crate::operator::scan::{Reading, VnodeTable};
-use crate::plan::context::Context;
-use crate::plan::{build, from};
+use sql::ast::{ObjectName, StandardQuery};
 
 use super::names::unique_name;
-use crate::tree::PlanTree as _;
+use crate::binder::scope::{Role, ScopeTable, SourceKind};
+use crate::plan::context::Context;
+use crate::plan::{build, from};
 
 /// Plans a view or system table.
 pub(super) type PlanNamed = fn(&Context<'_>, &ObjectName) -> Result<from::From>;

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use compute::error::to_datafusion;
+use compute::expr::binary;
+use compute::function::conversion::Target;
+use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::functions_aggregate::expr_fn::{count, first_value};
@@ -16,10 +20,6 @@ use model::Error;
 
 use super::correlation::correlate_by_equality;
 use super::types::TimeTypes;
-use crate::error::to_datafusion;
-use crate::expr::binary;
-use crate::function::conversion::Target;
-use crate::tree::{PlanTree as _, Tree as _};
 
 /// The most operators in a subquery that is planned several times. Nesting such subqueries multiplies them.
 const REPEATED_OPERATORS_MAX: usize = 300;

@@ -2,7 +2,9 @@
 
 use std::ops::ControlFlow;
 
+use compute::session::Session;
 use model::{Error, Precision, Result, Zone, format_timestamp};
+use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{
     BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo,
@@ -13,8 +15,6 @@ use super::names::folded_parts;
 use super::operators::{AT_TIME_ZONE, NEGATE, TYPED_AS};
 use super::types::TimeTypes;
 use super::{intervals, patterns};
-use crate::session::Session;
-use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// The longest argument that is copied for its type. Copies of nested calls would multiply.
 const COPIED_BYTES_MAX: usize = 200;

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field, FieldRef};
+use compute::calendar::zone_text;
+use compute::function::conversion::{Conversion, Target, instant_type};
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
 use datafusion::logical_expr::planner::TypePlanner;
 use model::{Precision, Zone, arrow_unit};
 use sqlparser::ast::{DataType as Sql, ExactNumberInfo, TimezoneInfo};
-
-use crate::calendar::zone_text;
-use crate::function::conversion::{Conversion, Target, instant_type};
 
 /// What the time types of one query depend on.
 #[derive(Clone, Copy, Debug)]

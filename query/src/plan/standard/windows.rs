@@ -4,6 +4,10 @@
 use std::sync::Arc;
 
 use arrow_schema::{Field, Schema};
+use compute::operator::aggregate::PartitionAggregates;
+use compute::operator::node::{Operator, OperatorNode};
+use compute::operator::sequence::{FrameAggregates, FrameCall, Shift};
+use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
@@ -14,11 +18,6 @@ use datafusion::physical_expr::aggregate::AggregateExprBuilder;
 use datafusion::physical_expr::{PhysicalExpr, expressions};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datafusion::physical_plan::empty::EmptyExec;
-
-use crate::operator::aggregate::PartitionAggregates;
-use crate::operator::node::{Operator, OperatorNode};
-use crate::operator::sequence::{FrameAggregates, FrameCall, Shift};
-use crate::tree::PlanTree as _;
 
 /// Aggregates whose results do not depend on the order of rows.
 const UNORDERED: [&str; 10] =

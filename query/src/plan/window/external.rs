@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
+use compute::expr::{Ty, Typed};
+use compute::function::cast::rescaled;
+use compute::operator::node::OperatorNode;
+use compute::operator::window::{AssignWindows, Rule};
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, Union, lit};
 use model::{Code, Error, Result};
+use sql::ast::{Expr, Query, SelectItem, SetExpr, Window};
 
 use super::rows::SortedRows;
 use super::{named, output_exprs, pseudo_columns};
-use crate::ast::{Expr, Query, SelectItem, SetExpr, Window};
 use crate::binder::groups::{Groups, Key, WindowColumns};
 use crate::binder::visit::walk;
-use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed};
-use crate::function::cast::rescaled;
-use crate::operator::node::OperatorNode;
-use crate::operator::window::{AssignWindows, Rule};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;

@@ -1,23 +1,23 @@
 //! Plans the windows that an operator numbers: SESSION, STATE_WINDOW, EVENT_WINDOW, COUNT_WINDOW and EXTERNAL_WINDOW.
 
+use compute::error::from_datafusion;
+use compute::expr::{Typed, all_of, binary};
+use compute::function::cast::ticks;
+use compute::function::compare::compare;
+use compute::function::conditional::any_not_null;
+use compute::operator::window::{AssignWindows, Extend, Rule};
 use datafusion::functions_aggregate::expr_fn as df;
 use datafusion::logical_expr::{Expr as DfExpr, Operator, cast, lit, when};
 use model::{Code, Error, Precision, Result};
+use sql::ast::{Expr, TrueFor, Window, WindowDuration};
 
 use super::external::ExternalWindows;
 use super::ordered::OrderedCalls;
 use super::rows::SortedRows;
 use super::{PlannedWindow, named, pseudo_columns};
-use crate::ast::{Expr, TrueFor, Window, WindowDuration};
 use crate::binder::groups::{Groups, Key, WindowColumns};
 use crate::binder::scope::{Role, SourceKind};
 use crate::binder::{Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::{Typed, all_of, binary};
-use crate::function::cast::ticks;
-use crate::function::compare::compare;
-use crate::function::conditional::any_not_null;
-use crate::operator::window::{AssignWindows, Extend, Rule};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;

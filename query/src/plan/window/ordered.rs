@@ -1,20 +1,20 @@
 //! Plans TWA, IRATE, LEASTSQUARES, and ELAPSED in windows.
 
+use compute::expr::Typed;
+use compute::function;
+use compute::function::cast::ticks;
+use compute::function::ordered::{OrderedCall, summarize};
+use compute::operator::window::neighbors::{EqualTimes, Neighbors, Series};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use model::{Code, Error, Result};
+use sql::ast::Expr;
 
 use super::rows::SortedRows;
 use super::{named, output_exprs};
-use crate::ast::Expr;
 use crate::binder::groups::Groups;
 use crate::binder::scope::Scope;
 use crate::binder::visit::{aggregate_calls, walk};
 use crate::binder::{Binder, Clause};
-use crate::expr::Typed;
-use crate::function;
-use crate::function::cast::ticks;
-use crate::function::ordered::{OrderedCall, summarize};
-use crate::operator::window::neighbors::{EqualTimes, Neighbors, Series};
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
 

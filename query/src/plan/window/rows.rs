@@ -3,19 +3,19 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use compute::error::from_datafusion;
+use compute::expr::Typed;
+use compute::operator::node::{Operator, OperatorNode};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use model::{Error, Result};
+use sql::ast::Expr;
 
 use super::output_exprs;
-use crate::ast::Expr;
 use crate::binder::groups::Groups;
 use crate::binder::items::ItemSource;
 use crate::binder::visit::walk;
 use crate::binder::{Binder, Clause};
-use crate::error::from_datafusion;
-use crate::expr::Typed;
-use crate::operator::node::{Operator, OperatorNode};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;

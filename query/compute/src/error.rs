@@ -1,0 +1,114 @@
+//! Conversion between our errors and those of DataFusion.
+
+use std::sync::LazyLock;
+
+use arrow_schema::ArrowError;
+use datafusion::common::DataFusionError;
+use model::{Code, Error};
+use regex::Regex;
+
+const CHECK_VALUES: &str = "check the values and the arguments in the query";
+
+/// Patterns in DataFusion's messages, and what replaces them.
+const REPLACEMENTS: &[(&str, &str)] = &[
+    (r"(?s)(\n|\. You might need|\.? This issue was likely).*", ""),
+    (r"(Error during planning|Execution error|Internal error|Arrow error|Cast error|sql parser error): ", ""),
+    (r"\u{2063}#\d+", ""),
+    (r#"\b(?:U?Int\d+|Float\d+|Boolean|Utf8)\(("[^"]*"|[-\w.]+)\)"#, "$1"),
+    (r"Dictionary\(Int32, Utf8\)|\b(Large)?Utf8(View)?\b", "text"),
+    (r#"Timestamp\(\w+, "[^"]*"\)"#, "timestamptz"),
+    (r"Timestamp\(\w+\)", "timestamp"),
+    (r"(Interval|Duration)\(\w+\)", "interval"),
+    (r"Time(32|64)\(\w+\)", "time"),
+    (r"\bDate(32|64)\b", "date"),
+    (r"\bDecimal(128|256)", "decimal"),
+    (r"\bFloat32\b", "real"),
+    (r"\bFloat64\b", "double precision"),
+    (r"\bUInt(\d+)\b", "Int$1 unsigned"),
+    (r"\bInt8\b", "tinyint"),
+    (r"\bInt16\b", "smallint"),
+    (r"\bInt32\b", "integer"),
+    (r"\bInt64\b", "bigint"),
+    (r"\bBoolean\b", "boolean"),
+];
+
+/// Converts a DataFusion error. One of our errors that passed through DataFusion comes back unchanged.
+#[must_use]
+pub fn from_datafusion(error: DataFusionError) -> Error {
+    if let Some(ours) = wrapped_in_io(error.find_root()) {
+        return ours.clone();
+    }
+    match error.find_root() {
+        DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
+            Some(ours) => ours.clone(),
+            None => Error::internal(&error),
+        },
+        DataFusionError::ArrowError(inner, _) => data_error(inner).unwrap_or_else(|| Error::internal(&error)),
+        DataFusionError::Execution(text) => {
+            Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES)
+        }
+        DataFusionError::NotImplemented(text) => Error::not_supported(plain_text(text)),
+        DataFusionError::ResourcesExhausted(text) => {
+            Error::with(Code::OutOfMemory, format_args!("running queries exceed query_memory_bytes: {text}"))
+        }
+        _ => Error::internal(&error),
+    }
+}
+
+/// Our error, if it has passed through [`std::io::Write`], as that of a spill file does.
+fn wrapped_in_io(error: &DataFusionError) -> Option<&Error> {
+    let io = match error {
+        DataFusionError::IoError(io) => io,
+        DataFusionError::ArrowError(inner, _) => match &**inner {
+            ArrowError::IoError(_, io) => io,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    io.get_ref()?.downcast_ref()
+}
+
+/// The error for a value that an Arrow kernel refuses.
+fn data_error(error: &ArrowError) -> Option<Error> {
+    Some(match error {
+        ArrowError::DivideByZero => Error::of(Code::DivisionByZero),
+        ArrowError::ArithmeticOverflow(text) => Error::with(Code::ValueOutOfRange, plain_text(text)),
+        ArrowError::CastError(text) | ArrowError::ParseError(text) => {
+            Error::with(Code::WrongValueType, plain_text(text))
+                .hint("use a type that holds the value, or TRY_CAST to get NULL instead")
+        }
+        // Arrow has no kind of its own for a decimal that exceeds its precision.
+        ArrowError::InvalidArgumentError(text) if text.contains("to store in a Decimal") => {
+            Error::with(Code::DecimalOverflow, plain_text(text))
+        }
+        ArrowError::InvalidArgumentError(text) if text.contains("non UTF-8") => {
+            Error::with(Code::WrongValueType, "bytes that are not UTF-8 cannot be used as text")
+                .hint("compare them as bytes, or use TRY_CAST(value AS text) to get NULL instead")
+        }
+        ArrowError::ComputeError(text) => {
+            Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES)
+        }
+        ArrowError::NotYetImplemented(text) => Error::not_supported(plain_text(text)),
+        ArrowError::OffsetOverflowError(_) => Error::with(
+            Code::OutOfMemory,
+            "a step of the query holds more than 2 GiB of one text or binary column",
+        )
+        .hint("read fewer rows, or a part of each value"),
+        _ => return None,
+    })
+}
+
+/// The first line of a message of DataFusion or Arrow, with SQL's names for types.
+pub fn plain_text(message: &str) -> String {
+    static PATTERNS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
+        REPLACEMENTS.iter().filter_map(|(pattern, with)| Some((Regex::new(pattern).ok()?, *with))).collect()
+    });
+    PATTERNS
+        .iter()
+        .fold(message.to_owned(), |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
+}
+
+/// Wraps an error so that it passes through DataFusion.
+pub fn to_datafusion(error: Error) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}

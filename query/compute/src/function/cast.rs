@@ -1,0 +1,287 @@
+//! CAST, which never fails on bad data: numbers wrap, text gives the number it begins with, bad times are the epoch.
+//! The exception is a value that overflows a DECIMAL.
+
+use std::fmt::{Display, Write as _};
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray, Float64Array, Int64Array,
+    PrimitiveArray, StringArray, StringBuilder,
+};
+use arrow::datatypes::{
+    Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type,
+    UInt16Type, UInt32Type, UInt64Type,
+};
+use arrow_schema::DataType as Arrow;
+use datafusion::common::{Result as DfResult, ScalarValue};
+use model::{Code, DataType, Decimal, Error, Precision, Result, Zone};
+use sql::literal::{Raw, parse_binary};
+
+use super::kernel::Kernel;
+use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
+use super::registry::Registry;
+use super::string::bytes_max;
+use super::vector::{bits, text, widen};
+use super::{blob, decimal};
+use crate::calendar::Calendar;
+use crate::expr::{Ty, Typed, scalar_ticks, timestamp_scalar};
+
+const CAST: Kernel<(DataType, Calendar)> =
+    Kernel::new("cast", |&(to, calendar), args| convert(args.array(0)?, to, calendar));
+
+const RESCALE: Kernel<(Precision, Precision)> = Kernel::new("rescale", |&(from, to), args| {
+    let ticks: Int64Array = args.integers(0)?.unary(|t| from.convert(t, to));
+    args.cast_to_result(&ticks)
+});
+
+/// The parameter is the length to cut to.
+const TEXT_BYTES: Kernel<u16> = Kernel::new("text_bytes", |&length, args| {
+    args.map_strings::<BinaryArray, _>(|text| text.as_bytes().get(..text.len().min(length.into())))
+});
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kernel(CAST);
+    registry.kernel(RESCALE);
+    registry.kernel(TEXT_BYTES);
+}
+
+/// `CAST(value AS to)` as written in a query. Only a VARCHAR can become a VARBINARY, and its bytes are taken as they are.
+pub fn explicit(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
+    match (value.ty.data, to.data) {
+        (Some(DataType::Blob), _) | (Some(_), Some(DataType::Blob)) => blob::cast(value, to),
+        (Some(DataType::Varchar(source)), Some(DataType::Varbinary(length))) => {
+            let length = if length == 0 { source.max(1) } else { length };
+            TEXT_BYTES.call(length, Ty::plain(DataType::Varbinary(length)), vec![value.expr]).folded()
+        }
+        (Some(_), _) if to.is_binary() => Err(not_castable()),
+        _ if to.is_json() => Err(not_castable()),
+        _ => cast(value, to, zone),
+    }
+}
+
+/// `value` as `to`. A VARCHAR or NCHAR of length 0 takes the length of its source.
+pub fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
+    let Some(target) = to.data else { return Ok(value) };
+    if value.ty.is_null() {
+        let null = ScalarValue::try_from(&to.arrow()).unwrap_or(ScalarValue::Null);
+        return Ok(Typed::literal(null, to));
+    }
+    let from = value.ty;
+    if to.is_binary() {
+        return to_binary(value, to);
+    }
+    if from.is_binary() || from.is_json() || to.is_json() {
+        return Err(not_castable());
+    }
+    if to.is_decimal() {
+        return decimal::convert::to_decimal(value, to);
+    }
+    if from.is_timestamp() && to.is_timestamp() {
+        return rescaled(value, to.precision);
+    }
+    let target = match target {
+        DataType::Varchar(0) if from.is_string() => DataType::Varchar(bytes_max(from).max(1)),
+        DataType::Varchar(0) => DataType::Varchar(text_length(from)),
+        DataType::NChar(0) => DataType::NChar(text_length(from)),
+        target => target,
+    };
+    let to = Ty::of(target, to.precision);
+    if lossless(from, target) {
+        return value.arrow_cast(target);
+    }
+    CAST.call((target, Calendar { precision: to.precision, zone }), to, vec![value.expr]).folded()
+}
+
+/// `value` as VARBINARY, BLOB or GEOMETRY: a value of that type, or a text constant, which is read as INSERT reads it.
+pub(crate) fn to_binary(value: Typed, to: Ty) -> Result<Typed> {
+    let is_geometry = |ty: Ty| matches!(ty.data, Some(DataType::Geometry(_)));
+    if value.ty.is_binary() && is_geometry(value.ty) == is_geometry(to) {
+        return Ok(Typed::new(value.expr, to));
+    }
+    let text = value.text().ok_or_else(not_castable)?;
+    let raw = if value.hex { Raw::Hex(text) } else { Raw::Quoted(text) };
+    let widest = match to.declared() {
+        DataType::Geometry(_) => DataType::Geometry(u16::MAX),
+        DataType::Blob => DataType::Blob,
+        _ => DataType::Varbinary(u16::MAX),
+    };
+    let bytes = parse_binary(widest, raw).map_err(|misfit| misfit.into_error(text, "a string constant"))?;
+    Ok(Typed::literal(ScalarValue::Binary(Some(bytes)), to))
+}
+
+/// Ticks of a TIMESTAMP as BIGINT.
+pub fn ticks(value: Typed) -> Result<Typed> {
+    value.arrow_cast(DataType::BigInt)
+}
+
+/// The same instant in ticks of `to`.
+pub fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
+    let from = value.ty.precision;
+    if from == to {
+        return Ok(value);
+    }
+    let ty = Ty::of(DataType::Timestamp, to);
+    if let Some(constant) = value.constant() {
+        let ticks = scalar_ticks(constant).map(|t| from.convert(t, to));
+        return Ok(Typed::literal(timestamp_scalar(ticks, to), ty));
+    }
+    let timeline = value.timeline;
+    Ok(Typed { timeline, ..RESCALE.call((from, to), ty, vec![ticks(value)?.expr]) })
+}
+
+fn not_castable() -> Error {
+    Error::of(Code::ParameterType)
+        .hint("GEOMETRY and JSON have no casts; VARBINARY and BLOB need an explicit CAST, from VARCHAR or each other; \
+               for the text of a VARBINARY, write CAST(CAST(x AS BLOB) AS VARCHAR(n))")
+}
+
+fn text_length(from: Ty) -> u16 {
+    match from.declared() {
+        DataType::Varchar(n) | DataType::NChar(n) => n.max(1),
+        _ => 64,
+    }
+}
+
+/// Whether Arrow's own cast gives the same answer.
+fn lossless(from: Ty, to: DataType) -> bool {
+    let Some(source) = from.data else { return false };
+    match (source, to) {
+        (a, b) if a == b => true,
+        (DataType::Varchar(a) | DataType::NChar(a), DataType::Varchar(b)) => {
+            // An NCHAR character takes up to four bytes.
+            let bytes = if matches!(source, DataType::NChar(_)) { u32::from(a) * 4 } else { u32::from(a) };
+            bytes <= u32::from(b)
+        }
+        (DataType::Varchar(a) | DataType::NChar(a), DataType::NChar(b)) => a <= b,
+        (a, DataType::Double) => a.is_numeric() && !a.is_decimal(),
+        (a, DataType::BigInt) => (a.is_integer() && a != DataType::UBigInt) || a == DataType::Timestamp,
+        (DataType::UTinyInt | DataType::USmallInt | DataType::UInt, DataType::UBigInt) => true,
+        _ => false,
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "integers wrap by the dialect's rule")]
+fn convert(array: &ArrayRef, to: DataType, calendar: Calendar) -> DfResult<ArrayRef> {
+    Ok(match to {
+        DataType::Bool => Arc::new(to_bool(array)?),
+        DataType::TinyInt => wrapped::<Int8Type>(array, |v| v as i8)?,
+        DataType::SmallInt => wrapped::<Int16Type>(array, |v| v as i16)?,
+        DataType::Int => wrapped::<Int32Type>(array, |v| v as i32)?,
+        DataType::BigInt => wrapped::<Int64Type>(array, |v| v)?,
+        DataType::UTinyInt => wrapped::<UInt8Type>(array, |v| v as u8)?,
+        DataType::USmallInt => wrapped::<UInt16Type>(array, |v| v as u16)?,
+        DataType::UInt => wrapped::<UInt32Type>(array, |v| v as u32)?,
+        DataType::UBigInt => to_unsigned(array)?,
+        DataType::Float => Arc::new(to_double(array)?.unary::<_, Float32Type>(|v| v as f32)),
+        DataType::Double => Arc::new(to_double(array)?),
+        DataType::Timestamp => to_timestamp(array, calendar.precision, calendar.zone)?,
+        target @ (DataType::Varchar(_) | DataType::NChar(_)) => Arc::new(to_text(array, target)?),
+        other => return datafusion::common::not_impl_err!("CAST AS {other}"),
+    })
+}
+
+fn wrapped<T: ArrowPrimitiveType>(array: &ArrayRef, narrow: impl Fn(i64) -> T::Native) -> DfResult<ArrayRef> {
+    Ok(Arc::new(to_integer(array)?.unary::<_, T>(narrow)))
+}
+
+/// 64 bits of an integer of either sign: floats lose their fraction, text gives the integer that it begins with.
+#[expect(clippy::cast_possible_truncation, reason = "a float beyond 64 bits is clipped")]
+fn to_integer(array: &ArrayRef) -> DfResult<Int64Array> {
+    Ok(match array.data_type() {
+        Arrow::Utf8 => Int64Array::from_unary(array.as_string::<i32>(), prefix_integer),
+        Arrow::Boolean => Int64Array::from_unary(array.as_boolean(), i64::from),
+        Arrow::Float32 | Arrow::Float64 => to_double(array)?.unary(|v| v as i64),
+        Arrow::UInt64 => array.as_primitive::<UInt64Type>().unary(u64::cast_signed),
+        Arrow::Decimal128(..) => decimal::convert::integers(array)?,
+        _ => widen::cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone(),
+    })
+}
+
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "wraps by the dialect's rule")]
+fn to_unsigned(array: &ArrayRef) -> DfResult<ArrayRef> {
+    let values: PrimitiveArray<UInt64Type> = match array.data_type() {
+        Arrow::Utf8 => PrimitiveArray::from_unary(array.as_string::<i32>(), prefix_unsigned),
+        Arrow::Float32 | Arrow::Float64 => {
+            to_double(array)?.unary(|v| if v < 0.0 { (v as i64).cast_unsigned() } else { v as u64 })
+        }
+        _ => to_integer(array)?.unary(i64::cast_unsigned),
+    };
+    Ok(Arc::new(values))
+}
+
+fn to_double(array: &ArrayRef) -> DfResult<Float64Array> {
+    Ok(match array.data_type() {
+        Arrow::Utf8 => Float64Array::from_unary(array.as_string::<i32>(), prefix_double),
+        Arrow::Boolean | Arrow::Timestamp(..) => to_integer(array)?.unary(|v| v as f64),
+        Arrow::Decimal128(..) => decimal::convert::doubles(array)?,
+        _ => widen::cast(array, &Arrow::Float64)?.as_primitive::<Float64Type>().clone(),
+    })
+}
+
+fn to_bool(array: &ArrayRef) -> DfResult<BooleanArray> {
+    if let Some(texts) = array.as_string_opt::<i32>() {
+        let truth = |text: &str| text.eq_ignore_ascii_case("true") || prefix_double(text) != 0.0;
+        return Ok(BooleanArray::from_unary(texts, truth));
+    }
+    let doubles = to_double(array)?;
+    Ok(BooleanArray::new(bits::pack(doubles.values(), |v| v != 0.0), doubles.nulls().cloned()))
+}
+
+fn to_timestamp(array: &ArrayRef, precision: Precision, zone: Zone) -> DfResult<ArrayRef> {
+    let ticks = match array.as_string_opt::<i32>() {
+        Some(texts) => Int64Array::from_unary(texts, |text| parse_time(text, precision, zone).unwrap_or(0)),
+        None => to_integer(array)?,
+    };
+    Ok(arrow::compute::cast(&ticks, &DataType::Timestamp.arrow(precision))?)
+}
+
+/// Reads a time literal. In casts and function arguments, the year may have fewer than four digits.
+pub(super) fn parse_time(text: &str, precision: Precision, zone: Zone) -> Option<i64> {
+    model::parse_timestamp(text, precision, zone).or_else(|| {
+        let (year, rest) = text.trim_start_matches(' ').split_once('-')?;
+        let is_short = (1..4).contains(&year.len());
+        is_short.then(|| model::parse_timestamp(&format!("{year:0>4}-{rest}"), precision, zone))?
+    })
+}
+
+fn to_text(array: &ArrayRef, target: DataType) -> DfResult<StringArray> {
+    Ok(match array.data_type() {
+        Arrow::Utf8 => text::map_parts(array.as_string(), |text| fitting(text, target))?,
+        Arrow::Boolean => printed(array.as_boolean().iter(), target),
+        Arrow::Float32 | Arrow::Float64 => {
+            let digits = if *array.data_type() == Arrow::Float32 { 6 } else { 15 };
+            printed(to_double(array)?.iter().map(|v| Some(general(v?, digits))), target)
+        }
+        Arrow::UInt64 => printed(array.as_primitive::<UInt64Type>().iter(), target),
+        Arrow::Decimal128(_, scale) => {
+            let decimal = |unscaled| Decimal { unscaled, scale: scale.cast_unsigned() };
+            printed(array.as_primitive::<Decimal128Type>().iter().map(|v| v.map(decimal)), target)
+        }
+        _ => printed(to_integer(array)?.iter(), target),
+    })
+}
+
+fn printed(values: impl Iterator<Item = Option<impl Display>>, target: DataType) -> StringArray {
+    let (mut texts, mut text) = (StringBuilder::new(), String::new());
+    for value in values {
+        text.clear();
+        let written = value.and_then(|value| write!(text, "{value}").ok());
+        texts.append_option(written.map(|()| fitting(&text, target)));
+    }
+    texts.finish()
+}
+
+/// The part of `text` that fits the declared length; a character that would be split is dropped.
+fn fitting(text: &str, target: DataType) -> &str {
+    match target {
+        DataType::Varchar(n) => text.split_at(text.floor_char_boundary(n.into())).0,
+        DataType::NChar(n) => text::split(text, n.into()).0,
+        _ => text,
+    }
+}
+
+/// Cuts to the declared length.
+pub(crate) fn cut(mut text: String, target: DataType) -> String {
+    text.truncate(fitting(&text, target).len());
+    text
+}

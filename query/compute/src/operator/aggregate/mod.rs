@@ -1,0 +1,21 @@
+//! Optimizer rules that replace DataFusion's aggregation with one that uses the storage layout.
+
+mod block_sums;
+mod exec;
+mod latest_rows;
+mod lineage;
+mod per_vnode;
+mod rewrite;
+mod run_length;
+mod scan_pushdown;
+mod strategy_kind;
+mod union_pushdown;
+
+pub(crate) use lineage::non_null_operand;
+pub use per_vnode::FINALIZE_PER_VNODE;
+pub(crate) use rewrite::reads_unordered_rows;
+pub use run_length::{PartitionAggregates, RUN_LENGTH};
+pub(crate) use run_length::{decoded, groups_accumulator, is_large_per_group, open_encoded};
+pub use scan_pushdown::PUSH_INTO_SCAN;
+pub use strategy_kind::StrategyKind;
+pub use union_pushdown::PUSH_BELOW_UNION;

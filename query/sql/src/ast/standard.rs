@@ -1,0 +1,51 @@
+//! A query of standard mode.
+
+use model::Place;
+use sqlparser::tokenizer::Span;
+
+use super::{ObjectName, Query, SetExpr};
+use crate::opaque::Opaque;
+
+/// A query in standard SQL that is within the parser's limits and only reads tables.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StandardQuery {
+    /// The tree. Each parameter is replaced by a literal or a cast of one, and by NULL if no values are bound.
+    pub query: sqlparser::ast::Query,
+    /// Every stored table or view that it reads, with repetitions. Unquoted names are in lower case.
+    pub tables: Vec<ObjectName>,
+    /// The query as written, from its first token to its last. It lacks the values of parameters.
+    pub text: String,
+    /// The byte offset of `text` in the statement.
+    pub offset: usize,
+}
+
+impl StandardQuery {
+    /// Where a span of the tree starts in the statement. `None` for an empty span.
+    #[must_use]
+    pub fn place(&self, span: Span) -> Option<Place> {
+        span_place(span)
+    }
+}
+
+/// The parser gives each token its line and column in the whole statement.
+pub fn span_place(span: Span) -> Option<Place> {
+    let place = Place { line: span.start.line.try_into().ok()?, column: span.start.column.try_into().ok()? };
+    (place.line > 0).then_some(place)
+}
+
+impl Query {
+    /// The query, if it is in standard SQL.
+    #[must_use]
+    pub fn standard(&self) -> Option<&StandardQuery> {
+        match &self.body {
+            SetExpr::Standard(query) => Some(query),
+            SetExpr::Select(_) | SetExpr::Union { .. } | SetExpr::Nested(_) => None,
+        }
+    }
+}
+
+impl From<StandardQuery> for Query {
+    fn from(query: StandardQuery) -> Self {
+        Self { body: SetExpr::Standard(Opaque::new(query)), order_by: Vec::new(), slimit: None, limit: None }
+    }
+}

@@ -1,0 +1,28 @@
+//! Reads SQL text and schemaless writes: statements become syntax trees, and INSERT rows and points become columns.
+//!
+//! This crate does not resolve names, plan queries or depend on DataFusion, so client programs can use it.
+//!
+//! Each module may import only those named after it. A test checks this list.
+//!
+//! 1. [`insert`], [`schemaless`]: writes
+//! 2. [`parser`], [`binding`]: statements and their parameters
+//! 3. [`literal`], [`lexer`]: values and tokens
+//! 4. [`ast`], [`visitor`], [`opaque`]: syntax trees
+
+pub mod ast;
+pub mod binding;
+pub mod insert;
+pub mod lexer;
+pub mod literal;
+pub mod opaque;
+pub mod parser;
+pub mod schemaless;
+pub mod visitor;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

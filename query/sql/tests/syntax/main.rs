@@ -1,0 +1,6 @@
+//! The parsers of both SQL modes, through the public interface.
+#![cfg(test)]
+
+mod clauses;
+mod fuzz;
+mod standard;
