@@ -15,13 +15,14 @@ use wal::{Disk, NewRecord, Options, Wal};
 
 use crate::propose::write::{self, SchemaBlocks};
 use crate::propose::{
-    self, Checked, CommitRequest, Context, Joined, Overlay, OwnerChange, StableDdl, TopicDdl, WriteRequest,
-    control, ddl,
+    self, Checked, CommitRequest, Context, Overlay, OwnerChange, RecordBuilder, StableDdl, TopicDdl,
+    WriteRequest, control, ddl,
 };
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions};
 use crate::subscribe::{
-    Core, Findings, Log, Read, Resolved, SubscribeRequest, TopicCache, known, remember, resolve,
+    Core, Log, Read, ReadTracker, Resolved, SubscribeRequest, TopicCache, resolve, start_record,
+    stored_position,
 };
 
 /// A queued record, to ask after.
@@ -41,7 +42,7 @@ pub struct SimVnode {
     state: Arc<RwLock<VnodeState>>,
     /// Compiled once for all vnodes of a simulation: they key it alike.
     topics: Arc<TopicCache>,
-    findings: Arc<Findings>,
+    tracker: Arc<ReadTracker>,
     overlay: Overlay,
     schemas: SchemaBlocks,
     queue: VecDeque<(Ticket, Checked, i64)>,
@@ -82,7 +83,7 @@ impl SimVnode {
             wal,
             state,
             topics: Arc::clone(&topics.0),
-            findings: Arc::new(Findings::new(vgroup)),
+            tracker: Arc::new(ReadTracker::new(vgroup)),
             overlay: Overlay::default(),
             schemas: SchemaBlocks::default(),
             queue: VecDeque::new(),
@@ -101,16 +102,16 @@ impl SimVnode {
     /// What is wrong with them.
     pub fn write(&mut self, request: WriteRequest) -> Result<Ticket> {
         let context = self.context();
-        let shaped = write::shape(&self.state, &context, None, &request)?;
+        let validated = write::validate(&self.state, &context, None, &request)?;
         let mut resolved = {
             let state = self.state.read();
-            self.overlay.settle(&state);
-            write::resolve(&state, &self.overlay, &mut self.schemas, &context, shaped)?
+            self.overlay.remove_applied(&state);
+            write::resolve(&state, &self.overlay, &mut self.schemas, &context, validated)?
         };
         for (name, child) in std::mem::take(&mut resolved.children) {
             self.overlay.add(name, child);
         }
-        let mut record = Joined::default();
+        let mut record = RecordBuilder::default();
         record.add(resolved);
         let checked = record.checked()?;
         Ok(self.queue(checked, context.now_ns))
@@ -121,8 +122,8 @@ impl SimVnode {
     /// # Errors
     /// As [`Vnode::commit`](crate::Vnode::commit).
     pub fn commit(&mut self, request: CommitRequest) -> Result<Option<Ticket>> {
-        let is_quiet = self.queue.is_empty();
-        let checked = control::commit(&self.state.read(), request, is_quiet)?;
+        let is_idle = self.queue.is_empty();
+        let checked = control::commit(&self.state.read(), request, is_idle)?;
         Ok(checked.map(|checked| self.queue(checked, self.clock.now_ns())))
     }
 
@@ -149,7 +150,7 @@ impl SimVnode {
     pub fn apply_topic(&mut self, change: TopicDdl) -> Result<()> {
         let (id, is_drop) = change.topic();
         let applied = self.exclusive(|state, _, _| control::topic(state, change))?;
-        self.findings.topic_changed(id, is_drop, applied);
+        self.tracker.topic_changed(id, is_drop, applied);
         Ok(())
     }
 
@@ -159,7 +160,7 @@ impl SimVnode {
     /// None is known.
     pub fn drop_group(&mut self, topic: TopicId, group: &str) -> Result<()> {
         self.exclusive(|state, _, _| control::drop_group(state, topic, group))?;
-        self.findings.forget_group(topic, group);
+        self.tracker.forget_group(topic, group);
         Ok(())
     }
 
@@ -221,7 +222,7 @@ impl SimVnode {
         }
         self.overlay = Overlay::default();
         self.state = Arc::new(RwLock::new(state));
-        self.findings = Arc::new(Findings::new(self.vgroup));
+        self.tracker = Arc::new(ReadTracker::new(self.vgroup));
         self.schemas = SchemaBlocks::default();
         self.queue.clear();
         Ok(())
@@ -233,29 +234,29 @@ impl SimVnode {
     /// The same.
     pub fn subscribe(&mut self, request: SubscribeRequest) -> Result<SimReader> {
         let retained = self.wal.first_version();
-        let resolved = resolve(&self.state.read(), &self.findings, retained, &request)?;
+        let resolved = resolve(&self.state.read(), &self.tracker, retained, &request)?;
         let (position, skipped) = match resolved {
             Resolved::At { position, skipped } => (position, skipped),
-            Resolved::Latest => (self.remember_latest(&request)?, None),
+            Resolved::Latest => (self.record_latest(&request)?, None),
         };
         let log = Log {
             wal: self.wal.handle(),
             state: Arc::clone(&self.state),
             clock: Arc::clone(&self.clock),
-            findings: Arc::clone(&self.findings),
+            tracker: Arc::clone(&self.tracker),
         };
         Ok(SimReader { core: Core::new(log, request, position, skipped), topics: Arc::clone(&self.topics) })
     }
 
-    fn remember_latest(&mut self, request: &SubscribeRequest) -> Result<Version> {
+    fn record_latest(&mut self, request: &SubscribeRequest) -> Result<Version> {
         let here = self.state.read().applied().next();
-        let checked = remember(&self.state.read(), request)?;
+        let checked = start_record(&self.state.read(), request)?;
         if let Some(checked) = checked {
             let ticket = self.queue(checked, self.clock.now_ns());
             while self.apply_next()?.is_some_and(|applied| applied != ticket) {}
         }
         self.sync()?;
-        Ok(known(&self.state.read(), request).unwrap_or(here))
+        Ok(stored_position(&self.state.read(), request).unwrap_or(here))
     }
 
     /// With nothing else in flight before or after it.
@@ -267,7 +268,7 @@ impl SimVnode {
         let context = self.context();
         let checked = {
             let state = self.state.read();
-            self.overlay.settle(&state);
+            self.overlay.remove_applied(&state);
             check(&state, &context, &mut self.overlay)?
         };
         let Some(checked) = checked else { return Ok(false) };

@@ -40,9 +40,8 @@ impl PendingKeepVersion {
     pub(crate) async fn persist(&self, replica: &Replica) {
         let _one_at_a_time = self.logging.lock().await;
         let Some(from) = self.from.lock().take() else { return };
-        let logged = replica
-            .proposer
-            .pipelined(|state, _, is_quiet| propose::control::keep_from(state, from, is_quiet));
+        let logged =
+            replica.proposer.pipelined(|state, _, is_idle| propose::control::keep_from(state, from, is_idle));
         let logged = tokio::time::timeout(PERSIST_MAX, logged).await;
         // After a change of leader, the consumer's next commit sets the keep version there.
         if let Err(error) = logged.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown)))

@@ -78,7 +78,7 @@ impl Checked {
     }
 
     /// Flags the record if it came from replication.
-    pub(crate) fn brought_by(self, origin: Origin) -> Self {
+    pub(crate) fn with_origin(self, origin: Origin) -> Self {
         Self { flags: if origin.is_replication() { REPLICATED } else { 0 }, ..self }
     }
 

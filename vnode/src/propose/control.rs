@@ -27,8 +27,8 @@ pub(crate) fn topic(state: &VnodeState, ddl: TopicDdl) -> Result<Option<Checked>
 }
 
 pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Checked>> {
-    let held = state.groups.get(change.topic, &change.group);
-    if held.is_some_and(|held| !held.is_new_owner(change.epoch)) {
+    let group_state = state.groups.get(change.topic, &change.group);
+    if group_state.is_some_and(|group_state| !group_state.is_new_owner(change.epoch)) {
         return Ok(None);
     }
     let OwnerChange { topic, group, epoch, owner } = change;
@@ -37,11 +37,12 @@ pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Ch
 
 /// Owners change only with nothing in flight, so the applied state says who owns. Of commits in flight the numbers
 /// decide, when they are applied.
-pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool) -> Result<Option<Checked>> {
+pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) -> Result<Option<Checked>> {
     let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } =
         request;
     if let Some(commit) = commit {
-        let has_snapshot = state.groups.get(topic, &group).is_some_and(|held| held.snapshot.is_some());
+        let has_snapshot =
+            state.groups.get(topic, &group).is_some_and(|group_state| group_state.snapshot.is_some());
         let step = match commit {
             // The record would commit the end of a sealed vnode, which looks as if the group had read its rows.
             SnapshotCommit::Begin if state.sealed_at().is_some() && !has_snapshot => return Ok(None),
@@ -53,10 +54,13 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool)
             SnapshotRecord { topic, group, consumer, epoch, sequence: Some(sequence), step },
         );
     }
-    let held = state.groups.get(topic, &group).filter(|held| held.is_owned_by(consumer, epoch));
-    let held = held.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
-    let is_stored = held.committed.as_ref().is_some_and(|last| last.offset == offset);
-    if !held.is_next_commit(consumer, sequence) || (is_quiet && is_stored && held.snapshot.is_none()) {
+    let group_state =
+        state.groups.get(topic, &group).filter(|group_state| group_state.is_owned_by(consumer, epoch));
+    let group_state = group_state.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
+    let is_stored = group_state.committed.as_ref().is_some_and(|last| last.offset == offset);
+    if !group_state.is_next_commit(consumer, sequence)
+        || (is_idle && is_stored && group_state.snapshot.is_none())
+    {
         return Ok(None);
     }
     // Nobody has read beyond the end, and a group that goes on there would miss what is written up to it. An offset that
@@ -71,17 +75,18 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool)
 
 /// Changes a group's snapshot. `Ok(None)` for a late retry, and for a snapshot that was finished or replaced.
 pub(crate) fn snapshot(state: &VnodeState, record: SnapshotRecord) -> Result<Option<Checked>> {
-    let held = state.groups.get(record.topic, &record.group);
-    let held = held.filter(|held| held.is_owned_by(record.consumer, record.epoch));
-    if !held.ok_or_else(|| Error::of(Code::ConsumerMismatch))?.accepts(&record) {
+    let group_state = state.groups.get(record.topic, &record.group);
+    let group_state =
+        group_state.filter(|group_state| group_state.is_owned_by(record.consumer, record.epoch));
+    if !group_state.ok_or_else(|| Error::of(Code::ConsumerMismatch))?.accepts(&record) {
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::Snapshot(record).encode()).map(Some)
 }
 
 /// Sets the keep version.
-pub(crate) fn keep_from(state: &VnodeState, from: Version, is_quiet: bool) -> Result<Option<Checked>> {
-    if is_quiet && state.keep_version().is_some_and(|keep| keep.from == from) {
+pub(crate) fn keep_from(state: &VnodeState, from: Version, is_idle: bool) -> Result<Option<Checked>> {
+    if is_idle && state.keep_version().is_some_and(|keep| keep.from == from) {
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::Keep { from }.encode()).map(Some)
@@ -112,8 +117,8 @@ fn beyond_end(offset: Version, end: Version) -> Error {
 
 /// Remembers where `latest` was: here. `Ok(None)` where there is an offset or a start already.
 pub(crate) fn start(state: &VnodeState, topic: TopicId, group: &str, at: Version) -> Result<Option<Checked>> {
-    let held = state.groups.get(topic, group);
-    if held.is_some_and(|held| held.committed.is_some() || held.start.is_some()) {
+    let group_state = state.groups.get(topic, group);
+    if group_state.is_some_and(|group_state| group_state.committed.is_some() || group_state.start.is_some()) {
         return Ok(None);
     }
     let record = OffsetRecord::Start { topic, group: group.to_owned(), at };

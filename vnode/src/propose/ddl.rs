@@ -25,8 +25,8 @@ pub(crate) fn meta(record: &MetaRecord) -> Result<Option<Checked>> {
 pub(crate) fn stable(state: &VnodeState, ddl: StableDdl) -> Result<Option<Checked>> {
     let is_applied = |new: &StableInfo| {
         state.stables.entry(new.uid).is_some_and(|old| {
-            let (held, wanted) = (old.info.schema.version, new.schema.version);
-            old.dropped_at.is_some() || held > wanted || (held == wanted && *old.info == *new)
+            let (current, wanted) = (old.info.schema.version, new.schema.version);
+            old.dropped_at.is_some() || current > wanted || (current == wanted && *old.info == *new)
         })
     };
     match ddl {
@@ -75,11 +75,11 @@ fn create_tables(
     for table in tables {
         let known = state.tables.find(&table.name);
         if known.is_some() || !names.insert(table.name.clone()) {
-            let is_of_other = |known: TableKey| match table.kind {
+            let has_other_stable = |known: TableKey| match table.kind {
                 CreateTableKind::Child { stable, .. } => known.stable.is_some_and(|found| found != stable),
                 CreateTableKind::Normal(_) => false,
             };
-            if known.is_some_and(is_of_other) {
+            if known.is_some_and(has_other_stable) {
                 return Err(Error::with(Code::OtherStable, &table.name));
             }
             if table.if_not_exists {
@@ -160,7 +160,7 @@ fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Op
             .hint("a child table inherits its columns; use ALTER STABLE to change them for all children")),
         (TableKind::Normal { .. }, TableChange::SetTags(_)) => Err(Error::of(Code::InvalidAlter)),
         (TableKind::Normal { schema }, change) => {
-            let (schema, change) = changed(schema, change)?;
+            let (schema, change) = apply_change(schema, change)?;
             let info = &entry.info;
             meta(&MetaRecord::AlterTable {
                 uid: info.uid,
@@ -206,7 +206,7 @@ fn set_tags(
 }
 
 /// The schema after a change of a normal table.
-fn changed(schema: &TableSchema, change: TableChange) -> Result<(TableSchema, SchemaChange)> {
+fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchema, SchemaChange)> {
     let mut new = schema.clone();
     new.version = SchemaVersion(schema.version.0.saturating_add(1));
     let missing = |name: &str| Error::with(Code::InvalidColumn, name);

@@ -4,7 +4,7 @@
 //!
 //! Writes and commits are pipelined: the lock is held from the check to the place in the order, not to the answer. Of
 //! what they change, only the children made on the way matter to a later check, and the `overlay` keeps those until
-//! they are applied. Writes that come while some are on their way share a record (`join`). Everything else (DDL, owners, topics) is rare and waits until nothing is in flight, so that the
+//! they are applied. Writes that come while some are on their way share a record (`record_builder`). Everything else (DDL, owners, topics) is rare and waits until nothing is in flight, so that the
 //! applied state is all there is to check against.
 //!
 //! Only a leader that has applied its own first entry proposes, and what is in flight belongs to one term. An answer
@@ -16,25 +16,25 @@ mod check;
 pub(crate) mod control;
 pub(crate) mod ddl;
 pub(crate) mod delete;
-mod join;
 mod overlay;
+mod proposer;
+mod record_builder;
 mod request;
 mod resend;
 mod rows;
 pub(crate) mod schema_diff;
-mod shell;
 mod tags;
 pub(crate) mod write;
 
 pub(crate) use check::{Checked, Context, no_stable, vgroup_split};
 pub(crate) use delete::DeletePlan;
-pub(crate) use join::Joined;
 pub(crate) use overlay::Overlay;
+pub(crate) use proposer::{AcceptedWrite, Proposer};
+pub(crate) use record_builder::RecordBuilder;
 pub use request::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
     NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome,
     WriteRequest,
 };
 pub(crate) use rows::ticks;
-pub(crate) use shell::{Flight, Proposer};
 pub(crate) use write::ResolvedWrite;

@@ -34,7 +34,7 @@ impl Overlay {
     }
 
     /// Forgets those that the state shows by now. Records are applied in order, so looking at the front is enough.
-    pub(crate) fn settle(&mut self, state: &VnodeState) {
+    pub(crate) fn remove_applied(&mut self, state: &VnodeState) {
         self.next_table = self.next_table.max(state.next_table());
         while let Some((uid, _)) = self.in_order.front()
             && state.tables.knows(*uid)

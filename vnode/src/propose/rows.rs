@@ -11,7 +11,7 @@ use proto::write::{TableRun, check_precision};
 use super::Context;
 
 /// Columns in the order of the schema.
-pub(super) struct ShapedColumns {
+pub(super) struct ValidatedColumns {
     pub(super) columns: Vec<(ColumnId, ArrayRef)>,
     /// Whether these are all there are.
     pub(super) complete: bool,
@@ -19,19 +19,19 @@ pub(super) struct ShapedColumns {
     pub(super) keys: RowKeys,
 }
 
-pub(super) fn bad(what: impl std::fmt::Display) -> Error {
+pub(super) fn bad_request(what: impl std::fmt::Display) -> Error {
     Error::with(Code::BadRequest, what)
 }
 
 /// Checks that columns exist, have their types and lengths and are as long as one another, and puts them in the order
 /// of the schema.
-pub(super) fn shape_columns(
+pub(super) fn validate_columns(
     schema: &TableSchema,
     precision: Precision,
     columns: &[(ColumnId, ArrayRef)],
-) -> Result<ShapedColumns> {
+) -> Result<ValidatedColumns> {
     let Some((ColumnId::TIMESTAMP, first)) = columns.first() else {
-        return Err(bad("the first column must be the primary timestamp"));
+        return Err(bad_request("the first column must be the primary timestamp"));
     };
     let rows = first.len();
     if first.null_count() > 0 {
@@ -47,7 +47,7 @@ pub(super) fn shape_columns(
             return Err(Error::with(Code::WrongValueType, detail));
         }
         if values.len() != rows {
-            return Err(bad(format!("columns differ in length: {}", column.name)));
+            return Err(bad_request(format!("columns differ in length: {}", column.name)));
         }
         check_lengths(column.data_type, values, &column.name)?;
         check_precision(&column.name, column.data_type, values)?;
@@ -60,7 +60,7 @@ pub(super) fn shape_columns(
     let keys = keys(schema, &placed)?;
     let complete = placed.len() == schema.columns.len();
     let columns = placed.into_iter().map(|(_, id, values)| (id, values)).collect();
-    Ok(ShapedColumns { columns, complete, keys })
+    Ok(ValidatedColumns { columns, complete, keys })
 }
 
 /// The values of a composite key: there, and none of them NULL.
@@ -95,17 +95,18 @@ pub(super) fn check_runs(
     keys: &RowKeys,
     runs: &[TableRun],
 ) -> Result<()> {
-    let ticks = ticks(timestamps).ok_or_else(|| bad("the first column must be the primary timestamp"))?;
+    let ticks =
+        ticks(timestamps).ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
     let options = &context.database.options;
     let accepted = options.accepted_ticks(as_of_ns);
     let mut start = 0;
     for run in runs {
         let end = usize::try_from(run.end).unwrap_or(usize::MAX);
         let rows = ticks.get(start..end).filter(|rows| !rows.is_empty());
-        let rows = rows.ok_or_else(|| bad("run ends must be increasing and within the row count"))?;
+        let rows = rows.ok_or_else(|| bad_request("run ends must be increasing and within the row count"))?;
         if !keys.ascend(rows, start) {
             let by = if matches!(keys, RowKeys::None) { "time" } else { "time and key" };
-            return Err(bad(format!(
+            return Err(bad_request(format!(
                 "rows of a table must be strictly ascending by {by}: {}",
                 run.table.name
             )));
@@ -118,7 +119,7 @@ pub(super) fn check_runs(
     if start == ticks.len() && start > 0 {
         Ok(())
     } else {
-        Err(bad("a block must have rows, and its table runs must cover all of them"))
+        Err(bad_request("a block must have rows, and its table runs must cover all of them"))
     }
 }
 
@@ -155,7 +156,7 @@ mod tests {
             let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![1]));
             let values = Decimal128Array::from_value(value, 1).with_precision_and_scale(4, scale).unwrap();
             let columns = [(ColumnId::TIMESTAMP, times), (schema.columns[1].id, Arc::new(values))];
-            shape_columns(&schema, Precision::Ms, &columns).err().map(|error| error.code())
+            validate_columns(&schema, Precision::Ms, &columns).err().map(|error| error.code())
         };
         assert_eq!(refusal(-9_999, 2), None);
         assert_eq!(refusal(1, 3), Some(Code::WrongValueType));

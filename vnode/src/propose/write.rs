@@ -11,7 +11,7 @@ use proto::write::{TableName, TableRun, WriteBlock};
 use wal::{SchemaBlock, SchemaKey};
 
 use super::overlay::PendingChild;
-use super::rows::{self, bad};
+use super::rows::{self, bad_request};
 use super::{Context, NewChildren, Overlay, WriteRequest, no_stable, tags};
 use crate::block::{BlockRun, RowBlock};
 use crate::record::schema::{StoredSchema, key as schema_key};
@@ -22,8 +22,8 @@ use crate::state::VnodeState;
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
 /// A write whose values are in order.
-pub(crate) struct ShapedWrite<'a> {
-    blocks: Vec<ShapedBlock<'a>>,
+pub(crate) struct ValidatedWrite<'a> {
+    blocks: Vec<ValidatedBlock<'a>>,
     rows: u64,
     replicated: bool,
     mark: u32,
@@ -31,7 +31,7 @@ pub(crate) struct ShapedWrite<'a> {
     new_children: &'a NewChildren,
 }
 
-struct ShapedBlock<'a> {
+struct ValidatedBlock<'a> {
     owner: TableUid,
     owner_name: String,
     is_stable: bool,
@@ -51,7 +51,7 @@ pub(crate) struct ResolvedWrite {
     pub(crate) children: Vec<(String, PendingChild)>,
 }
 
-impl ShapedWrite<'_> {
+impl ValidatedWrite<'_> {
     /// Bytes that its rows take.
     pub(crate) fn bytes(&self) -> usize {
         let columns = self.blocks.iter().flat_map(|block| &block.columns);
@@ -84,20 +84,20 @@ impl SchemaBlocks {
 /// Checks columns and runs against the schemas in force.
 ///
 /// The state is locked only to look a schema up: the rows may be many.
-pub(crate) fn shape<'a>(
+pub(crate) fn validate<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
     id: Option<WriteId>,
     request: &'a WriteRequest,
-) -> Result<ShapedWrite<'a>> {
+) -> Result<ValidatedWrite<'a>> {
     context.check_not_sealed(&state.read())?;
     if request.blocks.is_empty() {
-        return Err(bad("the write has no rows"));
+        return Err(bad_request("the write has no rows"));
     }
     let as_of_ns = request.as_of_ns.unwrap_or(context.now_ns);
-    let shape = |block| shape_block(state, context, as_of_ns, block);
-    let blocks = request.blocks.iter().map(shape).collect::<Result<_>>()?;
-    Ok(ShapedWrite {
+    let validate = |block| validate_block(state, context, as_of_ns, block);
+    let blocks = request.blocks.iter().map(validate).collect::<Result<_>>()?;
+    Ok(ValidatedWrite {
         blocks,
         rows: request.rows(),
         replicated: request.replicated,
@@ -119,7 +119,7 @@ fn owner_of(
         }
         None => {
             let [run] = &block.runs[..] else {
-                return Err(bad("a block for a normal table must have exactly one run"));
+                return Err(bad_request("a block for a normal table must have exactly one run"));
             };
             context.check_not_moved(state, &run.table.name)?;
             normal_table(state, &run.table.name)
@@ -127,24 +127,25 @@ fn owner_of(
     }
 }
 
-fn shape_block<'a>(
+fn validate_block<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
     as_of_ns: i64,
     block: &'a WriteBlock,
-) -> Result<ShapedBlock<'a>> {
+) -> Result<ValidatedBlock<'a>> {
     let (owner, owner_name, schema) = owner_of(&state.read(), context, block)?;
-    let shaped = rows::shape_columns(&schema, context.precision(), &block.columns)?;
-    let timestamps = shaped.columns.iter().find(|(id, _)| *id == ColumnId::TIMESTAMP);
-    let (_, timestamps) = timestamps.ok_or_else(|| bad("the first column must be the primary timestamp"))?;
-    rows::check_runs(context, as_of_ns, timestamps, &shaped.keys, &block.runs)?;
-    Ok(ShapedBlock {
+    let validated = rows::validate_columns(&schema, context.precision(), &block.columns)?;
+    let timestamps = validated.columns.iter().find(|(id, _)| *id == ColumnId::TIMESTAMP);
+    let (_, timestamps) =
+        timestamps.ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
+    rows::check_runs(context, as_of_ns, timestamps, &validated.keys, &block.runs)?;
+    Ok(ValidatedBlock {
         owner,
         owner_name,
         is_stable: block.stable.is_some(),
         schema,
-        columns: shaped.columns,
-        complete: shaped.complete,
+        columns: validated.columns,
+        complete: validated.complete,
         runs: &block.runs,
     })
 }
@@ -162,44 +163,44 @@ pub(crate) fn resolve(
     overlay: &Overlay,
     known: &mut SchemaBlocks,
     context: &Context,
-    mut shaped: ShapedWrite<'_>,
+    mut validated: ValidatedWrite<'_>,
 ) -> Result<ResolvedWrite> {
     context.check_not_sealed(state)?;
-    for block in &mut shaped.blocks {
+    for block in &mut validated.blocks {
         block.refresh(state, context)?;
     }
-    let new_children = shaped.new_children;
+    let new_children = validated.new_children;
     let mut resolver =
-        Resolver { state, overlay, context, new_children, made: HashMap::new(), creates: Vec::new() };
-    let mut blocks = Vec::with_capacity(shaped.blocks.len());
+        Resolver { state, overlay, context, new_children, created: HashMap::new(), creates: Vec::new() };
+    let mut blocks = Vec::with_capacity(validated.blocks.len());
     let mut schemas: Vec<SchemaBlock> = Vec::new();
-    for block in shaped.blocks {
+    for block in validated.blocks {
         if !schemas.iter().any(|schema| schema.key.owner == block.owner.0) {
             schemas.push(known.get(block.owner, &block.owner_name, &block.schema)?);
         }
         blocks.push(resolver.block(block)?);
     }
-    let children = resolver.made.into_iter().collect();
+    let children = resolver.created.into_iter().collect();
     let record = WriteRecord {
         received_ns: context.now_ns,
-        affected_rows: shaped.rows,
-        replicated: shaped.replicated,
-        mark: shaped.mark,
-        id: shaped.id,
+        affected_rows: validated.rows,
+        replicated: validated.replicated,
+        mark: validated.mark,
+        id: validated.id,
         creates: resolver.creates,
     };
     Ok(ResolvedWrite { record, blocks, schemas, children })
 }
 
-impl ShapedBlock<'_> {
+impl ValidatedBlock<'_> {
     /// A DDL may have come between the check of the values and the lock: then the values are checked once more.
     fn refresh(&mut self, state: &VnodeState, context: &Context) -> Result<()> {
         let current = state.current_schema(self.owner);
         let current = current.ok_or_else(|| Error::with(Code::TableNotExist, &self.owner_name))?;
         if current.version != self.schema.version {
-            let shaped = rows::shape_columns(current, context.precision(), &self.columns)?;
-            self.columns = shaped.columns;
-            self.complete = shaped.complete;
+            let validated = rows::validate_columns(current, context.precision(), &self.columns)?;
+            self.columns = validated.columns;
+            self.complete = validated.complete;
             self.schema = Arc::clone(current);
         }
         Ok(())
@@ -211,12 +212,12 @@ struct Resolver<'a> {
     overlay: &'a Overlay,
     context: &'a Context,
     new_children: &'a NewChildren,
-    made: HashMap<String, PendingChild>,
+    created: HashMap<String, PendingChild>,
     creates: Vec<NewTable>,
 }
 
 impl Resolver<'_> {
-    fn block(&mut self, block: ShapedBlock<'_>) -> Result<RowBlock> {
+    fn block(&mut self, block: ValidatedBlock<'_>) -> Result<RowBlock> {
         let mut runs = Vec::with_capacity(block.runs.len());
         let mut children = self.state.tables.finder(block.owner);
         for run in block.runs {
@@ -233,7 +234,7 @@ impl Resolver<'_> {
             let mut tables: Vec<_> = runs.iter().map(|run| run.table).collect();
             tables.sort_unstable();
             if tables.windows(2).any(|pair| matches!(pair, [a, b] if a == b)) {
-                return Err(bad("a table may have only one run per block"));
+                return Err(bad_request("a table may have only one run per block"));
             }
         }
         Ok(RowBlock {
@@ -254,19 +255,19 @@ impl Resolver<'_> {
             }
             None => {
                 self.context.check_not_moved(self.state, name)?;
-                let in_flight = self.overlay.get(name).or_else(|| self.made.get(name).copied());
+                let in_flight = self.overlay.get(name).or_else(|| self.created.get(name).copied());
                 in_flight.map(|child| (child.uid, Some(child.stable)))
             }
         };
         match (known, create_tags) {
-            (Some((uid, Some(its))), _) if its == stable => Ok(uid),
+            (Some((uid, Some(parent))), _) if parent == stable => Ok(uid),
             (Some(_), _) => Err(Error::with(Code::OtherStable, name)),
             (None, None) => Err(Error::with(Code::TableNotExist, name)),
-            (None, Some(values)) => self.make(stable, schema, name, values),
+            (None, Some(values)) => self.create_child(stable, schema, name, values),
         }
     }
 
-    fn make(
+    fn create_child(
         &mut self,
         stable: TableUid,
         schema: &TableSchema,
@@ -280,7 +281,7 @@ impl Resolver<'_> {
         };
         tags::check_all(schema, &values)?;
         let uid = self.context.uid(self.overlay.next_table.saturating_add(self.creates.len() as u64))?;
-        self.made.insert(name.to_owned(), PendingChild { uid, stable });
+        self.created.insert(name.to_owned(), PendingChild { uid, stable });
         self.creates.push(NewTable {
             uid,
             name: name.to_owned(),
@@ -309,7 +310,10 @@ pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) 
         return Err(Error::with(Code::TableExists, name));
     }
     if !context.is_placed_here(name) {
-        return Err(bad(format!("table belongs to another vgroup: table={name} vgroup={}", context.vgroup)));
+        return Err(bad_request(format!(
+            "table belongs to another vgroup: table={name} vgroup={}",
+            context.vgroup
+        )));
     }
     Ok(())
 }

@@ -6,10 +6,10 @@ use model::{Result, Version};
 use wal::WalReader;
 
 use super::ReadOptions;
+use super::batch_builder::BatchBuilder;
 use super::compiled::{Compiled, TopicCache};
-use super::evaluate::{Evaluator, Shapes};
-use super::findings::Findings;
-use super::gather::Gather;
+use super::evaluate::{BlockSchemas, Evaluator};
+use super::read_tracker::ReadTracker;
 use crate::replica::Replica;
 use crate::state::{GroupKey, GroupState};
 
@@ -20,7 +20,7 @@ const SCAN_BYTES_MAX: u64 = 8 << 20;
 pub(crate) fn has_backlog(
     replica: &Replica,
     topics: &TopicCache,
-    findings: &Findings,
+    tracker: &ReadTracker,
     key: &GroupKey,
 ) -> bool {
     let wal = replica.group.log();
@@ -30,26 +30,26 @@ pub(crate) fn has_backlog(
             return true;
         }
         let Some(definition) = state.topics.get(key.0) else { return false };
-        let held = state.groups.get(key.0, &key.1);
-        if held.is_some_and(|held| held.snapshot.is_some()) {
+        let group_state = state.groups.get(key.0, &key.1);
+        if group_state.is_some_and(|group_state| group_state.snapshot.is_some()) {
             return true;
         }
         // Readers report a topic that does not compile.
         let Ok(topic) = topics.get(definition) else { return true };
-        if !topic.qualifies(&state) {
+        if !topic.has_table(&state) {
             return false;
         }
-        (topic, held.and_then(GroupState::resume_point), state.shown_end())
+        (topic, group_state.and_then(GroupState::resume_point), state.shown_end())
     };
     let first = wal.first_version();
     let position = position.unwrap_or(first);
-    let mut at = findings.unread_from(key, findings.probed_to(key, position));
+    let mut at = tracker.unread_from(key, tracker.probed_to(key, position));
     if at < first.min(end) {
         // Retention has deleted unread records. Only a reader of this vnode can report that gap.
         return true;
     }
-    let scanned = skip_hidden(replica, &wal, findings, key, &topic, &mut at, end);
-    findings.probed(key, position..at);
+    let scanned = skip_hidden(replica, &wal, tracker, key, &topic, &mut at, end);
+    tracker.probed(key, position..at);
     // Readers report WAL errors too, and the group can seek past them.
     scanned.is_err() || at < end
 }
@@ -58,16 +58,16 @@ pub(crate) fn has_backlog(
 fn skip_hidden(
     replica: &Replica,
     wal: &WalReader,
-    findings: &Findings,
+    tracker: &ReadTracker,
     key: &GroupKey,
     topic: &Compiled,
     at: &mut Version,
     end: Version,
 ) -> Result<()> {
-    let (mut reader, mut shapes, mut bytes) = (wal.reader(*at), Shapes::new(), 0);
+    let (mut reader, mut block_schemas, mut bytes) = (wal.reader(*at), BlockSchemas::new(), 0);
     while bytes < SCAN_BYTES_MAX {
         // The group's own readers may hide more, such as replicated writes.
-        *at = findings.unread_from(key, *at);
+        *at = tracker.unread_from(key, *at);
         if *at >= end {
             break;
         }
@@ -80,12 +80,12 @@ fn skip_hidden(
                 exclude_replicated: false,
                 excluded_mark: 0,
                 by_write: false,
-                shapes: &mut shapes,
-                counters: &findings.together.counters,
+                block_schemas: &mut block_schemas,
+                counters: &tracker.results.counters,
             };
-            let mut gather = Gather::default();
-            gather.add(ReadOptions::default(), record.version, evaluator.show(&record)?);
-            if !gather.is_empty() {
+            let mut builder = BatchBuilder::default();
+            builder.add(ReadOptions::default(), record.version, evaluator.evaluate(&record)?);
+            if !builder.is_empty() {
                 break;
             }
         }

@@ -19,9 +19,9 @@ impl Evaluator<'_> {
         &self,
         version: Version,
         header: &BlockHeader,
-        made: &HashSet<TableUid>,
-        passed_over: &mut bool,
-    ) -> Result<[Part; 2]> {
+        created: &HashSet<TableUid>,
+        has_skipped_rows: &mut bool,
+    ) -> Result<[RunSelection; 2]> {
         let passes = match &self.topic.source {
             Source::Stable { stable, filter: Some(_) } => {
                 let uids: Vec<_> = header.runs.iter().map(|run| run.table).collect();
@@ -30,49 +30,49 @@ impl Evaluator<'_> {
             // All that there are: their tags are of no interest.
             _ => None,
         };
-        let (mut new, mut there) = (Part::default(), Part::default());
+        let (mut new, mut existing) = (RunSelection::default(), RunSelection::default());
         let mut start = 0;
         let state = self.state.read();
         for (at, run) in header.runs.iter().enumerate() {
             let rows = run.end.saturating_sub(start);
             match state.tables.name(run.table).filter(|_| state.tables.exists(run.table)) {
-                None => *passed_over = true,
+                None => *has_skipped_rows = true,
                 Some(name) if passes.as_ref().is_none_or(|passes| passes.get(at) == Some(&true)) => {
-                    let part = if made.contains(&run.table) { &mut new } else { &mut there };
+                    let part = if created.contains(&run.table) { &mut new } else { &mut existing };
                     part.add(name, start, rows);
                 }
                 Some(_) => {}
             }
             start = run.end;
         }
-        Ok([new, there])
+        Ok([new, existing])
     }
 
     /// A part of a block with all its columns. Not decoded where the part is all of it.
     pub(super) fn rows_of(
         &mut self,
-        part: Part,
+        part: RunSelection,
         header: &BlockHeader,
         body: &Bytes,
     ) -> Result<Option<Block>> {
         if part.is_empty() {
             return Ok(None);
         }
-        let schema = self.shape(header)?;
+        let schema = self.block_schema(header)?;
         let whole = header.frame(body).filter(|_| part.rows == header.row_count());
         let Some(bytes) = whole else {
             let block = header.rows(body)?;
             self.counters.decoded(block.columns.len());
-            return part.of(&block, schema).map(Some);
+            return part.select(&block, schema).map(Some);
         };
         let values = Values::Frame { bytes, rows: usize::try_from(part.rows).unwrap_or(usize::MAX) };
         Ok(Some(Block { tables: part.tables, schema, values }))
     }
 
     /// Names and types of a write's columns, as they were when it was written.
-    fn shape(&mut self, block: &BlockHeader) -> Result<Arc<BlockSchema>> {
+    fn block_schema(&mut self, block: &BlockHeader) -> Result<Arc<BlockSchema>> {
         let key = (block.owner, block.schema_version, block.columns.clone());
-        if let Some(known) = self.shapes.get(&key) {
+        if let Some(known) = self.block_schemas.get(&key) {
             return Ok(Arc::clone(known));
         }
         let state = self.state.read();
@@ -89,29 +89,29 @@ impl Evaluator<'_> {
             Error::internal(format!("WAL record refers to an unknown column: owner={}", block.owner))
         })?;
         let stable = state.stable_info(block.owner).map(|stable| stable.name.clone());
-        let shape = Arc::new(BlockSchema { columns, stable });
-        self.shapes.insert(key, Arc::clone(&shape));
-        Ok(shape)
+        let block_schema = Arc::new(BlockSchema { columns, stable });
+        self.block_schemas.insert(key, Arc::clone(&block_schema));
+        Ok(block_schema)
     }
 }
 
 /// Runs of a block that are shown together.
 #[derive(Debug, Default)]
-pub(super) struct Part {
+pub(super) struct RunSelection {
     tables: Tables,
     /// Start and length in the block; runs that lie together are one.
     ranges: Vec<(usize, usize)>,
     rows: u32,
 }
 
-impl Part {
+impl RunSelection {
     pub(super) fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
 
     /// These runs of a decoded block, with all its columns.
-    pub(super) fn of(self, block: &RowBlock, schema: Arc<BlockSchema>) -> Result<Block> {
-        let columns = block.columns.iter().map(|(_, column)| rows::some_rows(column, &self.ranges));
+    pub(super) fn select(self, block: &RowBlock, schema: Arc<BlockSchema>) -> Result<Block> {
+        let columns = block.columns.iter().map(|(_, column)| rows::concat_ranges(column, &self.ranges));
         let values = Values::Columns(columns.collect::<Result<_>>()?);
         Ok(Block { tables: self.tables, schema, values })
     }
@@ -122,7 +122,7 @@ impl Part {
         let narrow = |rows: u32| usize::try_from(rows).unwrap_or(usize::MAX);
         let (start, len) = (narrow(start), narrow(rows));
         match self.ranges.last_mut() {
-            Some((first, before)) if *first + *before == start => *before += len,
+            Some((first, previous_len)) if *first + *previous_len == start => *previous_len += len,
             _ => self.ranges.push((start, len)),
         }
     }

@@ -72,12 +72,12 @@ fn dropped_columns(
         let wanted = if column.is_tag { ScanColumn::Tag(column.id) } else { ScanColumn::Column(column.id) };
         required.contains(&wanted)
     };
-    let is_there = |column: &TopicColumn| {
-        let there = if column.is_tag { &schema.tags } else { &schema.columns };
-        there.iter().any(|known| known.id == column.id)
+    let exists = |column: &TopicColumn| {
+        let current = if column.is_tag { &schema.tags } else { &schema.columns };
+        current.iter().any(|known| known.id == column.id)
     };
     let read = definition.columns.iter().filter(is_read);
-    read.filter(|column| !is_there(column)).map(|column| column.name.clone()).collect()
+    read.filter(|column| !exists(column)).map(|column| column.name.clone()).collect()
 }
 
 impl Compiled {
@@ -107,7 +107,7 @@ impl Compiled {
 
     /// Whether there is anything to read here at all. A query topic whose table is gone stands still, so that a RELOAD
     /// finds what was written meanwhile.
-    pub(super) fn qualifies(&self, state: &VnodeState) -> bool {
+    pub(super) fn has_table(&self, state: &VnodeState) -> bool {
         match &self.source {
             Source::Query(query) => query.has_table(state),
             Source::Stable { .. } | Source::Database => true,
@@ -140,7 +140,7 @@ impl TopicCache {
 
     /// Whether there is anything to read for the topic here; also where it cannot be compiled, which readers tell.
     pub(crate) fn has_table(&self, definition: &TopicDefinition, state: &VnodeState) -> bool {
-        self.get(definition).map_or(true, |topic| topic.qualifies(state))
+        self.get(definition).map_or(true, |topic| topic.has_table(state))
     }
 
     /// Names of the columns and tags that a topic reads and its table no longer has.

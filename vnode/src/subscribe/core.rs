@@ -7,11 +7,11 @@ use model::{Clock, Code, Error, Result, Version};
 use parking_lot::RwLock;
 use wal::{Kind, Reader, WalError, WalReader};
 
+use super::batch_builder::{Added, BatchBuilder};
 use super::compiled::{Compiled, Source, TopicCache};
-use super::evaluate::{Evaluator, Shapes, Shown};
-use super::findings::{Findings, span};
-use super::gather::{Added, Gather};
-use super::together::{Of, Reading};
+use super::evaluate::{BlockSchemas, Evaluator, TopicOutput};
+use super::read_tracker::{ReadTracker, span};
+use super::result_cache::{ReaderGuard, ResultKey};
 use super::{Range, Read, ReadOptions, SubscribeRequest};
 use crate::state::{GroupKey, VnodeState};
 
@@ -21,14 +21,14 @@ pub(crate) struct Log {
     pub(crate) wal: WalReader,
     pub(crate) state: Arc<RwLock<VnodeState>>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) findings: Arc<Findings>,
+    pub(crate) tracker: Arc<ReadTracker>,
 }
 
 /// A record as the topic shows it.
 #[derive(Debug)]
-struct Seen {
+struct EvaluatedRecord {
     version: Version,
-    shown: Shown,
+    output: TopicOutput,
 }
 
 /// One reader.
@@ -40,21 +40,21 @@ pub(crate) struct Core {
     reader: Reader,
     position: Version,
     /// Writes of one record that replay has yet to send, each by itself.
-    rest: VecDeque<super::Batch>,
+    replay_queue: VecDeque<super::Batch>,
     skipped: Option<(Version, Version)>,
-    shapes: Shapes,
+    block_schemas: BlockSchemas,
     /// Last version applied when this last looked.
     seen: Version,
     /// Counts it among the readers of its topic.
-    _reading: Reading,
+    _guard: ReaderGuard,
 }
 
 /// What a look at the vnode finds under one lock.
-struct Sight {
+struct ReadView {
     topic: Arc<Compiled>,
     applied: Version,
     end: Version,
-    qualifies: bool,
+    has_table: bool,
 }
 
 impl Core {
@@ -67,7 +67,7 @@ impl Core {
         skipped: Option<(Version, Version)>,
     ) -> Self {
         let reader = log.wal.reader(position);
-        let reading = Reading::begin(&log.findings.together, request.topic);
+        let guard = ReaderGuard::begin(&log.tracker.results, request.topic);
         let key = (request.topic, request.group.clone());
         Self {
             log,
@@ -75,11 +75,11 @@ impl Core {
             request,
             reader,
             position,
-            rest: VecDeque::new(),
+            replay_queue: VecDeque::new(),
             skipped,
-            shapes: Shapes::new(),
+            block_schemas: BlockSchemas::new(),
             seen: Version(0),
-            _reading: reading,
+            _guard: guard,
         }
     }
 
@@ -93,34 +93,34 @@ impl Core {
 
     pub(super) fn seek(&mut self, position: Version) {
         self.position = position;
-        self.rest.clear();
+        self.replay_queue.clear();
         self.skipped = None;
     }
 
     /// See [`super::Subscription::read`].
     pub(crate) fn read(&mut self, topics: &TopicCache, deadline_ns: i64) -> Result<Read> {
-        let sight = self.look(topics)?;
-        self.seen = sight.applied;
-        if let Some(batch) = self.rest.pop_front() {
+        let view = self.view(topics)?;
+        self.seen = view.applied;
+        if let Some(batch) = self.replay_queue.pop_front() {
             self.position = batch.range.position;
-            self.log.findings.delivered(&self.key, batch.next);
+            self.log.tracker.delivered(&self.key, batch.next);
             return Ok(Read::Batch(Box::new(batch)));
         }
-        if let Some(notice) = self.truncation(sight.end) {
+        if let Some(notice) = self.truncation(view.end) {
             return Ok(Read::Batch(Box::new(notice)));
         }
         let begin = self.position;
-        if !sight.qualifies {
+        if !view.has_table {
             // What retention takes meanwhile is no loss to a group that would be shown nothing of it.
-            return Ok(Read::NoTable(self.range(sight.end)));
+            return Ok(Read::NoTable(self.range(view.end)));
         }
-        self.move_up();
+        self.skip_deleted();
         let from = self.position;
-        let read = self.read_from(&sight, begin, deadline_ns);
+        let read = self.read_from(&view, begin, deadline_ns);
         if read.is_err() {
             // Nothing was handed out: whoever tries again finds the same records.
             self.position = from;
-            self.rest.clear();
+            self.replay_queue.clear();
         }
         if matches!(read, Ok(Read::CaughtUp(_))) {
             // The buffer would be most of an idle consumer's memory.
@@ -138,66 +138,66 @@ impl Core {
             return None;
         }
         self.position = padding.end;
-        if self.log.findings.gap(&self.key, padding.start, begin, span) {
-            let (vgroup, group) = (self.log.findings.vgroup(), &self.key.1);
+        if self.log.tracker.gap(&self.key, padding.start, begin, span) {
+            let (vgroup, group) = (self.log.tracker.vgroup(), &self.key.1);
             tracing::warn!(%vgroup, %group, from = %padding.start, to = %begin, "log was truncated below a group's position");
         }
-        self.log.findings.delivered(&self.key, self.position);
+        self.log.tracker.delivered(&self.key, self.position);
         Some(super::Batch {
             truncated: true,
             ..super::Batch::of_gap(begin, (padding.start, begin), self.range(end))
         })
     }
 
-    fn read_from(&mut self, sight: &Sight, begin: Version, deadline_ns: i64) -> Result<Read> {
+    fn read_from(&mut self, view: &ReadView, begin: Version, deadline_ns: i64) -> Result<Read> {
         let from = self.position;
-        let mut gather = Gather::default();
-        let is_late = self.fill(sight, &mut gather, deadline_ns)?;
+        let mut builder = BatchBuilder::default();
+        let is_timed_out = self.fill(view, &mut builder, deadline_ns)?;
         // Whatever happened while this read: rows of a vgroup that has moved on are not handed out.
         self.check_owner()?;
-        let range = self.range(sight.end);
-        if gather.is_empty() {
-            self.log.findings.nothing_in(&self.key, from, self.position);
+        let range = self.range(view.end);
+        if builder.is_empty() {
+            self.log.tracker.record_hidden(&self.key, from, self.position);
             // A replay tells it with the next write, whose time it goes by.
             if let Some(skipped) = self.skipped.take_if(|_| !self.request.options.replay) {
                 // Not with what comes next: by then a commit may have passed the gap, and nobody would learn of it.
-                self.log.findings.delivered(&self.key, range.position);
+                self.log.tracker.delivered(&self.key, range.position);
                 return Ok(Read::Batch(Box::new(super::Batch::of_gap(begin, skipped, range))));
             }
-            return Ok(if is_late { Read::Timeout(range) } else { Read::CaughtUp(range) });
+            return Ok(if is_timed_out { Read::Timeout(range) } else { Read::CaughtUp(range) });
         }
         let options = self.request.options;
-        let mut batch = gather.finish(&sight.topic, options, &self.log.state, begin, range)?;
+        let mut batch = builder.finish(&view.topic, options, &self.log.state, begin, range)?;
         batch.skipped = self.skipped.take();
-        self.log.findings.delivered(&self.key, batch.next);
+        self.log.tracker.delivered(&self.key, batch.next);
         Ok(Read::Batch(Box::new(batch)))
     }
 
     /// Reads records until the batch is full, the end is reached, or time is up; that it was is the answer.
-    fn fill(&mut self, sight: &Sight, gather: &mut Gather, deadline_ns: i64) -> Result<bool> {
-        while self.position < sight.end {
-            let Seen { version, shown } = match self.next(&sight.topic) {
-                Ok(Some(seen)) => seen,
+    fn fill(&mut self, view: &ReadView, builder: &mut BatchBuilder, deadline_ns: i64) -> Result<bool> {
+        while self.position < view.end {
+            let EvaluatedRecord { version, output } = match self.next(&view.topic) {
+                Ok(Some(record)) => record,
                 Ok(None) => break,
                 // What is whole before it goes out first; the next look meets the error again.
-                Err(_) if !gather.is_empty() => break,
+                Err(_) if !builder.is_empty() => break,
                 Err(e) => return Err(e),
             };
             if self.request.options.replay {
-                self.replayed(sight, gather, version, shown)?;
-                if !gather.is_empty() {
+                self.add_for_replay(view, builder, version, output)?;
+                if !builder.is_empty() {
                     break;
                 }
                 continue;
             }
-            match gather.add(self.request.options, version, shown) {
+            match builder.add(self.request.options, version, output) {
                 Added::More => self.position = version.next(),
                 Added::Full => {
                     self.position = version.next();
                     break;
                 }
                 // Not taken: it is read once more for the next batch.
-                Added::Later => break,
+                Added::Deferred => break,
             }
             if self.log.clock.now_ns() >= deadline_ns {
                 return Ok(true);
@@ -207,8 +207,14 @@ impl Core {
     }
 
     /// In replay each write is a batch, and the position passes a record with its last one.
-    fn replayed(&mut self, sight: &Sight, gather: &mut Gather, version: Version, shown: Shown) -> Result<()> {
-        let Shown::Writes(writes) = shown else {
+    fn add_for_replay(
+        &mut self,
+        view: &ReadView,
+        builder: &mut BatchBuilder,
+        version: Version,
+        output: TopicOutput,
+    ) -> Result<()> {
+        let TopicOutput::Writes(writes) = output else {
             self.position = version.next();
             return Ok(());
         };
@@ -216,23 +222,23 @@ impl Core {
         let begin = self.position;
         let last = writes.len().saturating_sub(1);
         for (at, write) in writes.into_iter().enumerate() {
-            let write = Shown::Writes(vec![write]);
+            let write = TopicOutput::Writes(vec![write]);
             if at == 0 {
-                gather.add(options, version, write);
+                builder.add(options, version, write);
                 continue;
             }
-            let mut one = Gather::default();
+            let mut one = BatchBuilder::default();
             one.add(options, version, write);
-            let mut range = self.range(sight.end);
+            let mut range = self.range(view.end);
             range.position = if at == last { version.next() } else { version };
-            self.rest.push_back(one.finish(&sight.topic, options, &self.log.state, begin, range)?);
+            self.replay_queue.push_back(one.finish(&view.topic, options, &self.log.state, begin, range)?);
         }
         self.position = if last == 0 { version.next() } else { version };
         Ok(())
     }
 
     /// The record at the position, as the topic shows it.
-    fn next(&mut self, topic: &Compiled) -> Result<Option<Seen>> {
+    fn next(&mut self, topic: &Compiled) -> Result<Option<EvaluatedRecord>> {
         loop {
             self.reader.seek(self.position);
             let record = match self.reader.next() {
@@ -240,50 +246,55 @@ impl Core {
                 Ok(None) => return Ok(None),
                 Err(WalError::Purged { .. }) => {
                     // Retention has come in between.
-                    self.move_up();
+                    self.skip_deleted();
                     continue;
                 }
-                Err(e) => return Err(self.failed(e)),
+                Err(e) => return Err(self.read_error(e)),
             };
             let version = record.version;
             if !record.kind.is_for_consumers() {
                 let last_padded = self.log.wal.padding_at(version).and_then(|padding| padding.end.prev());
-                return Ok(Some(Seen { version: last_padded.unwrap_or(version), shown: Shown::Nothing }));
+                return Ok(Some(EvaluatedRecord {
+                    version: last_padded.unwrap_or(version),
+                    output: TopicOutput::Nothing,
+                }));
             }
             let ReadOptions { exclude_replicated, excluded_mark, replay: by_write, .. } =
                 self.request.options;
-            let together = &self.log.findings.together;
+            let results = &self.log.tracker.results;
             let mut evaluator = Evaluator {
                 topic,
                 state: &self.log.state,
                 exclude_replicated,
                 excluded_mark,
                 by_write,
-                shapes: &mut self.shapes,
-                counters: &together.counters,
+                block_schemas: &mut self.block_schemas,
+                counters: &results.counters,
             };
             let is_evaluated = record.kind == Kind::Data && matches!(topic.source, Source::Query(_));
-            let shown = if is_evaluated {
+            let output = if is_evaluated {
                 let definition_version = topic.definition_version;
-                let of = Of { version, definition_version, exclude_replicated, excluded_mark, by_write };
+                let key =
+                    ResultKey { version, definition_version, exclude_replicated, excluded_mark, by_write };
                 let first = self.log.wal.first_version();
                 let bytes = record.body.len();
-                together.show(self.request.topic, of, bytes, first, || evaluator.show(&record))?
+                results
+                    .get_or_evaluate(self.request.topic, key, bytes, first, || evaluator.evaluate(&record))?
             } else {
-                evaluator.show(&record)?
+                evaluator.evaluate(&record)?
             };
-            return Ok(Some(Seen { version, shown }));
+            return Ok(Some(EvaluatedRecord { version, output }));
         }
     }
 
     /// What retention has taken is passed over, and told with this read's batch; but not what this group's readers had found
     /// to hold nothing for it.
-    fn move_up(&mut self) {
+    fn skip_deleted(&mut self) {
         let first = self.log.wal.first_version();
         if self.position >= first {
             return;
         }
-        let from = self.log.findings.unread_from(&self.key, self.position);
+        let from = self.log.tracker.unread_from(&self.key, self.position);
         self.position = first;
         let count = |range| self.log.wal.count_records(range);
         if count(from..first) == 0 {
@@ -291,15 +302,15 @@ impl Core {
         }
         let from = self.skipped.map_or(from, |(from, _)| from);
         self.skipped = Some((from, first));
-        if self.log.findings.gap(&self.key, from, first, count) {
+        if self.log.tracker.gap(&self.key, from, first, count) {
             let topic = self.log.state.read().topics.get(self.request.topic).map(|topic| topic.name.clone());
-            let (vgroup, group) = (self.log.findings.vgroup(), &self.key.1);
+            let (vgroup, group) = (self.log.tracker.vgroup(), &self.key.1);
             let topic = topic.unwrap_or_else(|| self.request.topic.to_string());
             tracing::warn!(%vgroup, %topic, %group, %from, next = %first, "retention deleted records that a consumer group had not read");
         }
     }
 
-    fn failed(&self, e: WalError) -> Error {
+    fn read_error(&self, e: WalError) -> Error {
         let is_damage = e.is_damage();
         let mut error = of_wal(e);
         if is_damage {
@@ -307,10 +318,10 @@ impl Core {
                 "a replicated vgroup repairs itself; otherwise skip the damaged record with \
                  `tidemark subscribe --seek {}:{}` or the consumer's seek; or stop the \
                  server, then restore the file from a backup or run `tidemark wal repair`",
-                self.log.findings.vgroup(),
+                self.log.tracker.vgroup(),
                 self.position.next(),
             ));
-            self.log.findings.damaged(self.position, self.log.wal.first_version(), &error);
+            self.log.tracker.damaged(self.position, self.log.wal.first_version(), &error);
         }
         error
     }
@@ -320,7 +331,7 @@ impl Core {
         Range { position: self.position, first, end, in_snapshot: false }
     }
 
-    fn look(&self, topics: &TopicCache) -> Result<Sight> {
+    fn view(&self, topics: &TopicCache) -> Result<ReadView> {
         let (definition, applied) = {
             let state = self.log.state.read();
             check_owner(&state, &self.request)?;
@@ -334,8 +345,8 @@ impl Core {
             return Err(no_topic(&self.request));
         };
         let topic = topics.get(&definition)?;
-        let qualifies = topic.qualifies(&self.log.state.read());
-        Ok(Sight { topic, applied, end, qualifies })
+        let has_table = topic.has_table(&self.log.state.read());
+        Ok(ReadView { topic, applied, end, has_table })
     }
 
     fn check_owner(&self) -> Result<()> {
@@ -352,8 +363,10 @@ pub(super) fn check_owner(state: &VnodeState, request: &SubscribeRequest) -> Res
     if !state.has_topic(request.topic) {
         return Err(no_topic(request));
     }
-    let held = state.groups.get(request.topic, &request.group);
-    if request.is_groupless() || held.is_some_and(|held| held.is_owned_by(request.consumer, request.epoch)) {
+    let group_state = state.groups.get(request.topic, &request.group);
+    if request.is_groupless()
+        || group_state.is_some_and(|group_state| group_state.is_owned_by(request.consumer, request.epoch))
+    {
         Ok(())
     } else {
         Err(Error::of(Code::ConsumerMismatch))
@@ -379,7 +392,7 @@ mod tests {
     /// Where applying lags behind the log, a reader waits and skips nothing. The log of one vnode, the state
     /// of another that has taken the same steps and is behind.
     #[tokio::test]
-    async fn rule_09_what_is_not_applied_is_waited_for() {
+    async fn rule_09_a_reader_waits_for_unapplied_records() {
         let (ahead_dir, behind_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let ahead = open(ahead_dir.path(), &clock()).await;
         let behind = open(behind_dir.path(), &clock()).await;
@@ -396,7 +409,7 @@ mod tests {
             wal: ahead.replica.group.log(),
             state: Arc::clone(&behind.replica.state),
             clock: Arc::clone(&ahead.replica.clock),
-            findings: Arc::clone(&ahead.findings),
+            tracker: Arc::clone(&ahead.tracker),
         };
         let mut core = Core::new(log, request(OffsetReset::Earliest), Version(0), None);
         let mut read = || {

@@ -10,15 +10,15 @@ pub(super) struct ReadCounters {
     /// Data records for which another reader's result was reused.
     pub(super) shared: AtomicU64,
     /// Blocks skipped based on their header.
-    pub(super) passed: AtomicU64,
+    pub(super) skipped: AtomicU64,
     /// Columns that were decoded.
     pub(super) columns: AtomicU64,
 }
 
 impl ReadCounters {
     /// Counts a skipped block.
-    pub(super) fn passed(&self) {
-        self.passed.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn skipped(&self) {
+        self.skipped.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts decoded columns.

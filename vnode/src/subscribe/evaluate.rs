@@ -1,6 +1,6 @@
 //! What a topic shows of one record: a pure function of the topic and the record. Tables and tags are looked up as they
 //! were at the record's version, so that the answer is the same whenever it is asked for, with one exception: rows of a
-//! table that has been dropped meanwhile are left out, unless a reader in step had them already ([`super::together`]).
+//! table that has been dropped meanwhile are left out, unless a reader in step had them already ([`super::result_cache`]).
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -25,25 +25,25 @@ use crate::record::{
 use crate::state::VnodeState;
 
 /// Schemas of blocks, so that blocks of one shape share one.
-pub(super) type Shapes = HashMap<(TableUid, SchemaVersion, Vec<ColumnId>), Arc<BlockSchema>>;
+pub(super) type BlockSchemas = HashMap<(TableUid, SchemaVersion, Vec<ColumnId>), Arc<BlockSchema>>;
 
 /// What is seen of a record.
 #[derive(Clone, Debug)]
-pub(super) enum Shown {
+pub(super) enum TopicOutput {
     /// Nothing.
     Nothing,
     /// Events, as JSON; more than one only for a DELETE.
     Events(Vec<String>),
     /// Writes with rows or tables made: one by one for a replay, else all of them as one.
-    Writes(Vec<ShownWrite>),
+    Writes(Vec<WriteOutput>),
     /// Nothing of a write whose rows are the topic's, all the same: it shows events only, or the tables are gone. Events
     /// before it and behind it do not come in one batch.
-    Passed,
+    RowsSkipped,
 }
 
 /// What is seen of a write, or of several that came in one record.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ShownWrite {
+pub(super) struct WriteOutput {
     /// When the last of them was received.
     pub(super) received_ns: i64,
     /// Rows by table, for database and stable topics.
@@ -53,10 +53,10 @@ pub(super) struct ShownWrite {
     /// Tables that it made; only for topics that show events.
     pub(super) creates: Vec<NewTable>,
     /// It has rows of the topic that are not shown.
-    pub(super) passed_over: bool,
+    pub(super) has_skipped_rows: bool,
 }
 
-impl ShownWrite {
+impl WriteOutput {
     pub(super) fn rows(&self) -> usize {
         let batches: usize = self.batches.iter().map(RecordBatch::num_rows).sum();
         self.blocks.iter().map(Block::rows).sum::<usize>() + batches
@@ -81,17 +81,17 @@ pub(super) struct Evaluator<'a> {
     pub(super) excluded_mark: u32,
     /// Writes that share a record are told apart.
     pub(super) by_write: bool,
-    pub(super) shapes: &'a mut Shapes,
+    pub(super) block_schemas: &'a mut BlockSchemas,
     pub(super) counters: &'a ReadCounters,
 }
 
 impl Evaluator<'_> {
     /// Looks at a record.
-    pub(super) fn show(&mut self, record: &Record) -> Result<Shown> {
+    pub(super) fn evaluate(&mut self, record: &Record) -> Result<TopicOutput> {
         let (version, body) = (record.version, &record.body);
         // A Data record says it of each of its writes.
         if self.exclude_replicated && record.kind != Kind::Data && record.flags & REPLICATED != 0 {
-            return Ok(Shown::Nothing);
+            return Ok(TopicOutput::Nothing);
         }
         match record.kind {
             Kind::Data => self.data(version, body),
@@ -105,24 +105,29 @@ impl Evaluator<'_> {
                     Source::Stable { stable, .. } => record.owner == *stable,
                     Source::Query(_) => false,
                 };
-                Ok(if is_shown { Shown::Events(meta::delete(&record)) } else { Shown::Nothing })
+                Ok(if is_shown { TopicOutput::Events(meta::delete(&record)) } else { TopicOutput::Nothing })
             }
-            _ => Ok(Shown::Nothing),
+            _ => Ok(TopicOutput::Nothing),
         }
     }
 
-    fn meta(&self, version: Version, record: MetaRecord) -> Result<Shown> {
+    fn meta(&self, version: Version, record: MetaRecord) -> Result<TopicOutput> {
         let record = match &self.topic.source {
-            Source::Query(_) => return Ok(Shown::Nothing),
+            Source::Query(_) => return Ok(TopicOutput::Nothing),
             Source::Database => Some(record),
-            Source::Stable { stable, .. } => self.cut_down(version, *stable, record)?,
+            Source::Stable { stable, .. } => self.filter_for_stable(version, *stable, record)?,
         };
         let event = record.and_then(|record| meta::event(&self.state.read(), &record));
-        Ok(event.map_or(Shown::Nothing, |event| Shown::Events(vec![event])))
+        Ok(event.map_or(TopicOutput::Nothing, |event| TopicOutput::Events(vec![event])))
     }
 
     /// What of a record concerns a stable topic: its super table, and those children that match.
-    fn cut_down(&self, version: Version, of: TableUid, record: MetaRecord) -> Result<Option<MetaRecord>> {
+    fn filter_for_stable(
+        &self,
+        version: Version,
+        of: TableUid,
+        record: MetaRecord,
+    ) -> Result<Option<MetaRecord>> {
         Ok(match record {
             MetaRecord::CreateStable(ref stable) | MetaRecord::AlterStable { ref stable, .. } => {
                 (stable.uid == of).then_some(record)
@@ -178,27 +183,27 @@ impl Evaluator<'_> {
         Ok(tables.iter().map(|table| is_child(table) && verdicts.next().flatten() == Some(true)).collect())
     }
 
-    fn data(&mut self, version: Version, body: &Bytes) -> Result<Shown> {
+    fn data(&mut self, version: Version, body: &Bytes) -> Result<TopicOutput> {
         let header = DataHeader::decode(body)?;
         let mut shown = Vec::new();
-        let mut passed_over = false;
-        for writes in self.told_apart(&header) {
+        let mut has_skipped_rows = false;
+        for writes in self.visible_writes(&header) {
             let write = self.writes(version, &header, writes, body)?;
-            passed_over |= write.passed_over;
+            has_skipped_rows |= write.has_skipped_rows;
             if !write.is_empty() {
                 shown.push(write);
             }
         }
         Ok(match shown.is_empty() {
-            false => Shown::Writes(shown),
-            true if passed_over => Shown::Passed,
-            true => Shown::Nothing,
+            false => TopicOutput::Writes(shown),
+            true if has_skipped_rows => TopicOutput::RowsSkipped,
+            true => TopicOutput::Nothing,
         })
     }
 
     /// The writes of a record that are shown, together where nothing speaks against it: rows are evaluated by the block.
     #[expect(clippy::single_range_in_vec_init, reason = "all writes are one part")]
-    fn told_apart(&self, header: &DataHeader) -> Vec<Range<u32>> {
+    fn visible_writes(&self, header: &DataHeader) -> Vec<Range<u32>> {
         let is_shown = |write: &WriteRecord| {
             !(write.replicated && self.exclude_replicated)
                 && (write.mark == 0 || write.mark != self.excluded_mark)
@@ -216,42 +221,42 @@ impl Evaluator<'_> {
         header: &DataHeader,
         writes: Range<u32>,
         body: &Bytes,
-    ) -> Result<ShownWrite> {
-        let mut shown = ShownWrite::default();
-        let mut made = HashSet::new();
+    ) -> Result<WriteOutput> {
+        let mut shown = WriteOutput::default();
+        let mut created = HashSet::new();
         for (_, write) in (0_u32..).zip(&header.writes).filter(|(at, _)| writes.contains(at)) {
             shown.received_ns = shown.received_ns.max(write.received_ns);
-            made.extend(write.creates.iter().map(|table| table.uid));
+            created.extend(write.creates.iter().map(|table| table.uid));
             if self.topic.meta != TopicMeta::Without {
                 shown.creates.extend(self.shown_creates(version, write.creates.clone())?);
             }
         }
         let mut blocks = header.blocks.iter().filter_map(|block| block.of_writes(writes.clone()));
         if self.topic.meta == TopicMeta::Only {
-            shown.passed_over = blocks.any(|header| self.concerns(header.owner));
+            shown.has_skipped_rows = blocks.any(|header| self.reads_owner(header.owner));
             return Ok(shown);
         }
         // Tables made by the write come before those that were there.
-        let mut before = Vec::new();
+        let mut created_blocks = Vec::new();
         for header in blocks {
-            if !self.concerns(header.owner) {
-                self.counters.passed(); // its rows are not even looked at
+            if !self.reads_owner(header.owner) {
+                self.counters.skipped(); // its rows are not even looked at
                 continue;
             }
             if let Source::Query(query) = &self.topic.source {
                 self.select(query, version, &header, body, &mut shown)?;
                 continue;
             }
-            let [new, there] = self.parts(version, &header, &made, &mut shown.passed_over)?;
-            if new.is_empty() && there.is_empty() {
-                self.counters.passed();
+            let [new, existing] = self.parts(version, &header, &created, &mut shown.has_skipped_rows)?;
+            if new.is_empty() && existing.is_empty() {
+                self.counters.skipped();
             }
-            before.extend(self.rows_of(new, &header, body)?);
-            shown.blocks.extend(self.rows_of(there, &header, body)?);
+            created_blocks.extend(self.rows_of(new, &header, body)?);
+            shown.blocks.extend(self.rows_of(existing, &header, body)?);
         }
-        if !before.is_empty() {
-            before.append(&mut shown.blocks);
-            shown.blocks = before;
+        if !created_blocks.is_empty() {
+            created_blocks.append(&mut shown.blocks);
+            shown.blocks = created_blocks;
         }
         Ok(shown)
     }
@@ -263,13 +268,13 @@ impl Evaluator<'_> {
         version: Version,
         header: &BlockHeader,
         body: &Bytes,
-        shown: &mut ShownWrite,
+        shown: &mut WriteOutput,
     ) -> Result<()> {
         let uids: Vec<_> = header.runs.iter().map(|run| run.table).collect();
         let tables = rows::live_tables_at(&self.state.read(), version, &uids);
-        shown.passed_over |= tables.iter().any(Option::is_none);
+        shown.has_skipped_rows |= tables.iter().any(Option::is_none);
         if !uids.iter().zip(&tables).any(|(uid, table)| table.is_some() && query.reads(*uid)) {
-            self.counters.passed();
+            self.counters.skipped();
             return Ok(());
         }
         let block = header.rows_of(body, |id| query.topic.required().contains(&ScanColumn::Column(id)))?;
@@ -282,7 +287,7 @@ impl Evaluator<'_> {
         Ok(())
     }
 
-    fn concerns(&self, owner: TableUid) -> bool {
+    fn reads_owner(&self, owner: TableUid) -> bool {
         match &self.topic.source {
             Source::Query(query) => query.owner() == owner,
             Source::Stable { stable, .. } => *stable == owner,

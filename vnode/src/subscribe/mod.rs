@@ -5,26 +5,26 @@
 //! sees them in WAL order.
 //!
 //! `start` resolves the first position and `core` reads. `evaluate` applies a topic to a record, using `rows` for
-//! expressions, `blocks` for unchanged rows, and `meta` and `json` for events. `together` shares the results
-//! between groups, `gather` builds batches, and `findings` tracks lag, gaps and corruption. `backlog` tells
+//! expressions, `blocks` for unchanged rows, and `meta` and `json` for events. `result_cache` shares the results
+//! between groups, `batch_builder` builds batches, and `read_tracker` tracks lag, gaps and corruption. `backlog` tells
 //! whether a group has drained the parent of a split. `snapshot` delivers the stored data before the WAL, and
 //! `since` finds the version for a write time.
 
 mod backlog;
+mod batch_builder;
 mod blocks;
 mod compiled;
 mod core;
 mod counters;
 mod evaluate;
-mod findings;
-mod gather;
 mod json;
 mod meta;
+mod read_tracker;
+mod result_cache;
 mod rows;
 mod since;
 mod snapshot;
 mod start;
-mod together;
 mod types;
 
 use std::fmt;
@@ -41,19 +41,19 @@ use crate::replica::Replica;
 
 pub(crate) use backlog::has_backlog;
 pub(crate) use compiled::TopicCache;
-pub(crate) use findings::Findings;
-pub use findings::{Behind, GAPS, SKIPPED_VERSIONS};
+pub(crate) use read_tracker::ReadTracker;
+pub use read_tracker::{Behind, GAPS, SKIPPED_VERSIONS};
+#[cfg(test)]
+pub(crate) use result_cache::Counts;
 pub use since::Since;
 pub(crate) use since::find_since;
-#[cfg(test)]
-pub(crate) use together::Counts;
 pub use types::{
     Batch, BatchKind, Block, BlockSchema, OffsetReset, Range, Read, ReadOptions, RecordRun, SubscribeRequest,
     Tables, Values,
 };
 
 pub(crate) use self::core::{Core, Log};
-pub(crate) use start::{Resolved, known, remember, resolve};
+pub(crate) use start::{Resolved, resolve, start_record, stored_position};
 
 /// One consumer's reader of one topic on this vnode.
 pub struct Subscription {
@@ -71,28 +71,28 @@ impl Subscription {
     pub(crate) async fn open(
         replica: Arc<Replica>,
         topics: Arc<TopicCache>,
-        findings: Arc<Findings>,
+        tracker: Arc<ReadTracker>,
         request: SubscribeRequest,
     ) -> Result<Self> {
         replica.proposer.read_barrier().await?;
-        findings.enter_term(replica.proposer.serving_term()?);
-        let shared = Shared { replica, topics, findings };
-        let Shared { replica, findings, .. } = &shared;
+        tracker.enter_term(replica.proposer.serving_term()?);
+        let shared = Shared { replica, topics, tracker };
+        let Shared { replica, tracker, .. } = &shared;
         let snapshot = SnapshotReader::open(&shared, &request).await?;
         let retained = replica.group.positions().first;
         let resolved = match &snapshot {
             Some(snapshot) => Resolved::At { position: snapshot.version(), skipped: None },
-            None => resolve(&replica.state.read(), findings, retained, &request)?,
+            None => resolve(&replica.state.read(), tracker, retained, &request)?,
         };
         let (position, skipped) = match resolved {
             Resolved::At { position, skipped } => (position, skipped),
-            Resolved::Latest => (remember_latest(replica, &request).await?, None),
+            Resolved::Latest => (record_latest(replica, &request).await?, None),
         };
         let log = Log {
             wal: replica.group.log(),
             state: Arc::clone(&replica.state),
             clock: Arc::clone(&replica.clock),
-            findings: Arc::clone(findings),
+            tracker: Arc::clone(tracker),
         };
         let hold = Hold::of(replica, &request);
         let (applied, closing) = (replica.group.applied(), replica.closing.subscribe());
@@ -174,7 +174,7 @@ impl Subscription {
                 biased;
                 _ = self.closing.changed() => {}
                 () = deposed => {}
-                () = self.applied.passed(self.core.seen()) => {}
+                () = self.applied.skipped(self.core.seen()) => {}
             }
         })
     }
@@ -191,7 +191,7 @@ impl fmt::Debug for Subscription {
 
 /// Records the resolved `latest` position in the WAL. After a rebalance or restart before the first commit, the
 /// next owner resumes there instead of at a newer `latest`.
-async fn remember_latest(replica: &Replica, request: &SubscribeRequest) -> Result<Version> {
+async fn record_latest(replica: &Replica, request: &SubscribeRequest) -> Result<Version> {
     let mut here = Version(0);
     let start = |state: &crate::state::VnodeState, context: &propose::Context, _| {
         // The children would not inherit this start, and the group would miss their first rows.
@@ -199,10 +199,10 @@ async fn remember_latest(replica: &Replica, request: &SubscribeRequest) -> Resul
             context.check_not_sealed(state)?;
         }
         here = state.applied().next();
-        remember(state, request)
+        start_record(state, request)
     };
     replica.proposer.pipelined(start).await?;
     // If a power loss took the record, the next owner would start later and miss the rows in between.
     replica.proposer.sync().await?;
-    Ok(known(&replica.state.read(), request).unwrap_or(here))
+    Ok(stored_position(&replica.state.read(), request).unwrap_or(here))
 }

@@ -84,22 +84,22 @@ pub(super) fn query_input(
     tables: &[Option<RunTable>],
     reads: impl Fn(TableUid) -> bool,
 ) -> Result<RecordBatch> {
-    let chosen = Chosen::new(block, tables, reads);
+    let selected = SelectedRuns::new(block, tables, reads);
     let schema = topic.input_schema();
     let columns = topic.required().iter().zip(schema.fields()).map(|(column, field)| match column {
-        ScanColumn::Column(id) => chosen.column(block, *id, field.data_type()),
+        ScanColumn::Column(id) => selected.column(block, *id, field.data_type()),
         ScanColumn::Tag(id) => {
-            let values = value_array(field.data_type(), chosen.tables.iter().map(|table| table.tag(*id)));
-            take(&values, &chosen.keys(), None)
+            let values = value_array(field.data_type(), selected.tables.iter().map(|table| table.tag(*id)));
+            take(&values, &selected.keys(), None)
                 .map_err(|e| Error::internal("cannot build the tag columns of a topic").caused_by(e))
         }
-        ScanColumn::Tbname => chosen.names(field.data_type()),
+        ScanColumn::Tbname => selected.names(field.data_type()),
     });
-    batch(&schema, columns.collect::<Result<_>>()?, chosen.rows)
+    batch(&schema, columns.collect::<Result<_>>()?, selected.rows)
 }
 
 /// The rows of these ranges, each a start and a length, one behind the other.
-pub(super) fn some_rows(values: &ArrayRef, ranges: &[(usize, usize)]) -> Result<ArrayRef> {
+pub(super) fn concat_ranges(values: &ArrayRef, ranges: &[(usize, usize)]) -> Result<ArrayRef> {
     if let [(start, len)] = ranges {
         return Ok(values.slice(*start, *len));
     }
@@ -110,7 +110,7 @@ pub(super) fn some_rows(values: &ArrayRef, ranges: &[(usize, usize)]) -> Result<
 }
 
 /// The runs of a block that are read.
-struct Chosen<'a> {
+struct SelectedRuns<'a> {
     tables: Vec<&'a RunTable>,
     /// Start and length of each run in the block.
     ranges: Vec<(usize, usize)>,
@@ -118,24 +118,24 @@ struct Chosen<'a> {
     is_all: bool,
 }
 
-impl<'a> Chosen<'a> {
+impl<'a> SelectedRuns<'a> {
     fn new(block: &RowBlock, tables: &'a [Option<RunTable>], reads: impl Fn(TableUid) -> bool) -> Self {
-        let mut chosen = Self { tables: Vec::new(), ranges: Vec::new(), rows: 0, is_all: true };
+        let mut selected = Self { tables: Vec::new(), ranges: Vec::new(), rows: 0, is_all: true };
         let mut start = 0;
         for (run, table) in block.runs.iter().zip(tables) {
             let end = usize::try_from(run.end).unwrap_or(usize::MAX);
             match table {
                 Some(table) if reads(run.table) => {
                     let len = end.saturating_sub(start);
-                    chosen.tables.push(table);
-                    chosen.ranges.push((start, len));
-                    chosen.rows += len;
+                    selected.tables.push(table);
+                    selected.ranges.push((start, len));
+                    selected.rows += len;
                 }
-                _ => chosen.is_all = false,
+                _ => selected.is_all = false,
             }
             start = end;
         }
-        chosen
+        selected
     }
 
     fn column(&self, block: &RowBlock, id: ColumnId, data_type: &DataType) -> Result<ArrayRef> {
@@ -144,7 +144,7 @@ impl<'a> Chosen<'a> {
         let Some(values) = found.filter(|values| values.data_type() == data_type) else {
             return Ok(new_null_array(data_type, self.rows));
         };
-        if self.is_all { Ok(Arc::clone(values)) } else { some_rows(values, &self.ranges) }
+        if self.is_all { Ok(Arc::clone(values)) } else { concat_ranges(values, &self.ranges) }
     }
 
     /// For each row the number of its table.

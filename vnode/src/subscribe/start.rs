@@ -3,7 +3,7 @@
 use model::{Code, Error, Result, Version};
 
 use super::core::check_owner;
-use super::findings::{Findings, span};
+use super::read_tracker::{ReadTracker, span};
 use super::{OffsetReset, SubscribeRequest};
 use crate::propose::{self, Checked};
 use crate::state::VnodeState;
@@ -18,7 +18,7 @@ pub(crate) enum Resolved {
         /// What retention took before it, the second not included, of all that the reader asked for.
         skipped: Option<(Version, Version)>,
     },
-    /// Behind what the log holds now. That is to be put into the log, see [`remember`].
+    /// Behind what the log holds now. That is to be put into the log, see [`start_record`].
     Latest,
 }
 
@@ -31,7 +31,7 @@ impl Resolved {
 /// Finds it in a log that begins at `retained`.
 pub(crate) fn resolve(
     state: &VnodeState,
-    findings: &Findings,
+    tracker: &ReadTracker,
     retained: Version,
     request: &SubscribeRequest,
 ) -> Result<Resolved> {
@@ -39,18 +39,18 @@ pub(crate) fn resolve(
     // The first version that this vnode's own WAL ever had.
     let origin = state.split.origin.unwrap_or_default();
     // A start there was inherited from the parent of a split, and holds for every policy.
-    let inherited = || known(state, request).filter(|start| Some(*start) == state.split.origin);
+    let inherited = || stored_position(state, request).filter(|start| Some(*start) == state.split.origin);
     let committed_or_start = || match request.reset {
-        OffsetReset::Latest => known(state, request),
+        OffsetReset::Latest => stored_position(state, request),
         OffsetReset::Earliest | OffsetReset::None => committed(state, request).or_else(inherited),
     };
-    if let Some(known) = request.position.or_else(committed_or_start) {
-        return check_kept(findings, retained, request, known).map(|()| Resolved::at(known));
+    if let Some(position) = request.position.or_else(committed_or_start) {
+        return check_retained(tracker, retained, request, position).map(|()| Resolved::at(position));
     }
     match request.reset {
         OffsetReset::None => Err(Error::of(Code::NoCommittedOffset)),
         OffsetReset::Earliest if retained > origin => {
-            findings.gap(&(request.topic, request.group.clone()), origin, retained, span);
+            tracker.gap(&(request.topic, request.group.clone()), origin, retained, span);
             Ok(Resolved::At { position: retained, skipped: Some((origin, retained)) })
         }
         OffsetReset::Earliest => Ok(Resolved::at(retained)),
@@ -59,26 +59,26 @@ pub(crate) fn resolve(
 }
 
 fn committed(state: &VnodeState, request: &SubscribeRequest) -> Option<Version> {
-    let held = state.groups.get(request.topic, &request.group)?;
-    held.committed.as_ref().map(|committed| committed.offset)
+    let group_state = state.groups.get(request.topic, &request.group)?;
+    group_state.committed.as_ref().map(|committed| committed.offset)
 }
 
 /// The group's committed offset, else where `latest` was resolved for it.
-pub(crate) fn known(state: &VnodeState, request: &SubscribeRequest) -> Option<Version> {
-    let start = || state.groups.get(request.topic, &request.group).and_then(|held| held.start);
+pub(crate) fn stored_position(state: &VnodeState, request: &SubscribeRequest) -> Option<Version> {
+    let start = || state.groups.get(request.topic, &request.group).and_then(|group_state| group_state.start);
     committed(state, request).or_else(start)
 }
 
 /// The record that says that the group starts behind what is applied; none where it has a start already.
-pub(crate) fn remember(state: &VnodeState, request: &SubscribeRequest) -> Result<Option<Checked>> {
+pub(crate) fn start_record(state: &VnodeState, request: &SubscribeRequest) -> Result<Option<Checked>> {
     check_owner(state, request)?;
     propose::control::start(state, request.topic, &request.group, state.applied().next())
 }
 
 /// Whoever wants no policy does not want the oldest record in place of a committed offset either: a gap is an error then,
 /// told before anything is read. A reader at work learns of a gap with its next batch, as all do.
-fn check_kept(
-    findings: &Findings,
+fn check_retained(
+    tracker: &ReadTracker,
     retained: Version,
     request: &SubscribeRequest,
     committed: Version,
@@ -87,10 +87,10 @@ fn check_kept(
         return Ok(());
     }
     let key = (request.topic, request.group.clone());
-    if findings.unread_from(&key, committed) >= retained {
+    if tracker.unread_from(&key, committed) >= retained {
         return Ok(());
     }
-    let gone = format!("committed={committed} first_kept={retained}");
+    let detail = format!("committed={committed} first_kept={retained}");
     let hint = "seek to a retained offset, or set auto.offset.reset to earliest or latest";
-    Err(Error::with(Code::OffsetOutOfRange, gone).hint(hint))
+    Err(Error::with(Code::OffsetOutOfRange, detail).hint(hint))
 }

@@ -22,7 +22,7 @@ async fn reader(vnode: &Arc<Vnode>, group: usize) -> Subscription {
 }
 
 fn counts(vnode: &Vnode) -> Counts {
-    vnode.findings.counts()
+    vnode.tracker.counts()
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn a_batch_of_other_tables_is_passed_over_by_its_header() {
     }
     let mut whole = reader(&vnode, 0).await;
     assert!(texts(&mut whole).is_empty());
-    assert_eq!((counts(&vnode).passed, counts(&vnode).columns), (4, 0), "another super table's");
+    assert_eq!((counts(&vnode).skipped, counts(&vnode).columns), (4, 0), "another super table's");
     drop(whole);
     // Of the topic's super table, but of children outside it.
     vnode.apply_topic(TopicDdl::Drop(T)).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_batch_of_other_tables_is_passed_over_by_its_header() {
     let of_g = SubscribeRequest { epoch: Epoch(2), ..request(OffsetReset::Earliest) };
     let mut narrow = vnode.subscribe(of_g).await.unwrap();
     assert!(drain(&mut narrow).is_empty());
-    assert_eq!((counts(&vnode).passed, counts(&vnode).columns), (4 + 4 + 3, 0));
+    assert_eq!((counts(&vnode).skipped, counts(&vnode).columns), (4 + 4 + 3, 0));
     vnode.write(rows(&[("z", 1, 1)], Some(9))).await.unwrap();
     assert_eq!(drain(&mut narrow).len(), 1);
     assert_eq!(counts(&vnode).columns, 0, "all rows of a write go out as they lie in the log");

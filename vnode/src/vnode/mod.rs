@@ -28,7 +28,7 @@ use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::options::VnodeOptions;
 use crate::propose::{
-    self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, SnapshotCommit,
+    self, AcceptedWrite, CommitRequest, DeleteOutcome, DeleteRequest, OwnerChange, Proposer, SnapshotCommit,
     StableDdl, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
 use crate::record::{MetaRecord, SnapshotCursor, WriteId};
@@ -37,7 +37,7 @@ use crate::scan::ScanPlanner;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 use crate::store::{CompactionProgress, CompactionScope};
-use crate::subscribe::{Behind, Findings, Since, SubscribeRequest, Subscription, TopicCache, find_since};
+use crate::subscribe::{Behind, ReadTracker, Since, SubscribeRequest, Subscription, TopicCache, find_since};
 
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
@@ -53,7 +53,7 @@ pub struct Vnode {
     checkpoints: Arc<Checkpoints>,
     pub(crate) planner: ScanPlanner,
     pub(crate) topics: Arc<TopicCache>,
-    pub(crate) findings: Arc<Findings>,
+    pub(crate) tracker: Arc<ReadTracker>,
     pub(crate) maintenance: Arc<Maintenance>,
     pub(crate) compactor: Arc<Compactor>,
     pub(crate) cache_loader: Arc<LastCacheLoader>,
@@ -125,7 +125,7 @@ impl Vnode {
                 replica,
                 checkpoints,
                 topics: Arc::default(),
-                findings: Arc::new(Findings::new(vgroup)),
+                tracker: Arc::new(ReadTracker::new(vgroup)),
                 maintenance,
                 compactor,
                 cache_loader,
@@ -204,8 +204,8 @@ impl Vnode {
                 self.maintenance.wait_for_memory().await?;
             }
             let _foreground = self.replica.memory.scheduler.foreground().enter();
-            let flight = self.replica.proposer.write(term, id, request).await?;
-            Ok(PendingWrite { vgroup: self.vgroup, flight, affected_rows: request.rows() })
+            let accepted = self.replica.proposer.write(term, id, request).await?;
+            Ok(PendingWrite { vgroup: self.vgroup, accepted, affected_rows: request.rows() })
         })
     }
 
@@ -219,7 +219,7 @@ impl Vnode {
             let must_sync = ddl.assigns_column_ids();
             let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
                 let checked = propose::ddl::tables(state, context, overlay, ddl);
-                Ok(checked?.map(|checked| checked.brought_by(origin)))
+                Ok(checked?.map(|checked| checked.with_origin(origin)))
             };
             if must_sync {
                 self.replica.proposer.durable(check).await
@@ -264,7 +264,7 @@ impl Vnode {
                 if checked.is_some() {
                     context.check_not_sealed(state)?;
                 }
-                Ok(checked.map(|checked| checked.brought_by(origin)))
+                Ok(checked.map(|checked| checked.with_origin(origin)))
             };
             self.replica.proposer.durable(check).await
         })
@@ -315,7 +315,7 @@ impl Vnode {
             let (id, is_drop) = ddl.topic();
             let applied =
                 self.replica.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
-            self.findings.topic_changed(id, is_drop, applied.is_some());
+            self.tracker.topic_changed(id, is_drop, applied.is_some());
             self.replica.proposer.sync().await?;
             Ok(applied)
         })
@@ -353,8 +353,8 @@ impl Vnode {
                 }
                 return Ok(());
             }
-            let commit = |state: &VnodeState, _: &propose::Context, quiet| {
-                propose::control::commit(state, request, quiet)
+            let commit = |state: &VnodeState, _: &propose::Context, is_idle| {
+                propose::control::commit(state, request, is_idle)
             };
             let committed = self.replica.proposer.pipelined(commit).await?;
             // A late retry must not move the keep version.
@@ -380,7 +380,7 @@ impl Vnode {
                 propose::control::drop_group(state, topic, group)
             };
             let dropped = self.replica.proposer.durable(drop).await?;
-            self.findings.forget_group(topic, group);
+            self.tracker.forget_group(topic, group);
             Ok(dropped)
         })
     }
@@ -501,14 +501,14 @@ impl Vnode {
     pub fn offsets(&self, topic: TopicId, group: &str) -> GroupOffsets {
         let (committed, start, snapshot) = {
             let state = self.replica.state.read();
-            let held = state.groups.get(topic, group);
-            let snapshot = held.and_then(|h| h.snapshot.as_ref()).map(|snapshot| SnapshotOffsets {
+            let group_state = state.groups.get(topic, group);
+            let snapshot = group_state.and_then(|h| h.snapshot.as_ref()).map(|snapshot| SnapshotOffsets {
                 version: snapshot.version,
                 is_unread: snapshot.cursor == SnapshotCursor::Start,
                 stables_digest: state.stables_digest(snapshot),
             });
-            let committed = held.and_then(|h| h.committed.as_ref()).filter(|_| snapshot.is_none());
-            (committed.map(|c| c.offset), held.and_then(|h| h.start), snapshot)
+            let committed = group_state.and_then(|h| h.committed.as_ref()).filter(|_| snapshot.is_none());
+            (committed.map(|c| c.offset), group_state.and_then(|h| h.start), snapshot)
         };
         let positions = self.positions();
         GroupOffsets { committed, start, log_first: positions.retained, log_end: positions.end(), snapshot }
@@ -531,12 +531,12 @@ impl Vnode {
     pub fn behind(&self, topic: TopicId, group: &str, position: Option<Version>) -> Behind {
         let key = (topic, group.to_owned());
         if !self.has_table_of(topic) {
-            return self.findings.beside(&key, position);
+            return self.tracker.behind_without_table(&key, position);
         }
-        self.refresh_findings();
+        self.refresh_tracker();
         let shown_end = self.shown_end();
         let log = self.replica.group.log();
-        self.findings.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
+        self.tracker.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
     }
 
     /// When the oldest record was written that a group at `position` has yet to read. `None` if there is none.
@@ -553,7 +553,7 @@ impl Vnode {
         Box::pin(async move {
             let log = self.replica.group.log();
             let first =
-                self.findings.unread_from(&(topic, group.to_owned()), position).max(log.first_version());
+                self.tracker.unread_from(&(topic, group.to_owned()), position).max(log.first_version());
             let (mut reader, end) = (log.reader(first), self.shown_end());
             blocking(move || {
                 // The group's own commit often comes first, and can be much older than the next row.
@@ -589,7 +589,7 @@ impl Vnode {
     /// scans, which use memtables and data files.
     #[must_use]
     pub fn log_damage(&self) -> Option<Error> {
-        self.findings.damage(self.replica.group.positions().first)
+        self.tracker.damage(self.replica.group.positions().first)
     }
 
     // -------------------------------------------------------------------------------------------- subscription
@@ -607,7 +607,7 @@ impl Vnode {
             Subscription::open(
                 Arc::clone(&self.replica),
                 Arc::clone(&self.topics),
-                Arc::clone(&self.findings),
+                Arc::clone(&self.tracker),
                 request,
             )
             .await
@@ -690,7 +690,7 @@ impl Vnode {
     #[inline(never)]
     pub fn discard(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            self.replica.proposer.dropped();
+            self.replica.proposer.mark_dropped();
             self.stop_tasks().await;
             self.checkpoints.close().await;
             self.replica.state.read().store.discard();
@@ -700,9 +700,9 @@ impl Vnode {
         })
     }
 
-    fn refresh_findings(&self) {
+    fn refresh_tracker(&self) {
         if let Ok(term) = self.serving_term() {
-            self.findings.enter_term(term);
+            self.tracker.enter_term(term);
         }
     }
 
@@ -740,7 +740,7 @@ impl VnodeSource for Vnode {
 /// A queued write.
 pub struct PendingWrite {
     vgroup: VgroupId,
-    flight: Flight,
+    accepted: AcceptedWrite,
     affected_rows: u64,
 }
 
@@ -750,7 +750,7 @@ impl PendingWrite {
     /// # Errors
     /// WAL errors. The rows may or may not have been written; retrying is safe.
     pub async fn finish(self) -> Result<WriteOutcome> {
-        let version = self.flight.landed().await?;
+        let version = self.accepted.outcome().await?;
         Ok(WriteOutcome { version, affected_rows: self.affected_rows })
     }
 }

@@ -92,7 +92,7 @@ impl Vnode {
     /// true if that does not settle it; the next call continues there.
     #[must_use]
     pub fn has_backlog(&self, topic: TopicId, group: &str) -> bool {
-        self.refresh_findings();
-        subscribe::has_backlog(&self.replica, &self.topics, &self.findings, &(topic, group.to_owned()))
+        self.refresh_tracker();
+        subscribe::has_backlog(&self.replica, &self.topics, &self.tracker, &(topic, group.to_owned()))
     }
 }

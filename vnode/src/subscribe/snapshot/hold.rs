@@ -25,8 +25,8 @@ impl Hold {
     /// `None` if the group neither holds the WAL nor has a snapshot whose next commit will.
     pub(in crate::subscribe) fn of(replica: &Replica, request: &SubscribeRequest) -> Option<Self> {
         let state = replica.state.read();
-        let held = state.groups.get(request.topic, &request.group)?;
-        (held.hold_ns.is_some() || held.snapshot.is_some()).then(|| Self {
+        let group_state = state.groups.get(request.topic, &request.group)?;
+        (group_state.hold_ns.is_some() || group_state.snapshot.is_some()).then(|| Self {
             request: request.clone(),
             delivered: None,
             caught_up_ns: None,
@@ -65,9 +65,11 @@ impl Hold {
     fn is_due(&self, replica: &Replica, now_ns: i64) -> bool {
         let Some(caught_up_ns) = self.caught_up_ns else { return false };
         let state = replica.state.read();
-        let Some(held) = state.groups.get(self.request.topic, &self.request.group) else { return false };
-        let Some(hold_ns) = held.hold_ns else { return false };
-        let is_committed = held.snapshot.is_none() && held.resume_point() >= self.delivered;
+        let Some(group_state) = state.groups.get(self.request.topic, &self.request.group) else {
+            return false;
+        };
+        let Some(hold_ns) = group_state.hold_ns else { return false };
+        let is_committed = group_state.snapshot.is_none() && group_state.resume_point() >= self.delivered;
         // A consumer that never commits must not fill the disk.
         is_committed || now_ns.saturating_sub(caught_up_ns.max(hold_ns)) > HOLD_IDLE_NS
     }

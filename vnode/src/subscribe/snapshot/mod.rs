@@ -21,7 +21,7 @@ use self::producer::Produced;
 use self::start::Start;
 use self::view::View;
 use super::core::{check_owner, no_topic};
-use super::{Batch, Findings, Read, SubscribeRequest, TopicCache};
+use super::{Batch, Read, ReadTracker, SubscribeRequest, TopicCache};
 use crate::propose::control;
 use crate::record::{SnapshotCursor, SnapshotRecord, SnapshotStep};
 use crate::replica::Replica;
@@ -37,7 +37,7 @@ const READ_WAIT_MAX: Duration = Duration::from_millis(200);
 pub(super) struct Shared {
     pub(super) replica: Arc<Replica>,
     pub(super) topics: Arc<TopicCache>,
-    pub(super) findings: Arc<Findings>,
+    pub(super) tracker: Arc<ReadTracker>,
 }
 
 /// One consumer's reader of a snapshot.
@@ -62,7 +62,7 @@ pub(super) enum Next {
 impl SnapshotReader {
     /// Begins or resumes a snapshot. Returns `None` if the request is served from the WAL alone.
     pub(super) async fn open(shared: &Shared, request: &SubscribeRequest) -> Result<Option<Self>> {
-        let Shared { replica, findings, .. } = shared;
+        let Shared { replica, tracker, .. } = shared;
         let retained = replica.group.log().first_version();
         let start = start::decide(&replica.state.read(), retained, request)?;
         let (version, cursor, store, lost_from) = match start {
@@ -86,7 +86,7 @@ impl SnapshotReader {
         let gap = lost_from.map(|from| (from, retained));
         let count = |range| replica.group.log().count_records(range);
         if let Some((from, to)) = gap
-            && findings.gap(&(request.topic, request.group.clone()), from, to, count)
+            && tracker.gap(&(request.topic, request.group.clone()), from, to, count)
         {
             let (vgroup, group) = (replica.vgroup, &request.group);
             tracing::warn!(%vgroup, %group, %from, next = %to, "retention overtook a snapshot, which starts again");
@@ -147,8 +147,10 @@ async fn begin(replica: &Replica, request: &SubscribeRequest) -> Result<Option<(
     let version = logged.await?;
     let state = replica.state.read();
     check_owner(&state, request)?;
-    let has_begun =
-        state.groups.get(request.topic, &request.group).is_some_and(|held| held.snapshot.is_some());
+    let has_begun = state
+        .groups
+        .get(request.topic, &request.group)
+        .is_some_and(|group_state| group_state.snapshot.is_some());
     Ok(version.zip(store).filter(|_| has_begun))
 }
 

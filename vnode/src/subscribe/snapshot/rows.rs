@@ -13,10 +13,10 @@ use crate::propose::ticks;
 use crate::record::{RowPosition, SnapshotCursor, TopicMeta};
 use crate::state::VnodeState;
 use crate::store::{BlockScan, StoreSnapshot};
-use crate::subscribe::blocks::Part;
+use crate::subscribe::batch_builder::BatchBuilder;
+use crate::subscribe::blocks::RunSelection;
 use crate::subscribe::compiled::Source;
-use crate::subscribe::evaluate::{Shown, ShownWrite};
-use crate::subscribe::gather::Gather;
+use crate::subscribe::evaluate::{TopicOutput, WriteOutput};
 use crate::subscribe::{Batch, BlockSchema, rows};
 
 /// The most tables in one scan.
@@ -33,14 +33,14 @@ pub(super) struct Rows {
     last: Option<RowPosition>,
     scan: Option<Scan>,
     /// The previous scan's columns. Normal tables often have equal ones, and then share them.
-    shape: Option<Arc<BlockSchema>>,
+    block_schema: Option<Arc<BlockSchema>>,
     draft: Draft,
 }
 
 /// A scan of some tables of one owner.
 struct Scan {
     blocks: BlockScan,
-    shape: Arc<BlockSchema>,
+    block_schema: Arc<BlockSchema>,
     is_composite: bool,
     /// The current block, and its first row that is not taken yet.
     block: Option<(RowBlock, usize)>,
@@ -49,7 +49,7 @@ struct Scan {
 /// The message being built.
 #[derive(Default)]
 struct Draft {
-    gather: Gather,
+    builder: BatchBuilder,
     rows: usize,
     bytes: usize,
     scanned: usize,
@@ -65,7 +65,7 @@ impl Rows {
             SnapshotCursor::Start | SnapshotCursor::Stable(_) | SnapshotCursor::Table(_) => None,
         };
         let next = last.as_ref().map_or((TableUid(0), TableUid(0)), |last| (last.owner, last.table));
-        Some(Self { store, next, last, scan: None, shape: None, draft: Draft::default() })
+        Some(Self { store, next, last, scan: None, block_schema: None, draft: Draft::default() })
     }
 
     /// Adds at most one scan batch. Returns false once there are no more rows. Blocks on I/O.
@@ -86,14 +86,14 @@ impl Rows {
         let Draft { rows, scanned, .. } = self.draft;
         let wanted = view.message_items().saturating_sub(rows).max(scanned.saturating_sub(rows)).max(1);
         let end = start.saturating_add(wanted).min(block.rows());
-        let write = evaluate(view, &slice(&block, start..end), &scan.shape)?;
+        let write = evaluate(view, &slice(&block, start..end), &scan.block_schema)?;
         self.last = position(&block, end - 1, is_composite);
         scan.block = (end < block.rows()).then_some((block, end));
         self.draft.scanned += end - start;
         if write.rows() > 0 {
             self.draft.rows += write.rows();
             self.draft.bytes += write.bytes();
-            self.draft.gather.add(view.request.options, view.version, Shown::Writes(vec![write]));
+            self.draft.builder.add(view.request.options, view.version, TopicOutput::Writes(vec![write]));
         }
         Ok(true)
     }
@@ -107,12 +107,12 @@ impl Rows {
 
     /// Takes the rows so far as a message, unless there are none.
     pub(super) fn take(&mut self, view: &View) -> Result<Option<Batch>> {
-        let Draft { gather, .. } = std::mem::take(&mut self.draft);
-        if gather.is_empty() {
+        let Draft { builder, .. } = std::mem::take(&mut self.draft);
+        if builder.is_empty() {
             return Ok(None);
         }
         let batch =
-            gather.finish(&view.topic, view.request.options, view.state(), view.version, view.range())?;
+            builder.finish(&view.topic, view.request.options, view.state(), view.version, view.range())?;
         Ok(Some(Batch { snapshot: self.last.clone().map(SnapshotCursor::Row), ..batch }))
     }
 
@@ -144,15 +144,19 @@ impl Rows {
             return Ok(true);
         }
         let columns = schema.columns.iter().map(|column| (column.name.clone(), column.data_type)).collect();
-        let shape = BlockSchema { columns, stable };
-        let shape = self.shape.take().filter(|known| **known == shape).unwrap_or_else(|| Arc::new(shape));
-        self.shape = Some(Arc::clone(&shape));
+        let block_schema = BlockSchema { columns, stable };
+        let block_schema = self
+            .block_schema
+            .take()
+            .filter(|known| **known == block_schema)
+            .unwrap_or_else(|| Arc::new(block_schema));
+        self.block_schema = Some(Arc::clone(&block_schema));
         let is_wanted = |id| match &view.topic.source {
             Source::Query(query) => query.topic.required().contains(&ScanColumn::Column(id)),
             Source::Stable { .. } | Source::Database => true,
         };
         let blocks = BlockScan::new(&self.store, (owner, &schema), uids, time, is_wanted);
-        self.scan = Some(Scan { blocks, shape, is_composite: schema.key().is_some(), block: None });
+        self.scan = Some(Scan { blocks, block_schema, is_composite: schema.key().is_some(), block: None });
         Ok(true)
     }
 }
@@ -191,10 +195,10 @@ fn schema_of(view: &View, state: &VnodeState, owner: TableUid) -> Option<Arc<Tab
 }
 
 /// What the topic shows of a block. Like a WAL reader, it leaves out the tables that are dropped by now.
-fn evaluate(view: &View, block: &RowBlock, shape: &Arc<BlockSchema>) -> Result<ShownWrite> {
+fn evaluate(view: &View, block: &RowBlock, block_schema: &Arc<BlockSchema>) -> Result<WriteOutput> {
     let uids: Vec<TableUid> = block.runs.iter().map(|run| run.table).collect();
     let tables = rows::live_tables_at(&view.state().read(), view.version, &uids);
-    let mut write = ShownWrite::default();
+    let mut write = WriteOutput::default();
     if tables.iter().all(Option::is_none) {
         return Ok(write);
     }
@@ -203,14 +207,14 @@ fn evaluate(view: &View, block: &RowBlock, shape: &Arc<BlockSchema>) -> Result<S
         write.batches.push(query.topic.evaluate(&input)?);
         return Ok(write);
     }
-    let (mut part, mut start) = (Part::default(), 0);
+    let (mut part, mut start) = (RunSelection::default(), 0);
     for (run, table) in block.runs.iter().zip(&tables) {
         if let Some(table) = table {
             part.add(&table.name, start, run.end - start);
         }
         start = run.end;
     }
-    write.blocks.push(part.of(block, Arc::clone(shape))?);
+    write.blocks.push(part.select(block, Arc::clone(block_schema))?);
     Ok(write)
 }
 

@@ -26,22 +26,23 @@ pub(super) enum Start {
 /// `retained` is the first version of the WAL.
 pub(super) fn decide(state: &VnodeState, retained: Version, request: &SubscribeRequest) -> Result<Start> {
     check_owner(state, request)?;
-    let Some(held) = state.groups.get(request.topic, &request.group) else { return Ok(Start::Wal) };
+    let Some(group_state) = state.groups.get(request.topic, &request.group) else { return Ok(Start::Wal) };
     if request.position.is_some() && request.snapshot.is_none() {
         return Ok(Start::Wal);
     }
-    if let Some(stored) = &held.snapshot {
+    if let Some(stored) = &group_state.snapshot {
         return resume(state, stored, retained, request);
     }
     if request.position.is_some() || !request.options.snapshot {
         return Ok(Start::Wal);
     }
-    if request.reset == OffsetReset::Earliest && held.is_new(state.split.origin) {
+    if request.reset == OffsetReset::Earliest && group_state.is_new(state.split.origin) {
         return Ok(Start::Begin { lost_from: None });
     }
     // A group that never caught up after its snapshot has no complete copy yet.
-    let may_restart = held.hold_ns.is_some() && state.sealed_at().is_none();
-    let lost_from = held.resume_point().filter(|from| may_restart && *from < retained.min(state.shown_end()));
+    let may_restart = group_state.hold_ns.is_some() && state.sealed_at().is_none();
+    let lost_from =
+        group_state.resume_point().filter(|from| may_restart && *from < retained.min(state.shown_end()));
     Ok(if lost_from.is_some() { Start::Begin { lost_from } } else { Start::Wal })
 }
 

@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use super::Shared;
 use crate::state::{SnapshotState, VnodeState};
 use crate::subscribe::compiled::{Compiled, Source};
-use crate::subscribe::evaluate::{Evaluator, Shapes};
+use crate::subscribe::evaluate::{BlockSchemas, Evaluator};
 use crate::subscribe::rows::RunTable;
 use crate::subscribe::{Range, SubscribeRequest};
 
@@ -65,8 +65,8 @@ impl View {
             exclude_replicated: false,
             excluded_mark: 0,
             by_write: false,
-            shapes: &mut Shapes::new(),
-            counters: &self.shared.findings.together.counters,
+            block_schemas: &mut BlockSchemas::new(),
+            counters: &self.shared.tracker.results.counters,
         };
         evaluator.passes(stable, tables)
     }

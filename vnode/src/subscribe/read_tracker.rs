@@ -10,7 +10,7 @@ use model::{Error, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::together::Together;
+use super::result_cache::ResultCache;
 use crate::state::GroupKey;
 
 /// Versions that retention took from groups before they read them, all vnodes and groups of this process together: those of
@@ -35,7 +35,7 @@ pub(super) const fn span(range: Range<Version>) -> u64 {
 
 /// One group on one topic.
 #[derive(Clone, Copy, Debug, Default)]
-struct Reach {
+struct GroupProgress {
     /// Between these two the topic shows nothing: the end of what was handed out last, and how far was looked since.
     delivered: Version,
     read_to: Version,
@@ -46,7 +46,7 @@ struct Reach {
     skipped: u64,
 }
 
-impl Reach {
+impl GroupProgress {
     /// The topic may now show records that it did not show before.
     fn forget_hidden(&mut self) {
         self.read_to = self.delivered;
@@ -55,32 +55,32 @@ impl Reach {
 
     /// Where a group at `position` has something to read at the earliest.
     fn unread_from(&self, position: Version) -> Version {
-        let is_blank = self.delivered <= position && position < self.read_to;
-        if is_blank { self.read_to } else { position }
+        let is_hidden = self.delivered <= position && position < self.read_to;
+        if is_hidden { self.read_to } else { position }
     }
 }
 
 /// Of one vnode.
 #[derive(Debug)]
-pub(crate) struct Findings {
+pub(crate) struct ReadTracker {
     vgroup: VgroupId,
-    groups: Mutex<BTreeMap<GroupKey, Reach>>,
+    groups: Mutex<BTreeMap<GroupKey, GroupProgress>>,
     /// The version that could not be read, and why.
     damage: Mutex<Option<(Version, Error)>>,
     /// The last term in which this replica was known to lead.
     term: AtomicU64,
     /// Readers that may have the same work.
-    pub(super) together: Arc<Together>,
+    pub(super) results: Arc<ResultCache>,
 }
 
-impl Findings {
+impl ReadTracker {
     pub(crate) fn new(vgroup: VgroupId) -> Self {
         Self {
             vgroup,
             groups: Mutex::default(),
             damage: Mutex::default(),
             term: AtomicU64::new(0),
-            together: Arc::default(),
+            results: Arc::default(),
         }
     }
 
@@ -89,62 +89,62 @@ impl Findings {
     }
 
     #[cfg(test)]
-    pub(crate) fn counts(&self) -> super::together::Counts {
-        self.together.counts()
+    pub(crate) fn counts(&self) -> super::result_cache::Counts {
+        self.results.counts()
     }
 
     /// Records nothing for a reader without a group.
-    fn change<T: Default>(&self, key: &GroupKey, change: impl FnOnce(&mut Reach) -> T) -> T {
+    fn update<T: Default>(&self, key: &GroupKey, update: impl FnOnce(&mut GroupProgress) -> T) -> T {
         if key.1.is_empty() {
             return T::default();
         }
         let mut groups = self.groups.lock();
         match groups.get_mut(key) {
-            Some(reach) => change(reach),
-            None => change(groups.entry(key.clone()).or_default()),
+            Some(progress) => update(progress),
+            None => update(groups.entry(key.clone()).or_default()),
         }
     }
 
-    fn of(&self, key: &GroupKey) -> Reach {
+    fn progress(&self, key: &GroupKey) -> GroupProgress {
         self.groups.lock().get(key).copied().unwrap_or_default()
     }
 
     /// Call before using the findings as leader. A topic may have been reloaded under another leader.
     pub(crate) fn enter_term(&self, term: u64) {
         if self.term.swap(term, Ordering::AcqRel) != term {
-            self.groups.lock().values_mut().for_each(Reach::forget_hidden);
+            self.groups.lock().values_mut().for_each(GroupProgress::forget_hidden);
         }
     }
 
     /// Where the backlog check of a group at `position` continues.
     pub(super) fn probed_to(&self, key: &GroupKey, position: Version) -> Version {
-        let (from, to) = self.of(key).probed;
+        let (from, to) = self.progress(key).probed;
         if (from..to).contains(&position) { to } else { position }
     }
 
     /// The backlog check found nothing to show in `range`.
     pub(super) fn probed(&self, key: &GroupKey, range: Range<Version>) {
-        self.change(key, |reach| reach.probed = (range.start, range.end));
+        self.update(key, |progress| progress.probed = (range.start, range.end));
     }
 
     /// A batch that ends at `next` is handed out.
     pub(super) fn delivered(&self, key: &GroupKey, next: Version) {
-        self.change(key, |reach| (reach.delivered, reach.read_to) = (next, next));
+        self.update(key, |progress| (progress.delivered, progress.read_to) = (next, next));
     }
 
     /// A reader found nothing to show in `from..to`.
-    pub(super) fn nothing_in(&self, key: &GroupKey, from: Version, to: Version) {
-        self.change(key, |reach| {
-            if reach.read_to != from {
-                reach.delivered = from;
+    pub(super) fn record_hidden(&self, key: &GroupKey, from: Version, to: Version) {
+        self.update(key, |progress| {
+            if progress.read_to != from {
+                progress.delivered = from;
             }
-            reach.read_to = to;
+            progress.read_to = to;
         });
     }
 
     /// Where a group at `position` has something to read at the earliest.
     pub(crate) fn unread_from(&self, key: &GroupKey, position: Version) -> Version {
-        self.of(key).unread_from(position)
+        self.progress(key).unread_from(position)
     }
 
     /// Retention or a truncation took `from..to` from a group. Whether any of it is news: a reader that takes over, or tries again, meets
@@ -156,10 +156,10 @@ impl Findings {
         to: Version,
         count: impl Fn(Range<Version>) -> u64,
     ) -> bool {
-        let lost = self.change(key, |reach| {
-            let lost = count(from.max(reach.gap_to)..to);
-            reach.skipped += lost;
-            reach.gap_to = reach.gap_to.max(to);
+        let lost = self.update(key, |progress| {
+            let lost = count(from.max(progress.gap_to)..to);
+            progress.skipped += lost;
+            progress.gap_to = progress.gap_to.max(to);
             lost
         });
         if lost > 0 {
@@ -179,18 +179,18 @@ impl Findings {
         shown_end: Version,
         count: impl Fn(Range<Version>) -> u64,
     ) -> Behind {
-        let reach = self.of(key);
-        let Some(position) = position else { return Behind { lag: None, skipped: reach.skipped } };
-        let unread = reach.unread_from(position);
+        let progress = self.progress(key);
+        let Some(position) = position else { return Behind { lag: None, skipped: progress.skipped } };
+        let unread = progress.unread_from(position);
         let lag = count(unread.max(first)..shown_end);
         // Gone, though no reader has come upon it yet.
-        let gone = count(unread.max(reach.read_to).max(reach.gap_to)..first);
-        Behind { lag: Some(lag), skipped: reach.skipped.saturating_add(gone) }
+        let deleted = count(unread.max(progress.read_to).max(progress.gap_to)..first);
+        Behind { lag: Some(lag), skipped: progress.skipped.saturating_add(deleted) }
     }
 
     /// The same where the topic shows nothing at all because its table is not here.
-    pub(crate) fn beside(&self, key: &GroupKey, position: Option<Version>) -> Behind {
-        Behind { lag: position.map(|_| 0), skipped: self.of(key).skipped }
+    pub(crate) fn behind_without_table(&self, key: &GroupKey, position: Option<Version>) -> Behind {
+        Behind { lag: position.map(|_| 0), skipped: self.progress(key).skipped }
     }
 
     /// A group was dropped.
@@ -215,7 +215,10 @@ impl Findings {
     /// A topic shows other things from now on: also of what had nothing to show.
     fn reloaded(&self, topic: TopicId) {
         let mut groups = self.groups.lock();
-        groups.iter_mut().filter(|(key, _)| key.0 == topic).for_each(|(_, reach)| reach.forget_hidden());
+        groups
+            .iter_mut()
+            .filter(|(key, _)| key.0 == topic)
+            .for_each(|(_, progress)| progress.forget_hidden());
     }
 
     /// The record at `version` cannot be read. Logged once, however many readers come upon it.
@@ -246,65 +249,64 @@ mod tests {
         (T, "g".into())
     }
 
-    fn lag(findings: &Findings, position: u64, shown_end: u64) -> Option<u64> {
-        findings.behind(&key(), Some(Version(position)), FIRST, Version(shown_end), span).lag
+    fn lag(tracker: &ReadTracker, position: u64, shown_end: u64) -> Option<u64> {
+        tracker.behind(&key(), Some(Version(position)), FIRST, Version(shown_end), span).lag
     }
 
     #[test]
-    fn what_the_topic_does_not_show_is_no_lag() {
-        let findings = Findings::new(VgroupId(2));
-        assert_eq!(lag(&findings, 10, 50), Some(40), "nobody has looked");
-        findings.delivered(&key(), Version(20));
-        assert_eq!(lag(&findings, 10, 50), Some(40), "the consumer has yet to take what was handed out");
-        findings.nothing_in(&key(), Version(20), Version(30));
-        findings.nothing_in(&key(), Version(30), Version(50));
-        assert_eq!(lag(&findings, 20, 50), Some(0), "nothing follows what was handed out");
-        assert_eq!(lag(&findings, 19, 50), Some(31), "sought back: the last message comes again");
-        assert_eq!(lag(&findings, 20, 53), Some(3), "not looked at yet");
-        findings.nothing_in(&key(), Version(5), Version(8));
-        assert_eq!((lag(&findings, 5, 50), lag(&findings, 20, 50)), (Some(42), Some(30)), "after a seek");
-        findings.reloaded(T);
-        assert_eq!(lag(&findings, 5, 50), Some(45), "the new definition may show it");
-        assert_eq!(lag(&findings, 90, 50), Some(0), "records of our own behind the last one shown");
-        findings.forget_group(T, "g");
-        assert_eq!(findings.behind(&key(), None, FIRST, Version(50), span), Behind::default());
+    fn hidden_records_do_not_count_as_lag() {
+        let tracker = ReadTracker::new(VgroupId(2));
+        assert_eq!(lag(&tracker, 10, 50), Some(40), "nobody has looked");
+        tracker.delivered(&key(), Version(20));
+        assert_eq!(lag(&tracker, 10, 50), Some(40), "the consumer has yet to take what was handed out");
+        tracker.record_hidden(&key(), Version(20), Version(30));
+        tracker.record_hidden(&key(), Version(30), Version(50));
+        assert_eq!(lag(&tracker, 20, 50), Some(0), "nothing follows what was handed out");
+        assert_eq!(lag(&tracker, 19, 50), Some(31), "sought back: the last message comes again");
+        assert_eq!(lag(&tracker, 20, 53), Some(3), "not looked at yet");
+        tracker.record_hidden(&key(), Version(5), Version(8));
+        assert_eq!((lag(&tracker, 5, 50), lag(&tracker, 20, 50)), (Some(42), Some(30)), "after a seek");
+        tracker.reloaded(T);
+        assert_eq!(lag(&tracker, 5, 50), Some(45), "the new definition may show it");
+        assert_eq!(lag(&tracker, 90, 50), Some(0), "records of our own behind the last one shown");
+        tracker.forget_group(T, "g");
+        assert_eq!(tracker.behind(&key(), None, FIRST, Version(50), span), Behind::default());
     }
 
     #[test]
-    fn a_gap_counts_once_whoever_meets_it() {
-        let findings = Findings::new(VgroupId(2));
-        let skipped = |first: u64| {
-            findings.behind(&key(), Some(Version(10)), Version(first), Version(90), span).skipped
-        };
+    fn a_gap_is_counted_once_across_readers() {
+        let tracker = ReadTracker::new(VgroupId(2));
+        let skipped =
+            |first: u64| tracker.behind(&key(), Some(Version(10)), Version(first), Version(90), span).skipped;
         assert_eq!(skipped(40), 30, "before any reader has come upon it");
-        assert!(findings.gap(&key(), Version(10), Version(40), span));
+        assert!(tracker.gap(&key(), Version(10), Version(40), span));
         assert_eq!(skipped(40), 30);
-        assert!(!findings.gap(&key(), Version(10), Version(40), span), "taken over without a commit");
-        assert!(findings.gap(&key(), Version(10), Version(45), span), "and more went meanwhile");
+        assert!(!tracker.gap(&key(), Version(10), Version(40), span), "taken over without a commit");
+        assert!(tracker.gap(&key(), Version(10), Version(45), span), "and more went meanwhile");
         assert_eq!(skipped(45), 35);
-        findings.forget_topic(T);
-        assert_eq!(findings.behind(&key(), None, FIRST, Version(0), span).skipped, 0);
+        tracker.forget_topic(T);
+        assert_eq!(tracker.behind(&key(), None, FIRST, Version(0), span).skipped, 0);
     }
 
     #[test]
-    fn what_a_reader_has_found_blank_is_not_missed() {
-        let findings = Findings::new(VgroupId(2));
-        findings.delivered(&key(), Version(20));
-        findings.nothing_in(&key(), Version(20), Version(60));
-        assert_eq!(findings.unread_from(&key(), Version(20)), Version(60));
-        let behind = findings.behind(&key(), Some(Version(20)), Version(50), Version(60), span);
+    fn deleted_hidden_records_are_not_a_gap() {
+        let tracker = ReadTracker::new(VgroupId(2));
+        tracker.delivered(&key(), Version(20));
+        tracker.record_hidden(&key(), Version(20), Version(60));
+        assert_eq!(tracker.unread_from(&key(), Version(20)), Version(60));
+        let behind = tracker.behind(&key(), Some(Version(20)), Version(50), Version(60), span);
         assert_eq!(behind, Behind { lag: Some(0), skipped: 0 });
     }
 
     #[test]
-    fn damage_goes_with_its_segment() {
-        let findings = Findings::new(VgroupId(2));
-        findings.damaged(Version(7), FIRST, &Error::with(Code::Damaged, "first"));
-        findings.damaged(Version(9), FIRST, &Error::with(Code::Damaged, "second"));
-        let told = |first: u64| findings.damage(Version(first)).map(|error| error.to_string());
-        assert!(told(7).is_some_and(|error| error.contains("first")), "{:?}", told(7));
-        assert_eq!(told(8), None);
-        findings.damaged(Version(9), Version(8), &Error::with(Code::Damaged, "second"));
-        assert!(told(8).is_some_and(|error| error.contains("second")));
+    fn damage_is_cleared_when_its_segment_is_deleted() {
+        let tracker = ReadTracker::new(VgroupId(2));
+        tracker.damaged(Version(7), FIRST, &Error::with(Code::Damaged, "first"));
+        tracker.damaged(Version(9), FIRST, &Error::with(Code::Damaged, "second"));
+        let reported = |first: u64| tracker.damage(Version(first)).map(|error| error.to_string());
+        assert!(reported(7).is_some_and(|error| error.contains("first")), "{:?}", reported(7));
+        assert_eq!(reported(8), None);
+        tracker.damaged(Version(9), Version(8), &Error::with(Code::Damaged, "second"));
+        assert!(reported(8).is_some_and(|error| error.contains("second")));
     }
 }

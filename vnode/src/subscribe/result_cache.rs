@@ -12,7 +12,7 @@ use model::{Result, TopicId, Version};
 use parking_lot::Mutex;
 
 use super::counters::ReadCounters;
-use super::evaluate::Shown;
+use super::evaluate::TopicOutput;
 
 /// Records kept of one topic: groups whose places lie further apart do not read in step.
 const RECORDS_MAX: usize = 64;
@@ -21,7 +21,7 @@ const BYTES_MAX: usize = 8 << 20;
 
 /// A reading of a record that has one outcome, whoever does it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Of {
+pub(super) struct ResultKey {
     pub(super) version: Version,
     /// Of the topic's definition: a RELOAD shows other things.
     pub(super) definition_version: u32,
@@ -31,103 +31,108 @@ pub(super) struct Of {
 }
 
 #[derive(Debug)]
-struct Kept {
-    of: Of,
+struct Entry {
+    key: ResultKey,
     bytes: usize,
     /// Readers that are yet to come to it.
-    left: usize,
+    readers_left: usize,
     /// Locked while it is worked out: who comes meanwhile waits no longer than the work takes.
-    shown: Arc<Mutex<Option<Shown>>>,
+    output: Arc<Mutex<Option<TopicOutput>>>,
 }
 
 #[derive(Debug, Default)]
-struct Topic {
+struct TopicResults {
     readers: usize,
-    kept: VecDeque<Kept>,
+    entries: VecDeque<Entry>,
     bytes: usize,
 }
 
-impl Topic {
+impl TopicResults {
     /// The place of a record's outcome, for one of the readers. `None` where nobody else is to come.
-    fn place(&mut self, of: Of, bytes: usize, first: Version) -> Option<Arc<Mutex<Option<Shown>>>> {
+    fn slot(
+        &mut self,
+        key: ResultKey,
+        bytes: usize,
+        first: Version,
+    ) -> Option<Arc<Mutex<Option<TopicOutput>>>> {
         // What retention has taken nobody comes to any more, and a view of it would hold its segment's space.
-        while self.kept.front().is_some_and(|kept| kept.of.version < first) {
-            self.give_up(0);
+        while self.entries.front().is_some_and(|entry| entry.key.version < first) {
+            self.evict(0);
         }
-        if let Some(at) = self.kept.iter().position(|kept| kept.of == of) {
-            let kept = self.kept.get_mut(at)?;
-            kept.left = kept.left.saturating_sub(1);
-            let (shown, is_last) = (Arc::clone(&kept.shown), kept.left == 0);
+        if let Some(at) = self.entries.iter().position(|entry| entry.key == key) {
+            let entry = self.entries.get_mut(at)?;
+            entry.readers_left = entry.readers_left.saturating_sub(1);
+            let (output, is_last) = (Arc::clone(&entry.output), entry.readers_left == 0);
             if is_last {
-                self.give_up(at);
+                self.evict(at);
             }
-            return Some(shown);
+            return Some(output);
         }
-        let left = self.readers.saturating_sub(1);
+        let readers_left = self.readers.saturating_sub(1);
         // Who is behind does not push out what those ahead keep for it.
-        let is_behind = self.kept.back().is_some_and(|kept| of.version < kept.of.version);
-        if left == 0 || is_behind || bytes > BYTES_MAX {
+        let is_behind = self.entries.back().is_some_and(|entry| key.version < entry.key.version);
+        if readers_left == 0 || is_behind || bytes > BYTES_MAX {
             return None;
         }
-        let shown = Arc::default();
-        self.kept.push_back(Kept { of, bytes, left, shown: Arc::clone(&shown) });
+        let output = Arc::default();
+        self.entries.push_back(Entry { key, bytes, readers_left, output: Arc::clone(&output) });
         self.bytes += bytes;
-        while self.kept.len() > RECORDS_MAX || self.bytes > BYTES_MAX {
-            self.give_up(0);
+        while self.entries.len() > RECORDS_MAX || self.bytes > BYTES_MAX {
+            self.evict(0);
         }
-        Some(shown)
+        Some(output)
     }
 
-    fn give_up(&mut self, at: usize) {
-        let bytes = self.kept.remove(at).map_or(0, |kept| kept.bytes);
+    fn evict(&mut self, at: usize) {
+        let bytes = self.entries.remove(at).map_or(0, |entry| entry.bytes);
         self.bytes = self.bytes.saturating_sub(bytes);
     }
 }
 
 /// The readers of a vnode, by topic.
 #[derive(Debug, Default)]
-pub(super) struct Together {
-    topics: Mutex<BTreeMap<TopicId, Topic>>,
+pub(super) struct ResultCache {
+    topics: Mutex<BTreeMap<TopicId, TopicResults>>,
     pub(super) counters: ReadCounters,
 }
 
-impl Together {
+impl ResultCache {
     /// What `topic` shows of a record whose body has so many bytes, in a log that begins at `first`: what another reader has
-    /// worked out, or what `work` comes to.
-    pub(super) fn show(
+    /// worked out, or what `evaluate` comes to.
+    pub(super) fn get_or_evaluate(
         &self,
         topic: TopicId,
-        of: Of,
+        key: ResultKey,
         bytes: usize,
         first: Version,
-        work: impl FnOnce() -> Result<Shown>,
-    ) -> Result<Shown> {
-        let place = self.topics.lock().get_mut(&topic).and_then(|topic| topic.place(of, bytes, first));
-        let Some(place) = place else {
+        evaluate: impl FnOnce() -> Result<TopicOutput>,
+    ) -> Result<TopicOutput> {
+        let slot = self.topics.lock().get_mut(&topic).and_then(|topic| topic.slot(key, bytes, first));
+        let Some(slot) = slot else {
             self.counters.evaluated.fetch_add(1, Ordering::Relaxed);
-            return work();
+            return evaluate();
         };
-        let mut known = place.lock();
-        if let Some(shown) = &*known {
+        let mut cached = slot.lock();
+        if let Some(output) = &*cached {
             self.counters.shared.fetch_add(1, Ordering::Relaxed);
-            return Ok(shown.clone());
+            return Ok(output.clone());
         }
         self.counters.evaluated.fetch_add(1, Ordering::Relaxed);
-        let shown = work()?;
-        *known = Some(shown.clone());
-        Ok(shown)
+        let output = evaluate()?;
+        *cached = Some(output.clone());
+        Ok(output)
     }
 
     #[cfg(test)]
     pub(crate) fn counts(&self) -> Counts {
-        let of = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-        let ReadCounters { evaluated, shared, passed, columns } = &self.counters;
-        let kept = self.topics.lock().values().map(|topic| topic.kept.len()).sum();
+        let load = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
+        let ReadCounters { evaluated, shared, skipped, columns } = &self.counters;
+        let kept = self.topics.lock().values().map(|topic| topic.entries.len()).sum();
         Counts {
-            evaluated: of(evaluated),
-            shared: of(shared),
-            passed: of(passed),
-            columns: of(columns),
+            evaluated: load(evaluated),
+            shared: load(shared),
+            skipped: load(skipped),
+            columns: load(columns),
             kept,
         }
     }
@@ -139,32 +144,32 @@ impl Together {
 pub(crate) struct Counts {
     pub(crate) evaluated: u64,
     pub(crate) shared: u64,
-    pub(crate) passed: u64,
+    pub(crate) skipped: u64,
     pub(crate) columns: u64,
     pub(crate) kept: usize,
 }
 
 /// A reader's place among those of its topic.
 #[derive(Debug)]
-pub(super) struct Reading {
-    together: Arc<Together>,
+pub(super) struct ReaderGuard {
+    results: Arc<ResultCache>,
     topic: TopicId,
 }
 
-impl Reading {
-    pub(super) fn begin(together: &Arc<Together>, topic: TopicId) -> Self {
-        together.topics.lock().entry(topic).or_default().readers += 1;
-        Self { together: Arc::clone(together), topic }
+impl ReaderGuard {
+    pub(super) fn begin(results: &Arc<ResultCache>, topic: TopicId) -> Self {
+        results.topics.lock().entry(topic).or_default().readers += 1;
+        Self { results: Arc::clone(results), topic }
     }
 }
 
-impl Drop for Reading {
+impl Drop for ReaderGuard {
     fn drop(&mut self) {
-        let mut topics = self.together.topics.lock();
+        let mut topics = self.results.topics.lock();
         let Some(topic) = topics.get_mut(&self.topic) else { return };
         topic.readers = topic.readers.saturating_sub(1);
         if topic.readers <= 1 {
-            topic.kept.clear();
+            topic.entries.clear();
             topic.bytes = 0;
         }
         if topic.readers == 0 {

@@ -17,15 +17,15 @@ use crate::record::{DataRecord, Share, SharedBlock, WriteRecord};
 
 /// A record in the making.
 #[derive(Debug, Default)]
-pub(crate) struct Joined {
+pub(crate) struct RecordBuilder {
     writes: Vec<WriteRecord>,
-    blocks: Vec<JoinedBlock>,
+    blocks: Vec<BlockBuilder>,
     schemas: Vec<SchemaBlock>,
 }
 
 /// Rows of several writes. Its tables are distinct, as in any block.
 #[derive(Debug)]
-struct JoinedBlock {
+struct BlockBuilder {
     owner: TableUid,
     schema_version: SchemaVersion,
     complete: bool,
@@ -37,7 +37,7 @@ struct JoinedBlock {
     tables: HashSet<TableUid>,
 }
 
-impl Joined {
+impl RecordBuilder {
     pub(crate) const fn is_empty(&self) -> bool {
         self.writes.is_empty()
     }
@@ -54,22 +54,22 @@ impl Joined {
         // Only the last block: what comes later lies further back, and wins.
         for block in write.blocks {
             let mut last = self.blocks.last_mut().filter(|_| number > 0);
-            match last.take_if(|last| last.has_place_for(&block)) {
+            match last.take_if(|last| last.can_append(&block)) {
                 Some(last) => last.add(number, block),
-                None => self.blocks.push(JoinedBlock::new(number, block)),
+                None => self.blocks.push(BlockBuilder::new(number, block)),
             }
         }
     }
 
     /// The record.
     pub(crate) fn checked(self) -> Result<Checked> {
-        let blocks = self.blocks.into_iter().map(JoinedBlock::finish).collect::<Result<_>>()?;
+        let blocks = self.blocks.into_iter().map(BlockBuilder::finish).collect::<Result<_>>()?;
         let body = DataRecord { writes: self.writes, blocks }.encode()?;
         Ok(Checked { kind: Kind::Data, flags: 0, body, schemas: self.schemas })
     }
 }
 
-impl JoinedBlock {
+impl BlockBuilder {
     fn new(write: u32, block: RowBlock) -> Self {
         let RowBlock { owner, schema_version, runs, columns, complete } = block;
         Self {
@@ -87,23 +87,23 @@ impl JoinedBlock {
         self.runs.last().map_or(0, |run| run.end)
     }
 
-    fn has_place_for(&mut self, block: &RowBlock) -> bool {
-        let is_alike = self.owner == block.owner
+    fn can_append(&mut self, block: &RowBlock) -> bool {
+        let is_compatible = self.owner == block.owner
             && self.schema_version == block.schema_version
             && self.columns.iter().map(|(id, _)| id).eq(block.columns.iter().map(|(id, _)| id))
             && self.rows().checked_add(block.runs.last().map_or(0, |run| run.end)).is_some();
-        if !is_alike {
+        if !is_compatible {
             return false;
         }
         if self.tables.is_empty() {
             self.tables.extend(self.runs.iter().map(|run| run.table));
         }
-        self.goes_on_with(block) || !block.runs.iter().any(|run| self.tables.contains(&run.table))
+        self.continues_last_run(block) || !block.runs.iter().any(|run| self.tables.contains(&run.table))
     }
 
     /// Whether a block holds later rows of the table that this one ends with, and nothing else: a device that writes row
     /// by row.
-    fn goes_on_with(&self, block: &RowBlock) -> bool {
+    fn continues_last_run(&self, block: &RowBlock) -> bool {
         let ([only], Some(last)) = (&block.runs[..], self.runs.last()) else { return false };
         let ends = self.columns.first().and_then(|(_, pieces)| ticks(pieces.last()?)?.last());
         let begins = block.columns.first().and_then(|(_, values)| ticks(values)?.first());
@@ -112,7 +112,7 @@ impl JoinedBlock {
 
     fn add(&mut self, write: u32, block: RowBlock) {
         let before = self.rows();
-        if self.goes_on_with(&block) {
+        if self.continues_last_run(&block) {
             self.runs.pop();
         }
         self.tables.extend(block.runs.iter().map(|run| run.table));

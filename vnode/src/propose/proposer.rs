@@ -1,7 +1,7 @@
 //! The lock, the queue and the waiting around the checks.
 //!
 //! A write goes to the log at once while few records are on their way there. Once [`RECORDS_IN_FLIGHT`] are, writes wait
-//! in `Order::waiting` and become one record when the first of those is applied: so a lone write is as quick as it can
+//! in `Pipeline::batch` and become one record when the first of those is applied: so a lone write is as quick as it can
 //! be, and under load records grow until the log keeps up.
 
 use std::fmt;
@@ -16,8 +16,8 @@ use raft::{Group, Pending};
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
 use super::resend::{self, IdsInFlight};
-use super::write::{self, SchemaBlocks, ShapedWrite};
-use super::{Checked, Context, Joined, Overlay, ResolvedWrite, WriteRequest};
+use super::write::{self, SchemaBlocks, ValidatedWrite};
+use super::{Checked, Context, Overlay, RecordBuilder, ResolvedWrite, WriteRequest};
 use crate::flush_trigger::FlushTrigger;
 use crate::record::{Fence, OffsetRecord, WriteId};
 use crate::state::{VnodeState, WriteStatus};
@@ -36,11 +36,11 @@ const STEP_DOWN_MAX: Duration = Duration::from_secs(1);
 /// While this many records are queued and not applied, writes wait to be joined: one is applied, the next is written.
 const RECORDS_IN_FLIGHT: u64 = 2;
 /// Writes that wait go to the log when they come to so many bytes, however many records are on their way.
-const JOINED_BYTES_MAX: usize = 256 << 10;
+const BATCH_BYTES_MAX: usize = 256 << 10;
 /// A write from this size on goes by itself: what a record costs is little beside its rows.
-const ALONE_BYTES: usize = 64 << 10;
+const UNBATCHED_BYTES_MIN: usize = 64 << 10;
 
-type Guard = OwnedMutexGuard<Order>;
+type Guard = OwnedMutexGuard<Pipeline>;
 
 /// The proposer of one vnode.
 pub(crate) struct Proposer {
@@ -49,8 +49,8 @@ pub(crate) struct Proposer {
     state: Arc<RwLock<VnodeState>>,
     database: RwLock<Arc<DatabaseInfo>>,
     clock: Arc<dyn Clock>,
-    order: Arc<Mutex<Order>>,
-    doubts: Arc<Doubts>,
+    pipeline: Arc<Mutex<Pipeline>>,
+    recovery: Arc<RecoveryState>,
     flush_trigger: Arc<FlushTrigger>,
     /// The vnode is being removed.
     is_dropped: AtomicBool,
@@ -58,7 +58,7 @@ pub(crate) struct Proposer {
 
 /// What the next proposal has to know of those before it.
 #[derive(Default)]
-struct Order {
+struct Pipeline {
     /// The term that the other fields belong to; `None` before the first request.
     term: Option<u64>,
     overlay: Overlay,
@@ -70,43 +70,43 @@ struct Order {
     is_exclusive: bool,
     received_ns: i64,
     /// Set while the order is being mended: found set, whoever did so went away in the middle.
-    recovering: bool,
+    is_recovering: bool,
     /// Writes that have their place in the order and are in no record yet. They are in front of whatever is queued next.
-    waiting: Waiting,
+    batch: WriteBatch,
 }
 
 /// Writes that wait to become a record together.
 #[derive(Default)]
-struct Waiting {
-    joined: Joined,
+struct WriteBatch {
+    record: RecordBuilder,
     bytes: usize,
     /// Children that they make, as the overlay knows them.
     children: Vec<String>,
-    answers: Vec<oneshot::Sender<Result<Version>>>,
+    replies: Vec<oneshot::Sender<Result<Version>>>,
     /// Counts the records made of such writes, so that a task which was to make one knows when another has.
-    turn: u64,
+    generation: u64,
 }
 
-impl Waiting {
+impl WriteBatch {
     fn take(&mut self) -> Self {
-        let turn = self.turn + 1;
-        std::mem::replace(self, Self { turn, ..Self::default() })
+        let generation = self.generation + 1;
+        std::mem::replace(self, Self { generation, ..Self::default() })
     }
 
     /// They are not written, and never will be.
-    fn refuse(self, error: &Error) {
-        for answer in self.answers {
-            let _ = answer.send(Err(error.clone())); // nobody waits any more: fine
+    fn reject(self, error: &Error) {
+        for reply in self.replies {
+            let _ = reply.send(Err(error.clone())); // nobody waits any more: fine
         }
     }
 }
 
 /// A write, or another record, that has its place in the order.
-pub(crate) enum Flight {
+pub(crate) enum AcceptedWrite {
     /// In a record of its own.
-    Alone(Queued),
+    Single(Queued),
     /// In a record with others.
-    Joined(oneshot::Receiver<Result<Version>>),
+    Batched(oneshot::Receiver<Result<Version>>),
     /// A resend of the write in the applied record of this version.
     Applied(Version),
 }
@@ -115,23 +115,23 @@ pub(crate) enum Flight {
 pub(crate) struct Queued {
     /// Taken when its outcome is known.
     pending: Option<Pending>,
-    concerned: Concerned,
+    listeners: OutcomeListeners,
 }
 
 /// Whom a record's outcome concerns beside its caller.
 #[derive(Clone)]
-struct Concerned {
-    doubts: Arc<Doubts>,
-    /// Of `doubts`, when it was queued.
+struct OutcomeListeners {
+    recovery: Arc<RecoveryState>,
+    /// Of `recovery`, when it was queued.
     recoveries: u64,
     flush_trigger: Arc<FlushTrigger>,
 }
 
-impl Concerned {
-    fn tell(&self, outcome: &Result<Version>) {
+impl OutcomeListeners {
+    fn notify(&self, outcome: &Result<Version>) {
         let Err(error) = outcome else { return };
-        if self.doubts.recoveries.load(Ordering::Acquire) == self.recoveries {
-            self.doubts.are_there.store(true, Ordering::Release);
+        if self.recovery.recoveries.load(Ordering::Acquire) == self.recoveries {
+            self.recovery.is_needed.store(true, Ordering::Release);
         }
         self.flush_trigger.note_failure(error);
     }
@@ -139,37 +139,37 @@ impl Concerned {
 
 /// Whether a proposal ended without a known outcome, so that nobody knows what those behind it rest on.
 #[derive(Default)]
-struct Doubts {
-    are_there: AtomicBool,
+struct RecoveryState {
+    is_needed: AtomicBool,
     /// What was queued before the last recovery casts no doubt on what came after it.
     recoveries: AtomicU64,
 }
 
-impl Doubts {
-    fn are_there(&self) -> bool {
-        self.are_there.load(Ordering::Acquire)
+impl RecoveryState {
+    fn is_needed(&self) -> bool {
+        self.is_needed.load(Ordering::Acquire)
     }
 }
 
-impl Flight {
-    pub(crate) async fn landed(self) -> Result<Version> {
+impl AcceptedWrite {
+    pub(crate) async fn outcome(self) -> Result<Version> {
         match self {
             Self::Applied(version) => Ok(version),
-            Self::Alone(queued) => queued.landed().await,
+            Self::Single(queued) => queued.outcome().await,
             // Whoever was to answer went with the server's last tasks.
-            Self::Joined(answer) => answer.await.unwrap_or_else(|_| Err(Error::of(Code::ShuttingDown))),
+            Self::Batched(reply) => reply.await.unwrap_or_else(|_| Err(Error::of(Code::ShuttingDown))),
         }
     }
 }
 
 impl Queued {
-    async fn landed(mut self) -> Result<Version> {
+    async fn outcome(mut self) -> Result<Version> {
         let Some(pending) = &mut self.pending else {
             return Err(Error::internal("proposal was awaited twice"));
         };
         let outcome = pending.await;
         self.pending = None;
-        self.concerned.tell(&outcome);
+        self.listeners.notify(&outcome);
         outcome
     }
 }
@@ -180,8 +180,8 @@ impl Drop for Queued {
         // Without a runtime the server is ending.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         if let Some(pending) = self.pending.take() {
-            let concerned = self.concerned.clone();
-            runtime.spawn(async move { concerned.tell(&pending.await) });
+            let listeners = self.listeners.clone();
+            runtime.spawn(async move { listeners.notify(&pending.await) });
         }
     }
 }
@@ -201,8 +201,8 @@ impl Proposer {
             state,
             database: RwLock::new(database),
             clock,
-            order: Arc::default(),
-            doubts: Arc::default(),
+            pipeline: Arc::default(),
+            recovery: Arc::default(),
             flush_trigger,
             is_dropped: AtomicBool::new(false),
         }
@@ -213,7 +213,7 @@ impl Proposer {
     }
 
     /// The vnode goes, and does not come back.
-    pub(crate) fn dropped(&self) {
+    pub(crate) fn mark_dropped(&self) {
         self.is_dropped.store(true, Ordering::Release);
     }
 
@@ -230,70 +230,71 @@ impl Proposer {
         term: Option<u64>,
         id: Option<WriteId>,
         request: &WriteRequest,
-    ) -> Result<Flight> {
+    ) -> Result<AcceptedWrite> {
         let context = self.context(term.map_or_else(|| self.serving_term(), Ok)?);
-        let shaped = match write::shape(&self.state, &context, id, request) {
-            Err(error) if id.is_none() => return self.confirmed(context.term, Err(error)).await,
+        let validated = match write::validate(&self.state, &context, id, request) {
+            Err(error) if id.is_none() => return self.confirm_leadership(context.term, Err(error)).await,
             // The first attempt may have been applied before a DROP, an ALTER or the seal made the write invalid.
-            shaped => shaped,
+            validated => validated,
         };
-        let order = self.lock().await?;
-        if term.is_some() && term != order.term {
+        let pipeline = self.lock().await?;
+        if term.is_some() && term != pipeline.term {
             return Err(self.not_leader());
         }
-        let (order, status) = match id {
-            Some(id) => self.status_of(order, id).await?,
-            None => (order, WriteStatus::New),
+        let (pipeline, status) = match id {
+            Some(id) => self.status_of(pipeline, id).await?,
+            None => (pipeline, WriteStatus::New),
         };
-        match (status, shaped) {
+        match (status, validated) {
             // An applied record is committed, so this answer needs no read barrier.
-            (WriteStatus::Applied(version), _) => Ok(Flight::Applied(version)),
+            (WriteStatus::Applied(version), _) => Ok(AcceptedWrite::Applied(version)),
             (WriteStatus::Forgotten, _) => Err(resend::forgotten(self.vgroup)),
-            (_, Ok(shaped)) => self.queue_write(order, status, shaped, request.fence).await,
+            (_, Ok(validated)) => self.queue_write(pipeline, status, validated, request.fence).await,
             (_, Err(error)) => {
-                drop(order);
-                self.confirmed(context.term, Err(error)).await
+                drop(pipeline);
+                self.confirm_leadership(context.term, Err(error)).await
             }
         }
     }
 
     /// Looks a write up in the applied state, after waiting for the proposals in flight if they could change the answer.
-    async fn status_of(self: &Arc<Self>, mut order: Guard, id: WriteId) -> Result<(Guard, WriteStatus)> {
+    async fn status_of(self: &Arc<Self>, mut pipeline: Guard, id: WriteId) -> Result<(Guard, WriteStatus)> {
         let (status, applied) = {
             let state = self.state.read();
             (state.producers.status(id), state.own_records())
         };
-        if applied >= order.queued && order.waiting.joined.is_empty() {
-            order.ids.clear();
+        if applied >= pipeline.queued && pipeline.batch.record.is_empty() {
+            pipeline.ids.clear();
         }
-        if status != WriteStatus::New || !order.ids.covers(id) {
-            return Ok((order, status));
+        if status != WriteStatus::New || !pipeline.ids.covers(id) {
+            return Ok((pipeline, status));
         }
-        let mut order = self.drain(order).await?;
-        order.ids.clear();
+        let mut pipeline = self.drain(pipeline).await?;
+        pipeline.ids.clear();
         let status = self.state.read().producers.status(id);
-        Ok((order, status))
+        Ok((pipeline, status))
     }
 
     async fn queue_write(
         self: &Arc<Self>,
-        mut order: Guard,
+        mut pipeline: Guard,
         status: WriteStatus,
-        shaped: ShapedWrite<'_>,
+        validated: ValidatedWrite<'_>,
         fence: Option<Fence>,
-    ) -> Result<Flight> {
-        let bytes = shaped.bytes();
-        if bytes >= ALONE_BYTES {
+    ) -> Result<AcceptedWrite> {
+        let bytes = validated.bytes();
+        if bytes >= UNBATCHED_BYTES_MIN {
             // Before it is resolved: it may rest on tables that those which wait make, or fail to.
-            order = self.send_waiting(order).await?;
+            pipeline = self.flush_batch(pipeline).await?;
         }
-        let context = self.receive(&mut order);
+        let context = self.receive(&mut pipeline);
         let (resolved, applied) = {
             let state = self.state.read();
-            order.overlay.settle(&state);
-            let Order { overlay, schemas, .. } = &mut *order;
+            pipeline.overlay.remove_applied(&state);
+            let Pipeline { overlay, schemas, .. } = &mut *pipeline;
             let allowed = context.check_fence(&state, fence);
-            let resolved = allowed.and_then(|()| write::resolve(&state, overlay, schemas, &context, shaped));
+            let resolved =
+                allowed.and_then(|()| write::resolve(&state, overlay, schemas, &context, validated));
             (resolved, state.own_records())
         };
         // A skipped write is validated first, because that usually finds the error of its first attempt.
@@ -301,98 +302,98 @@ impl Proposer {
             Ok(_) if status == WriteStatus::Skipped => return Err(resend::skipped(self.vgroup)),
             Ok(resolved) => resolved,
             Err(error) => {
-                drop(order);
-                return self.confirmed(context.term, Err(error)).await;
+                drop(pipeline);
+                return self.confirm_leadership(context.term, Err(error)).await;
             }
         };
         if let Some(id) = resolved.record.id {
-            order.ids.add(id);
+            pipeline.ids.add(id);
         }
-        let is_busy = order.queued.saturating_sub(applied) >= RECORDS_IN_FLIGHT;
-        if bytes >= ALONE_BYTES || (!is_busy && order.waiting.joined.is_empty()) {
-            return self.queue_alone(order, resolved).await.map(Flight::Alone);
+        let is_busy = pipeline.queued.saturating_sub(applied) >= RECORDS_IN_FLIGHT;
+        if bytes >= UNBATCHED_BYTES_MIN || (!is_busy && pipeline.batch.record.is_empty()) {
+            return self.queue_single(pipeline, resolved).await.map(AcceptedWrite::Single);
         }
-        let answer = self.join(&mut order, resolved, bytes);
-        if order.waiting.bytes >= JOINED_BYTES_MAX {
-            self.send_waiting(order).await?;
+        let reply = self.add_to_batch(&mut pipeline, resolved, bytes);
+        if pipeline.batch.bytes >= BATCH_BYTES_MAX {
+            self.flush_batch(pipeline).await?;
         }
-        Ok(Flight::Joined(answer))
+        Ok(AcceptedWrite::Batched(reply))
     }
 
-    async fn queue_alone(self: &Arc<Self>, order: Guard, mut write: ResolvedWrite) -> Result<Queued> {
+    async fn queue_single(self: &Arc<Self>, pipeline: Guard, mut write: ResolvedWrite) -> Result<Queued> {
         let children = std::mem::take(&mut write.children);
-        let mut record = Joined::default();
+        let mut record = RecordBuilder::default();
         record.add(write);
-        let queued = |order: &mut Order, queued: Result<Queued>| {
+        let queued = |pipeline: &mut Pipeline, queued: Result<Queued>| {
             if queued.is_ok() {
-                children.into_iter().for_each(|(name, child)| order.overlay.add(name, child));
+                children.into_iter().for_each(|(name, child)| pipeline.overlay.add(name, child));
             }
             queued
         };
-        self.queue(order, record.checked()?, queued).await?.1
+        self.queue(pipeline, record.checked()?, queued).await?.1
     }
 
     /// Puts a write to those that wait, and sees to it that they do not for long.
-    fn join(
+    fn add_to_batch(
         self: &Arc<Self>,
-        order: &mut Order,
+        pipeline: &mut Pipeline,
         mut write: ResolvedWrite,
         bytes: usize,
     ) -> oneshot::Receiver<Result<Version>> {
-        let Order { term, overlay, waiting, queued, .. } = order;
+        let Pipeline { term, overlay, batch, queued, .. } = pipeline;
         for (name, child) in std::mem::take(&mut write.children) {
-            waiting.children.push(name.clone());
+            batch.children.push(name.clone());
             overlay.add(name, child);
         }
-        if waiting.joined.is_empty() {
+        if batch.record.is_empty() {
             let due = queued.saturating_sub(RECORDS_IN_FLIGHT - 1);
-            tokio::spawn(Arc::clone(self).send_when_due(*term, waiting.turn, due));
+            tokio::spawn(Arc::clone(self).flush_batch_when_due(*term, batch.generation, due));
         }
-        waiting.joined.add(write);
-        waiting.bytes = waiting.bytes.saturating_add(bytes);
-        let (answer, receiver) = oneshot::channel();
-        waiting.answers.push(answer);
+        batch.record.add(write);
+        batch.bytes = batch.bytes.saturating_add(bytes);
+        let (reply, receiver) = oneshot::channel();
+        batch.replies.push(reply);
         receiver
     }
 
-    /// Makes a record of the writes that wait in this `turn` once so many of our records are applied.
-    async fn send_when_due(self: Arc<Self>, term: Option<u64>, turn: u64, due: u64) {
+    /// Makes a record of the writes that wait in this `generation` once so many of our records are applied.
+    async fn flush_batch_when_due(self: Arc<Self>, term: Option<u64>, generation: u64, due: u64) {
         // Where that takes for ever, the queue decides what becomes of them.
         let _ = self.until_applied(term, due).await;
         // An error has reached those who wait already.
-        if let Ok(order) = self.lock().await
-            && order.waiting.turn == turn
+        if let Ok(pipeline) = self.lock().await
+            && pipeline.batch.generation == generation
         {
             // They are told themselves.
-            let _ = self.send_waiting(order).await;
+            let _ = self.flush_batch(pipeline).await;
         }
     }
 
     /// Makes a record of the writes that wait, if any do.
-    async fn send_waiting(self: &Arc<Self>, mut order: Guard) -> Result<Guard> {
-        if order.waiting.joined.is_empty() {
-            return Ok(order);
+    async fn flush_batch(self: &Arc<Self>, mut pipeline: Guard) -> Result<Guard> {
+        if pipeline.batch.record.is_empty() {
+            return Ok(pipeline);
         }
-        let Waiting { joined, children, answers, .. } = order.waiting.take();
-        let told = move |order: &mut Order, queued: Result<Queued>| match queued {
+        let WriteBatch { record, children, replies, .. } = pipeline.batch.take();
+        let on_queued = move |pipeline: &mut Pipeline, queued: Result<Queued>| match queued {
             Ok(queued) => {
                 tokio::spawn(async move {
-                    let landed = queued.landed().await;
-                    for answer in answers {
-                        let _ = answer.send(landed.clone()); // nobody waits any more: fine
+                    let outcome = queued.outcome().await;
+                    for reply in replies {
+                        let _ = reply.send(outcome.clone()); // nobody waits any more: fine
                     }
                 });
             }
             Err(error) => {
-                order.overlay.forget(&children);
-                Waiting { answers, ..Waiting::default() }.refuse(&error);
+                pipeline.overlay.forget(&children);
+                WriteBatch { replies, ..WriteBatch::default() }.reject(&error);
             }
         };
-        match joined.checked() {
-            Ok(checked) => self.queue(order, checked, told).await.map(|(order, ())| order),
+        match record.checked() {
+            Ok(checked) => self.queue(pipeline, checked, on_queued).await.map(|(pipeline, ())| pipeline),
             Err(error) => {
-                told(&mut order, Err(error));
-                Ok(order)
+                on_queued(&mut pipeline, Err(error));
+                Ok(pipeline)
             }
         }
     }
@@ -403,18 +404,18 @@ impl Proposer {
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, bool) -> Result<Option<Checked>>,
     ) -> Result<Option<Version>> {
-        let mut order = self.lock().await?;
-        let context = self.receive(&mut order);
+        let mut pipeline = self.lock().await?;
+        let context = self.receive(&mut pipeline);
         let checked = {
             let state = self.state.read();
-            check(&state, &context, state.own_records() >= order.queued)
+            check(&state, &context, state.own_records() >= pipeline.queued)
         };
         let Ok(Some(checked)) = checked else {
-            drop(order);
-            return self.confirmed(context.term, checked.map(|_| None)).await;
+            drop(pipeline);
+            return self.confirm_leadership(context.term, checked.map(|_| None)).await;
         };
-        let flight = self.queue(order, checked, |_, queued| queued).await?.1?;
-        flight.landed().await.map(Some)
+        let queued = self.queue(pipeline, checked, |_, queued| queued).await?.1?;
+        queued.outcome().await.map(Some)
     }
 
     /// Queues a record with nothing else in flight, and keeps the others waiting until it is applied.
@@ -422,21 +423,21 @@ impl Proposer {
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
     ) -> Result<Option<Version>> {
-        let mut order = self.lock_drained().await?;
-        let context = self.receive(&mut order);
+        let mut pipeline = self.lock_drained().await?;
+        let context = self.receive(&mut pipeline);
         let checked = {
             let state = self.state.read();
-            order.overlay.settle(&state);
-            check(&state, &context, &mut order.overlay)
+            pipeline.overlay.remove_applied(&state);
+            check(&state, &context, &mut pipeline.overlay)
         };
         let Ok(Some(checked)) = checked else {
-            drop(order);
-            return self.confirmed(context.term, checked.map(|_| None)).await;
+            drop(pipeline);
+            return self.confirm_leadership(context.term, checked.map(|_| None)).await;
         };
-        order.is_exclusive = true;
-        let flight = self.queue(order, checked, |_, queued| queued).await?.1?;
-        let landed = tokio::time::timeout(DRAIN_MAX, flight.landed()).await;
-        landed.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown))).map(Some)
+        pipeline.is_exclusive = true;
+        let queued = self.queue(pipeline, checked, |_, queued| queued).await?.1?;
+        let outcome = tokio::time::timeout(DRAIN_MAX, queued.outcome()).await;
+        outcome.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown))).map(Some)
     }
 
     /// As [`exclusive`](Self::exclusive), and fsynced before it answers at every WAL level. For control records, which the
@@ -454,7 +455,7 @@ impl Proposer {
     pub(crate) async fn sync(&self) -> Result<()> {
         let Err(failure) = self.group.sync().await else { return Ok(()) };
         // Only a proposal heals the log after a failed fsync, and a retry that finds nothing to do makes none.
-        self.doubts.are_there.store(true, Ordering::Release);
+        self.recovery.is_needed.store(true, Ordering::Release);
         // NotLeader would tell the caller that its record was not applied.
         drop(
             self.lock()
@@ -482,21 +483,21 @@ impl Proposer {
     }
 
     /// The context of the next record: its receive time is fixed here and never falls.
-    fn receive(&self, order: &mut Order) -> Context {
-        let context = self.context(order.term.unwrap_or_default());
-        order.received_ns = order.received_ns.max(context.now_ns);
-        Context { now_ns: order.received_ns, ..context }
+    fn receive(&self, pipeline: &mut Pipeline) -> Context {
+        let context = self.context(pipeline.term.unwrap_or_default());
+        pipeline.received_ns = pipeline.received_ns.max(context.now_ns);
+        Context { now_ns: pipeline.received_ns, ..context }
     }
 
     /// Returns an answer that rests on the applied state alone, once a quorum has confirmed that this replica still
     /// leads in `term`. Otherwise another leader may have changed that state.
-    async fn confirmed<T>(&self, term: u64, answer: Result<T>) -> Result<T> {
+    async fn confirm_leadership<T>(&self, term: u64, answer: Result<T>) -> Result<T> {
         for _ in 0..CONFIRM_ATTEMPTS_MAX {
-            let confirmed = self.group.read_barrier().await;
+            let barrier = self.group.read_barrier().await;
             if self.serving_term()? != term {
                 return Err(self.not_leader());
             }
-            if confirmed.is_ok() {
+            if barrier.is_ok() {
                 return answer;
             }
             let mut status = self.group.status();
@@ -514,12 +515,12 @@ impl Proposer {
 
     /// As [`Group::serving_term`], but a dropped vnode says so.
     pub(crate) fn serving_term(&self) -> Result<u64> {
-        self.group.serving_term().map_err(|error| self.told(error))
+        self.group.serving_term().map_err(|error| self.report_error(error))
     }
 
     /// As [`Group::read_barrier`], but a dropped vnode says so.
     pub(crate) async fn read_barrier(&self) -> Result<()> {
-        self.group.read_barrier().await.map_err(|error| self.told(error))
+        self.group.read_barrier().await.map_err(|error| self.report_error(error))
     }
 
     fn is_serving(&self, term: Option<u64>) -> bool {
@@ -536,42 +537,42 @@ impl Proposer {
     /// knows whether it holds the record.
     async fn queue<T: Send + 'static>(
         self: &Arc<Self>,
-        order: Guard,
+        pipeline: Guard,
         checked: Checked,
-        then: impl FnOnce(&mut Order, Result<Queued>) -> T + Send + 'static,
+        then: impl FnOnce(&mut Pipeline, Result<Queued>) -> T + Send + 'static,
     ) -> Result<(Guard, T)> {
-        let (proposer, proposal) = (Arc::clone(self), checked.proposal(order.received_ns));
-        let (group, term) = (Arc::clone(&self.group), order.term.unwrap_or_default());
+        let (proposer, proposal) = (Arc::clone(self), checked.proposal(pipeline.received_ns));
+        let (group, term) = (Arc::clone(&self.group), pipeline.term.unwrap_or_default());
         let mut queueing = Box::pin(async move { group.enqueue_in(term, proposal).await });
         let first = futures::poll!(&mut queueing);
-        let finish = move |mut order: Guard, queued| {
-            let queued = proposer.queued(&mut order, queued);
-            let done = then(&mut order, queued);
-            (order, done)
+        let finish = move |mut pipeline: Guard, queued| {
+            let queued = proposer.queued(&mut pipeline, queued);
+            let done = then(&mut pipeline, queued);
+            (pipeline, done)
         };
         match first {
-            Poll::Ready(queued) => Ok(finish(order, queued)),
+            Poll::Ready(queued) => Ok(finish(pipeline, queued)),
             Poll::Pending => {
-                let rest = tokio::spawn(async move { finish(order, queueing.await) });
+                let rest = tokio::spawn(async move { finish(pipeline, queueing.await) });
                 rest.await.map_err(|_| Error::of(Code::ShuttingDown))
             }
         }
     }
 
-    fn queued(&self, order: &mut Order, queued: Result<Pending>) -> Result<Queued> {
-        let pending = queued.map_err(|error| self.told(error))?;
-        order.queued += 1;
-        let concerned = Concerned {
-            recoveries: self.doubts.recoveries.load(Ordering::Acquire),
-            doubts: Arc::clone(&self.doubts),
+    fn queued(&self, pipeline: &mut Pipeline, queued: Result<Pending>) -> Result<Queued> {
+        let pending = queued.map_err(|error| self.report_error(error))?;
+        pipeline.queued += 1;
+        let listeners = OutcomeListeners {
+            recoveries: self.recovery.recoveries.load(Ordering::Acquire),
+            recovery: Arc::clone(&self.recovery),
             flush_trigger: Arc::clone(&self.flush_trigger),
         };
-        Ok(Queued { pending: Some(pending), concerned })
+        Ok(Queued { pending: Some(pending), listeners })
     }
 
     /// What a caller is told when the group takes no record, or none any more. A server that closes down comes back; a
     /// database that is dropped does not.
-    fn told(&self, error: Error) -> Error {
+    fn report_error(&self, error: Error) -> Error {
         self.flush_trigger.note_failure(&error);
         match error.code() {
             Code::ShuttingDown if self.is_dropped.load(Ordering::Acquire) => {
@@ -583,53 +584,53 @@ impl Proposer {
 
     /// Takes the order, ready to validate a request in the current term.
     async fn lock(&self) -> Result<Guard> {
-        let mut order = Arc::clone(&self.order).lock_owned().await;
-        if let Err(error) = self.prepare(&mut order).await {
-            let waiting = order.waiting.take();
-            order.overlay.forget(&waiting.children);
-            waiting.refuse(&error);
+        let mut pipeline = Arc::clone(&self.pipeline).lock_owned().await;
+        if let Err(error) = self.prepare(&mut pipeline).await {
+            let batch = pipeline.batch.take();
+            pipeline.overlay.forget(&batch.children);
+            batch.reject(&error);
             return Err(error);
         }
-        Ok(order)
+        Ok(pipeline)
     }
 
-    async fn prepare(&self, order: &mut Order) -> Result<()> {
+    async fn prepare(&self, pipeline: &mut Pipeline) -> Result<()> {
         if let Some(fault) = self.state.read().fault() {
             return Err(fault.clone());
         }
-        self.enter_term(order)?;
-        if order.is_exclusive {
-            self.until_applied(order.term, order.queued).await?;
-            order.is_exclusive = false;
+        self.enter_term(pipeline)?;
+        if pipeline.is_exclusive {
+            self.until_applied(pipeline.term, pipeline.queued).await?;
+            pipeline.is_exclusive = false;
         }
-        if order.recovering || self.doubts.are_there() {
-            self.recover(order).await?;
-            self.enter_term(order)?;
+        if pipeline.is_recovering || self.recovery.is_needed() {
+            self.recover(pipeline).await?;
+            self.enter_term(pipeline)?;
         }
         Ok(())
     }
 
     /// Starts afresh if the term has changed. The leader has then applied everything from earlier terms that survived.
-    fn enter_term(&self, order: &mut Order) -> Result<()> {
+    fn enter_term(&self, pipeline: &mut Pipeline) -> Result<()> {
         let term = Some(self.serving_term()?);
-        if order.term != term {
-            order.term = term;
-            self.reset(order, &self.not_leader());
+        if pipeline.term != term {
+            pipeline.term = term;
+            self.reset(pipeline, &self.not_leader());
         }
         Ok(())
     }
 
     /// Forgets what was in flight. Writes that wait are refused, because they may use tables of a write that was lost.
-    fn reset(&self, order: &mut Order, refusal: &Error) {
-        order.waiting.take().refuse(refusal);
-        order.overlay.clear();
-        order.ids.clear();
+    fn reset(&self, pipeline: &mut Pipeline, error: &Error) {
+        pipeline.batch.take().reject(error);
+        pipeline.overlay.clear();
+        pipeline.ids.clear();
         let state = self.state.read();
-        order.queued = state.own_records();
-        order.received_ns = order.received_ns.max(state.received_ns());
-        (order.recovering, order.is_exclusive) = (false, false);
-        self.doubts.recoveries.fetch_add(1, Ordering::AcqRel);
-        self.doubts.are_there.store(false, Ordering::Release);
+        pipeline.queued = state.own_records();
+        pipeline.received_ns = pipeline.received_ns.max(state.received_ns());
+        (pipeline.is_recovering, pipeline.is_exclusive) = (false, false);
+        self.recovery.recoveries.fetch_add(1, Ordering::AcqRel);
+        self.recovery.is_needed.store(false, Ordering::Release);
     }
 
     /// Takes the order once everything that was queued is applied.
@@ -638,11 +639,11 @@ impl Proposer {
     }
 
     /// Waits until everything that was accepted is applied.
-    async fn drain(self: &Arc<Self>, order: Guard) -> Result<Guard> {
-        let order = self.send_waiting(order).await?;
-        self.until_applied(order.term, order.queued).await?;
-        if !self.doubts.are_there() {
-            return Ok(order);
+    async fn drain(self: &Arc<Self>, pipeline: Guard) -> Result<Guard> {
+        let pipeline = self.flush_batch(pipeline).await?;
+        self.until_applied(pipeline.term, pipeline.queued).await?;
+        if !self.recovery.is_needed() {
+            return Ok(pipeline);
         }
         self.serving_term()?;
         Err(Error::of(Code::Conflict))
@@ -650,40 +651,40 @@ impl Proposer {
 
     /// Some proposals ended without a known outcome: whatever of them is in the log is found again when the group has
     /// mended itself, and that is so once another record of ours is applied.
-    async fn recover(&self, order: &mut Order) -> Result<()> {
-        order.recovering = true;
-        let nobody = OffsetRecord::DropGroup { topic: model::TopicId(0), group: String::new() };
-        let barrier = Checked::new(wal::Kind::Offset, nobody.encode())?.proposal(order.received_ns);
-        let passed = async {
+    async fn recover(&self, pipeline: &mut Pipeline) -> Result<()> {
+        pipeline.is_recovering = true;
+        let no_op = OffsetRecord::DropGroup { topic: model::TopicId(0), group: String::new() };
+        let barrier = Checked::new(wal::Kind::Offset, no_op.encode())?.proposal(pipeline.received_ns);
+        let committed = async {
             self.group.settled().await;
             self.group.propose(barrier).await
         };
-        match tokio::time::timeout(DRAIN_MAX, passed).await.map_err(|_| Error::of(Code::Conflict))? {
+        match tokio::time::timeout(DRAIN_MAX, committed).await.map_err(|_| Error::of(Code::Conflict))? {
             Ok(_) => {
-                self.reset(order, &Error::of(Code::Conflict));
+                self.reset(pipeline, &Error::of(Code::Conflict));
                 Ok(())
             }
             // Only the barrier is in doubt. The caller's request was never queued.
             Err(error) if error.code() == Code::OutcomeUnknown => Err(self.not_leader()),
-            Err(error) => Err(self.told(error)),
+            Err(error) => Err(self.report_error(error)),
         }
     }
 
     /// Waits until the state counts `records` or a proposal fails. Fails if `term` ends first.
     async fn until_applied(&self, term: Option<u64>, records: u64) -> Result<()> {
-        const LOOK_AGAIN: Duration = Duration::from_millis(20);
+        const RECHECK_INTERVAL: Duration = Duration::from_millis(20);
         let applied = self.group.applied();
         let wait = async {
             loop {
                 let seen = applied.get();
                 let is_applied = self.state.read().own_records() >= records;
-                if is_applied || self.doubts.are_there() {
+                if is_applied || self.recovery.is_needed() {
                     return Ok(());
                 }
                 if !self.is_serving(term) {
                     return Err(self.not_leader());
                 }
-                let _ = tokio::time::timeout(LOOK_AGAIN, applied.passed(seen)).await;
+                let _ = tokio::time::timeout(RECHECK_INTERVAL, applied.passed(seen)).await;
             }
         };
         tokio::time::timeout(DRAIN_MAX, wait).await.map_err(|_| Error::of(Code::Conflict))?

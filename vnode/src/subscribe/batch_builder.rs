@@ -5,7 +5,7 @@ use model::{Error, Result, Version};
 use parking_lot::RwLock;
 
 use super::compiled::{Compiled, Source};
-use super::evaluate::{Shown, ShownWrite};
+use super::evaluate::{TopicOutput, WriteOutput};
 use super::{Batch, BatchKind, Block, Range, ReadOptions, RecordRun, Tables, Values, meta};
 use crate::record::{NewTable, TopicMeta};
 use crate::state::VnodeState;
@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 16 << 20;
 
 /// A batch in the making.
 #[derive(Debug, Default)]
-pub(super) struct Gather {
+pub(super) struct BatchBuilder {
     blocks: Vec<Block>,
     batches: Vec<RecordBatch>,
     creates: Vec<NewTable>,
@@ -35,30 +35,30 @@ pub(super) enum Added {
     /// It is in the batch, which is full.
     Full,
     /// It belongs in a batch of its own, after this one.
-    Later,
+    Deferred,
 }
 
-impl Gather {
+impl BatchBuilder {
     pub(super) fn is_empty(&self) -> bool {
         self.events.is_empty() && self.creates.is_empty() && self.rows == 0
     }
 
     /// Takes in a record, if it goes with what is here.
-    pub(super) fn add(&mut self, options: ReadOptions, version: Version, shown: Shown) -> Added {
-        let rows = match &shown {
-            Shown::Nothing => return Added::More,
+    pub(super) fn add(&mut self, options: ReadOptions, version: Version, output: TopicOutput) -> Added {
+        let rows = match &output {
+            TopicOutput::Nothing => return Added::More,
             // It ends a run of events, and is no part of the batch.
-            Shown::Passed if !self.events.is_empty() => return Added::Full,
-            Shown::Passed => return Added::More,
-            Shown::Events(_) => 0,
-            Shown::Writes(writes) => writes.iter().map(ShownWrite::rows).sum(),
+            TopicOutput::RowsSkipped if !self.events.is_empty() => return Added::Full,
+            TopicOutput::RowsSkipped => return Added::More,
+            TopicOutput::Events(_) => 0,
+            TopicOutput::Writes(writes) => writes.iter().map(WriteOutput::rows).sum(),
         };
-        let added = match shown {
-            Shown::Nothing | Shown::Passed => Added::More,
-            Shown::Events(events) => self.add_events(options, events),
-            Shown::Writes(writes) => self.add_writes(options, writes),
+        let added = match output {
+            TopicOutput::Nothing | TopicOutput::RowsSkipped => Added::More,
+            TopicOutput::Events(events) => self.add_events(options, events),
+            TopicOutput::Writes(writes) => self.add_writes(options, writes),
         };
-        if !matches!(added, Added::Later) {
+        if !matches!(added, Added::Deferred) {
             self.records.push(RecordRun { version, rows });
         }
         added
@@ -67,16 +67,16 @@ impl Gather {
     fn add_events(&mut self, options: ReadOptions, events: Vec<String>) -> Added {
         let has_rows = self.rows > 0 || !self.creates.is_empty();
         if has_rows || (!self.events.is_empty() && !options.batch_meta) {
-            return Added::Later;
+            return Added::Deferred;
         }
         self.events.extend(events);
         let is_full = !options.batch_meta || self.events.len() as u64 >= options.min_poll_rows;
         if is_full { Added::Full } else { Added::More }
     }
 
-    fn add_writes(&mut self, options: ReadOptions, writes: Vec<ShownWrite>) -> Added {
+    fn add_writes(&mut self, options: ReadOptions, writes: Vec<WriteOutput>) -> Added {
         if !self.events.is_empty() {
-            return Added::Later;
+            return Added::Deferred;
         }
         for write in writes {
             self.rows += write.rows() as u64;
@@ -157,30 +157,36 @@ mod tests {
 
     use super::*;
 
-    fn write(bytes: usize) -> Shown {
+    fn write(bytes: usize) -> TopicOutput {
         let text: ArrayRef = Arc::new(StringArray::from(vec!["x".repeat(bytes)]));
         let batches = vec![RecordBatch::try_from_iter([("s", text)]).unwrap()];
-        Shown::Writes(vec![ShownWrite { batches, ..ShownWrite::default() }])
+        TopicOutput::Writes(vec![WriteOutput { batches, ..WriteOutput::default() }])
     }
 
     #[test]
-    fn rows_that_are_not_shown_end_a_batch_of_events() {
+    fn skipped_rows_end_a_batch_of_events() {
         let options = ReadOptions { batch_meta: true, min_poll_rows: u64::MAX, ..ReadOptions::default() };
-        let event = || Shown::Events(vec!["{}".into()]);
-        let mut gather = Gather::default();
-        assert!(matches!(gather.add(options, Version(1), Shown::Passed), Added::More), "nothing to end");
-        assert!(matches!(gather.add(options, Version(2), event()), Added::More));
-        assert!(matches!(gather.add(options, Version(3), event()), Added::More));
-        assert!(matches!(gather.add(options, Version(4), write(8)), Added::Later), "rows come by themselves");
-        assert!(matches!(gather.add(options, Version(4), Shown::Passed), Added::Full));
-        assert_eq!(gather.records.iter().map(|run| run.version.0).collect::<Vec<_>>(), [2, 3]);
+        let event = || TopicOutput::Events(vec!["{}".into()]);
+        let mut builder = BatchBuilder::default();
+        assert!(
+            matches!(builder.add(options, Version(1), TopicOutput::RowsSkipped), Added::More),
+            "nothing to end"
+        );
+        assert!(matches!(builder.add(options, Version(2), event()), Added::More));
+        assert!(matches!(builder.add(options, Version(3), event()), Added::More));
+        assert!(
+            matches!(builder.add(options, Version(4), write(8)), Added::Deferred),
+            "rows come by themselves"
+        );
+        assert!(matches!(builder.add(options, Version(4), TopicOutput::RowsSkipped), Added::Full));
+        assert_eq!(builder.records.iter().map(|run| run.version.0).collect::<Vec<_>>(), [2, 3]);
     }
 
     #[test]
-    fn bytes_fill_a_batch_too() {
+    fn a_batch_is_full_at_the_byte_limit() {
         let options = ReadOptions { min_poll_rows: u64::MAX, ..ReadOptions::default() };
-        let mut gather = Gather::default();
-        assert!(matches!(gather.add(options, Version(1), write(BYTES_MAX / 2)), Added::More));
-        assert!(matches!(gather.add(options, Version(2), write(BYTES_MAX / 2)), Added::Full));
+        let mut builder = BatchBuilder::default();
+        assert!(matches!(builder.add(options, Version(1), write(BYTES_MAX / 2)), Added::More));
+        assert!(matches!(builder.add(options, Version(2), write(BYTES_MAX / 2)), Added::Full));
     }
 }
