@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect, TimeUnit, Zone};
@@ -41,6 +42,7 @@ struct Inner {
     /// Only for [`Connection::options`].
     options: ConnectOptions,
     nodes: Nodes,
+    jitter_seed: u64,
     database: Mutex<String>,
     dialect: Mutex<SqlDialect>,
 }
@@ -77,9 +79,8 @@ impl Connection {
             }
             let nodes = Nodes::connect(&settings).await?;
             let database = Mutex::new(settings.database.clone());
-            Ok(Self {
-                inner: Arc::new(Inner { settings, options, nodes, database, dialect: Mutex::default() }),
-            })
+            let (jitter_seed, dialect) = (rand::random_range(0..=u64::MAX), Mutex::default());
+            Ok(Self { inner: Arc::new(Inner { settings, options, nodes, jitter_seed, database, dialect }) })
         })
     }
 
@@ -282,13 +283,17 @@ impl Connection {
         &self.inner.nodes
     }
 
+    /// The pause after `failed` failed attempts, or `None` if the retry policy allows no more.
+    pub(crate) fn retry_pause(&self, failed: u32) -> Option<Duration> {
+        self.inner.settings.retry.jittered_pause_after(failed, self.inner.jitter_seed)
+    }
+
     /// Runs `call`, and retries transient failures as far as `repeat` and the retry policy allow.
     pub(crate) async fn call<T, F, Fut>(&self, repeat: Repeat, call: F) -> Result<T>
     where
         F: Fn(Session) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let retry = &self.inner.settings.retry;
         let mut failed = 0_u32;
         loop {
             let started = Instant::now();
@@ -297,7 +302,7 @@ impl Connection {
                 Err(failure) => failure,
             };
             failed = failed.saturating_add(cost(&failure.error, started.elapsed()));
-            match retry.pause_after(failed) {
+            match self.retry_pause(failed) {
                 Some(pause) if failure.allows(repeat) => tokio::time::sleep(pause).await,
                 _ => return Err(failure.into_error(repeat)),
             }

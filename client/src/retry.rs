@@ -1,14 +1,16 @@
-//! How often, and how long apart, something that failed for lack of a server is tried again.
+//! The retry policy, and which errors it applies to.
 
 use std::time::Duration;
 
-use model::{Code, Error};
+use model::{Backoff, Code, Error};
 
 /// A failure that took this long has waited for a leader.
 pub(crate) const SLOW_FAILURE: Duration = Duration::from_secs(8);
 const SLOW_FAILURE_ATTEMPTS: u32 = 5;
 
 /// A retry policy with exponential backoff.
+///
+/// Jitter shortens each delay by up to a quarter, so that clients do not return in step after an outage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
     /// Maximum number of attempts, including the first.
@@ -20,7 +22,7 @@ pub struct RetryPolicy {
 }
 
 impl Default for RetryPolicy {
-    /// Ten attempts over about nine seconds, enough for a typical server restart.
+    /// Ten attempts over seven to nine seconds, enough for a typical server restart.
     fn default() -> Self {
         Self { attempts: 10, pause_first: Duration::from_millis(50), pause_max: Duration::from_secs(2) }
     }
@@ -33,16 +35,21 @@ impl RetryPolicy {
         Self { attempts: 1, ..Self::default() }
     }
 
-    /// Returns the delay after `failed` failed attempts, or `None` if no attempts are left.
+    /// Returns the delay after `failed` failed attempts, before jitter, or `None` if no attempts are left.
     #[must_use]
     pub fn pause_after(&self, failed: u32) -> Option<Duration> {
-        (failed < self.attempts).then(|| self.pause(failed))
+        let doubled = self.pause_first.saturating_mul(1_u32 << failed.saturating_sub(1).min(16));
+        (failed < self.attempts).then(|| doubled.min(self.pause_max))
     }
 
-    /// That pause, however many attempts there were: for those who must not give up.
-    pub(crate) fn pause(&self, failed: u32) -> Duration {
-        let doubled = self.pause_first.saturating_mul(1_u32 << failed.saturating_sub(1).min(16));
-        doubled.min(self.pause_max)
+    /// Like [`Self::pause_after`], with jitter from `seed`.
+    pub(crate) fn jittered_pause_after(&self, failed: u32, seed: u64) -> Option<Duration> {
+        (failed < self.attempts).then(|| self.backoff(seed).pause_after(failed))
+    }
+
+    /// The delays of this policy, without its limit on attempts.
+    pub(crate) const fn backoff(&self, seed: u64) -> Backoff {
+        Backoff::new(self.pause_first..=self.pause_max, seed)
     }
 }
 
@@ -91,6 +98,17 @@ mod tests {
         let pauses: Vec<_> = (1..).map_while(|n| policy.pause_after(n)).map(|p| p.as_millis()).collect();
         assert_eq!(pauses, [50, 100, 200, 400, 800, 1_600, 2_000, 2_000, 2_000]);
         assert_eq!(RetryPolicy::never().pause_after(1), None);
-        assert_eq!(policy.pause(u32::MAX), policy.pause_max);
+    }
+
+    #[test]
+    fn jitter_shortens_the_pauses_and_keeps_the_attempts() {
+        let policy = RetryPolicy::default();
+        for failed in 1..policy.attempts {
+            let nominal = policy.pause_after(failed).unwrap();
+            let pauses = [1, 2].map(|seed| policy.jittered_pause_after(failed, seed).unwrap());
+            assert_ne!(pauses[0], pauses[1]);
+            assert!(pauses.iter().all(|pause| (nominal * 3 / 4..=nominal).contains(pause)), "{pauses:?}");
+        }
+        assert_eq!(policy.jittered_pause_after(policy.attempts, 1), None);
     }
 }

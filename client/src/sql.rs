@@ -114,9 +114,8 @@ impl QueryResult {
     /// Runs the statement again if that is safe and may help. Otherwise returns `error`.
     async fn restart(&mut self, error: Error) -> Result<()> {
         let Some(request) = self.request.as_ref().filter(|_| is_transient(&error)) else { return Err(error) };
-        let retry = &self.connection.settings().retry;
         self.failed = self.failed.saturating_add(cost(&error, self.answer.opened.elapsed()));
-        let Some(pause) = retry.pause_after(self.failed) else { return Err(error) };
+        let Some(pause) = self.connection.retry_pause(self.failed) else { return Err(error) };
         tokio::time::sleep(pause).await;
         let answer = self.connection.execute(request, Repeat::Always).await?;
         // The caller may already have read the columns.

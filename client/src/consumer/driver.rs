@@ -64,18 +64,17 @@ impl End {
 
 /// Keeps the consumer connected until the group forgets it; aborted by unsubscribe, close and drop.
 pub(super) async fn drive(shared: Arc<Shared>) {
-    let mut failed = 0;
+    let mut backoff = shared.retry.backoff(shared.consumer);
     let mut known = true;
     loop {
         let mut reached = false;
         let end = session(&shared, known, &mut reached).await;
         if reached {
-            failed = 0;
+            backoff.reset();
         }
         known = false;
         let Some(error) = shared.end_session(end) else { return };
-        failed += 1;
-        let pause = shared.retry.pause(failed);
+        let pause = backoff.next_pause();
         // A relay has no connection to lose: its streams end at shutdown or with its session.
         if shared.state.lock().relay_host.is_none() {
             // A target of its own: a program that tells its users by itself mutes it.
@@ -297,7 +296,7 @@ impl Shared {
             let started = Instant::now();
             let result = call().await;
             failed = failed.saturating_add(cost_of_outage(started.elapsed()));
-            let pause = match (result, self.retry.pause_after(failed)) {
+            let pause = match (result, self.retry.jittered_pause_after(failed, self.consumer)) {
                 (Err(error), Some(pause)) if is_transient(&error) => pause,
                 (result, _) => return result,
             };

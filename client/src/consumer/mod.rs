@@ -345,7 +345,7 @@ impl Consumer {
             };
             failed += 1;
             let busy = matches!(error.code(), Code::ConsumerNotReady | Code::Conflict);
-            match SUBSCRIBE_RETRY.pause_after(failed) {
+            match SUBSCRIBE_RETRY.jittered_pause_after(failed, self.shared.consumer) {
                 Some(pause) if busy => tokio::time::sleep(pause).await,
                 _ => return Err(error),
             }

@@ -76,7 +76,7 @@ async fn forward(shared: &Arc<Shared>) -> Infallible {
         }
         failed = if reached { 1 } else { failed + 1 };
         let again = error.may_retry() || error.code() == Code::Internal;
-        match shared.connection.settings().retry.pause_after(failed) {
+        match shared.connection.retry_pause(failed) {
             Some(pause) if again => {
                 // Without unanswered writes nothing is at stake, and nobody may be there to write any more.
                 if shared.window.lock().needs_forwarding() {

@@ -137,11 +137,16 @@ impl Connection {
             let mut answer = answer.await?;
             let leaders = std::mem::take(&mut answer.leaders);
             let target = Target::from_wire(database, table, answer)?;
+            let jitter_seed = rand::random_range(0..=u64::MAX);
             let shared = Shared {
                 connection: self.clone(),
                 database: database.to_owned(),
                 started: Instant::now(),
-                window: Mutex::new(Window::new(options.in_flight, self.settings().retry.clone())),
+                window: Mutex::new(Window::new(
+                    options.in_flight,
+                    self.settings().retry.clone(),
+                    jitter_seed,
+                )),
                 changed: Notify::new(),
                 leaders_changed: Notify::new(),
             };

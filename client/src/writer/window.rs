@@ -85,6 +85,7 @@ pub(super) enum Next {
 pub(super) struct Window {
     room: usize,
     retry: RetryPolicy,
+    jitter_seed: u64,
     /// Each with a number, which follow each other.
     entries: VecDeque<Entry>,
     /// Number of the first entry.
@@ -158,10 +159,11 @@ fn bytes(write: &WriteBlock) -> usize {
 }
 
 impl Window {
-    pub(super) fn new(room: usize, retry: RetryPolicy) -> Self {
+    pub(super) fn new(room: usize, retry: RetryPolicy, jitter_seed: u64) -> Self {
         Self {
             room: room.max(1),
             retry,
+            jitter_seed,
             entries: VecDeque::new(),
             first: 0,
             unsent_from: 0,
@@ -273,7 +275,8 @@ impl Window {
                 let cost = cost(&error, now.saturating_sub(sent_at));
                 entry.refusals = entry.refusals.saturating_add(cost);
                 let may_retry = error.may_retry();
-                let pause = self.retry.pause_after(entry.refusals).filter(|_| may_retry);
+                let pause =
+                    self.retry.jittered_pause_after(entry.refusals, self.jitter_seed).filter(|_| may_retry);
                 let is_shared = entry.writes.len() > 1 && entry.one_by_one.is_none();
                 if let Some(pause) = pause {
                     entry.not_before = now + pause;
@@ -353,7 +356,7 @@ mod tests {
     const LARGE: usize = SHARED_BYTES / size_of::<i64>();
 
     fn window(room: usize) -> Window {
-        let mut window = Window::new(room, RetryPolicy { attempts: 3, ..RetryPolicy::default() });
+        let mut window = Window::new(room, RetryPolicy { attempts: 3, ..RetryPolicy::default() }, 1);
         window.routes.open(Route::Forwarded);
         window
     }
@@ -495,7 +498,7 @@ mod tests {
         window.answered(1, busy(), NOW);
         window.answered(4, Ok(5), NOW);
         assert!(
-            matches!(window.next(forwarded(&window), NOW), Next::Wait(Some(LATER))),
+            matches!(window.next(forwarded(&window), NOW), Next::Wait(Some(at)) if (LATER * 3 / 4..=LATER).contains(&at)),
             "later ones are held too"
         );
         let again = sent(&mut window, LATER);
