@@ -20,7 +20,7 @@ const WRITERS: usize = 4;
 
 /// The files of a server, which stay unchanged while this exists.
 #[async_trait]
-pub trait Source: Sync {
+pub trait Source: Send + Sync {
     /// Describes the files.
     fn listing(&self) -> &Listing;
 
@@ -61,11 +61,12 @@ impl<'a> Transfer<'a> {
         self.progress.start(files.iter().fold(0, |sum, (_, file)| sum.saturating_add(file.len)));
         let (sender, mut receiver) = mpsc::channel(1);
         let read = async move {
-            let reads = stream::iter(files).map(|(index, file)| self.read(index, file, &sender));
+            let reads = stream::iter(files).map(|(index, file)| self.read(index, file, &sender)).boxed();
             reads.buffer_unordered(READERS).try_collect::<()>().await
         };
         let pieces = stream::poll_fn(|context| receiver.poll_recv(context));
-        let write = pieces.map(|piece| self.write(piece)).buffer_unordered(WRITERS).try_collect::<Vec<_>>();
+        let writes = pieces.map(|piece| self.write(piece)).boxed();
+        let write = writes.buffer_unordered(WRITERS).try_collect::<Vec<_>>();
         let ((), mut stored) = futures::try_join!(read, write)?;
         stored.sort_unstable_by_key(|stored| (stored.file, stored.index));
         Ok(stored)

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
+use futures::future::BoxFuture;
 use model::backup::Listing;
 use model::{Code, Error, Result};
 
@@ -42,22 +44,37 @@ impl Repository {
     /// # Errors
     /// [`Code::BackupDestination`] if the destination holds other files or the backups of another server,
     /// [`Code::BackupLocked`], [`Code::Io`], or the error of the source.
-    pub async fn back_up<S: Source>(
-        &self,
-        begin: impl Future<Output = Result<S>>,
+    pub fn back_up<'a, S: Source + 'a>(
+        &'a self,
+        begin: impl Future<Output = Result<S>> + Send + 'a,
         mode: Mode,
-        progress: &dyn Progress,
-    ) -> Result<Created> {
-        self.check_destination().await?;
-        let lock = self.lock_shared().await?;
-        let created = async {
-            let number = self.next_number().await?;
-            let created = self.copy(&begin.await?, number, mode, progress).await?;
-            self.commit(&created.backup.0, &*lock).await.map(|()| created)
-        };
-        let created = created.await;
-        lock.release().await;
-        created
+        progress: &'a dyn Progress,
+    ) -> BoxFuture<'a, Result<Created>> {
+        let begin = begin.map_ok(|source| Box::new(source) as Box<dyn Source + 'a>);
+        self.back_up_boxed(Box::pin(begin), mode, progress)
+    }
+
+    #[inline(never)]
+    fn back_up_boxed<'a>(
+        &'a self,
+        begin: BoxFuture<'a, Result<Box<dyn Source + 'a>>>,
+        mode: Mode,
+        progress: &'a dyn Progress,
+    ) -> BoxFuture<'a, Result<Created>> {
+        Box::pin(async move {
+            self.check_destination().await?;
+            let lock = self.lock_shared().await?;
+            let created = async {
+                let number = self.next_number().await?;
+                let source = begin.await?;
+                let created = self.copy(&*source, number, mode, progress).await?;
+                drop(source);
+                self.commit(&created.backup.0, &*lock).await.map(|()| created)
+            };
+            let created = created.await;
+            lock.release().await;
+            created
+        })
     }
 
     async fn check_destination(&self) -> Result<()> {

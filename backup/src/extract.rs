@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::{Component, Path};
 
+use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::{Code, Error, Result};
 
@@ -32,31 +33,36 @@ impl Repository {
     ///
     /// # Errors
     /// [`Code::BackupDamaged`], naming the object and the file that it belongs to, or [`Code::Io`].
-    pub async fn extract(
-        &self,
-        files: &[Extraction<'_>],
-        staging: &Staging,
-        progress: &dyn Progress,
-    ) -> Result<()> {
-        let mut jobs = Vec::new();
-        let mut dirs = BTreeSet::new();
-        for file in files {
-            let manifest = &file.backup.0;
-            let is_inside = file.path.components().all(|part| matches!(part, Component::Normal(_)));
-            let Some(objects) = manifest.objects.get(file.file).filter(|_| is_inside) else {
-                return Err(self
-                    .store
-                    .damaged(&manifest.id.path(), &format!("invalid path {:?}", file.path)));
-            };
-            dirs.extend(file.path.parent().map(|parent| staging.path().join(parent)));
-            jobs.push((objects, file.path));
-        }
-        progress.start(jobs.iter().flat_map(|(objects, _)| *objects).map(|object| object.len).sum());
-        let dirs = blocking(move || dirs.iter().try_for_each(|dir| create_dir(dir)).map(|()| dirs)).await?;
-        let writes =
-            stream::iter(jobs).map(|(objects, path)| self.extract_file(objects, staging, path, progress));
-        writes.buffer_unordered(FILES_AT_ONCE).try_collect::<()>().await?;
-        blocking(move || dirs.iter().try_for_each(|dir| sync_dir(dir))).await
+    #[inline(never)]
+    pub fn extract<'a>(
+        &'a self,
+        files: &'a [Extraction<'a>],
+        staging: &'a Staging,
+        progress: &'a dyn Progress,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let mut jobs = Vec::new();
+            let mut dirs = BTreeSet::new();
+            for file in files {
+                let manifest = &file.backup.0;
+                let is_inside = file.path.components().all(|part| matches!(part, Component::Normal(_)));
+                let Some(objects) = manifest.objects.get(file.file).filter(|_| is_inside) else {
+                    return Err(self
+                        .store
+                        .damaged(&manifest.id.path(), &format!("invalid path {:?}", file.path)));
+                };
+                dirs.extend(file.path.parent().map(|parent| staging.path().join(parent)));
+                jobs.push((objects, file.path));
+            }
+            progress.start(jobs.iter().flat_map(|(objects, _)| *objects).map(|object| object.len).sum());
+            let dirs =
+                blocking(move || dirs.iter().try_for_each(|dir| create_dir(dir)).map(|()| dirs)).await?;
+            let writes = stream::iter(jobs)
+                .map(|(objects, path)| self.extract_file(objects, staging, path, progress))
+                .boxed();
+            writes.buffer_unordered(FILES_AT_ONCE).try_collect::<()>().await?;
+            blocking(move || dirs.iter().try_for_each(|dir| sync_dir(dir))).await
+        })
     }
 
     async fn extract_file(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
+use futures::future::BoxFuture;
 use model::{Code, Result};
 
 use crate::format::{MANIFESTS, OBJECTS, Object};
@@ -27,11 +28,14 @@ impl Repository {
     ///
     /// # Errors
     /// [`Code::BackupDamaged`] if a manifest to keep cannot be read, because its objects are then unknown.
-    pub async fn prune(&self, keep: NonZeroUsize) -> Result<Option<Pruned>> {
-        let Some(lock) = self.store.try_lock(LockMode::Exclusive).await? else { return Ok(None) };
-        let pruned = self.prune_locked(keep, &*lock).await;
-        lock.release().await;
-        pruned.map(Some)
+    #[inline(never)]
+    pub fn prune(&self, keep: NonZeroUsize) -> BoxFuture<'_, Result<Option<Pruned>>> {
+        Box::pin(async move {
+            let Some(lock) = self.store.try_lock(LockMode::Exclusive).await? else { return Ok(None) };
+            let pruned = self.prune_locked(keep, &*lock).await;
+            lock.release().await;
+            pruned.map(Some)
+        })
     }
 
     async fn prune_locked(&self, keep: NonZeroUsize, lock: &dyn Lock) -> Result<Pruned> {

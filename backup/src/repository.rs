@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::backup::Listing;
 use model::{Code, Error, Result};
 use serde::Serialize;
@@ -74,72 +75,86 @@ impl Repository {
     ///
     /// # Errors
     /// [`Code::BackupNotFound`] if there is none, and [`Code::BackupDamaged`] if the newest one may be missing.
-    pub async fn ids(&self) -> Result<Vec<BackupId>> {
-        // Reports a missing bucket, or a file in place of the directory, as such.
-        self.store.list("").await?;
-        // In this order, a backup that completes meanwhile does not look like a missing manifest.
-        let header = self.header().await?;
-        let ids = self.listed_ids().await?;
-        match header {
-            None if !ids.is_empty() => Err(self.store.damaged(HEADER, "missing")),
-            Some(Header { newest: Some(newest) }) if ids.last().is_none_or(|last| *last < newest) => {
-                Err(self.store.damaged(&newest.path(), "missing"))
+    #[inline(never)]
+    pub fn ids(&self) -> BoxFuture<'_, Result<Vec<BackupId>>> {
+        Box::pin(async move {
+            // Reports a missing bucket, or a file in place of the directory, as such.
+            self.store.list("").await?;
+            // In this order, a backup that completes meanwhile does not look like a missing manifest.
+            let header = self.header().await?;
+            let ids = self.listed_ids().await?;
+            match header {
+                None if !ids.is_empty() => Err(self.store.damaged(HEADER, "missing")),
+                Some(Header { newest: Some(newest) }) if ids.last().is_none_or(|last| *last < newest) => {
+                    Err(self.store.damaged(&newest.path(), "missing"))
+                }
+                _ if ids.is_empty() => Err(Error::with(Code::BackupNotFound, format_args!("path={self}"))
+                    .hint("check the path; an interrupted backup cannot be restored until it is run again")),
+                _ => Ok(ids),
             }
-            _ if ids.is_empty() => Err(Error::with(Code::BackupNotFound, format_args!("path={self}"))
-                .hint("check the path; an interrupted backup cannot be restored until it is run again")),
-            _ => Ok(ids),
-        }
+        })
     }
 
     /// The backups that have a manifest, oldest first, without the checks of [`Self::ids`].
     ///
     /// # Errors
     /// [`Code::Io`].
-    pub async fn listed_ids(&self) -> Result<Vec<BackupId>> {
-        let entries = self.store.list(MANIFESTS).await?;
-        let mut ids: Vec<_> = entries.iter().filter_map(|entry| BackupId::of_file(&entry.name)).collect();
-        ids.sort_unstable();
-        Ok(ids)
+    #[inline(never)]
+    pub fn listed_ids(&self) -> BoxFuture<'_, Result<Vec<BackupId>>> {
+        Box::pin(async move {
+            let entries = self.store.list(MANIFESTS).await?;
+            let mut ids: Vec<_> = entries.iter().filter_map(|entry| BackupId::of_file(&entry.name)).collect();
+            ids.sort_unstable();
+            Ok(ids)
+        })
     }
 
     /// The backups up to the one that `name` gives by its id or its number, oldest first.
     ///
     /// # Errors
     /// [`Code::BackupNotFound`] unless exactly one backup has that name.
-    pub async fn ids_up_to(&self, name: &str) -> Result<Vec<BackupId>> {
-        let mut ids = self.listed_ids().await?;
-        let named: Vec<_> = ids
-            .iter()
-            .copied()
-            .filter(|id| id.to_string() == name || name.parse() == Ok(id.number))
-            .collect();
-        match named.as_slice() {
-            [last] => ids.retain(|id| id <= last),
-            [] => return Err(Error::with(Code::BackupNotFound, format_args!("backup={name} path={self}"))),
-            _ => {
-                let text = format!("several backups have the number {name}, so give the whole id");
-                return Err(Error::text(Code::BackupNotFound, text));
+    #[inline(never)]
+    pub fn ids_up_to<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Vec<BackupId>>> {
+        Box::pin(async move {
+            let mut ids = self.listed_ids().await?;
+            let named: Vec<_> = ids
+                .iter()
+                .copied()
+                .filter(|id| id.to_string() == name || name.parse() == Ok(id.number))
+                .collect();
+            match named.as_slice() {
+                [last] => ids.retain(|id| id <= last),
+                [] => {
+                    return Err(Error::with(Code::BackupNotFound, format_args!("backup={name} path={self}")));
+                }
+                _ => {
+                    let text = format!("several backups have the number {name}, so give the whole id");
+                    return Err(Error::text(Code::BackupNotFound, text));
+                }
             }
-        }
-        Ok(ids)
+            Ok(ids)
+        })
     }
 
     /// Reads the manifest of a backup.
     ///
     /// # Errors
     /// [`Code::BackupDamaged`] or [`Code::NewerFormat`], naming the file.
-    pub async fn load(&self, id: BackupId) -> Result<Backup> {
-        let name = id.path();
-        match self.read_document::<Manifest>(&name).await? {
-            None => Err(self.store.damaged(&name, "missing")),
-            Some(manifest) if manifest.id != id => {
-                Err(self.store.damaged(&name, "the manifest of another backup"))
+    #[inline(never)]
+    pub fn load(&self, id: BackupId) -> BoxFuture<'_, Result<Backup>> {
+        Box::pin(async move {
+            let name = id.path();
+            match self.read_document::<Manifest>(&name).await? {
+                None => Err(self.store.damaged(&name, "missing")),
+                Some(manifest) if manifest.id != id => {
+                    Err(self.store.damaged(&name, "the manifest of another backup"))
+                }
+                Some(manifest) if !manifest.is_consistent() => {
+                    Err(self.store.damaged(&name, "wrong file lengths"))
+                }
+                Some(manifest) => Ok(Backup(manifest)),
             }
-            Some(manifest) if !manifest.is_consistent() => {
-                Err(self.store.damaged(&name, "wrong file lengths"))
-            }
-            Some(manifest) => Ok(Backup(manifest)),
-        }
+        })
     }
 
     pub(crate) async fn header(&self) -> Result<Option<Header>> {
