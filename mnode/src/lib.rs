@@ -40,10 +40,10 @@ pub use spec::{
 };
 pub use state::{
     CHAINS_BYTES_MAX, Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event,
-    Farewell, GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
+    GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
-    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset,
-    RestoreChanges, RootChain, RuleChange, Settled, StreamChange, Token, TokenOptions, TokenSpec, User, View,
-    ViewDefinition, ViewSource, ViewSpec, settings,
+    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, RemovalReason,
+    ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, StreamChange, Token, TokenOptions,
+    TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

@@ -66,8 +66,8 @@ pub struct OfflineVgroup {
 
 impl PartialEq for OfflineVgroup {
     fn eq(&self, other: &Self) -> bool {
-        let told = |of: &Self| (of.vgroup, of.error.code(), of.error.message().to_owned());
-        told(self) == told(other)
+        let key = |offline: &Self| (offline.vgroup, offline.error.code(), offline.error.message().to_owned());
+        key(self) == key(other)
     }
 }
 
@@ -113,7 +113,7 @@ impl Coordinator {
 
     /// A child is withheld with its undrained parent, whose records come first.
     fn is_served(&self, lineage: &Lineage, vgroup: VgroupId) -> bool {
-        lineage.chain(vgroup).all(|vgroup| !self.is_gone(vgroup))
+        lineage.chain(vgroup).all(|vgroup| !self.is_down(vgroup))
     }
 
     /// Vgroups that nobody of the group has. One that took no new owner may go on being read by the one that it has.

@@ -10,7 +10,7 @@ use crate::state::{GroupKey, IntentKind, MnodeState};
 
 /// Ticks after which a hand-over goes on without those that have said nothing: a member that handles one message for
 /// long delivers that one twice, and nobody waits for it any longer.
-const PATIENCE_TICKS: u32 = 2;
+const RELEASE_TIMEOUT_TICKS: u32 = 2;
 
 #[derive(Debug)]
 struct HandOver {
@@ -30,15 +30,15 @@ impl HandOver {
 pub(super) struct HandOvers {
     /// Watches of each consumer's assignment: one without any, a dead one say, is not waited for.
     listening: BTreeMap<ConsumerId, u32>,
-    under_way: BTreeMap<GroupKey, HandOver>,
+    in_progress: BTreeMap<GroupKey, HandOver>,
     /// From a leader change to the first tick, every consumer counts as listening.
     reconnecting: bool,
 }
 
 impl HandOvers {
     /// The entry of the group's switch under way: a switch that replaces another asks anew.
-    fn of(&mut self, key: &GroupKey, epoch: Epoch) -> &mut HandOver {
-        let found = self.under_way.entry(key.clone()).or_insert(HandOver::new(epoch));
+    fn entry(&mut self, key: &GroupKey, epoch: Epoch) -> &mut HandOver {
+        let found = self.in_progress.entry(key.clone()).or_insert(HandOver::new(epoch));
         if found.epoch != epoch {
             *found = HandOver::new(epoch);
         }
@@ -47,10 +47,10 @@ impl HandOvers {
 
     pub(super) fn tick(&mut self, state: &MnodeState) {
         self.reconnecting = false;
-        self.under_way.retain(|key, _| state.group(key).is_some_and(|group| group.pending.is_some()));
+        self.in_progress.retain(|key, _| state.group(key).is_some_and(|group| group.pending.is_some()));
         for (key, group) in state.groups() {
             if let Some(pending) = &group.pending {
-                let ticks = &mut self.of(key, pending.epoch).ticks;
+                let ticks = &mut self.entry(key, pending.epoch).ticks;
                 *ticks = ticks.saturating_add(1);
             }
         }
@@ -65,9 +65,9 @@ impl super::Coordinator {
     }
 
     /// The consumer begins, or ceases, to watch its assignment.
-    pub fn listens(&mut self, consumer: ConsumerId, begins: bool) {
+    pub fn set_listening(&mut self, consumer: ConsumerId, is_listening: bool) {
         let watches = self.hand_overs.listening.entry(consumer).or_default();
-        *watches = if begins { watches.saturating_add(1) } else { watches.saturating_sub(1) };
+        *watches = if is_listening { watches.saturating_add(1) } else { watches.saturating_sub(1) };
         if *watches == 0 {
             self.hand_overs.listening.remove(&consumer);
         }
@@ -88,7 +88,7 @@ impl super::Coordinator {
         let key = GroupKey { topic, group: state.consumer(consumer)?.group.clone() };
         let pending = state.group(&key).and_then(|group| group.pending.as_ref());
         if pending.is_some_and(|pending| pending.epoch == epoch) {
-            self.hand_overs.of(&key, epoch).released.insert(consumer);
+            self.hand_overs.entry(&key, epoch).released.insert(consumer);
         }
         Ok(())
     }
@@ -106,12 +106,14 @@ impl super::Coordinator {
         if self.has_failed(key) || state.intents().any(|intent| is_drop(&intent.kind)) {
             return false;
         }
-        let asked = self.hand_overs.under_way.get(key).filter(|asked| asked.epoch == pending.epoch);
+        let hand_over =
+            self.hand_overs.in_progress.get(key).filter(|hand_over| hand_over.epoch == pending.epoch);
         let is_done = |consumer: &ConsumerId| {
             !(self.hand_overs.reconnecting || self.hand_overs.listening.contains_key(consumer))
-                || asked.is_some_and(|asked| asked.released.contains(consumer))
+                || hand_over.is_some_and(|hand_over| hand_over.released.contains(consumer))
         };
-        asked.is_some_and(|asked| asked.ticks >= PATIENCE_TICKS) || group.revoked().keys().all(is_done)
+        hand_over.is_some_and(|hand_over| hand_over.ticks >= RELEASE_TIMEOUT_TICKS)
+            || group.revoked().keys().all(is_done)
     }
 }
 
@@ -125,7 +127,7 @@ mod tests {
         let mut world = World::new(4);
         world.subscribe(1, &["t"]).unwrap();
         world.drive();
-        world.coordinator.listens(ConsumerId(1), true);
+        world.coordinator.set_listening(ConsumerId(1), true);
         world.subscribe(2, &["t"]).unwrap();
         world.drive();
         let key = world.key("g", "t");
@@ -156,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_long_for_one_that_says_nothing() {
+    fn a_hand_over_times_out_without_a_release() {
         let (mut world, key) = joining();
         // Another switch's epoch, or another consumer's word, is no answer.
         let epoch = world.group("t").last_epoch();
@@ -169,26 +171,26 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_listen_is_not_waited_for() {
+    fn a_consumer_without_a_watch_is_not_waited_for() {
         let (mut world, _) = joining();
-        world.coordinator.listens(ConsumerId(1), false);
+        world.coordinator.set_listening(ConsumerId(1), false);
         world.drive();
         assert_eq!((world.count(1, "t"), world.count(2, "t")), (2, 2));
     }
 
     #[test]
-    fn who_leaves_has_nothing_to_release() {
+    fn a_leaving_consumer_has_nothing_to_release() {
         let (mut world, _) = joining();
-        world.coordinator.listens(ConsumerId(1), false);
+        world.coordinator.set_listening(ConsumerId(1), false);
         world.drive();
-        world.coordinator.listens(ConsumerId(1), true);
+        world.coordinator.set_listening(ConsumerId(1), true);
         world.subscribe(1, &[]).unwrap();
         world.drive();
         assert_eq!(world.count(2, "t"), 4);
     }
 
     #[test]
-    fn a_switch_that_replaces_another_asks_anew() {
+    fn a_replacement_switch_needs_a_new_release() {
         let (mut world, key) = joining();
         let first = world.group("t").last_epoch();
         release(&mut world, 1, &key, first).unwrap();

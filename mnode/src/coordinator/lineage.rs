@@ -103,7 +103,7 @@ impl Coordinator {
             }
             let lineage = self.lineage(state, key, group);
             let oldest = lineage.roots(&lineage.parents.values().copied().collect());
-            let online = oldest.into_iter().filter(|parent| !self.is_gone(*parent));
+            let online = oldest.into_iter().filter(|parent| !self.is_down(*parent));
             probes.extend(online.map(|parent| (key.clone(), group.epoch, parent)));
         }
         probes

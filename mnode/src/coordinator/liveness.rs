@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::{Code, ConsumerId, Error};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
-use crate::state::{Farewell, MnodeState};
+use crate::state::{MnodeState, RemovalReason};
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Counters {
@@ -20,7 +20,7 @@ pub(super) struct Overdue {
     pub(super) consumer: ConsumerId,
     /// Its subscribe that is overdue: a later one is not.
     pub(super) subscription: u64,
-    pub(super) farewell: Farewell,
+    pub(super) reason: RemovalReason,
 }
 
 /// The two counters of every consumer.
@@ -28,7 +28,7 @@ pub(super) struct Overdue {
 pub(super) struct Liveness(BTreeMap<ConsumerId, Counters>);
 
 impl Liveness {
-    pub(super) fn heard(&mut self, consumer: ConsumerId, polled: bool, now_ns: i64) {
+    pub(super) fn record_heartbeat(&mut self, consumer: ConsumerId, polled: bool, now_ns: i64) {
         let counters = self.0.entry(consumer).or_default();
         counters.since_heartbeat = 0;
         if polled {
@@ -71,8 +71,8 @@ impl Liveness {
             };
             let why = format!("removed from group={}: {why}", consumer.group);
             let error = Error::with(Code::ConsumerNotExist, why);
-            let farewell = Farewell { user: consumer.user.clone(), error };
-            expired.push(Overdue { consumer: consumer.id, subscription: consumer.subscription, farewell });
+            let reason = RemovalReason { user: consumer.user.clone(), error };
+            expired.push(Overdue { consumer: consumer.id, subscription: consumer.subscription, reason });
         }
         expired
     }

@@ -2,14 +2,14 @@
 //! they are, which shards cannot be reached. Counts ticks, reads no clock; decides by returning commands.
 
 mod assignment;
-mod farewell;
+mod availability;
 mod hand_over;
 mod lineage;
 mod liveness;
 mod plan;
 mod progress;
 mod queues;
-mod reach;
+mod removals;
 #[cfg(test)]
 mod rules;
 #[cfg(test)]
@@ -34,9 +34,9 @@ pub use work::Work;
 pub struct Coordinator {
     liveness: liveness::Liveness,
     progress: progress::Reports,
-    reach: reach::Reach,
+    availability: availability::Availability,
     hand_overs: hand_over::HandOvers,
-    farewells: farewell::Farewells,
+    removals: removals::Removals,
     drained: lineage::Drained,
     absences: queues::Absences,
     /// Vnodes that have refused the owner in force.
@@ -68,14 +68,14 @@ impl Coordinator {
     /// One check: counts everybody one tick further. Returns the removal of what is clear since the check before, and of
     /// what is overdue now; the rebalances that follow from these are the next [`plan`](Self::plan).
     pub fn tick(&mut self, state: &MnodeState) -> Vec<Command> {
-        self.reach.tick();
+        self.availability.tick();
         self.hand_overs.tick(state);
         self.absences.tick(state);
         let clear = state.consumers().filter(|c| c.is_clear()).map(|c| c.id).collect();
         let mut expired = BTreeMap::new();
         for overdue in self.liveness.tick(state) {
             expired.insert(overdue.consumer, overdue.subscription);
-            self.removed(overdue.consumer, overdue.farewell);
+            self.removed(overdue.consumer, overdue.reason);
         }
         self.progress.retain(state);
         self.drained.retain(state);
@@ -101,7 +101,7 @@ impl Coordinator {
         now_ns: i64,
     ) -> Result<HeartbeatReply> {
         let consumer = state.consumer(heartbeat.consumer)?;
-        self.liveness.heard(consumer.id, heartbeat.polled, now_ns);
+        self.liveness.record_heartbeat(consumer.id, heartbeat.polled, now_ns);
         for place in &heartbeat.places {
             let key = GroupKey { topic: place.topic, group: consumer.group.clone() };
             self.progress.report(state, consumer.id, key, place);
@@ -115,8 +115,8 @@ impl Coordinator {
     /// A subscribe request was accepted: whatever was counted before no longer holds.
     pub fn subscribed(&mut self, consumer: ConsumerId) {
         self.liveness.reset(consumer);
-        self.is_back(consumer);
-        self.reach.ask_again();
+        self.forget_removal(consumer);
+        self.availability.probe_down_vgroups();
     }
 
     /// The owner's commit was stored: it has read as far, though its next heartbeat is yet to come.

@@ -15,19 +15,19 @@ impl Coordinator {
     pub fn plan(&self, state: &MnodeState) -> Vec<Command> {
         let wanted = state.wanted_members();
         let unapplied = unapplied(state);
-        let nobody = BTreeSet::new();
+        let no_members = BTreeSet::new();
         let mut commands = Vec::new();
         for (key, group) in state.groups() {
-            let members = wanted.get(key).unwrap_or(&nobody);
+            let members = wanted.get(key).unwrap_or(&no_members);
             let vgroups: BTreeSet<VgroupId> =
                 state.catalog().topic_vgroups(key.topic).iter().copied().collect();
             let lineage = self.lineage(state, key, group);
-            let reached = lineage.select(|v| self.offline(v).is_none());
-            let served = lineage.select(|v| !self.is_gone(v));
+            let reachable = lineage.select(|v| self.offline(v).is_none());
+            let served = lineage.select(|v| !self.is_down(v));
             let readers = readers(state, key, members);
             let fixed = self.queue_assignment(state, key, members, &lineage);
             let owner_in = |roots: &Assignment, v| roots.owners.get(&lineage.root(v)).copied().flatten();
-            let is_right = |v, owner: Option<ConsumerId>| match &fixed {
+            let is_expected = |v, owner: Option<ConsumerId>| match &fixed {
                 Some(roots) => owner == owner_in(roots, v),
                 None => owner.is_some() != members.is_empty(),
             };
@@ -36,15 +36,15 @@ impl Coordinator {
                 None => {
                     unapplied.contains(key)
                         || group.members != *members
-                        || !group.fits(members, &vgroups, &served, &reached, is_right)
-                        || (fixed.is_none() && !group.is_shared_among(&readers, &lineage.roots(&reached)))
+                        || !group.is_up_to_date(members, &vgroups, &served, &reachable, is_expected)
+                        || (fixed.is_none() && !group.is_balanced_among(&readers, &lineage.roots(&reachable)))
                 }
             };
             if due {
                 // Who joins is not told what was true of a shard a while ago: it is offered an owner now.
                 let joins = group.pending.is_none() && !members.is_subset(&group.members);
                 let offered =
-                    lineage.select(|v| self.offline(v).is_none() || (joins && self.is_worth_a_try(v)));
+                    lineage.select(|v| self.offline(v).is_none() || (joins && self.should_offer_owner(v)));
                 let roots = fixed
                     .unwrap_or_else(|| rebalance(&group.assignment(), &readers, &lineage.roots(&offered)));
                 let owner = |v| owner_in(&roots, v);
@@ -62,32 +62,32 @@ impl Coordinator {
 
 impl Group {
     /// Whether the owners in force are all that can be had: every vgroup that can be reached is known, settled, and
-    /// has an owner that `is_right`; none that is not served has an owner.
-    fn fits(
+    /// has an owner that `is_expected`; none that is not served has an owner.
+    fn is_up_to_date(
         &self,
         members: &BTreeSet<ConsumerId>,
         vgroups: &BTreeSet<VgroupId>,
         served: &BTreeSet<VgroupId>,
-        reached: &BTreeSet<VgroupId>,
-        is_right: impl Fn(VgroupId, Option<ConsumerId>) -> bool,
+        reachable: &BTreeSet<VgroupId>,
+        is_expected: impl Fn(VgroupId, Option<ConsumerId>) -> bool,
     ) -> bool {
         let settled = |v: &VgroupId| match self.owners.get(v) {
-            Some(owner) => owner.settled && is_right(*v, owner.consumer),
+            Some(owner) => owner.settled && is_expected(*v, owner.consumer),
             // A group without members has nothing to do with a new vgroup.
             None => members.is_empty(),
         };
-        let possible = |(v, owner): (&VgroupId, &Owner)| match owner.consumer {
+        let is_valid = |(v, owner): (&VgroupId, &Owner)| match owner.consumer {
             Some(_) => served.contains(v),
             None => vgroups.contains(v),
         };
-        self.owners.iter().all(possible) && reached.iter().all(settled)
+        self.owners.iter().all(is_valid) && reachable.iter().all(settled)
     }
 
     /// Whether each of `readers` has its share of the vgroups that can be reached and nobody else has any. Only a right
     /// that was given or taken makes this untrue of a group whose members are what they were.
-    fn is_shared_among(&self, readers: &BTreeSet<ConsumerId>, reached: &BTreeSet<VgroupId>) -> bool {
+    fn is_balanced_among(&self, readers: &BTreeSet<ConsumerId>, reachable: &BTreeSet<VgroupId>) -> bool {
         let mut shares: BTreeMap<ConsumerId, u32> = readers.iter().map(|reader| (*reader, 0)).collect();
-        let owned = self.owners.iter().filter(|(vgroup, _)| reached.contains(vgroup));
+        let owned = self.owners.iter().filter(|(vgroup, _)| reachable.contains(vgroup));
         for owner in owned.filter_map(|(_, owner)| owner.consumer) {
             match shares.get_mut(&owner) {
                 Some(share) => *share += 1,

@@ -79,7 +79,7 @@ fn rule_01_resubscribe_races_with_the_tick_that_expires() {
 }
 
 #[test]
-fn rule_02_a_removal_of_someone_not_listed_completes() {
+fn rule_02_removing_an_unlisted_consumer_completes() {
     let mut world = joined(2, &[1]);
     // Unsubscribes before the group has ever listed it.
     world.subscribe(2, &["t"]).unwrap();
@@ -116,7 +116,7 @@ fn rule_02_a_deleted_member_that_comes_back_under_its_id_gets_ready() {
 }
 
 #[test]
-fn rule_03_shares_rest_on_members_that_are_there() {
+fn rule_03_assignments_use_only_current_members() {
     let mut world = joined(4, &[1, 2]);
     world.subscribe(2, &[]).unwrap();
     world.plan();
@@ -154,14 +154,14 @@ fn rule_04_a_pass_that_fails_midway_releases_its_guard() {
 
 #[test]
 fn rule_04_a_server_crash_in_the_middle_is_resumed() {
-    for told in 0..3 {
+    for reason in 0..3 {
         let mut world = joined(4, &[1]);
         world.subscribe(2, &["t"]).unwrap();
-        world.owner_budget = Some(told);
+        world.owner_budget = Some(reason);
         world.drive();
         world.restart();
         world.drive();
-        assert_eq!(counts(&world, &[1, 2]), [2, 2], "after {told} of 2 owners");
+        assert_eq!(counts(&world, &[1, 2]), [2, 2], "after {reason} of 2 owners");
         world.check_fences(&world.key("g", "t"));
         assert!(world.state.consumers().all(|c| c.state() == ConsumerState::Ready));
     }
@@ -403,26 +403,26 @@ fn a_commit_counts_as_read_until_the_next_report() {
 }
 
 #[test]
-fn who_is_removed_is_told_why_until_it_subscribes_again() {
+fn the_removal_reason_is_kept_until_the_next_subscribe() {
     let mut world = joined(2, &[1]);
-    let told = |w: &World| w.coordinator.why_removed(ConsumerId(1), None).map(|error| error.to_string());
-    assert_eq!(told(&world), None);
+    let reason = |w: &World| w.coordinator.why_removed(ConsumerId(1), None).map(|error| error.to_string());
+    assert_eq!(reason(&world), None);
     for _ in 0..6 {
         world.tick();
     }
     assert!(
-        told(&world)
+        reason(&world)
             .is_some_and(|text| text.contains("group=g: no heartbeat within session.timeout.ms=12000"))
     );
     world.subscribe(1, &["t"]).unwrap();
     world.drive();
-    assert_eq!(told(&world), None);
+    assert_eq!(reason(&world), None);
     world.drop_group("g", "t", true).unwrap();
-    assert!(told(&world).is_some_and(|text| text.contains("DROP CONSUMER GROUP FORCE topic=t group=g")));
+    assert!(reason(&world).is_some_and(|text| text.contains("DROP CONSUMER GROUP FORCE topic=t group=g")));
     world.subscribe(1, &["t"]).unwrap();
     world.drive();
     world.drop_topic("t", true).unwrap();
-    assert!(told(&world).is_some_and(|text| text.contains("DROP TOPIC FORCE topic=t group=g")));
+    assert!(reason(&world).is_some_and(|text| text.contains("DROP TOPIC FORCE topic=t group=g")));
 }
 
 #[test]
@@ -465,7 +465,7 @@ fn expires_without_polls_though_heartbeats_go_on() {
 }
 
 #[test]
-fn the_interval_counts_not_the_number_of_ticks() {
+fn timeouts_scale_with_the_tick_interval() {
     let mut world = joined(1, &[1]);
     world.run(Command::Set { by: "root".into(), name: "mqRebalanceInterval".into(), value: 6 }).unwrap();
     world.tick();
@@ -500,7 +500,7 @@ fn c002_nothing_is_rebalanced_while_membership_is_unchanged() {
 
 /// The server dies at any point of a join; both members end with vgroups, neither stays rebalancing.
 #[test]
-fn c010_a_join_interrupted_anywhere_ends_well() {
+fn c010_a_join_completes_after_a_crash_at_any_point() {
     for stop_after in 0..6 {
         let mut world = joined(6, &[1]);
         world.subscribe(2, &["t"]).unwrap();
@@ -535,7 +535,7 @@ fn c039_a_group_is_dropped_once() {
 }
 
 #[test]
-fn tokens_of_a_group_made_again_are_new() {
+fn a_recreated_group_has_new_tokens() {
     let mut world = joined(1, &[1]);
     let first = world.group("t").owned_by(ConsumerId(1)).next().unwrap();
     let known = world.state.consumer(ConsumerId(1)).unwrap().epoch;
@@ -587,7 +587,7 @@ fn make_user(world: &mut World) {
 }
 
 #[test]
-fn a_revoked_consumer_stays_a_member_and_is_told() {
+fn a_revoked_consumer_stays_a_member_and_is_notified() {
     let mut world = World::new(1);
     make_user(&mut world);
     let mut spec = World::spec(1, "g");
@@ -607,7 +607,7 @@ fn a_revoked_consumer_stays_a_member_and_is_told() {
 }
 
 #[test]
-fn members_that_may_read_have_the_vgroups_of_those_that_may_not() {
+fn vgroups_move_to_members_with_the_privilege() {
     let mut world = joined(4, &[1]);
     make_user(&mut world);
     let grant = |give: bool| {

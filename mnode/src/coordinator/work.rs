@@ -102,7 +102,7 @@ mod tests {
 
     /// A shard forgets a group by its name. Were it told the new group's owner before, nobody could read that vgroup.
     #[test]
-    fn a_group_made_again_waits_for_the_drop_of_the_old_one() {
+    fn a_recreated_group_waits_for_the_drop_of_the_old_one() {
         let mut world = World::new(2);
         world.subscribe(1, &["t"]).unwrap();
         world.drive();

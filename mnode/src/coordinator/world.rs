@@ -24,7 +24,7 @@ pub(super) struct World {
     pub(super) now_ns: i64,
     pub(super) fence: Fence,
     /// Every owner ever told to a shard, by token: a token has one owner for ever.
-    told: BTreeMap<(VgroupId, TopicId, String, Epoch), Option<ConsumerId>>,
+    owners_by_epoch: BTreeMap<(VgroupId, TopicId, String, Epoch), Option<ConsumerId>>,
     /// Shards that refuse everything.
     pub(super) broken: BTreeSet<VgroupId>,
     /// Shards that serve and take no record.
@@ -60,9 +60,9 @@ impl World {
             match event {
                 Event::Refused(error) => return Err(error.clone()),
                 Event::Subscribed(id) => self.coordinator.subscribed(*id),
-                Event::Dropped(consumers) => consumers
-                    .iter()
-                    .for_each(|(id, farewell)| self.coordinator.removed(*id, farewell.clone())),
+                Event::Dropped(consumers) => {
+                    consumers.iter().for_each(|(id, reason)| self.coordinator.removed(*id, reason.clone()))
+                }
                 Event::Pending(key) => self.coordinator.switch_replaced(key),
                 _ => {}
             }
@@ -170,8 +170,8 @@ impl World {
         }
         self.owner_calls += 1;
         let token = (vgroup, change.topic, change.group.clone(), change.epoch);
-        let told = *self.told.entry(token).or_insert(change.owner);
-        assert_eq!(told, change.owner, "one owner per vgroup and epoch: {change:?} at {vgroup}");
+        let first_owner = *self.owners_by_epoch.entry(token).or_insert(change.owner);
+        assert_eq!(first_owner, change.owner, "one owner per vgroup and epoch: {change:?} at {vgroup}");
         let fence = self.fence.entry((vgroup, change.topic, change.group.clone()));
         let fence = fence.or_insert((Epoch(0), None));
         if change.epoch > fence.0 {
@@ -188,8 +188,8 @@ impl World {
         consumer: ConsumerId,
         token: Epoch,
     ) -> bool {
-        let held = self.fence.get(&(vgroup, key.topic, key.group.clone()));
-        held == Some(&(token, Some(consumer)))
+        let current = self.fence.get(&(vgroup, key.topic, key.group.clone()));
+        current == Some(&(token, Some(consumer)))
     }
 
     /// Tells the shards a pending assignment and puts it in force, if they all take it.

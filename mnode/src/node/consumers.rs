@@ -33,7 +33,7 @@ impl Listening {
 impl Drop for Listening {
     fn drop(&mut self) {
         let notices = &self.mnode.inner.notices;
-        notices.in_term(self.term, |coordinator| coordinator.listens(self.consumer, false));
+        notices.in_term(self.term, |coordinator| coordinator.set_listening(self.consumer, false));
         // Hand-overs that waited for it wait no longer.
         notices.wake.notify_one();
     }
@@ -129,7 +129,7 @@ impl Mnode {
     /// [`Code::NotLeader`].
     pub fn listen(&self, id: ConsumerId) -> Result<Listening> {
         let term = self.inner.lead()?;
-        self.inner.notices.in_term(term, |coordinator| coordinator.listens(id, true));
+        self.inner.notices.in_term(term, |coordinator| coordinator.set_listening(id, true));
         Ok(Listening { mnode: self.clone(), consumer: id, term })
     }
 

@@ -84,7 +84,7 @@ pub(super) async fn run(inner: &Arc<Inner>, term: u64) {
             },
             () = inner.notices.wake.notified() => {}
             vgroup = refusals.over() => {
-                inner.notices.shard_answered(|coordinator| coordinator.took_record(vgroup));
+                inner.notices.update_availability(|coordinator| coordinator.record_applied(vgroup));
             }
             () = sleep_until(next_tick), if inner.options.ticking => {
                 last_tick = Instant::now();

@@ -66,7 +66,7 @@ impl Inner {
                     return Err(error);
                 }
                 inner.vnodes.set_owner(vgroup, change).await?;
-                inner.notices.shard_answered(|coordinator| coordinator.switched(vgroup));
+                inner.notices.update_availability(|coordinator| coordinator.switched(vgroup));
                 Ok(())
             }
         })
@@ -76,7 +76,7 @@ impl Inner {
             for (vgroup, error) in failures {
                 let topic = self.read(|state| state.topic_name(key.topic));
                 warn!(group = key.group, topic, %vgroup, %error, "vnode failed to record its assigned consumer");
-                self.notices.shard_answered(|coordinator| coordinator.switch_failed(key, vgroup, error));
+                self.notices.update_availability(|coordinator| coordinator.switch_failed(key, vgroup, error));
             }
             // The guard is released: the next plan replaces this switch by one without these vnodes.
             self.notices.look_at_membership();
@@ -103,7 +103,7 @@ impl Inner {
     /// Why it is no use to wait for a vgroup. A probe finds out when it is back.
     fn known_outage(&self, vgroup: VgroupId) -> Option<Error> {
         let coordinator = self.notices.coordinator.lock();
-        coordinator.offline(vgroup).filter(|_| !coordinator.is_worth_a_try(vgroup)).cloned()
+        coordinator.offline(vgroup).filter(|_| !coordinator.should_offer_owner(vgroup)).cloned()
     }
 
     /// Repeats a group's owner to a vnode that does not have it.

@@ -92,7 +92,7 @@ impl Notices {
                 Event::Assigned(consumers) => self.wake_consumers(consumers),
                 Event::Dropped(consumers) => {
                     let mut coordinator = self.coordinator.lock();
-                    consumers.into_iter().for_each(|(id, farewell)| coordinator.removed(id, farewell));
+                    consumers.into_iter().for_each(|(id, reason)| coordinator.removed(id, reason));
                 }
                 Event::Gone(consumers) => {
                     let mut senders = self.consumers.lock();
@@ -123,7 +123,7 @@ impl Notices {
 
     /// A shard answered, or did not: whoever may have it in their assignment looks again where that says something new, and
     /// groups that may have it, or must do without, are planned anew.
-    pub(super) fn shard_answered(&self, take_in: impl FnOnce(&mut Coordinator) -> bool) {
+    pub(super) fn update_availability(&self, take_in: impl FnOnce(&mut Coordinator) -> bool) {
         let is_news = take_in(&mut self.coordinator.lock());
         if is_news {
             self.look_at_membership();

@@ -74,7 +74,7 @@ impl Inner {
         match &probe {
             Probe::Ready(vgroup) => {
                 let ready = bounded(self.vnodes.ready(*vgroup)).await;
-                self.notices.shard_answered(|coordinator| coordinator.probed(*vgroup, ready));
+                self.notices.update_availability(|coordinator| coordinator.probed(*vgroup, ready));
             }
             Probe::Backlog(key, epoch, parent) => {
                 match bounded(self.vnodes.has_backlog(*parent, key.topic, &key.group)).await {

@@ -26,7 +26,7 @@ use crate::vnode_control::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
 
 /// What vnodes hold, and what they refuse.
 #[derive(Debug, Default)]
-struct Held {
+struct FakeState {
     vnodes: BTreeSet<VgroupId>,
     stables: BTreeMap<(VgroupId, String), u32>,
     topics: BTreeMap<(VgroupId, TopicId), u32>,
@@ -39,7 +39,7 @@ struct Held {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct TestVnodes(Mutex<Held>, watch::Sender<BTreeSet<VgroupId>>);
+pub(super) struct TestVnodes(Mutex<FakeState>, watch::Sender<BTreeSet<VgroupId>>);
 
 impl TestVnodes {
     /// A hanging vgroup delays its answers, as during an election.
@@ -52,7 +52,7 @@ impl TestVnodes {
         self.1.subscribe().wait_for(|hanging| !hanging.contains(&vgroup)).await.unwrap();
     }
 
-    fn call<T>(&self, vgroup: VgroupId, change: impl FnOnce(&mut Held) -> T) -> Result<T> {
+    fn call<T>(&self, vgroup: VgroupId, change: impl FnOnce(&mut FakeState) -> T) -> Result<T> {
         let mut held = self.0.lock();
         held.calls += 1;
         if held.broken.contains(&vgroup) {
@@ -409,7 +409,7 @@ async fn a_silent_consumer_is_removed_by_ticks() {
 }
 
 #[tokio::test]
-async fn a_shard_out_of_reach_does_not_hold_the_others_back() {
+async fn an_unreachable_vgroup_does_not_block_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
     node.database("d", 4).await.unwrap();
@@ -427,7 +427,7 @@ async fn a_shard_out_of_reach_does_not_hold_the_others_back() {
 
 /// No tick comes: a write that the vnode takes is the sign.
 #[tokio::test]
-async fn a_shard_that_takes_a_record_is_told_its_owner_at_once() {
+async fn a_vgroup_that_applies_a_record_gets_its_owner_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
     node.database("d", 4).await.unwrap();
@@ -448,7 +448,7 @@ async fn a_shard_that_takes_a_record_is_told_its_owner_at_once() {
 }
 
 #[tokio::test]
-async fn a_statement_that_a_shard_cannot_take_is_refused_or_taken_back() {
+async fn a_statement_that_a_vgroup_cannot_apply_is_refused_or_rolled_back() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
     node.database("d", 2).await.unwrap();
@@ -488,7 +488,7 @@ async fn a_statement_cut_off_by_a_crash_is_finished_at_the_start() {
 }
 
 #[tokio::test]
-async fn a_database_with_a_damaged_shard_can_be_dropped() {
+async fn a_database_with_a_damaged_vgroup_can_be_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
     node.database("d", 2).await.unwrap();
@@ -598,7 +598,7 @@ fn look<T>(call: &mut Pin<Box<impl Future<Output = T>>>) -> Poll<T> {
 /// A vnode that goes, and one that comes back before any rebalance has taken it from its owner, is told at once: nothing
 /// else would wake a member whose owners in force stay what they are.
 #[tokio::test]
-async fn members_are_woken_when_a_shard_goes_and_comes_back() {
+async fn members_are_woken_when_a_vgroup_goes_down_and_comes_back() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
     node.database("d", 2).await.unwrap();
@@ -636,7 +636,7 @@ async fn members_are_woken_when_a_shard_goes_and_comes_back() {
     node.vnodes.0.lock().broken.clear();
     let mut back = Box::pin(node.mnode.wait_assignment(ConsumerId(1), &gone));
     assert!(look(&mut back).is_pending());
-    node.mnode.inner.notices.shard_answered(|coordinator| coordinator.probed(down, Ok(())));
+    node.mnode.inner.notices.update_availability(|coordinator| coordinator.probed(down, Ok(())));
     let Poll::Ready(Ok(back)) = look(&mut back) else { panic!("not woken when the vnode came back") };
     assert_eq!((kept(&back), back.topics[0].offline.len()), (Some(down), 0));
     node.mnode.close().await.unwrap();

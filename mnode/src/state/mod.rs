@@ -96,12 +96,12 @@ pub enum Event {
     /// These are no longer known.
     Gone(BTreeSet<ConsumerId>),
     /// These are being removed by force, with what each is told of it. Their [`Gone`](Self::Gone) follows.
-    Dropped(BTreeMap<ConsumerId, Farewell>),
+    Dropped(BTreeMap<ConsumerId, RemovalReason>),
 }
 
 /// What a consumer that was removed is told.
 #[derive(Clone, Debug)]
-pub struct Farewell {
+pub struct RemovalReason {
     /// Whose it was: nobody else is told.
     pub user: String,
     /// 0x03E6 with its cause.

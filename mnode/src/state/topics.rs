@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{Code, DatabaseId, Error, Result, TopicId};
 
 use super::settings::TOPICS_MAX;
-use super::{Consumer, Event, Farewell, GroupKey, IntentKind, MnodeState};
+use super::{Consumer, Event, GroupKey, IntentKind, MnodeState, RemovalReason};
 use crate::spec::{Access, DropGroupSpec, DropTopicSpec, ReloadSpec, TopicKind, TopicMeta, TopicSpec};
 use crate::vnode_control::{TopicDdl, TopicInfo};
 
@@ -225,12 +225,12 @@ impl MnodeState {
 
     /// Deletes consumers that a statement takes the ground from; each is told which one.
     fn drop_consumers(&mut self, cause: &str, hint: &str, which: impl Fn(&Consumer) -> bool) -> Vec<Event> {
-        let farewell = |consumer: &Consumer| {
+        let reason = |consumer: &Consumer| {
             let why = format!("removed by {cause} group={}", consumer.group);
             let error = Error::with(Code::ConsumerNotExist, why).hint(hint);
-            (consumer.id, Farewell { user: consumer.user.clone(), error })
+            (consumer.id, RemovalReason { user: consumer.user.clone(), error })
         };
-        let dropped: BTreeMap<_, _> = self.consumers.values().filter(|c| which(c)).map(farewell).collect();
+        let dropped: BTreeMap<_, _> = self.consumers.values().filter(|c| which(c)).map(reason).collect();
         let ids = dropped.keys().copied().collect();
         let mut events = vec![Event::Dropped(dropped)];
         events.extend(self.delete_consumers(&ids));

@@ -330,7 +330,7 @@ impl World {
         client.asking = false;
         if client.session.take().is_some() {
             client.core.disconnected();
-            self.leader.coordinator.listens(ConsumerId(id), false);
+            self.leader.coordinator.set_listening(ConsumerId(id), false);
         }
         let left = client.leaving;
         for flight in self.flights.values_mut().filter(|flight| flight.client == id && !flight.silent) {
@@ -371,7 +371,7 @@ impl World {
             Err(_) => return self.gone(id),
         };
         let Some(client) = self.clients.get_mut(&id) else { return };
-        self.leader.coordinator.listens(ConsumerId(id), true);
+        self.leader.coordinator.set_listening(ConsumerId(id), true);
         let open = match client.core.connected().action {
             Some(v1::consume_request::Action::Open(open)) => open,
             other => panic!("{other:?}"),
@@ -454,7 +454,7 @@ impl World {
         let is_gone = answer.as_ref().is_err_and(|error| error.code() == Code::ConsumerNotExist);
         match unary {
             Unary::Subscribe(topics) if topics.is_empty() => {
-                self.leader.coordinator.listens(ConsumerId(id), false);
+                self.leader.coordinator.set_listening(ConsumerId(id), false);
                 self.flights.retain(|_, flight| flight.client != id || matches!(flight.stage, Stage::Up));
                 self.clients.remove(&id);
                 self.drive();

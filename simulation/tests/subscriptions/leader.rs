@@ -128,9 +128,9 @@ impl World {
     }
 
     /// A shard that took no owner has taken a record since.
-    pub fn took_record(&mut self, vgroup: VgroupId) {
+    pub fn record_applied(&mut self, vgroup: VgroupId) {
         if self.leader.refusals.remove(&vgroup) {
-            let is_news = self.leader.coordinator.took_record(vgroup);
+            let is_news = self.leader.coordinator.record_applied(vgroup);
             self.shard_answered(is_news);
             self.drive();
         }

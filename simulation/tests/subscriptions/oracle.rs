@@ -12,7 +12,7 @@ pub type Place = (TopicId, String, VgroupId);
 
 /// What a group has come to.
 #[derive(Debug, Default)]
-struct Reach {
+struct GroupProgress {
     /// Where the group began: nothing below it is owed.
     floor: Version,
     committed: Option<Version>,
@@ -48,7 +48,7 @@ impl Log {
 #[derive(Debug, Default)]
 pub struct Oracle {
     logs: BTreeMap<VgroupId, Log>,
-    groups: BTreeMap<Place, Reach>,
+    groups: BTreeMap<Place, GroupProgress>,
     /// Who ever held a token.
     tokens: BTreeMap<(Place, Epoch), ConsumerId>,
     /// End of the last message by consumer, topic, vgroup and token.
@@ -183,7 +183,7 @@ impl Oracle {
     pub fn complete(&self, place: &Place) {
         let (topic, _, vgroup) = place;
         let Some(log) = self.logs.get(vgroup) else { return };
-        let none = Reach::default();
+        let none = GroupProgress::default();
         let reach = self.groups.get(place).unwrap_or(&none);
         for (version, _) in log.records.range(reach.floor.max(reach.checked).0..) {
             let ok = reach.handled.contains(version) || !log.owed(*topic, *version);

@@ -187,7 +187,7 @@ impl World {
             self.oracle.written(vgroup, version, rows);
         }
         self.landed(vgroup, ticket, &Ok(()));
-        self.took_record(vgroup);
+        self.record_applied(vgroup);
     }
 
     fn apply_all(&mut self, vgroup: VgroupId) {

@@ -9,29 +9,29 @@ use model::{Code, Error, Result, VgroupId};
 use crate::state::GroupKey;
 
 /// Longest patience, in ticks.
-const TICKS_MAX: u32 = 16;
+const BACKOFF_TICKS_MAX: u32 = 16;
 
 #[derive(Clone, Debug)]
-struct Failing {
-    strikes: u32,
+struct Outage {
+    failures: u32,
     /// Ticks until it is asked again; `None` once it said that it is back.
-    wait: Option<u32>,
+    backoff_ticks: Option<u32>,
     /// What it said last.
     error: Error,
     /// It said that it does not serve at all; else it only took no owner, and whoever owns it may go on reading.
-    gone: bool,
+    is_down: bool,
     /// Tried before its time since the last tick: one that takes records and no owner is not tried with every record.
-    hurried: bool,
+    is_retried_early: bool,
 }
 
-impl Failing {
+impl Outage {
     const fn new(error: Error) -> Self {
-        Self { strikes: 0, wait: None, error, gone: false, hurried: false }
+        Self { failures: 0, backoff_ticks: None, error, is_down: false, is_retried_early: false }
     }
 
     /// Whether it answered, and said no. One that did not answer would have everybody wait for it once more.
     fn has_refused(&self) -> bool {
-        let is_silent = matches!(
+        let is_unanswered = matches!(
             self.error.code(),
             Code::InvalidVgroup
                 | Code::NotLeader
@@ -39,40 +39,42 @@ impl Failing {
                 | Code::Unreachable
                 | Code::DnodeOffline
         );
-        !self.gone && !is_silent
+        !self.is_down && !is_unanswered
     }
 }
 
 /// Which shards are out of reach, and which groups' switch came to nothing because of it.
 #[derive(Debug, Default)]
-pub(super) struct Reach {
-    failing: BTreeMap<VgroupId, Failing>,
-    failed: BTreeSet<GroupKey>,
+pub(super) struct Availability {
+    outages: BTreeMap<VgroupId, Outage>,
+    failed_switches: BTreeSet<GroupKey>,
 }
 
-impl Reach {
+impl Availability {
     pub(super) fn tick(&mut self) {
-        for failing in self.failing.values_mut() {
-            failing.wait = failing.wait.map(|wait| wait.saturating_sub(1));
-            failing.hurried = false;
+        for outage in self.outages.values_mut() {
+            outage.backoff_ticks = outage.backoff_ticks.map(|backoff_ticks| backoff_ticks.saturating_sub(1));
+            outage.is_retried_early = false;
         }
     }
 
     /// Somebody comes who may be told of shards that do not serve: what was true a while ago is asked again.
-    pub(super) fn ask_again(&mut self) {
-        for failing in self.failing.values_mut().filter(|f| f.gone && f.wait.is_some()) {
-            failing.wait = Some(0);
+    pub(super) fn probe_down_vgroups(&mut self) {
+        for outage in
+            self.outages.values_mut().filter(|outage| outage.is_down && outage.backoff_ticks.is_some())
+        {
+            outage.backoff_ticks = Some(0);
         }
     }
 
-    fn offline(&self, vgroup: VgroupId) -> Option<&Failing> {
-        self.failing.get(&vgroup).filter(|failing| failing.wait.is_some())
+    fn offline(&self, vgroup: VgroupId) -> Option<&Outage> {
+        self.outages.get(&vgroup).filter(|outage| outage.backoff_ticks.is_some())
     }
 
     /// What assignments say of a vgroup, whoever they are for.
-    fn told(&self, vgroup: VgroupId) -> Option<(bool, Code, String)> {
-        let failing = self.offline(vgroup)?;
-        Some((failing.gone, failing.error.code(), failing.error.message().to_owned()))
+    fn reported_status(&self, vgroup: VgroupId) -> Option<(bool, Code, String)> {
+        let outage = self.offline(vgroup)?;
+        Some((outage.is_down, outage.error.code(), outage.error.message().to_owned()))
     }
 }
 
@@ -81,85 +83,95 @@ impl super::Coordinator {
     /// to look at their assignments again.
     #[must_use]
     pub fn switch_failed(&mut self, key: &GroupKey, vgroup: VgroupId, error: Error) -> bool {
-        let before = self.reach.told(vgroup);
-        let failing = self.reach.failing.entry(vgroup).or_insert(Failing::new(error.clone()));
-        failing.error = error;
-        failing.strikes = failing.strikes.saturating_add(1);
-        failing.wait = Some(1_u32.checked_shl(failing.strikes - 1).unwrap_or(TICKS_MAX).min(TICKS_MAX));
-        self.reach.failed.insert(key.clone());
-        self.reach.told(vgroup) != before
+        let before = self.availability.reported_status(vgroup);
+        let outage = self.availability.outages.entry(vgroup).or_insert(Outage::new(error.clone()));
+        outage.error = error;
+        outage.failures = outage.failures.saturating_add(1);
+        outage.backoff_ticks =
+            Some(1_u32.checked_shl(outage.failures - 1).unwrap_or(BACKOFF_TICKS_MAX).min(BACKOFF_TICKS_MAX));
+        self.availability.failed_switches.insert(key.clone());
+        self.availability.reported_status(vgroup) != before
     }
 
     /// The group's switch is over, one way or another.
     pub fn switch_replaced(&mut self, key: &GroupKey) {
-        self.reach.failed.remove(key);
+        self.availability.failed_switches.remove(key);
     }
 
     /// A shard has taken a new owner. Whether members are to look at their assignments again, and groups that went without
     /// it are to be planned anew.
     #[must_use]
     pub fn switched(&mut self, vgroup: VgroupId) -> bool {
-        self.reach.failing.remove(&vgroup).is_some_and(|failing| failing.wait.is_some())
+        self.availability.outages.remove(&vgroup).is_some_and(|outage| outage.backoff_ticks.is_some())
     }
 
     /// A shard that took no owner has taken a record since. It is tried at once, and once more with the next tick if that
     /// comes to nothing. Whether members are to look at their assignments again.
     #[must_use]
-    pub fn took_record(&mut self, vgroup: VgroupId) -> bool {
-        let before = self.reach.told(vgroup);
-        if let Some(failing) = self.reach.failing.get_mut(&vgroup).filter(|f| !f.gone) {
-            failing.wait = if failing.hurried { failing.wait.map(|wait| wait.min(1)) } else { None };
-            failing.hurried = true;
+    pub fn record_applied(&mut self, vgroup: VgroupId) -> bool {
+        let before = self.availability.reported_status(vgroup);
+        if let Some(outage) = self.availability.outages.get_mut(&vgroup).filter(|outage| !outage.is_down) {
+            outage.backoff_ticks = if outage.is_retried_early {
+                outage.backoff_ticks.map(|backoff_ticks| backoff_ticks.min(1))
+            } else {
+                None
+            };
+            outage.is_retried_early = true;
         }
-        self.reach.told(vgroup) != before
+        self.availability.reported_status(vgroup) != before
     }
 
     /// Shards that are due to be asked whether they are back.
     #[must_use]
     pub fn probes(&self) -> Vec<VgroupId> {
-        self.reach.failing.iter().filter(|(_, f)| f.wait == Some(0)).map(|(vgroup, _)| *vgroup).collect()
+        self.availability
+            .outages
+            .iter()
+            .filter(|(_, outage)| outage.backoff_ticks == Some(0))
+            .map(|(vgroup, _)| *vgroup)
+            .collect()
     }
 
     /// What a shard answered that was asked whether it serves. Whether members are to look at their assignments again: a
     /// shard may go and come back while its owner stays the same, and then no rebalance tells them.
     #[must_use]
     pub fn probed(&mut self, vgroup: VgroupId, ready: Result<()>) -> bool {
-        let before = self.reach.told(vgroup);
+        let before = self.availability.reported_status(vgroup);
         match ready {
             Ok(()) => {
-                if let Some(failing) = self.reach.failing.get_mut(&vgroup) {
-                    (failing.wait, failing.gone) = (None, false);
+                if let Some(outage) = self.availability.outages.get_mut(&vgroup) {
+                    (outage.backoff_ticks, outage.is_down) = (None, false);
                 }
             }
             Err(error) => {
-                let failing = self.reach.failing.entry(vgroup).or_insert(Failing::new(error.clone()));
-                (failing.error, failing.gone) = (error, true);
-                failing.wait = Some(TICKS_MAX.min(1 << failing.strikes.min(4)));
+                let outage = self.availability.outages.entry(vgroup).or_insert(Outage::new(error.clone()));
+                (outage.error, outage.is_down) = (error, true);
+                outage.backoff_ticks = Some(BACKOFF_TICKS_MAX.min(1 << outage.failures.min(4)));
             }
         }
-        self.reach.told(vgroup) != before
+        self.availability.reported_status(vgroup) != before
     }
 
     /// Why nobody is given this vgroup, if so.
     #[must_use]
     pub fn offline(&self, vgroup: VgroupId) -> Option<&Error> {
-        self.reach.offline(vgroup).map(|failing| &failing.error)
+        self.availability.offline(vgroup).map(|outage| &outage.error)
     }
 
     /// Whether the shard does not serve at all, so that owning it is of no use.
     #[must_use]
-    pub fn is_gone(&self, vgroup: VgroupId) -> bool {
-        self.reach.offline(vgroup).is_some_and(|failing| failing.gone)
+    pub fn is_down(&self, vgroup: VgroupId) -> bool {
+        self.availability.offline(vgroup).is_some_and(|outage| outage.is_down)
     }
 
     /// Whether an owner is offered to the shard when somebody joins, though it took none the last time.
-    pub(crate) fn is_worth_a_try(&self, vgroup: VgroupId) -> bool {
-        self.reach.offline(vgroup).is_none_or(Failing::has_refused)
+    pub(crate) fn should_offer_owner(&self, vgroup: VgroupId) -> bool {
+        self.availability.offline(vgroup).is_none_or(Outage::has_refused)
     }
 
     /// Whether the group's switch under way came to nothing. It is replaced by another before any shard is told more.
     pub(super) fn has_failed(&self, key: &GroupKey) -> bool {
-        self.reach.failed.contains(key)
+        self.availability.failed_switches.contains(key)
     }
 }
 
@@ -172,7 +184,7 @@ mod tests {
     const STUCK: VgroupId = VgroupId(3);
 
     /// Two vgroups. The disk of one takes no byte, for so long that it is tried every sixteenth tick.
-    fn long_full() -> World {
+    fn with_long_full_disk() -> World {
         let mut world = World::new(2);
         world.full.insert(STUCK);
         world.subscribe(1, &["t"]).unwrap();
@@ -180,49 +192,57 @@ mod tests {
         for _ in 0..40 {
             world.tick_with(&[1]);
         }
-        assert_eq!(told(&world, 1), (1, 1));
+        assert_eq!(assigned_and_offline(&world, 1), (1, 1));
         world
     }
 
     /// How many vgroups a consumer is told are its own, and how many off-line.
-    fn told(world: &World, id: u64) -> (usize, usize) {
+    fn assigned_and_offline(world: &World, id: u64) -> (usize, usize) {
         let assignment = world.coordinator.assignment(&world.state, ConsumerId(id)).unwrap();
         (assignment.topics[0].vgroups.len(), assignment.topics[0].offline.len())
     }
 
     #[test]
-    fn who_joins_is_told_what_is_true_now() {
-        let mut world = long_full();
+    fn a_join_retries_an_offline_vgroup() {
+        let mut world = with_long_full_disk();
         let before = world.refusals;
         world.subscribe_as(World::spec(2, "h"), &["t"]).unwrap();
         world.drive();
-        assert_eq!((told(&world, 2), world.refusals), ((1, 1), before + 1), "it was asked, once");
+        assert_eq!(
+            (assigned_and_offline(&world, 2), world.refusals),
+            ((1, 1), before + 1),
+            "it was asked, once"
+        );
 
         world.full.clear();
         world.subscribe_as(World::spec(3, "i"), &["t"]).unwrap();
         world.drive();
-        assert_eq!(told(&world, 3), (2, 0));
-        assert_eq!((told(&world, 1), told(&world, 2)), ((2, 0), (2, 0)), "and nobody else waits for a tick");
+        assert_eq!(assigned_and_offline(&world, 3), (2, 0));
+        assert_eq!(
+            (assigned_and_offline(&world, 1), assigned_and_offline(&world, 2)),
+            ((2, 0), (2, 0)),
+            "and nobody else waits for a tick"
+        );
     }
 
     #[test]
-    fn a_shard_that_takes_a_record_is_offered_its_owners_at_once() {
-        let mut world = long_full();
+    fn an_applied_record_retries_the_owners_at_once() {
+        let mut world = with_long_full_disk();
         world.full.clear();
-        assert!(world.coordinator.took_record(STUCK));
+        assert!(world.coordinator.record_applied(STUCK));
         world.drive();
-        assert_eq!(told(&world, 1), (2, 0));
-        assert!(!world.coordinator.took_record(STUCK), "no news of one that serves");
+        assert_eq!(assigned_and_offline(&world, 1), (2, 0));
+        assert!(!world.coordinator.record_applied(STUCK), "no news of one that serves");
     }
 
     /// One that takes rows and no owner would have its groups planned with every row.
     #[test]
-    fn records_hurry_a_shard_once_a_tick() {
-        let mut world = long_full();
+    fn applied_records_cause_one_early_retry_per_tick() {
+        let mut world = with_long_full_disk();
         for _ in 0..3 {
             let before = world.refusals;
             for _ in 0..10 {
-                let _ = world.coordinator.took_record(STUCK);
+                let _ = world.coordinator.record_applied(STUCK);
                 world.drive();
             }
             assert_eq!(world.refusals, before + 1);
@@ -233,7 +253,7 @@ mod tests {
 
     /// A shard that answers nobody was waited for: not once more by everybody who comes.
     #[test]
-    fn a_silent_shard_keeps_nobody_from_joining() {
+    fn an_unresponsive_vgroup_does_not_delay_a_join() {
         let mut world = World::new(2);
         world.silent.insert(STUCK);
         world.subscribe(1, &["t"]).unwrap();
@@ -241,7 +261,7 @@ mod tests {
         let before = world.refusals;
         world.subscribe_as(World::spec(2, "h"), &["t"]).unwrap();
         world.drive();
-        assert_eq!((told(&world, 2), world.refusals), ((1, 1), before));
+        assert_eq!((assigned_and_offline(&world, 2), world.refusals), ((1, 1), before));
     }
 
     /// The metadata's own disk may be as full as the shard's, so that the switch cannot be replaced either.
