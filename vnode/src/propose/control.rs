@@ -1,4 +1,4 @@
-//! Checks of topics, owners, offsets and the seal.
+//! Validates changes of topics, owners and offsets, and the seal.
 
 use model::{Code, Error, Result, TopicId, Version};
 use wal::Kind;
@@ -35,8 +35,8 @@ pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Ch
     Checked::new(Kind::Owner, OwnerRecord { topic, group, epoch, owner }.encode()).map(Some)
 }
 
-/// Owners change only with nothing in flight, so the applied state says who owns. Of commits in flight the numbers
-/// decide, when they are applied.
+/// Validates a commit. Owners change only with nothing in flight, so the applied state has the current owner.
+/// Concurrent commits are ordered by their sequence numbers when they are applied.
 pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) -> Result<Option<Checked>> {
     let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } =
         request;
@@ -63,8 +63,8 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) 
     {
         return Ok(None);
     }
-    // Nobody has read beyond the end, and a group that goes on there would miss what is written up to it. An offset that
-    // is stored may lie there, after a log was lost; storing it once more changes nothing.
+    // No consumer can have read past the end, and a group that resumed there would miss the records written up to that
+    // offset. A stored offset can be past the end after a loss of WAL records; storing it again changes nothing.
     let end = state.applied().next();
     if offset > end && !is_stored {
         return Err(beyond_end(offset, end));
@@ -115,7 +115,7 @@ fn beyond_end(offset: Version, end: Version) -> Error {
     ))
 }
 
-/// Remembers where `latest` was: here. `Ok(None)` where there is an offset or a start already.
+/// Records that `latest` resolved to `at`. `Ok(None)` if the group already has an offset or a start position.
 pub(crate) fn start(state: &VnodeState, topic: TopicId, group: &str, at: Version) -> Result<Option<Checked>> {
     let group_state = state.groups.get(topic, group);
     if group_state.is_some_and(|group_state| group_state.committed.is_some() || group_state.start.is_some()) {

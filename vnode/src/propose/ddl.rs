@@ -1,4 +1,4 @@
-//! Checks of statements that change tables.
+//! Validates DDL statements.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) fn meta(record: &MetaRecord) -> Result<Option<Checked>> {
     Checked::new(Kind::Meta, record.encode()).map(Some)
 }
 
-/// What the mnode says of super tables. It has checked it; what is applied already makes no second record.
+/// Builds the record for a super table change, which the mnode has validated. `None` if it is already applied.
 pub(crate) fn stable(state: &VnodeState, ddl: StableDdl) -> Result<Option<Checked>> {
     let is_applied = |new: &StableInfo| {
         state.stables.entry(new.uid).is_some_and(|old| {
@@ -41,7 +41,7 @@ pub(crate) fn stable(state: &VnodeState, ddl: StableDdl) -> Result<Option<Checke
     }
 }
 
-/// A change of child and normal tables.
+/// Validates a change of child and normal tables.
 pub(crate) fn tables(
     state: &VnodeState,
     context: &Context,
@@ -63,7 +63,7 @@ pub(crate) fn tables(
     }
 }
 
-/// Outcome of a check of CREATE TABLE: which of the tables are new, in the order of the statement.
+/// Validates CREATE TABLE. The record lists the new tables in statement order.
 fn create_tables(
     state: &VnodeState,
     context: &Context,
@@ -109,7 +109,7 @@ fn new_table(state: &VnodeState, uid: TableUid, table: CreateTable) -> Result<Ne
     Ok(NewTable { uid, name: table.name, kind, ttl_days: table.ttl_days, comment: table.comment })
 }
 
-/// What rows rest on; the finer rules are the parser's. `changed` is the column that an ALTER is about.
+/// Checks the rules that storage depends on; the parser checks the rest. `changed` is the column that an ALTER changes.
 fn check_schema(schema: &TableSchema, changed: Option<&str>) -> Result<()> {
     let first = schema.columns.first();
     if !first.is_some_and(|c| c.id == ColumnId::TIMESTAMP && c.data_type == DataType::Timestamp) {

@@ -1,4 +1,5 @@
-//! DELETE: whose rows, as the applied state has them; the range is narrowed to what a scan has found.
+//! Resolves the tables of a DELETE from the applied state. The caller narrows the time range to the rows that a scan
+//! found.
 
 use model::{Code, Error, Origin, Result, TableUid};
 use query::source::TimeRange;
@@ -8,17 +9,17 @@ use super::{Checked, Context, DeleteTarget, no_stable};
 use crate::record::{DeleteRecord, DeleteScope, DeletedTable};
 use crate::state::VnodeState;
 
-/// Whose rows, in words of the store.
+/// The tables of a DELETE, as the store identifies them.
 #[derive(Clone, Debug)]
 pub(crate) struct DeletePlan {
     pub(crate) owner: TableUid,
-    /// `None`: all of the owner.
+    /// `None` for all tables of the owner.
     pub(crate) tables: Option<Vec<TableUid>>,
     scope: DeleteScope,
     timestamp_name: String,
 }
 
-/// Finds the tables.
+/// Resolves `target`.
 pub(crate) fn plan(state: &VnodeState, context: &Context, target: DeleteTarget) -> Result<DeletePlan> {
     context.check_not_sealed(state)?;
     if let DeleteTarget::Table(name) = &target {
@@ -62,7 +63,7 @@ fn scope(state: &VnodeState, target: DeleteTarget) -> Result<DeletePlan> {
 }
 
 impl DeletePlan {
-    /// Its record.
+    /// Builds the Delete record. `None` if no table matched.
     pub(crate) fn checked(self, range: TimeRange, origin: Origin) -> Result<Option<Checked>> {
         if matches!(&self.scope, DeleteScope::Tables(tables) if tables.is_empty()) {
             return Ok(None);

@@ -1,14 +1,15 @@
-//! What may enter the log: one proposer per vnode. It checks a request against the applied state and against its own
-//! proposals in flight, fixes what must be the same on every replica (table ids, schema version, receive time), and
-//! queues the record. Applying can then be total.
+//! Validates requests and appends them to the WAL. Each vnode has one proposer. It checks a request against the applied
+//! state and its own proposals in flight, assigns the values that must be equal on every replica (table ids, schema
+//! version, receive time), and queues the record. Applying a record then cannot fail.
 //!
-//! Writes and commits are pipelined: the lock is held from the check to the place in the order, not to the answer. Of
-//! what they change, only the children made on the way matter to a later check, and the `overlay` keeps those until
-//! they are applied. Writes that come while some are on their way share a record (`record_builder`). Everything else (DDL, owners, topics) is rare and waits until nothing is in flight, so that the
-//! applied state is all there is to check against.
+//! Writes and commits are pipelined: the lock is held from validation until the record is queued, not until it is
+//! applied. Their only effect on later validation is the child tables that they create, which the `overlay` tracks
+//! until they are applied. Writes that arrive while others are in flight share a record (`record_builder`). DDL, owner
+//! and topic changes are rare. They wait until nothing is in flight, so they are validated against the applied state
+//! alone.
 //!
-//! Only a leader that has applied its own first entry proposes, and what is in flight belongs to one term. An answer
-//! that writes no record is given after a read barrier, because a deposed leader's state may be stale.
+//! A leader proposes only after it has applied its own first entry, and all proposals in flight belong to one term. A
+//! request that writes no record is answered after a read barrier, because a deposed leader's state may be stale.
 //!
 //! A write with an id is appended at most once, and never after a later write of its producer (`resend`).
 

@@ -1,4 +1,4 @@
-//! Children that writes in flight will make: as good as there for the next write, and not to be made twice.
+//! Child tables that writes in flight will create. Later writes can use them and must not create them again.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -6,19 +6,19 @@ use model::TableUid;
 
 use crate::state::VnodeState;
 
-/// A child in flight.
+/// A child table whose record is not applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PendingChild {
     pub(crate) uid: TableUid,
     pub(crate) stable: TableUid,
 }
 
-/// Children in flight, in the order of their records.
+/// Pending child tables, in the order of their records.
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
     by_name: HashMap<String, PendingChild>,
     in_order: VecDeque<(TableUid, String)>,
-    /// Number that the next table gets; never falls, also when a proposal fails.
+    /// The counter for the next table's uid. It never decreases, even if a proposal fails.
     pub(crate) next_table: u64,
 }
 
@@ -33,7 +33,7 @@ impl Overlay {
         self.next_table = self.next_table.max(child.uid.counter().saturating_add(1));
     }
 
-    /// Forgets those that the state shows by now. Records are applied in order, so looking at the front is enough.
+    /// Removes the tables that are now in the applied state. Records are applied in order, so it checks only the front.
     pub(crate) fn remove_applied(&mut self, state: &VnodeState) {
         self.next_table = self.next_table.max(state.next_table());
         while let Some((uid, _)) = self.in_order.front()
@@ -44,7 +44,7 @@ impl Overlay {
         }
     }
 
-    /// These will not be made after all. They are the last that were added.
+    /// Removes tables whose record was not queued. They must be the most recently added ones.
     pub(crate) fn forget(&mut self, names: &[String]) {
         self.in_order.truncate(self.in_order.len().saturating_sub(names.len()));
         for name in names {
@@ -52,7 +52,7 @@ impl Overlay {
         }
     }
 
-    /// Nothing is in flight any more, whatever became of it.
+    /// Call when nothing is in flight, whether the proposals succeeded or not.
     pub(crate) fn clear(&mut self) {
         self.by_name.clear();
         self.in_order.clear();

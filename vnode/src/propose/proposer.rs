@@ -1,8 +1,8 @@
-//! The lock, the queue and the waiting around the checks.
+//! Orders proposals, batches small writes, and recovers after a proposal fails.
 //!
-//! A write goes to the log at once while few records are on their way there. Once [`RECORDS_IN_FLIGHT`] are, writes wait
-//! in `Pipeline::batch` and become one record when the first of those is applied: so a lone write is as quick as it can
-//! be, and under load records grow until the log keeps up.
+//! A write is queued at once while fewer than [`RECORDS_IN_FLIGHT`] records are in flight. Otherwise it joins a
+//! [`WriteBatch`], which becomes one record when the oldest record in flight is applied. A single write is therefore
+//! never delayed, and under load the records grow until the log keeps up.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,22 +22,24 @@ use crate::flush_trigger::FlushTrigger;
 use crate::record::{Fence, OffsetRecord, WriteId};
 use crate::state::{VnodeState, WriteStatus};
 
-/// How long an exclusive change waits for what is in flight. Far longer than any disk takes; then the caller may retry.
+/// How long an exclusive change waits for the records in flight. Far above any disk latency. After it, the caller may
+/// retry.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
-/// How long a closing vnode waits for what is in flight. A leader without a quorum would wait in vain.
+/// How long a closing vnode waits for the records in flight. A leader without a quorum would never commit them.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
-/// Read barriers that one answer may take.
+/// The most read barriers for one request.
 const CONFIRM_ATTEMPTS_MAX: usize = 2;
 /// How long a leader may take to step down after a failed read barrier.
 const STEP_DOWN_MAX: Duration = Duration::from_secs(1);
 
-/// While this many records are queued and not applied, writes wait to be joined: one is applied, the next is written.
+/// Writes are batched while this many records are queued but not applied. With two, one is applied while the next is
+/// written.
 const RECORDS_IN_FLIGHT: u64 = 2;
-/// Writes that wait go to the log when they come to so many bytes, however many records are on their way.
+/// A batch of this size is queued at once, however many records are in flight.
 const BATCH_BYTES_MAX: usize = 256 << 10;
-/// A write from this size on goes by itself: what a record costs is little beside its rows.
+/// A write of at least this size gets its own record, because the overhead of a record is small in comparison.
 const UNBATCHED_BYTES_MIN: usize = 64 << 10;
 
 type Guard = OwnedMutexGuard<Pipeline>;
@@ -56,7 +58,7 @@ pub(crate) struct Proposer {
     is_dropped: AtomicBool,
 }
 
-/// What the next proposal has to know of those before it.
+/// The state that each proposal leaves for the next one.
 #[derive(Default)]
 struct Pipeline {
     /// The term that the other fields belong to; `None` before the first request.
@@ -66,24 +68,25 @@ struct Pipeline {
     schemas: SchemaBlocks,
     /// The value of [`VnodeState::own_records`] once everything that was queued in this term is applied.
     queued: u64,
-    /// An exclusive record may be in flight, because its caller has left. Nothing may be validated until it is applied.
+    /// An exclusive record may be in flight, because its caller was cancelled. Nothing may be validated until it is
+    /// applied.
     is_exclusive: bool,
     received_ns: i64,
-    /// Set while the order is being mended: found set, whoever did so went away in the middle.
+    /// True during recovery. If the next lock holder finds it true, that recovery was cancelled.
     is_recovering: bool,
-    /// Writes that have their place in the order and are in no record yet. They are in front of whatever is queued next.
+    /// Accepted writes that are not in a record yet. They precede the next write that is queued.
     batch: WriteBatch,
 }
 
-/// Writes that wait to become a record together.
+/// Writes that will share one record.
 #[derive(Default)]
 struct WriteBatch {
     record: RecordBuilder,
     bytes: usize,
-    /// Children that they make, as the overlay knows them.
+    /// Names of the child tables that these writes have added to the overlay.
     children: Vec<String>,
     replies: Vec<oneshot::Sender<Result<Version>>>,
-    /// Counts the records made of such writes, so that a task which was to make one knows when another has.
+    /// Incremented for each batch, so that a flush task can tell that its batch has already been flushed.
     generation: u64,
 }
 
@@ -93,19 +96,19 @@ impl WriteBatch {
         std::mem::replace(self, Self { generation, ..Self::default() })
     }
 
-    /// They are not written, and never will be.
+    /// Fails the writes. None of them is ever appended.
     fn reject(self, error: &Error) {
         for reply in self.replies {
-            let _ = reply.send(Err(error.clone())); // nobody waits any more: fine
+            let _ = reply.send(Err(error.clone())); // Fails only if the caller was cancelled.
         }
     }
 }
 
-/// A write, or another record, that has its place in the order.
+/// A write whose position in the WAL order is fixed.
 pub(crate) enum AcceptedWrite {
-    /// In a record of its own.
+    /// Has its own record.
     Single(Queued),
-    /// In a record with others.
+    /// Shares a record with other writes.
     Batched(oneshot::Receiver<Result<Version>>),
     /// A resend of the write in the applied record of this version.
     Applied(Version),
@@ -118,11 +121,11 @@ pub(crate) struct Queued {
     listeners: OutcomeListeners,
 }
 
-/// Whom a record's outcome concerns beside its caller.
+/// The components that must learn of a failed proposal, besides its caller.
 #[derive(Clone)]
 struct OutcomeListeners {
     recovery: Arc<RecoveryState>,
-    /// Of `recovery`, when it was queued.
+    /// The value of [`RecoveryState::recoveries`] when the record was queued.
     recoveries: u64,
     flush_trigger: Arc<FlushTrigger>,
 }
@@ -137,11 +140,11 @@ impl OutcomeListeners {
     }
 }
 
-/// Whether a proposal ended without a known outcome, so that nobody knows what those behind it rest on.
+/// Whether a proposal ended with an unknown outcome. Later proposals may depend on it, so the pipeline must recover.
 #[derive(Default)]
 struct RecoveryState {
     is_needed: AtomicBool,
-    /// What was queued before the last recovery casts no doubt on what came after it.
+    /// Counts recoveries. A failure of a record that was queued before the last recovery does not need another one.
     recoveries: AtomicU64,
 }
 
@@ -156,7 +159,7 @@ impl AcceptedWrite {
         match self {
             Self::Applied(version) => Ok(version),
             Self::Single(queued) => queued.outcome().await,
-            // Whoever was to answer went with the server's last tasks.
+            // The sender is dropped only when the runtime shuts down.
             Self::Batched(reply) => reply.await.unwrap_or_else(|_| Err(Error::of(Code::ShuttingDown))),
         }
     }
@@ -175,9 +178,9 @@ impl Queued {
 }
 
 impl Drop for Queued {
-    /// Its caller went away: what becomes of it matters to others still.
+    /// Reports the outcome to the listeners even if the caller was cancelled.
     fn drop(&mut self) {
-        // Without a runtime the server is ending.
+        // There is no runtime during shutdown.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         if let Some(pending) = self.pending.take() {
             let listeners = self.listeners.clone();
@@ -212,7 +215,7 @@ impl Proposer {
         Arc::clone(&self.database.read())
     }
 
-    /// The vnode goes, and does not come back.
+    /// Marks the vnode as permanently removed.
     pub(crate) fn mark_dropped(&self) {
         self.is_dropped.store(true, Ordering::Release);
     }
@@ -221,8 +224,8 @@ impl Proposer {
         *self.database.write() = database;
     }
 
-    /// Queues rows: from when this answers their place in the log is fixed. The part of the check that looks at every
-    /// value runs beside other writes.
+    /// Queues rows. When this returns, their position in the WAL order is fixed. Values are validated outside the lock,
+    /// concurrently with other writes.
     ///
     /// With a `term`, the write is queued in that term or not at all. With an `id`, it is queued at most once.
     pub(crate) async fn write(
@@ -284,7 +287,8 @@ impl Proposer {
     ) -> Result<AcceptedWrite> {
         let bytes = validated.bytes();
         if bytes >= UNBATCHED_BYTES_MIN {
-            // Before it is resolved: it may rest on tables that those which wait make, or fail to.
+            // Flush before resolving: this write may use tables that the batch creates, and queueing the batch may
+            // fail.
             pipeline = self.flush_batch(pipeline).await?;
         }
         let context = self.receive(&mut pipeline);
@@ -333,7 +337,7 @@ impl Proposer {
         self.queue(pipeline, record.checked()?, queued).await?.1
     }
 
-    /// Puts a write to those that wait, and sees to it that they do not for long.
+    /// Adds a write to the batch. The first write of a batch spawns the task that flushes it.
     fn add_to_batch(
         self: &Arc<Self>,
         pipeline: &mut Pipeline,
@@ -356,20 +360,20 @@ impl Proposer {
         receiver
     }
 
-    /// Makes a record of the writes that wait in this `generation` once so many of our records are applied.
+    /// Flushes the batch of this `generation` once `due` of this leader's records are applied.
     async fn flush_batch_when_due(self: Arc<Self>, term: Option<u64>, generation: u64, due: u64) {
-        // Where that takes for ever, the queue decides what becomes of them.
+        // After a timeout, flush anyway and let the queue decide the outcome.
         let _ = self.until_applied(term, due).await;
-        // An error has reached those who wait already.
+        // If locking fails, it has already rejected the batch.
         if let Ok(pipeline) = self.lock().await
             && pipeline.batch.generation == generation
         {
-            // They are told themselves.
+            // Errors reach the writes through their reply channels.
             let _ = self.flush_batch(pipeline).await;
         }
     }
 
-    /// Makes a record of the writes that wait, if any do.
+    /// Queues the batch as one record, unless it is empty.
     async fn flush_batch(self: &Arc<Self>, mut pipeline: Guard) -> Result<Guard> {
         if pipeline.batch.record.is_empty() {
             return Ok(pipeline);
@@ -380,7 +384,7 @@ impl Proposer {
                 tokio::spawn(async move {
                     let outcome = queued.outcome().await;
                     for reply in replies {
-                        let _ = reply.send(outcome.clone()); // nobody waits any more: fine
+                        let _ = reply.send(outcome.clone()); // Fails only if the caller was cancelled.
                     }
                 });
             }
@@ -398,8 +402,8 @@ impl Proposer {
         }
     }
 
-    /// Queues a record whose check needs no more than the applied state shows, in spite of what is in flight. `check`
-    /// answers `None` where there is nothing to do; its argument says whether nothing is in flight.
+    /// Queues a record that can be validated against the applied state while others are in flight. `check` returns
+    /// `None` if there is nothing to do. Its last argument is true if nothing is in flight.
     pub(crate) async fn pipelined(
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, bool) -> Result<Option<Checked>>,
@@ -418,7 +422,7 @@ impl Proposer {
         queued.outcome().await.map(Some)
     }
 
-    /// Queues a record with nothing else in flight, and keeps the others waiting until it is applied.
+    /// Queues a record once nothing is in flight, and blocks other requests until it is applied.
     pub(crate) async fn exclusive(
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
@@ -440,8 +444,9 @@ impl Proposer {
         outcome.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown))).map(Some)
     }
 
-    /// As [`exclusive`](Self::exclusive), and fsynced before it answers at every WAL level. For control records, which the
-    /// mnode counts as done from then on. It also syncs if there is nothing to do: the first try may still be unsynced.
+    /// Like [`exclusive`](Self::exclusive), but fsyncs before it returns, at every WAL level. For control records,
+    /// which the mnode then considers done. It also syncs if there is nothing to do, because an earlier attempt may
+    /// still be unsynced.
     pub(crate) async fn durable(
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
@@ -454,7 +459,7 @@ impl Proposer {
     /// Makes every applied record durable.
     pub(crate) async fn sync(&self) -> Result<()> {
         let Err(failure) = self.group.sync().await else { return Ok(()) };
-        // Only a proposal heals the log after a failed fsync, and a retry that finds nothing to do makes none.
+        // Only a proposal repairs the log after a failed fsync, and a retry with nothing to do proposes nothing.
         self.recovery.is_needed.store(true, Ordering::Release);
         // NotLeader would tell the caller that its record was not applied.
         drop(
@@ -472,7 +477,7 @@ impl Proposer {
         }
     }
 
-    /// Sends the writes that wait to the log, and waits briefly for them. Their callers learn the outcome.
+    /// Flushes the batch and waits briefly for the records in flight. Their callers receive the outcome.
     pub(crate) async fn finish(self: &Arc<Self>) {
         drop(tokio::time::timeout(FINISH_MAX, self.lock_drained()).await);
     }
@@ -482,14 +487,14 @@ impl Proposer {
         Context { vgroup: self.vgroup, database: self.database(), now_ns: self.clock.now_ns(), term }
     }
 
-    /// The context of the next record: its receive time is fixed here and never falls.
+    /// The context of the next record. Assigns its receive time, which never decreases.
     fn receive(&self, pipeline: &mut Pipeline) -> Context {
         let context = self.context(pipeline.term.unwrap_or_default());
         pipeline.received_ns = pipeline.received_ns.max(context.now_ns);
         Context { now_ns: pipeline.received_ns, ..context }
     }
 
-    /// Returns an answer that rests on the applied state alone, once a quorum has confirmed that this replica still
+    /// Returns `answer`, which depends only on the applied state, once a quorum has confirmed that this replica still
     /// leads in `term`. Otherwise another leader may have changed that state.
     async fn confirm_leadership<T>(&self, term: u64, answer: Result<T>) -> Result<T> {
         for _ in 0..CONFIRM_ATTEMPTS_MAX {
@@ -513,12 +518,12 @@ impl Proposer {
         ))
     }
 
-    /// As [`Group::serving_term`], but a dropped vnode says so.
+    /// Like [`Group::serving_term`], but reports a dropped vnode as such.
     pub(crate) fn serving_term(&self) -> Result<u64> {
         self.group.serving_term().map_err(|error| self.report_error(error))
     }
 
-    /// As [`Group::read_barrier`], but a dropped vnode says so.
+    /// Like [`Group::read_barrier`], but reports a dropped vnode as such.
     pub(crate) async fn read_barrier(&self) -> Result<()> {
         self.group.read_barrier().await.map_err(|error| self.report_error(error))
     }
@@ -531,10 +536,10 @@ impl Proposer {
         self.serving_term().err().unwrap_or_else(|| Error::not_leader(self.vgroup.0, None))
     }
 
-    /// Queues a record of what was received up to now, and does `then` with the outcome before anybody else has the order.
+    /// Queues a record with the latest receive time, and calls `then` with the result before the lock is released.
     ///
-    /// Both happen whatever becomes of the caller: one that went away in the middle would leave an order of which nobody
-    /// knows whether it holds the record.
+    /// Both steps complete even if the caller is cancelled. Otherwise the pipeline would not know whether the record
+    /// was queued.
     async fn queue<T: Send + 'static>(
         self: &Arc<Self>,
         pipeline: Guard,
@@ -570,8 +575,8 @@ impl Proposer {
         Ok(Queued { pending: Some(pending), listeners })
     }
 
-    /// What a caller is told when the group takes no record, or none any more. A server that closes down comes back; a
-    /// database that is dropped does not.
+    /// Reports a Raft group's error to the flush trigger, and returns the error for the caller. A shutdown is temporary
+    /// and a dropped database is not, so they get different codes.
     fn report_error(&self, error: Error) -> Error {
         self.flush_trigger.note_failure(&error);
         match error.code() {
@@ -582,7 +587,7 @@ impl Proposer {
         }
     }
 
-    /// Takes the order, ready to validate a request in the current term.
+    /// Locks the pipeline and prepares it to validate a request in the current term.
     async fn lock(&self) -> Result<Guard> {
         let mut pipeline = Arc::clone(&self.pipeline).lock_owned().await;
         if let Err(error) = self.prepare(&mut pipeline).await {
@@ -610,7 +615,7 @@ impl Proposer {
         Ok(())
     }
 
-    /// Starts afresh if the term has changed. The leader has then applied everything from earlier terms that survived.
+    /// Resets the pipeline if the term has changed. The leader has then applied all surviving records of earlier terms.
     fn enter_term(&self, pipeline: &mut Pipeline) -> Result<()> {
         let term = Some(self.serving_term()?);
         if pipeline.term != term {
@@ -620,7 +625,8 @@ impl Proposer {
         Ok(())
     }
 
-    /// Forgets what was in flight. Writes that wait are refused, because they may use tables of a write that was lost.
+    /// Forgets the proposals in flight. Batched writes are rejected, because they may use tables of a write that was
+    /// lost.
     fn reset(&self, pipeline: &mut Pipeline, error: &Error) {
         pipeline.batch.take().reject(error);
         pipeline.overlay.clear();
@@ -633,7 +639,7 @@ impl Proposer {
         self.recovery.is_needed.store(false, Ordering::Release);
     }
 
-    /// Takes the order once everything that was queued is applied.
+    /// Locks the pipeline and waits until all queued records are applied.
     async fn lock_drained(self: &Arc<Self>) -> Result<Guard> {
         self.drain(self.lock().await?).await
     }
@@ -649,8 +655,8 @@ impl Proposer {
         Err(Error::of(Code::Conflict))
     }
 
-    /// Some proposals ended without a known outcome: whatever of them is in the log is found again when the group has
-    /// mended itself, and that is so once another record of ours is applied.
+    /// Recovers after proposals with an unknown outcome by proposing a no-op as a barrier. Once the barrier is applied,
+    /// the group has recovered and every proposal that reached the log is applied too.
     async fn recover(&self, pipeline: &mut Pipeline) -> Result<()> {
         pipeline.is_recovering = true;
         let no_op = OffsetRecord::DropGroup { topic: model::TopicId(0), group: String::new() };
@@ -664,7 +670,7 @@ impl Proposer {
                 self.reset(pipeline, &Error::of(Code::Conflict));
                 Ok(())
             }
-            // Only the barrier is in doubt. The caller's request was never queued.
+            // Only the barrier's outcome is unknown. The caller's request was never queued.
             Err(error) if error.code() == Code::OutcomeUnknown => Err(self.not_leader()),
             Err(error) => Err(self.report_error(error)),
         }

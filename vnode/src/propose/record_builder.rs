@@ -1,8 +1,8 @@
-//! Writes that become one record together.
+//! Combines several writes into one Data record.
 //!
-//! A record costs the log, Raft and every reader the same whether it holds one row or thousands. Writes that come while
-//! others are on their way are therefore joined: rows with the same columns of the same super table lie in one block, as
-//! if one request had brought them, and `shares` remember who brought which.
+//! A record has a fixed cost in the WAL, in Raft and in every reader, whether it holds one row or thousands. Concurrent
+//! writes are therefore batched. Rows with the same columns of the same super table share a block, as if they came from
+//! one request, and `shares` records which write each row came from.
 
 use std::collections::HashSet;
 
@@ -15,7 +15,7 @@ use super::{Checked, ResolvedWrite};
 use crate::block::{BlockRun, RowBlock};
 use crate::record::{DataRecord, Share, SharedBlock, WriteRecord};
 
-/// A record in the making.
+/// Builds one Data record.
 #[derive(Debug, Default)]
 pub(crate) struct RecordBuilder {
     writes: Vec<WriteRecord>,
@@ -23,7 +23,7 @@ pub(crate) struct RecordBuilder {
     schemas: Vec<SchemaBlock>,
 }
 
-/// Rows of several writes. Its tables are distinct, as in any block.
+/// Builds one block from several writes. As in any block, each table has only one run.
 #[derive(Debug)]
 struct BlockBuilder {
     owner: TableUid,
@@ -31,9 +31,9 @@ struct BlockBuilder {
     complete: bool,
     runs: Vec<BlockRun>,
     shares: Vec<Share>,
-    /// Each with the pieces that the writes brought.
+    /// For each column, the array of each write.
     columns: Vec<(ColumnId, Vec<ArrayRef>)>,
-    /// Whose rows are here; only known once a second write came.
+    /// The tables in this block. Filled only when a second write arrives.
     tables: HashSet<TableUid>,
 }
 
@@ -42,7 +42,7 @@ impl RecordBuilder {
         self.writes.is_empty()
     }
 
-    /// Takes a write in, behind the others.
+    /// Appends a write.
     pub(crate) fn add(&mut self, write: ResolvedWrite) {
         let number = u32::try_from(self.writes.len()).unwrap_or(u32::MAX);
         self.writes.push(write.record);
@@ -51,7 +51,7 @@ impl RecordBuilder {
                 self.schemas.push(schema);
             }
         }
-        // Only the last block: what comes later lies further back, and wins.
+        // Only the last block may grow: later rows must come later in the record, because they overwrite earlier ones.
         for block in write.blocks {
             let mut last = self.blocks.last_mut().filter(|_| number > 0);
             match last.take_if(|last| last.can_append(&block)) {
@@ -61,7 +61,7 @@ impl RecordBuilder {
         }
     }
 
-    /// The record.
+    /// Encodes the record.
     pub(crate) fn checked(self) -> Result<Checked> {
         let blocks = self.blocks.into_iter().map(BlockBuilder::finish).collect::<Result<_>>()?;
         let body = DataRecord { writes: self.writes, blocks }.encode()?;
@@ -101,8 +101,7 @@ impl BlockBuilder {
         self.continues_last_run(block) || !block.runs.iter().any(|run| self.tables.contains(&run.table))
     }
 
-    /// Whether a block holds later rows of the table that this one ends with, and nothing else: a device that writes row
-    /// by row.
+    /// Whether `block` has only later rows of this block's last table, as when a device writes row by row.
     fn continues_last_run(&self, block: &RowBlock) -> bool {
         let ([only], Some(last)) = (&block.runs[..], self.runs.last()) else { return false };
         let ends = self.columns.first().and_then(|(_, pieces)| ticks(pieces.last()?)?.last());

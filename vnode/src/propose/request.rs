@@ -1,5 +1,5 @@
-//! What a vnode is asked to change. Names are resolved by the vnode itself, since only it knows which tables exist at
-//! the moment of the change.
+//! The requests that change a vnode. The vnode resolves table names itself, because only it knows which tables exist at
+//! the time of the change.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ use crate::record::{Fence, SchemaChange, TopicDefinition};
 /// Rows of one request. All of them are written, or none.
 #[derive(Clone, Debug, Default)]
 pub struct WriteRequest {
-    /// Blocks, as they came: nothing in them is trusted.
+    /// The blocks as received, not yet validated.
     pub blocks: Vec<WriteBlock>,
-    /// Written by a replication from another cluster, so that consumers may leave it out.
+    /// Whether it was replicated from another cluster. Consumers can exclude such writes.
     pub replicated: bool,
     /// The mark of the queue whose rule chain wrote it, or 0.
     pub mark: u32,
-    /// The instant, in nanoseconds since the epoch, as of which times are checked against KEEP: one for all parts of a
-    /// statement, so that a row at the edge is not old for one vnode and young enough for another. `None`: the vnode's
-    /// own now, which is the receive time of the record in either case.
+    /// The time at which timestamps are checked against KEEP, in nanoseconds since the epoch. All parts of a statement
+    /// share it, so that all vnodes agree on a row at the limit. `None` uses the vnode's clock. The record's receive
+    /// time always comes from the vnode's clock.
     pub as_of_ns: Option<i64>,
     /// How missing child tables are created.
     pub new_children: NewChildren,
@@ -42,17 +42,17 @@ impl WriteRequest {
 /// Options for the child tables that a write creates.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NewChildren {
-    /// TTL, 0 for ever.
+    /// The TTL; 0 means no expiry.
     pub ttl_days: u32,
     /// For each super table, the tags that the given values belong to. Tags added since are NULL. Without an entry, the
     /// values must match the current tags.
     pub tag_ids: BTreeMap<TableUid, Vec<ColumnId>>,
 }
 
-/// What a write did.
+/// The result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOutcome {
-    /// Where it stands in the log.
+    /// The version of its record.
     pub version: Version,
     /// Distinct keys written.
     pub affected_rows: u64,
@@ -61,13 +61,13 @@ pub struct WriteOutcome {
 /// One table of CREATE TABLE.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreateTable {
-    /// Name, in the case that counts.
+    /// The name, which is case-sensitive.
     pub name: String,
     /// IF NOT EXISTS
     pub if_not_exists: bool,
     /// Child or normal.
     pub kind: CreateTableKind,
-    /// TTL, 0 for ever.
+    /// The TTL; 0 means no expiry.
     pub ttl_days: u32,
     /// COMMENT
     pub comment: Option<String>,
@@ -80,10 +80,10 @@ pub enum CreateTableKind {
     Child {
         /// The super table.
         stable: TableUid,
-        /// All tags in its order; those not given are NULL.
+        /// All tags in schema order. Omitted tags are NULL.
         tags: Vec<Value>,
     },
-    /// On its own. The parser has checked the definition.
+    /// A normal table. The parser has validated the definition.
     Normal(TableSchema),
 }
 
@@ -105,42 +105,42 @@ pub enum TableChange {
         name: String,
         /// Type.
         data_type: DataType,
-        /// ENCODE, where given.
+        /// ENCODE, if given.
         encoding: Option<Encoding>,
-        /// COMPRESS, where given.
+        /// COMPRESS, if given.
         compression: Option<Compression>,
-        /// LEVEL, where given.
+        /// LEVEL, if given.
         level: Option<Level>,
     },
     /// DROP COLUMN, normal tables only.
     DropColumn {
-        /// Which.
+        /// The column.
         name: String,
     },
     /// MODIFY COLUMN, normal tables only: a longer VARCHAR or NCHAR.
     ModifyColumn {
-        /// Which.
+        /// The column.
         name: String,
         /// New type.
         data_type: DataType,
     },
     /// MODIFY COLUMN .. ENCODE, COMPRESS, LEVEL, normal tables only.
     ModifyStorage {
-        /// Which.
+        /// The column.
         name: String,
-        /// What is named.
+        /// The options to change.
         storage: ColumnStorage,
     },
     /// RENAME COLUMN, normal tables only.
     RenameColumn {
-        /// From.
+        /// The current name.
         name: String,
-        /// To.
+        /// The new name.
         new_name: String,
     },
     /// SET TAG, children only: one or several.
     SetTags(Vec<(String, Value)>),
-    /// COMMENT or TTL; `None` keeps what is.
+    /// COMMENT or TTL. `None` keeps the current value.
     Options {
         /// COMMENT
         comment: Option<String>,
@@ -152,17 +152,17 @@ pub enum TableChange {
 /// A change of child and normal tables.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TableDdl {
-    /// CREATE TABLE of children and normal tables that live here. What is wrong with the first that cannot be made; then
-    /// none is.
+    /// CREATE TABLE of child and normal tables of this vnode. If one is invalid, the first error is returned and none
+    /// is created.
     Create(Vec<CreateTable>),
-    /// DROP TABLE. [`Code::TableNotExist`](model::Code::TableNotExist) for one that is not there and not `if_exists`; then
-    /// none is dropped.
+    /// DROP TABLE. If a table without `if_exists` is missing, fails with
+    /// [`Code::TableNotExist`](model::Code::TableNotExist) and drops none.
     Drop(Vec<DropTable>),
-    /// ALTER TABLE of a child or normal table. No such table, or a change that it cannot have.
+    /// ALTER TABLE of a child or normal table. Fails if the table is missing or does not support the change.
     Alter {
-        /// Which.
+        /// The table.
         name: String,
-        /// How.
+        /// The change.
         change: TableChange,
     },
 }
@@ -183,62 +183,62 @@ impl TableDdl {
 /// DELETE.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteRequest {
-    /// Whose rows.
+    /// The tables to delete from.
     pub target: DeleteTarget,
-    /// Which, both ends included; may be wider than what is there.
+    /// The inclusive time range. It may be wider than the stored rows.
     pub range: TimeRange,
-    /// Who deletes.
+    /// Whether a client or replication sent it.
     pub origin: Origin,
     /// Set if a stream deletes.
     pub fence: Option<Fence>,
 }
 
-/// Whose rows a DELETE takes.
+/// The tables of a DELETE.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeleteTarget {
     /// A child or normal table.
     Table(String),
     /// A super table with all its children.
     Stable(TableUid),
-    /// Those children of a super table that a condition on tags found.
+    /// The children of a super table that matched a condition on tags.
     Children {
         /// The super table.
         stable: TableUid,
-        /// They; what is dropped meanwhile is passed over.
+        /// The children. Those that have been dropped since are ignored.
         tables: Vec<TableUid>,
     },
 }
 
-/// What a DELETE did.
+/// The result of a DELETE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteOutcome {
-    /// Where it stands in the log.
+    /// The version of its record.
     pub version: Version,
-    /// Rows that were there.
+    /// The number of deleted rows.
     pub affected_rows: u64,
 }
 
-/// A change of a super table, by the mnode. Idempotent: what is applied already makes no second record.
+/// A super table change from the mnode. Idempotent: a change that is already applied writes no record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StableDdl {
     /// CREATE STABLE
     Create(StableInfo),
     /// ALTER STABLE
     Alter {
-        /// The super table after the change; its schema version says whether it is applied already. A change that
-        /// leaves the schema as it is (COMMENT) is applied where the definition differs.
+        /// The super table after the change. Its schema version tells whether the change is already applied. A change
+        /// that keeps the schema version, such as COMMENT, is applied if the definition differs.
         stable: StableInfo,
         /// What changed.
         change: SchemaChange,
     },
     /// DROP STABLE with all its children.
     Drop {
-        /// Which.
+        /// The super table.
         uid: TableUid,
     },
 }
 
-/// A change of a topic, by the mnode. Idempotent.
+/// A topic change from the mnode. Idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopicDdl {
     /// CREATE TOPIC
@@ -250,7 +250,7 @@ pub enum TopicDdl {
 }
 
 impl TopicDdl {
-    /// Which topic, and whether it goes.
+    /// The topic's id, and whether this is a drop.
     pub(crate) const fn topic(&self) -> (TopicId, bool) {
         match self {
             Self::Create(topic) | Self::Reload(topic) => (topic.id, false),
@@ -259,8 +259,8 @@ impl TopicDdl {
     }
 }
 
-/// Who reads this vgroup for a (topic, group), by the mnode. Idempotent; an epoch below the one in force changes nothing
-/// and is no error.
+/// Sets the consumer that owns this vgroup for a topic and group. Sent by the mnode. Idempotent: an epoch below the
+/// current one is ignored without an error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerChange {
     /// Topic.
@@ -269,7 +269,7 @@ pub struct OwnerChange {
     pub group: String,
     /// Fencing token.
     pub epoch: Epoch,
-    /// The consumer; `None` when the group has no members any more, which also forgets where `latest` was resolved.
+    /// The new owner. `None` if the group has no members left, which also clears the resolved `latest` position.
     pub owner: Option<ConsumerId>,
 }
 
@@ -280,14 +280,14 @@ pub struct CommitRequest {
     pub topic: TopicId,
     /// Group.
     pub group: String,
-    /// Who commits.
+    /// The committing consumer.
     pub consumer: ConsumerId,
-    /// Its token.
+    /// Its fencing token.
     pub epoch: Epoch,
-    /// Next version to deliver. May go back; whether it is in range is checked by the client against what it has seen.
+    /// The next version to deliver. It may move backwards. The client checks it against the range that it has seen.
     pub offset: Version,
-    /// Rises with each commit of the consumer: one that is not above the last is a retry that came late and changes
-    /// nothing.
+    /// Increases with each commit of the consumer. A commit whose sequence is not above the last one is a late retry,
+    /// and is ignored.
     pub sequence: u64,
     /// Also sets the vgroup's keep version to the offset, some time after the commit is answered.
     pub keep: bool,
@@ -304,7 +304,7 @@ pub enum SnapshotCommit {
     At(crate::record::SnapshotCursor),
 }
 
-/// A column that a write supplies, for messages.
+/// A column's name for error messages.
 pub(crate) fn column_name(schema: &TableSchema, id: ColumnId) -> String {
     schema.column_by_id(id).map_or_else(|| format!("#{id}"), |(_, column)| column.name.clone())
 }

@@ -1,4 +1,4 @@
-//! What the proposer needs to recognize a resent write, beside the ids in the applied state.
+//! Recognizes resent writes that are still in flight. The applied state has the ids of the others.
 
 use model::{Code, Error, VgroupId};
 

@@ -1,4 +1,4 @@
-//! Columns and runs of a write against a schema. Nothing that comes from the network is trusted.
+//! Validates the columns and runs of a write against a schema. Input from the network is not trusted.
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType};
@@ -13,9 +13,9 @@ use super::Context;
 /// Columns in the order of the schema.
 pub(super) struct ValidatedColumns {
     pub(super) columns: Vec<(ColumnId, ArrayRef)>,
-    /// Whether these are all there are.
+    /// Whether the write has every column of the schema.
     pub(super) complete: bool,
-    /// Of a composite key.
+    /// The values of the composite key, if the table has one.
     pub(super) keys: RowKeys,
 }
 
@@ -23,8 +23,8 @@ pub(super) fn bad_request(what: impl std::fmt::Display) -> Error {
     Error::with(Code::BadRequest, what)
 }
 
-/// Checks that columns exist, have their types and lengths and are as long as one another, and puts them in the order
-/// of the schema.
+/// Checks that the columns exist, match their declared types and lengths, and have equal row counts. Sorts them into
+/// schema order.
 pub(super) fn validate_columns(
     schema: &TableSchema,
     precision: Precision,
@@ -63,7 +63,7 @@ pub(super) fn validate_columns(
     Ok(ValidatedColumns { columns, complete, keys })
 }
 
-/// The values of a composite key: there, and none of them NULL.
+/// The values of a composite key. The column must be present and have no NULL.
 fn keys(schema: &TableSchema, placed: &[(usize, ColumnId, ArrayRef)]) -> Result<RowKeys> {
     let Some(key) = schema.key() else { return Ok(RowKeys::None) };
     let found = placed.iter().find(|(_, id, _)| *id == key.id);
@@ -87,7 +87,7 @@ fn check_lengths(data_type: DataType, values: &ArrayRef, name: &str) -> Result<(
     if fits { Ok(()) } else { Err(Error::with(Code::ValueTooLong, name)) }
 }
 
-/// Checks that runs rise, cover all rows and are within the time that is accepted as of `as_of_ns`.
+/// Checks that the runs are ascending, cover all rows, and are within the time range that is accepted at `as_of_ns`.
 pub(super) fn check_runs(
     context: &Context,
     as_of_ns: i64,

@@ -4,7 +4,7 @@ use model::{ColumnDef, TableSchema};
 
 use crate::record::SchemaChange;
 
-/// The changes that lead from `old` to `new`, as consumers of metadata events are told them. Never empty.
+/// The changes from `old` to `new`, as metadata events report them. Never empty.
 pub(crate) fn changes(old: &TableSchema, new: &TableSchema) -> Vec<SchemaChange> {
     let mut changes = Vec::new();
     changes

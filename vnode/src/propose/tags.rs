@@ -1,11 +1,10 @@
-//! Tag values against their declared types. They come from other processes and are stored as they are, so what does
-//! not fit is refused here.
+//! Validates tag values against their declared types. They come from other processes and are stored unchanged.
 
 use std::sync::Arc;
 
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, Value};
 
-/// Bytes that the tags of one table may take together.
+/// The largest total size of one table's tags.
 const TAGS_BYTES_MAX: usize = 16_384;
 
 /// The `values` of the tags `ids`, in the order of `schema`. Its other tags are NULL.

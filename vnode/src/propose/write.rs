@@ -1,4 +1,4 @@
-//! A write: first everything about its values (without the lock), then whose rows they are (under it).
+//! Validates a write in two steps: its values without the proposer's lock, and then its tables under the lock.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::state::VnodeState;
 /// Longest table name in bytes.
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
-/// A write whose values are in order.
+/// A write whose values are valid.
 pub(crate) struct ValidatedWrite<'a> {
     blocks: Vec<ValidatedBlock<'a>>,
     rows: u64,
@@ -41,30 +41,30 @@ struct ValidatedBlock<'a> {
     runs: &'a [TableRun],
 }
 
-/// A write with its tables.
+/// A write whose table names are resolved to uids.
 #[derive(Debug)]
 pub(crate) struct ResolvedWrite {
     pub(super) record: WriteRecord,
     pub(super) blocks: Vec<RowBlock>,
     pub(super) schemas: Vec<SchemaBlock>,
-    /// Children that it makes.
+    /// The child tables that it creates.
     pub(crate) children: Vec<(String, PendingChild)>,
 }
 
 impl ValidatedWrite<'_> {
-    /// Bytes that its rows take.
+    /// The size of its rows.
     pub(crate) fn bytes(&self) -> usize {
         let columns = self.blocks.iter().flat_map(|block| &block.columns);
         columns.map(|(_, column)| rows_bytes(column, 0..column.len())).fold(0, usize::saturating_add)
     }
 }
 
-/// Schema blocks as they were written before: every Data record names those that it needs.
+/// A cache of encoded schema blocks. Every Data record lists the ones that it needs.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaBlocks(HashMap<SchemaKey, SchemaBlock>);
 
 impl SchemaBlocks {
-    /// More than this are not kept: a vnode of many normal tables would keep them all.
+    /// Bounds the cache, which would otherwise have an entry for every normal table.
     const MAX: usize = 1_024;
 
     fn get(&mut self, owner: TableUid, name: &str, schema: &TableSchema) -> Result<SchemaBlock> {
@@ -81,9 +81,9 @@ impl SchemaBlocks {
     }
 }
 
-/// Checks columns and runs against the schemas in force.
+/// Validates columns and runs against the current schemas.
 ///
-/// The state is locked only to look a schema up: the rows may be many.
+/// The state is locked only for schema lookups, because checking many rows takes long.
 pub(crate) fn validate<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
@@ -157,7 +157,7 @@ fn normal_table(state: &VnodeState, name: &str) -> Result<(TableUid, String, Arc
     Ok((table.uid, name.to_owned(), Arc::clone(schema)))
 }
 
-/// Finds or makes the tables, with what is in flight in mind.
+/// Resolves or creates the tables, including those that writes in flight create.
 pub(crate) fn resolve(
     state: &VnodeState,
     overlay: &Overlay,
@@ -193,7 +193,7 @@ pub(crate) fn resolve(
 }
 
 impl ValidatedBlock<'_> {
-    /// A DDL may have come between the check of the values and the lock: then the values are checked once more.
+    /// Validates the columns again if DDL changed the schema between the first validation and the lock.
     fn refresh(&mut self, state: &VnodeState, context: &Context) -> Result<()> {
         let current = state.current_schema(self.owner);
         let current = current.ok_or_else(|| Error::with(Code::TableNotExist, &self.owner_name))?;
@@ -221,7 +221,7 @@ impl Resolver<'_> {
         let mut runs = Vec::with_capacity(block.runs.len());
         let mut children = self.state.tables.finder(block.owner);
         for run in block.runs {
-            // What the name stood for last it still stands for, if that exists.
+            // The uid that is cached with the name is valid as long as that table exists.
             let found = run.table.found.get().filter(|uid| children.has(*uid));
             let table = match found {
                 Some(uid) => uid,
@@ -293,7 +293,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Whether a table may get this name; that no table has it already is the caller's to check.
+/// Validates the name of a new table. The caller checks that no table has it already.
 pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) -> Result<()> {
     if name.is_empty() {
         return Err(Error::of(Code::InvalidIdentifier));
@@ -301,7 +301,7 @@ pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) 
     if name.len() > NAME_BYTES_MAX {
         return Err(Error::with(Code::TableNameTooLong, name));
     }
-    // SQL has no way to write such a name, so nobody could drop the table.
+    // SQL cannot express such a name, so the table could never be dropped.
     if name.contains('.') {
         return Err(Error::text(Code::InvalidIdentifier, "The table name cannot contain '.'")
             .about(format_args!("table={name}")));

@@ -1,4 +1,4 @@
-//! Collects what one batch carries, and says when it is full.
+//! Collects the output of records into a batch, until it is full.
 
 use arrow_array::RecordBatch;
 use model::{Error, Result, Version};
@@ -10,11 +10,11 @@ use super::{Batch, BatchKind, Block, Range, ReadOptions, RecordRun, Tables, Valu
 use crate::record::{NewTable, TopicMeta};
 use crate::state::VnodeState;
 
-/// A batch is full with these bytes of rows too, however many rows were asked for: a message has a size at most, and so
-/// has what a server holds for a consumer. One record is never cut, so that it may be larger by one.
+/// A batch is full at this size, however many rows were requested. This bounds the message size and the server's memory
+/// for each consumer. Records are never split, so a batch can exceed it by one record.
 const BYTES_MAX: usize = 16 << 20;
 
-/// A batch in the making.
+/// Builds one [`Batch`].
 #[derive(Debug, Default)]
 pub(super) struct BatchBuilder {
     blocks: Vec<Block>,
@@ -27,14 +27,14 @@ pub(super) struct BatchBuilder {
     written_ns: i64,
 }
 
-/// What became of a record.
+/// The result of [`BatchBuilder::add`].
 #[derive(Debug)]
 pub(super) enum Added {
-    /// It is in the batch, and there may be room for more.
+    /// The record was added, and there may be room for more.
     More,
-    /// It is in the batch, which is full.
+    /// The record was added, and the batch is full.
     Full,
-    /// It belongs in a batch of its own, after this one.
+    /// The record was not added. It must start the next batch.
     Deferred,
 }
 
@@ -43,11 +43,11 @@ impl BatchBuilder {
         self.events.is_empty() && self.creates.is_empty() && self.rows == 0
     }
 
-    /// Takes in a record, if it goes with what is here.
+    /// Adds a record's output, if it can share a batch with the earlier ones.
     pub(super) fn add(&mut self, options: ReadOptions, version: Version, output: TopicOutput) -> Added {
         let rows = match &output {
             TopicOutput::Nothing => return Added::More,
-            // It ends a run of events, and is no part of the batch.
+            // Skipped rows end a run of events, but are not part of the batch.
             TopicOutput::RowsSkipped if !self.events.is_empty() => return Added::Full,
             TopicOutput::RowsSkipped => return Added::More,
             TopicOutput::Events(_) => 0,
@@ -94,7 +94,7 @@ impl BatchBuilder {
         }
     }
 
-    /// The batch.
+    /// Builds the batch.
     pub(super) fn finish(
         self,
         topic: &Compiled,
@@ -120,7 +120,8 @@ impl BatchBuilder {
         let created = meta::create_tables(&state.read(), &self.creates);
         let (kind, json) = match (self.rows > 0, created) {
             (true, None) => (BatchKind::Data, String::new()),
-            // A topic of events alone shows what writes made in the form of several events, be it one.
+            // An ONLY META topic reports the tables that writes created in the batch format, even if there is only one
+            // event.
             (_, Some(created)) if topic.meta == TopicMeta::Only => {
                 (BatchKind::TableMeta, meta::batch(&[created]))
             }
@@ -176,7 +177,7 @@ mod tests {
         assert!(matches!(builder.add(options, Version(3), event()), Added::More));
         assert!(
             matches!(builder.add(options, Version(4), write(8)), Added::Deferred),
-            "rows come by themselves"
+            "rows start a new batch"
         );
         assert!(matches!(builder.add(options, Version(4), TopicOutput::RowsSkipped), Added::Full));
         assert_eq!(builder.records.iter().map(|run| run.version.0).collect::<Vec<_>>(), [2, 3]);

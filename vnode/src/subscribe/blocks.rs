@@ -1,5 +1,5 @@
-//! What database and stable topics show of a write's rows: whole blocks as they lie in the log wherever all their tables are
-//! shown, else the rows of those that are.
+//! Selects the rows of a write for database and super table topics. A block is passed on as it is stored in the WAL if
+//! all its tables are shown. Otherwise it is decoded and filtered.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::block::RowBlock;
 use crate::record::BlockHeader;
 
 impl Evaluator<'_> {
-    /// The runs of a block whose tables are shown: of tables that the write made, and of the others.
+    /// The runs of a block that the topic shows: first those of tables that the write created, and then the others.
     pub(super) fn parts(
         &self,
         version: Version,
@@ -27,7 +27,7 @@ impl Evaluator<'_> {
                 let uids: Vec<_> = header.runs.iter().map(|run| run.table).collect();
                 Some(self.passes(*stable, &rows::live_tables_at(&self.state.read(), version, &uids))?)
             }
-            // All that there are: their tags are of no interest.
+            // Every table matches, so no tags are needed.
             _ => None,
         };
         let (mut new, mut existing) = (RunSelection::default(), RunSelection::default());
@@ -48,7 +48,7 @@ impl Evaluator<'_> {
         Ok([new, existing])
     }
 
-    /// A part of a block with all its columns. Not decoded where the part is all of it.
+    /// The selected runs of a block, with all columns. The block is not decoded if all its runs are selected.
     pub(super) fn rows_of(
         &mut self,
         part: RunSelection,
@@ -95,11 +95,11 @@ impl Evaluator<'_> {
     }
 }
 
-/// Runs of a block that are shown together.
+/// Selected runs of one block.
 #[derive(Debug, Default)]
 pub(super) struct RunSelection {
     tables: Tables,
-    /// Start and length in the block; runs that lie together are one.
+    /// The start and length of each range of rows. Adjacent runs are merged.
     ranges: Vec<(usize, usize)>,
     rows: u32,
 }
@@ -109,7 +109,7 @@ impl RunSelection {
         self.ranges.is_empty()
     }
 
-    /// These runs of a decoded block, with all its columns.
+    /// Takes these runs from a decoded block, with all columns.
     pub(super) fn select(self, block: &RowBlock, schema: Arc<BlockSchema>) -> Result<Block> {
         let columns = block.columns.iter().map(|(_, column)| rows::concat_ranges(column, &self.ranges));
         let values = Values::Columns(columns.collect::<Result<_>>()?);

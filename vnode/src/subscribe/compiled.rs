@@ -1,4 +1,4 @@
-//! Topics ready to evaluate, compiled once and shared by all who read them.
+//! Compiles each topic once, for all its readers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use super::BlockSchema;
 use crate::record::{TopicDefinition, TopicKind, TopicMeta};
 use crate::state::VnodeState;
 
-/// A topic.
+/// A compiled topic.
 #[derive(Debug)]
 pub(super) struct Compiled {
-    /// Of its definition; another after a RELOAD.
+    /// Changes with each RELOAD TOPIC.
     pub(super) definition_version: u32,
     pub(super) meta: TopicMeta,
     pub(super) source: Source,
@@ -26,7 +26,7 @@ pub(super) struct Compiled {
 pub(super) enum Source {
     /// Rows of one table through a SELECT.
     Query(Box<QueryTopic>),
-    /// Rows of the children that pass.
+    /// Rows of the children that match the filter.
     Stable { stable: TableUid, filter: Option<Box<ChildFilter>> },
     /// Rows of all tables.
     Database,
@@ -50,7 +50,7 @@ impl QueryTopic {
         self.topic.definition().child.is_none_or(|child| child == table)
     }
 
-    /// Whether its table is still there. One made again under the same name is another table.
+    /// Whether its table still exists. A table that is recreated under the same name is a different table.
     fn has_table(&self, state: &VnodeState) -> bool {
         let definition = self.topic.definition();
         match definition.kind {
@@ -61,7 +61,7 @@ impl QueryTopic {
     }
 }
 
-/// Names of the columns and tags that a topic reads and its table no longer has. They are NULL to it.
+/// Names of the dropped columns and tags that a topic still refers to. The topic reads them as NULL.
 fn dropped_columns(
     definition: &query::topic::TopicDefinition,
     required: &[ScanColumn],
@@ -105,8 +105,8 @@ impl Compiled {
         Ok(Self { definition_version: definition.definition_version, meta: definition.meta, source })
     }
 
-    /// Whether there is anything to read here at all. A query topic whose table is gone stands still, so that a RELOAD
-    /// finds what was written meanwhile.
+    /// Whether the topic's table is on this vnode. A query topic whose table was dropped does not advance, so that it
+    /// reads the records written meanwhile after a RELOAD.
     pub(super) fn has_table(&self, state: &VnodeState) -> bool {
         match &self.source {
             Source::Query(query) => query.has_table(state),
@@ -126,7 +126,7 @@ fn read(definition: &TopicDefinition) -> Result<query::topic::TopicDefinition> {
 pub(crate) struct TopicCache(Mutex<HashMap<TopicId, (u32, Arc<Compiled>)>>);
 
 impl TopicCache {
-    /// The topic as its definition says.
+    /// Returns the compiled topic, and compiles it if this version of the definition is not cached.
     pub(super) fn get(&self, definition: &TopicDefinition) -> Result<Arc<Compiled>> {
         if let Some((version, compiled)) = self.0.lock().get(&definition.id)
             && *version == definition.definition_version
@@ -138,7 +138,7 @@ impl TopicCache {
         Ok(compiled)
     }
 
-    /// Whether there is anything to read for the topic here; also where it cannot be compiled, which readers tell.
+    /// Whether the topic's table is on this vnode. Also true if the topic does not compile, which its readers report.
     pub(crate) fn has_table(&self, definition: &TopicDefinition, state: &VnodeState) -> bool {
         self.get(definition).map_or(true, |topic| topic.has_table(state))
     }

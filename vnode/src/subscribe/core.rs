@@ -1,4 +1,4 @@
-//! The loop over the log: from a position to the applied end, without a runtime.
+//! The synchronous read loop, from a position to the last applied record.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::result_cache::{ReaderGuard, ResultKey};
 use super::{Range, Read, ReadOptions, SubscribeRequest};
 use crate::state::{GroupKey, VnodeState};
 
-/// What a reader reads from.
+/// The WAL and state that a reader uses.
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
     pub(crate) wal: WalReader,
@@ -24,14 +24,14 @@ pub(crate) struct Log {
     pub(crate) tracker: Arc<ReadTracker>,
 }
 
-/// A record as the topic shows it.
+/// A record's version and the topic's output for it.
 #[derive(Debug)]
 struct EvaluatedRecord {
     version: Version,
     output: TopicOutput,
 }
 
-/// One reader.
+/// The synchronous part of one reader.
 #[derive(Debug)]
 pub(crate) struct Core {
     log: Log,
@@ -39,17 +39,17 @@ pub(crate) struct Core {
     request: SubscribeRequest,
     reader: Reader,
     position: Version,
-    /// Writes of one record that replay has yet to send, each by itself.
+    /// In replay mode, the remaining writes of the current record, one batch each.
     replay_queue: VecDeque<super::Batch>,
     skipped: Option<(Version, Version)>,
     block_schemas: BlockSchemas,
-    /// Last version applied when this last looked.
+    /// The last applied version at the time of the last read.
     seen: Version,
-    /// Counts it among the readers of its topic.
+    /// Registers this reader with the result cache.
     _guard: ReaderGuard,
 }
 
-/// What a look at the vnode finds under one lock.
+/// The topic and the end of the WAL at the start of a read.
 struct ReadView {
     topic: Arc<Compiled>,
     applied: Version,
@@ -58,8 +58,8 @@ struct ReadView {
 }
 
 impl Core {
-    /// Starts at `position`; what is `skipped` before it is told with the first batch, which has no rows where nothing else
-    /// is there to be read.
+    /// Starts at `position`. The first batch reports the gap `skipped`, and has no rows if there is nothing else to
+    /// read.
     pub(crate) fn new(
         log: Log,
         request: SubscribeRequest,
@@ -111,14 +111,14 @@ impl Core {
         }
         let begin = self.position;
         if !view.has_table {
-            // What retention takes meanwhile is no loss to a group that would be shown nothing of it.
+            // The topic has no output here, so records that retention deletes meanwhile are not a gap.
             return Ok(Read::NoTable(self.range(view.end)));
         }
         self.skip_deleted();
         let from = self.position;
         let read = self.read_from(&view, begin, deadline_ns);
         if read.is_err() {
-            // Nothing was handed out: whoever tries again finds the same records.
+            // Nothing was delivered, so a retry must read the same records.
             self.position = from;
             self.replay_queue.clear();
         }
@@ -153,14 +153,14 @@ impl Core {
         let from = self.position;
         let mut builder = BatchBuilder::default();
         let is_timed_out = self.fill(view, &mut builder, deadline_ns)?;
-        // Whatever happened while this read: rows of a vgroup that has moved on are not handed out.
+        // The owner may have changed during the read. A former owner must not receive the rows.
         self.check_owner()?;
         let range = self.range(view.end);
         if builder.is_empty() {
             self.log.tracker.record_hidden(&self.key, from, self.position);
-            // A replay tells it with the next write, whose time it goes by.
+            // Replay reports the gap with the next write, because it paces batches by their write time.
             if let Some(skipped) = self.skipped.take_if(|_| !self.request.options.replay) {
-                // Not with what comes next: by then a commit may have passed the gap, and nobody would learn of it.
+                // Report it now. By the next batch a commit may have passed the gap, and it would never be reported.
                 self.log.tracker.delivered(&self.key, range.position);
                 return Ok(Read::Batch(Box::new(super::Batch::of_gap(begin, skipped, range))));
             }
@@ -173,13 +173,14 @@ impl Core {
         Ok(Read::Batch(Box::new(batch)))
     }
 
-    /// Reads records until the batch is full, the end is reached, or time is up; that it was is the answer.
+    /// Reads records until the batch is full, the end is reached, or the deadline passes. Returns true in the last
+    /// case.
     fn fill(&mut self, view: &ReadView, builder: &mut BatchBuilder, deadline_ns: i64) -> Result<bool> {
         while self.position < view.end {
             let EvaluatedRecord { version, output } = match self.next(&view.topic) {
                 Ok(Some(record)) => record,
                 Ok(None) => break,
-                // What is whole before it goes out first; the next look meets the error again.
+                // Deliver the records before the error first. The next read returns the error.
                 Err(_) if !builder.is_empty() => break,
                 Err(e) => return Err(e),
             };
@@ -196,7 +197,7 @@ impl Core {
                     self.position = version.next();
                     break;
                 }
-                // Not taken: it is read once more for the next batch.
+                // The record is read again for the next batch.
                 Added::Deferred => break,
             }
             if self.log.clock.now_ns() >= deadline_ns {
@@ -206,7 +207,7 @@ impl Core {
         Ok(false)
     }
 
-    /// In replay each write is a batch, and the position passes a record with its last one.
+    /// In replay mode each write is its own batch. The position moves past a record with its last write.
     fn add_for_replay(
         &mut self,
         view: &ReadView,
@@ -237,7 +238,7 @@ impl Core {
         Ok(())
     }
 
-    /// The record at the position, as the topic shows it.
+    /// Reads and evaluates the record at the position.
     fn next(&mut self, topic: &Compiled) -> Result<Option<EvaluatedRecord>> {
         loop {
             self.reader.seek(self.position);
@@ -245,7 +246,7 @@ impl Core {
                 Ok(Some(record)) => record,
                 Ok(None) => return Ok(None),
                 Err(WalError::Purged { .. }) => {
-                    // Retention has come in between.
+                    // Retention deleted the segment during this read.
                     self.skip_deleted();
                     continue;
                 }
@@ -287,8 +288,8 @@ impl Core {
         }
     }
 
-    /// What retention has taken is passed over, and told with this read's batch; but not what this group's readers had found
-    /// to hold nothing for it.
+    /// Moves past the records that retention has deleted, and notes the gap for this read's batch. Records that the
+    /// group's readers had already found to be hidden are not part of the gap.
     fn skip_deleted(&mut self) {
         let first = self.log.wal.first_version();
         if self.position >= first {
@@ -389,8 +390,8 @@ mod tests {
     use crate::record::{TopicKind, TopicMeta};
     use crate::tests::{clock, open, request, rows, with_meter, with_topic};
 
-    /// Where applying lags behind the log, a reader waits and skips nothing. The log of one vnode, the state
-    /// of another that has taken the same steps and is behind.
+    /// A reader waits for unapplied records and skips none. The test combines the WAL of one vnode with the state of
+    /// another that has applied fewer of the same writes.
     #[tokio::test]
     async fn rule_09_a_reader_waits_for_unapplied_records() {
         let (ahead_dir, behind_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -422,7 +423,7 @@ mod tests {
         for n in 1..=3 {
             let applied = behind.positions().end();
             assert_eq!(read(), (1, applied));
-            assert_eq!(read(), (0, applied), "it stands, however much the log holds");
+            assert_eq!(read(), (0, applied), "unapplied records are not read");
             if n < 3 {
                 assert!(applied < ahead.positions().end());
                 behind.write(write(n)).await.unwrap();

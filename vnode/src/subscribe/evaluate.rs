@@ -1,6 +1,6 @@
-//! What a topic shows of one record: a pure function of the topic and the record. Tables and tags are looked up as they
-//! were at the record's version, so that the answer is the same whenever it is asked for, with one exception: rows of a
-//! table that has been dropped meanwhile are left out, unless a reader in step had them already ([`super::result_cache`]).
+//! Evaluates a topic on one record. Tables and tags are looked up at the record's version, so the output depends only
+//! on the topic and the record. The one exception: rows of a table that has since been dropped are left out, unless
+//! another reader has already cached them ([`super::result_cache`]).
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -24,24 +24,24 @@ use crate::record::{
 };
 use crate::state::VnodeState;
 
-/// Schemas of blocks, so that blocks of one shape share one.
+/// A cache that lets blocks with the same columns share one schema.
 pub(super) type BlockSchemas = HashMap<(TableUid, SchemaVersion, Vec<ColumnId>), Arc<BlockSchema>>;
 
-/// What is seen of a record.
+/// A topic's output for one record.
 #[derive(Clone, Debug)]
 pub(super) enum TopicOutput {
-    /// Nothing.
+    /// The topic hides the record.
     Nothing,
     /// Events, as JSON; more than one only for a DELETE.
     Events(Vec<String>),
-    /// Writes with rows or tables made: one by one for a replay, else all of them as one.
+    /// Writes that have rows or create tables. They are separate in replay mode, and otherwise combined.
     Writes(Vec<WriteOutput>),
-    /// Nothing of a write whose rows are the topic's, all the same: it shows events only, or the tables are gone. Events
-    /// before it and behind it do not come in one batch.
+    /// The record has rows of the topic, but none is delivered: the topic has only events, or the tables were dropped.
+    /// It still ends a batch of events.
     RowsSkipped,
 }
 
-/// What is seen of a write, or of several that came in one record.
+/// A topic's output for one write, or for several writes of one record.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WriteOutput {
     /// When the last of them was received.
@@ -50,9 +50,9 @@ pub(super) struct WriteOutput {
     pub(super) blocks: Vec<Block>,
     /// Rows of a query topic.
     pub(super) batches: Vec<RecordBatch>,
-    /// Tables that it made; only for topics that show events.
+    /// The tables that it created. Only for topics with events.
     pub(super) creates: Vec<NewTable>,
-    /// It has rows of the topic that are not shown.
+    /// Whether it has rows of the topic that are not delivered.
     pub(super) has_skipped_rows: bool,
 }
 
@@ -73,23 +73,23 @@ impl WriteOutput {
     }
 }
 
-/// A topic, and what reading it needs beside the record.
+/// A topic and the context needed to evaluate it.
 pub(super) struct Evaluator<'a> {
     pub(super) topic: &'a Compiled,
     pub(super) state: &'a RwLock<VnodeState>,
     pub(super) exclude_replicated: bool,
     pub(super) excluded_mark: u32,
-    /// Writes that share a record are told apart.
+    /// Whether writes that share a record are evaluated separately.
     pub(super) by_write: bool,
     pub(super) block_schemas: &'a mut BlockSchemas,
     pub(super) counters: &'a ReadCounters,
 }
 
 impl Evaluator<'_> {
-    /// Looks at a record.
+    /// Returns the topic's output for a record.
     pub(super) fn evaluate(&mut self, record: &Record) -> Result<TopicOutput> {
         let (version, body) = (record.version, &record.body);
-        // A Data record says it of each of its writes.
+        // A Data record has a flag for each of its writes instead.
         if self.exclude_replicated && record.kind != Kind::Data && record.flags & REPLICATED != 0 {
             return Ok(TopicOutput::Nothing);
         }
@@ -121,7 +121,7 @@ impl Evaluator<'_> {
         Ok(event.map_or(TopicOutput::Nothing, |event| TopicOutput::Events(vec![event])))
     }
 
-    /// What of a record concerns a stable topic: its super table, and those children that match.
+    /// The part of a record that a super table topic shows: changes of its super table and of matching children.
     fn filter_for_stable(
         &self,
         version: Version,
@@ -153,7 +153,7 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Those that are children of `of` and pass the topic's filter with the tags they have from `version` on.
+    /// Keeps the items that are children of `of` and match the topic's filter, with their tags as of `version`.
     fn matching<T>(
         &self,
         version: Version,
@@ -201,7 +201,8 @@ impl Evaluator<'_> {
         })
     }
 
-    /// The writes of a record that are shown, together where nothing speaks against it: rows are evaluated by the block.
+    /// The ranges of writes that pass the reader's exclusions. They form one range if possible, because rows are
+    /// evaluated a block at a time.
     #[expect(clippy::single_range_in_vec_init, reason = "all writes are one part")]
     fn visible_writes(&self, header: &DataHeader) -> Vec<Range<u32>> {
         let is_shown = |write: &WriteRecord| {
@@ -236,11 +237,11 @@ impl Evaluator<'_> {
             shown.has_skipped_rows = blocks.any(|header| self.reads_owner(header.owner));
             return Ok(shown);
         }
-        // Tables made by the write come before those that were there.
+        // Rows of tables that the write created come before rows of existing tables.
         let mut created_blocks = Vec::new();
         for header in blocks {
             if !self.reads_owner(header.owner) {
-                self.counters.skipped(); // its rows are not even looked at
+                self.counters.skipped();
                 continue;
             }
             if let Source::Query(query) = &self.topic.source {
@@ -261,7 +262,7 @@ impl Evaluator<'_> {
         Ok(shown)
     }
 
-    /// What the topic's query makes of a block.
+    /// Runs the topic's query on a block.
     fn select(
         &self,
         query: &QueryTopic,

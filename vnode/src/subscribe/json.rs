@@ -1,4 +1,5 @@
-//! JSON text as the metadata of a subscription is written: compact, members in a fixed order, numbers as C prints them.
+//! Writes the JSON of metadata events: compact, with members in a fixed order and numbers formatted as C's `printf`
+//! does.
 
 use std::fmt::Write as _;
 
@@ -10,7 +11,8 @@ pub(super) fn put_str(text: &str, out: &mut String) {
     out.push_str(&serde_json::to_string(text).unwrap_or_default());
 }
 
-/// A tag value of a create event: numbers bare, text within quotes of its own, a JSON document as its text.
+/// Appends a tag value of a create event. Numbers are unquoted, text has an extra pair of quotes, and a JSON document
+/// becomes a string.
 pub(super) fn put_value(value: &Value, data_type: DataType, out: &mut String) {
     match value {
         Value::Null => out.push_str("null"),
@@ -40,10 +42,10 @@ pub(super) fn put_text_value(value: &Value, data_type: DataType, out: &mut Strin
 }
 
 fn push(out: &mut String, text: std::fmt::Arguments<'_>) {
-    let _ = out.write_fmt(text); // a String takes everything
+    let _ = out.write_fmt(text); // Writing to a String cannot fail.
 }
 
-/// `%e`, with more digits than its six where those do not say which number it was.
+/// `%e`, with more than its six digits if the value would not round-trip.
 fn scientific(print: impl Fn(usize) -> String, is_same: impl Fn(&str) -> bool) -> String {
     let text = (6..=16).map(print).find(|text| is_same(text));
     text.map_or_else(|| "0.000000e+00".to_owned(), |text| c_exponent(&text))
@@ -56,7 +58,7 @@ fn c_exponent(text: &str) -> String {
     format!("{mantissa}e{sign}{digits:0>2}")
 }
 
-/// `%.15g`, or `%.17g` where 15 digits do not say which number it was. JSON knows no infinities.
+/// `%.15g`, or `%.17g` if the value would not round-trip. JSON has no infinity or NaN, so they become `null`.
 fn put_number(value: f64, out: &mut String) {
     if !value.is_finite() {
         out.push_str("null");

@@ -7,13 +7,13 @@ use super::json::{put_str, put_text_value, put_value};
 use crate::record::{DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
 use crate::state::VnodeState;
 
-/// Several events in one text.
+/// Combines events into one JSON document.
 pub(super) fn batch(events: &[String]) -> String {
     format!(r#"{{"tmq_meta_version":"1.0","metas":[{}]}}"#, events.join(","))
 }
 
-/// The event of a Meta record. Names of super tables and their tags are looked up, since they are in no record of a
-/// child; whatever the log still has records of is known.
+/// The event for a Meta record. A child's record lacks the names of its super table and tags, so they come from the
+/// state, which keeps them as long as the WAL has such records.
 pub(super) fn event(state: &VnodeState, record: &MetaRecord) -> Option<String> {
     let mut out = String::with_capacity(256);
     match record {

@@ -1,5 +1,5 @@
-//! What readers have found out and nothing in the log says: where a topic shows nothing, what retention took from a
-//! group, damage. In memory: it begins anew with the vnode.
+//! Tracks what readers learn that the WAL does not store: ranges that a topic hides, gaps caused by retention, and
+//! corruption. It is kept in memory and starts empty when the vnode opens.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,18 +13,19 @@ use serde::{Deserialize, Serialize};
 use super::result_cache::ResultCache;
 use crate::state::GroupKey;
 
-/// Versions that retention took from groups before they read them, all vnodes and groups of this process together: those of
-/// the gaps that readers met. Counted through the `metrics` facade, for whatever recorder the process has.
+/// The counter of versions that retention deleted before a group read them. It sums the gaps that readers encountered,
+/// over all vnodes and groups of the process, and is recorded through the `metrics` facade.
 pub const SKIPPED_VERSIONS: &str = "tidemark_subscribe_skipped_versions_total";
-/// Gaps that readers met.
+/// The counter of gaps that readers encountered.
 pub const GAPS: &str = "tidemark_subscribe_gaps_total";
 
-/// How far a group is behind, as SHOW SUBSCRIPTIONS tells it. `docs/internals/positions.md` defines both.
+/// A group's lag and losses, as SHOW SUBSCRIPTIONS reports them. `docs/internals/positions.md` defines both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
-    /// Versions that may hold something for the group; `None` where it is not known where it would go on.
+    /// Versions that may have messages for the group. `None` if its resume position is unknown.
     pub lag: Option<u64>,
-    /// Versions that retention took before the group read them, or a truncation after, since the vnode was opened.
+    /// Versions that retention deleted before the group read them, or that a truncation removed afterwards, since the
+    /// vnode was opened.
     pub skipped: u64,
 }
 
@@ -33,15 +34,16 @@ pub(super) const fn span(range: Range<Version>) -> u64 {
     range.end.0.saturating_sub(range.start.0)
 }
 
-/// One group on one topic.
+/// The read progress of one group on one topic.
 #[derive(Clone, Copy, Debug, Default)]
 struct GroupProgress {
-    /// Between these two the topic shows nothing: the end of what was handed out last, and how far was looked since.
+    /// The end of the last delivered batch. The topic hides all records from here to `read_to`, which is how far
+    /// readers have scanned since.
     delivered: Version,
     read_to: Version,
-    /// End of the last gap. What lies below it has been counted.
+    /// The end of the last gap. Losses below it are already counted.
     gap_to: Version,
-    /// The backlog check found that the topic shows nothing from the first of these to the second.
+    /// A half-open range in which the backlog check found only hidden records.
     probed: (Version, Version),
     skipped: u64,
 }
@@ -53,14 +55,14 @@ impl GroupProgress {
         self.probed = Default::default();
     }
 
-    /// Where a group at `position` has something to read at the earliest.
+    /// The first version at which a group at `position` may have a message.
     fn unread_from(&self, position: Version) -> Version {
         let is_hidden = self.delivered <= position && position < self.read_to;
         if is_hidden { self.read_to } else { position }
     }
 }
 
-/// Of one vnode.
+/// The read progress of all groups on one vnode, and any corruption that their readers found.
 #[derive(Debug)]
 pub(crate) struct ReadTracker {
     vgroup: VgroupId,
@@ -69,7 +71,7 @@ pub(crate) struct ReadTracker {
     damage: Mutex<Option<(Version, Error)>>,
     /// The last term in which this replica was known to lead.
     term: AtomicU64,
-    /// Readers that may have the same work.
+    /// Evaluation results that readers share.
     pub(super) results: Arc<ResultCache>,
 }
 
@@ -109,7 +111,7 @@ impl ReadTracker {
         self.groups.lock().get(key).copied().unwrap_or_default()
     }
 
-    /// Call before using the findings as leader. A topic may have been reloaded under another leader.
+    /// Call before using the tracker as leader. A topic may have been reloaded under another leader.
     pub(crate) fn enter_term(&self, term: u64) {
         if self.term.swap(term, Ordering::AcqRel) != term {
             self.groups.lock().values_mut().for_each(GroupProgress::forget_hidden);
@@ -122,17 +124,17 @@ impl ReadTracker {
         if (from..to).contains(&position) { to } else { position }
     }
 
-    /// The backlog check found nothing to show in `range`.
+    /// Records that the backlog check found only hidden records in `range`.
     pub(super) fn probed(&self, key: &GroupKey, range: Range<Version>) {
         self.update(key, |progress| progress.probed = (range.start, range.end));
     }
 
-    /// A batch that ends at `next` is handed out.
+    /// Records the delivery of a batch that ends at `next`.
     pub(super) fn delivered(&self, key: &GroupKey, next: Version) {
         self.update(key, |progress| (progress.delivered, progress.read_to) = (next, next));
     }
 
-    /// A reader found nothing to show in `from..to`.
+    /// Records that a reader found only hidden records in `from..to`.
     pub(super) fn record_hidden(&self, key: &GroupKey, from: Version, to: Version) {
         self.update(key, |progress| {
             if progress.read_to != from {
@@ -142,13 +144,13 @@ impl ReadTracker {
         });
     }
 
-    /// Where a group at `position` has something to read at the earliest.
+    /// The first version at which a group at `position` may have a message.
     pub(crate) fn unread_from(&self, key: &GroupKey, position: Version) -> Version {
         self.progress(key).unread_from(position)
     }
 
-    /// Retention or a truncation took `from..to` from a group. Whether any of it is news: a reader that takes over, or tries again, meets
-    /// the same gap.
+    /// Records that a group lost `from..to` to retention or a truncation. Returns whether any of it is new, because a
+    /// new owner or a retry encounters the same gap.
     pub(super) fn gap(
         &self,
         key: &GroupKey,
@@ -169,7 +171,7 @@ impl ReadTracker {
         lost > 0
     }
 
-    /// How far a group is behind that goes on at `position`, in a log that begins at `first` and shows topics nothing from
+    /// The lag of a group that resumes at `position`. The WAL begins at `first`, and has no records for consumers from
     /// `shown_end` on. `count` gives the number of records in a range, without padding.
     pub(crate) fn behind(
         &self,
@@ -183,12 +185,12 @@ impl ReadTracker {
         let Some(position) = position else { return Behind { lag: None, skipped: progress.skipped } };
         let unread = progress.unread_from(position);
         let lag = count(unread.max(first)..shown_end);
-        // Gone, though no reader has come upon it yet.
+        // Deleted records that no reader has reported yet.
         let deleted = count(unread.max(progress.read_to).max(progress.gap_to)..first);
         Behind { lag: Some(lag), skipped: progress.skipped.saturating_add(deleted) }
     }
 
-    /// The same where the topic shows nothing at all because its table is not here.
+    /// Like [`behind`](Self::behind), for a topic whose table is not on this vnode.
     pub(crate) fn behind_without_table(&self, key: &GroupKey, position: Option<Version>) -> Behind {
         Behind { lag: position.map(|_| 0), skipped: self.progress(key).skipped }
     }
@@ -198,7 +200,7 @@ impl ReadTracker {
         self.groups.lock().retain(|key, _| key.0 != topic || key.1 != group);
     }
 
-    /// A topic was told to change, or to go; whether that `applied` says that it was news.
+    /// Call after a topic change. `applied` is false if the change had been applied before.
     pub(crate) fn topic_changed(&self, topic: TopicId, is_drop: bool, applied: bool) {
         if is_drop {
             self.forget_topic(topic);
@@ -212,7 +214,7 @@ impl ReadTracker {
         self.groups.lock().retain(|key, _| key.0 != topic);
     }
 
-    /// A topic shows other things from now on: also of what had nothing to show.
+    /// The new definition may show records that the old one hid.
     fn reloaded(&self, topic: TopicId) {
         let mut groups = self.groups.lock();
         groups
@@ -221,7 +223,7 @@ impl ReadTracker {
             .for_each(|(_, progress)| progress.forget_hidden());
     }
 
-    /// The record at `version` cannot be read. Logged once, however many readers come upon it.
+    /// Records that `version` cannot be read. Logs it once, however many readers encounter it.
     pub(super) fn damaged(&self, version: Version, first: Version, error: &Error) {
         let mut damage = self.damage.lock();
         if damage.as_ref().is_none_or(|(at, _)| *at < first) {
@@ -230,7 +232,7 @@ impl ReadTracker {
         }
     }
 
-    /// Damage in a log that begins at `first`. Retention takes damaged segments like others.
+    /// The known corruption in a WAL that begins at `first`. Retention deletes damaged segments like any other.
     pub(crate) fn damage(&self, first: Version) -> Option<Error> {
         self.damage.lock().as_ref().filter(|(at, _)| *at >= first).map(|(_, error)| error.clone())
     }
@@ -256,19 +258,19 @@ mod tests {
     #[test]
     fn hidden_records_do_not_count_as_lag() {
         let tracker = ReadTracker::new(VgroupId(2));
-        assert_eq!(lag(&tracker, 10, 50), Some(40), "nobody has looked");
+        assert_eq!(lag(&tracker, 10, 50), Some(40), "nothing has been read");
         tracker.delivered(&key(), Version(20));
-        assert_eq!(lag(&tracker, 10, 50), Some(40), "the consumer has yet to take what was handed out");
+        assert_eq!(lag(&tracker, 10, 50), Some(40), "the delivered batch is not consumed yet");
         tracker.record_hidden(&key(), Version(20), Version(30));
         tracker.record_hidden(&key(), Version(30), Version(50));
-        assert_eq!(lag(&tracker, 20, 50), Some(0), "nothing follows what was handed out");
-        assert_eq!(lag(&tracker, 19, 50), Some(31), "sought back: the last message comes again");
-        assert_eq!(lag(&tracker, 20, 53), Some(3), "not looked at yet");
+        assert_eq!(lag(&tracker, 20, 50), Some(0), "only hidden records follow the batch");
+        assert_eq!(lag(&tracker, 19, 50), Some(31), "a seek back repeats the last message");
+        assert_eq!(lag(&tracker, 20, 53), Some(3), "not scanned yet");
         tracker.record_hidden(&key(), Version(5), Version(8));
         assert_eq!((lag(&tracker, 5, 50), lag(&tracker, 20, 50)), (Some(42), Some(30)), "after a seek");
         tracker.reloaded(T);
         assert_eq!(lag(&tracker, 5, 50), Some(45), "the new definition may show it");
-        assert_eq!(lag(&tracker, 90, 50), Some(0), "records of our own behind the last one shown");
+        assert_eq!(lag(&tracker, 90, 50), Some(0), "only internal records follow");
         tracker.forget_group(T, "g");
         assert_eq!(tracker.behind(&key(), None, FIRST, Version(50), span), Behind::default());
     }
@@ -278,11 +280,11 @@ mod tests {
         let tracker = ReadTracker::new(VgroupId(2));
         let skipped =
             |first: u64| tracker.behind(&key(), Some(Version(10)), Version(first), Version(90), span).skipped;
-        assert_eq!(skipped(40), 30, "before any reader has come upon it");
+        assert_eq!(skipped(40), 30, "before any reader reports it");
         assert!(tracker.gap(&key(), Version(10), Version(40), span));
         assert_eq!(skipped(40), 30);
         assert!(!tracker.gap(&key(), Version(10), Version(40), span), "taken over without a commit");
-        assert!(tracker.gap(&key(), Version(10), Version(45), span), "and more went meanwhile");
+        assert!(tracker.gap(&key(), Version(10), Version(45), span), "retention has deleted more");
         assert_eq!(skipped(45), 35);
         tracker.forget_topic(T);
         assert_eq!(tracker.behind(&key(), None, FIRST, Version(0), span).skipped, 0);

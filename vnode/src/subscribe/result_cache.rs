@@ -1,8 +1,8 @@
-//! What a query topic shows of a record, worked out once for all groups that come to it at about the same time.
+//! Caches a query topic's output for a record, so that groups that read it at about the same time evaluate it once.
 //!
-//! Groups that keep up read each record soon after it is applied, one after the other. The first that comes evaluates the
-//! topic's expressions; what comes of it is kept until each of the others has had it. A group that is far ahead or behind
-//! works for itself, and where only one group reads a topic nothing is kept at all.
+//! Groups that keep up read each record soon after it is applied. The first reader evaluates the topic, and the result
+//! is cached until all other readers have taken it. A group that is far ahead or behind evaluates records itself.
+//! Nothing is cached for a topic with only one reader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,16 +14,16 @@ use parking_lot::Mutex;
 use super::counters::ReadCounters;
 use super::evaluate::TopicOutput;
 
-/// Records kept of one topic: groups whose places lie further apart do not read in step.
+/// The most cached records for one topic. Groups that are further apart do not share results.
 const RECORDS_MAX: usize = 64;
-/// Bytes of their bodies, of which rows may be views. A larger record is not kept.
+/// The largest total size of their bodies, which the cached rows may reference. A larger record is not cached.
 const BYTES_MAX: usize = 8 << 20;
 
-/// A reading of a record that has one outcome, whoever does it.
+/// The inputs that determine a topic's output for a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ResultKey {
     pub(super) version: Version,
-    /// Of the topic's definition: a RELOAD shows other things.
+    /// RELOAD TOPIC changes the output.
     pub(super) definition_version: u32,
     pub(super) exclude_replicated: bool,
     pub(super) excluded_mark: u32,
@@ -34,9 +34,9 @@ pub(super) struct ResultKey {
 struct Entry {
     key: ResultKey,
     bytes: usize,
-    /// Readers that are yet to come to it.
+    /// The number of readers that have not taken the result yet.
     readers_left: usize,
-    /// Locked while it is worked out: who comes meanwhile waits no longer than the work takes.
+    /// Locked during evaluation, so a concurrent reader waits no longer than its own evaluation would take.
     output: Arc<Mutex<Option<TopicOutput>>>,
 }
 
@@ -48,14 +48,15 @@ struct TopicResults {
 }
 
 impl TopicResults {
-    /// The place of a record's outcome, for one of the readers. `None` where nobody else is to come.
+    /// Returns the slot for a record's result, and counts one reader as served. `None` if the result will not be
+    /// shared.
     fn slot(
         &mut self,
         key: ResultKey,
         bytes: usize,
         first: Version,
     ) -> Option<Arc<Mutex<Option<TopicOutput>>>> {
-        // What retention has taken nobody comes to any more, and a view of it would hold its segment's space.
+        // No reader will ask for a deleted record, and its cached rows would keep the segment's disk space in use.
         while self.entries.front().is_some_and(|entry| entry.key.version < first) {
             self.evict(0);
         }
@@ -69,7 +70,7 @@ impl TopicResults {
             return Some(output);
         }
         let readers_left = self.readers.saturating_sub(1);
-        // Who is behind does not push out what those ahead keep for it.
+        // A lagging reader must not evict the results that faster readers have cached for it.
         let is_behind = self.entries.back().is_some_and(|entry| key.version < entry.key.version);
         if readers_left == 0 || is_behind || bytes > BYTES_MAX {
             return None;
@@ -89,7 +90,7 @@ impl TopicResults {
     }
 }
 
-/// The readers of a vnode, by topic.
+/// The cached results and reader counts of a vnode, by topic.
 #[derive(Debug, Default)]
 pub(super) struct ResultCache {
     topics: Mutex<BTreeMap<TopicId, TopicResults>>,
@@ -97,8 +98,8 @@ pub(super) struct ResultCache {
 }
 
 impl ResultCache {
-    /// What `topic` shows of a record whose body has so many bytes, in a log that begins at `first`: what another reader has
-    /// worked out, or what `evaluate` comes to.
+    /// Returns another reader's result for `key`, or else calls `evaluate`. `bytes` is the size of the record's body,
+    /// and `first` is the first version of the WAL.
     pub(super) fn get_or_evaluate(
         &self,
         topic: TopicId,
@@ -138,7 +139,7 @@ impl ResultCache {
     }
 }
 
-/// What was done so far, and how many outcomes are kept.
+/// The values of the read counters, and the number of cached results.
 #[cfg(test)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Counts {
@@ -149,7 +150,7 @@ pub(crate) struct Counts {
     pub(crate) kept: usize,
 }
 
-/// A reader's place among those of its topic.
+/// Counts a reader of a topic until it is dropped.
 #[derive(Debug)]
 pub(super) struct ReaderGuard {
     results: Arc<ResultCache>,

@@ -1,4 +1,4 @@
-//! From a write's rows to what a topic's expressions take.
+//! Builds the input of a topic's expressions from the rows of a write.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub(super) struct RunTable {
     /// The super table, or the table itself.
     pub(super) owner: TableUid,
     tags: Arc<[Value]>,
-    /// Whose order the tags are in; `None` for a normal table.
+    /// The schema that gives the order of `tags`. `None` for a normal table.
     schema: Option<Arc<TableSchema>>,
 }
 
@@ -45,7 +45,8 @@ pub(super) fn tables_at(state: &VnodeState, version: Version, uids: &[TableUid])
     uids.iter().map(find).collect()
 }
 
-/// The same without tables dropped by now: their rows are shown to nobody any more, as with a query.
+/// Like [`tables_at`], but also `None` for tables that have since been dropped. As in a query, their rows are not
+/// visible.
 pub(super) fn live_tables_at(
     state: &VnodeState,
     version: Version,
@@ -56,7 +57,7 @@ pub(super) fn live_tables_at(
     tables.map(|(table, uid)| table.filter(|_| is_live(uid))).collect()
 }
 
-/// One row a table with the tags and names that a condition asks for.
+/// One row for each table, with the tags and names that a filter needs.
 pub(super) fn label_batch(
     tables: &[&RunTable],
     columns: &[ScanColumn],
@@ -76,8 +77,8 @@ fn batch(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<Reco
         .map_err(|e| Error::internal("cannot build the rows of a topic").caused_by(e))
 }
 
-/// Rows of a block for a query topic: its columns, and beside each row the tags and name of its table. Columns that the
-/// write did not name are NULL.
+/// The input of a query topic: the block's columns, and the tags and name of each row's table. Columns that the write
+/// omitted are NULL.
 pub(super) fn query_input(
     topic: &CompiledTopic,
     block: &RowBlock,
@@ -98,7 +99,7 @@ pub(super) fn query_input(
     batch(&schema, columns.collect::<Result<_>>()?, selected.rows)
 }
 
-/// The rows of these ranges, each a start and a length, one behind the other.
+/// Concatenates ranges of rows, each given as a start and a length.
 pub(super) fn concat_ranges(values: &ArrayRef, ranges: &[(usize, usize)]) -> Result<ArrayRef> {
     if let [(start, len)] = ranges {
         return Ok(values.slice(*start, *len));
@@ -140,14 +141,14 @@ impl<'a> SelectedRuns<'a> {
 
     fn column(&self, block: &RowBlock, id: ColumnId, data_type: &DataType) -> Result<ArrayRef> {
         let found = block.columns.iter().find(|(found, _)| *found == id).map(|(_, values)| values);
-        // A column of that id keeps its type, but for its declared length; anything else would be a fault of ours.
+        // A column never changes its type, except for its declared length. A mismatch would be a bug.
         let Some(values) = found.filter(|values| values.data_type() == data_type) else {
             return Ok(new_null_array(data_type, self.rows));
         };
         if self.is_all { Ok(Arc::clone(values)) } else { concat_ranges(values, &self.ranges) }
     }
 
-    /// For each row the number of its table.
+    /// For each row, the index of its table.
     fn keys(&self) -> Int32Array {
         let runs = (0_i32..).zip(&self.ranges);
         runs.flat_map(|(number, (_, len))| std::iter::repeat_n(number, *len)).collect()

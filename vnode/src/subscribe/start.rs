@@ -8,17 +8,17 @@ use super::{OffsetReset, SubscribeRequest};
 use crate::propose::{self, Checked};
 use crate::state::VnodeState;
 
-/// What the state says of a reader's start.
+/// A reader's start position, as far as the state determines it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resolved {
-    /// It is known.
+    /// A known position.
     At {
         /// Next version to read.
         position: Version,
-        /// What retention took before it, the second not included, of all that the reader asked for.
+        /// The half-open range of requested versions that retention has deleted.
         skipped: Option<(Version, Version)>,
     },
-    /// Behind what the log holds now. That is to be put into the log, see [`start_record`].
+    /// The current end of the WAL. The caller must append it as a record; see [`start_record`].
     Latest,
 }
 
@@ -28,7 +28,7 @@ impl Resolved {
     }
 }
 
-/// Finds it in a log that begins at `retained`.
+/// Resolves the start position. `retained` is the first version of the WAL.
 pub(crate) fn resolve(
     state: &VnodeState,
     tracker: &ReadTracker,
@@ -63,20 +63,20 @@ fn committed(state: &VnodeState, request: &SubscribeRequest) -> Option<Version> 
     group_state.committed.as_ref().map(|committed| committed.offset)
 }
 
-/// The group's committed offset, else where `latest` was resolved for it.
+/// The group's committed offset, or else its resolved `latest` position.
 pub(crate) fn stored_position(state: &VnodeState, request: &SubscribeRequest) -> Option<Version> {
     let start = || state.groups.get(request.topic, &request.group).and_then(|group_state| group_state.start);
     committed(state, request).or_else(start)
 }
 
-/// The record that says that the group starts behind what is applied; none where it has a start already.
+/// The record that starts the group after the last applied version. `None` if the group already has a position.
 pub(crate) fn start_record(state: &VnodeState, request: &SubscribeRequest) -> Result<Option<Checked>> {
     check_owner(state, request)?;
     propose::control::start(state, request.topic, &request.group, state.applied().next())
 }
 
-/// Whoever wants no policy does not want the oldest record in place of a committed offset either: a gap is an error then,
-/// told before anything is read. A reader at work learns of a gap with its next batch, as all do.
+/// With the reset policy `none`, a deleted committed offset is an error before the first read, instead of a jump to the
+/// oldest record. A running reader reports a gap with its next batch under every policy.
 fn check_retained(
     tracker: &ReadTracker,
     retained: Version,

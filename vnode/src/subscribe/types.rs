@@ -1,4 +1,4 @@
-//! What a subscription is asked and what it gives.
+//! The requests and results of subscriptions.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::SnapshotCursor;
 
-/// Who reads what, from where, and how much at a time.
+/// Identifies a reader, and gives its start position and options.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubscribeRequest {
     /// Topic.
@@ -21,13 +21,13 @@ pub struct SubscribeRequest {
     pub group: String,
     /// Consumer.
     pub consumer: ConsumerId,
-    /// Its token: reads are refused as soon as it is not the owner's any more.
+    /// Its fencing token. Reads fail as soon as the consumer no longer owns the vgroup.
     pub epoch: Epoch,
-    /// Where to start; where absent, the committed offset, else what `reset` says.
+    /// The start position. Defaults to the committed offset, and then to `reset`.
     pub position: Option<Version>,
     /// With `position`: where to resume the snapshot of that version.
     pub snapshot: Option<SnapshotCursor>,
-    /// For a group without an offset.
+    /// The policy for a group without an offset.
     pub reset: OffsetReset,
     /// Limits and options.
     pub options: ReadOptions,
@@ -59,23 +59,23 @@ impl SubscribeRequest {
 /// Where a group without a committed offset starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OffsetReset {
-    /// The first version kept.
+    /// The first retained version.
     Earliest,
-    /// What is written from now on; remembered until the group's last member leaves.
+    /// The end of the WAL. That position is stored until the group's last member leaves.
     #[default]
     Latest,
     /// An error.
     None,
 }
 
-/// How much a batch carries, and in which form.
+/// The size and form of batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadOptions {
     /// `min.poll.rows`: a batch ends with the record that reaches it, or 16 MiB.
     pub min_poll_rows: u64,
     /// `msg.enable.batchmeta`: consecutive events come in one batch.
     pub batch_meta: bool,
-    /// `msg.consume.excluded`: leave out writes that a replication made.
+    /// `msg.consume.excluded`: leave out replicated writes.
     pub exclude_replicated: bool,
     /// Leave out the writes that have this mark, unless it is 0.
     pub excluded_mark: u32,
@@ -98,21 +98,21 @@ impl Default for ReadOptions {
     }
 }
 
-/// Outcome of one look at the log.
+/// The result of one read.
 #[derive(Clone, Debug)]
 pub enum Read {
     /// Something to deliver.
     Batch(Box<Batch>),
-    /// All that is applied has been read and there is nothing to deliver; [`super::Subscription::ready`] waits for more.
+    /// All applied records are read, and there is nothing to deliver. [`super::Subscription::ready`] waits for more.
     CaughtUp(Range),
-    /// The table that the topic reads is not here, or not any more: the reader stands still. [`super::Subscription::ready`]
-    /// waits for a change.
+    /// The topic's table is not on this vnode, or was dropped. The position does not advance.
+    /// [`super::Subscription::ready`] waits for a change.
     NoTable(Range),
     /// The deadline passed before anything was found; the position has advanced.
     Timeout(Range),
 }
 
-/// Where a reader stands in the log, all of one moment.
+/// A reader's position and the range of the WAL, taken at the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
     /// Next version to read.
@@ -125,36 +125,36 @@ pub struct Range {
     pub in_snapshot: bool,
 }
 
-/// What one message to a consumer carries. Ends at the end of a record.
+/// The contents of one message to a consumer. It ends at a record boundary.
 #[derive(Clone, Debug)]
 pub struct Batch {
     /// Rows, events, or both.
     pub kind: BatchKind,
     /// Position before it.
     pub begin: Version,
-    /// Position behind it: what a commit stores.
+    /// The position after it, which a commit stores.
     pub next: Version,
     /// Rows.
     pub blocks: Vec<Block>,
     /// Events as JSON text; empty for [`BatchKind::Data`].
     pub json: String,
-    /// Versions that retention took before this batch, the second not included; `None` where there are none. For a group
-    /// that starts at the earliest record this counts from the log's very first.
+    /// The half-open range of versions that retention deleted before this batch, if any. For a group that starts at
+    /// `earliest`, it begins at the first version that the WAL ever had.
     pub skipped: Option<(Version, Version)>,
     /// Whether `skipped` names records that the group had read and that the log lost afterwards.
     pub truncated: bool,
-    /// Receive time of the last write in it, nanoseconds since the epoch; 0 where there is none.
+    /// The receive time of its last write, in nanoseconds since the epoch. 0 if it has no write.
     pub written_ns: i64,
-    /// The records that it was made of, in order.
+    /// The records that it came from, in order.
     pub records: Vec<RecordRun>,
-    /// The log as this batch was read.
+    /// The position and the range of the WAL when this batch was read.
     pub range: Range,
     /// For a batch of a snapshot, the position after it. `next` is then the snapshot's version.
     pub snapshot: Option<SnapshotCursor>,
 }
 
 impl Batch {
-    /// Says that the versions `skipped` are gone, and nothing else.
+    /// A batch that only reports the gap `skipped`.
     pub(super) fn of_gap(begin: Version, skipped: (Version, Version), range: Range) -> Self {
         Self { skipped: Some(skipped), ..Self::empty(begin, range) }
     }
@@ -182,7 +182,7 @@ impl Batch {
 pub struct RecordRun {
     /// The record.
     pub version: Version,
-    /// How many of the batch's rows, counted through all its blocks, are this record's: none where it gave events alone.
+    /// The number of rows from this record, over all blocks of the batch. 0 if the record produced only events.
     pub rows: usize,
 }
 
@@ -193,26 +193,26 @@ pub enum BatchKind {
     Data,
     /// One event, or several.
     TableMeta,
-    /// Rows, and the children that their writes made.
+    /// Rows, and the child tables that their writes created.
     Metadata,
 }
 
 /// Rows of one schema.
 #[derive(Clone, Debug)]
 pub struct Block {
-    /// Whose rows are which (database and stable topics), in the order of the rows: to a consumer each run is a block.
-    /// Nobody's for query topics.
+    /// The table of each run of rows, for database and super table topics. A consumer sees each run as a block. Empty
+    /// for query topics.
     pub tables: Tables,
-    /// Names and types. Blocks of one shape share it: compare the pointer.
+    /// Column names and types. Blocks with the same columns share it, so callers can compare pointers.
     pub schema: Arc<BlockSchema>,
     /// The rows.
     pub values: Values,
 }
 
-/// Tables and how many rows of each there are, run after run.
+/// The table name and row count of each run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tables {
-    /// Their names, one after the other: a table costs no memory of its own.
+    /// The concatenated names, which avoids an allocation for each table.
     pub names: String,
     /// Bytes of each name.
     pub name_bytes: Vec<u32>,
@@ -227,7 +227,7 @@ impl Tables {
         self.rows.push(rows);
     }
 
-    /// Whether there is none.
+    /// Whether there are no tables.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
@@ -247,9 +247,9 @@ impl Tables {
 /// Values of a [`Block`], in the order of its schema.
 #[derive(Clone, Debug)]
 pub enum Values {
-    /// What was computed or chosen.
+    /// Computed or filtered columns.
     Columns(Vec<ArrayRef>),
-    /// A frame (`proto::frame`) as it lies in the log, where all of its rows are shown: nobody here looks into it.
+    /// A frame (`proto::frame`) straight from the WAL, passed on without decoding. Used if all its rows are delivered.
     Frame {
         /// Shared with the record that was read.
         bytes: Bytes,
@@ -291,7 +291,7 @@ impl Block {
     /// Its values as arrays.
     ///
     /// # Errors
-    /// When the log holds something else than a frame there, which its checksums rule out.
+    /// If the bytes are not a valid frame, which the WAL's checksums rule out.
     pub fn columns(&self) -> Result<Cow<'_, [ArrayRef]>> {
         match &self.values {
             Values::Columns(columns) => Ok(Cow::Borrowed(columns.as_slice())),

@@ -45,7 +45,7 @@ pub(super) struct SnapshotReader {
     view: Arc<View>,
     /// The position after the last message that was returned.
     cursor: SnapshotCursor,
-    /// Versions that retention took from an earlier snapshot, until they are reported.
+    /// Versions that retention deleted during an earlier snapshot, until they are reported.
     gap: Option<(Version, Version)>,
     messages: mpsc::Receiver<Result<Produced>>,
 }
