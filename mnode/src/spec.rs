@@ -165,7 +165,7 @@ pub struct TopicSpec {
     pub sql: String,
     /// Row schema of a query topic as the JSON text of SHOW.
     pub schema_json: Option<String>,
-    /// Compiled definition: opaque here, handed to the shards.
+    /// Compiled definition: opaque here, handed to the vgroups.
     pub definition: String,
 }
 

@@ -1,4 +1,4 @@
-//! What a consumer is told of its assignment.
+//! The assignment as a consumer receives it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::spec::OffsetReset;
 use crate::state::{ConsumerState, Group, GroupKey, MnodeState};
 use crate::vnode_control::TopicInfo;
 
-/// What a consumer owns: everything, never a part.
+/// A consumer's complete assignment. It is never sent as a delta.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerAssignment {
-    /// The consumer's epoch. Another one than it knows: something changed.
+    /// The consumer's epoch. A different value means that the assignment has changed.
     pub epoch: u64,
     /// `Rebalancing` until the last subscribe is applied on every topic.
     pub state: ConsumerState,
@@ -23,7 +23,7 @@ pub struct ConsumerAssignment {
     pub group: String,
     /// Its policy for vgroups without a committed offset.
     pub offset_reset: OffsetReset,
-    /// By topic name.
+    /// Sorted by topic name.
     pub topics: Vec<TopicAssignment>,
 }
 
@@ -34,33 +34,33 @@ pub struct TopicAssignment {
     pub topic: Arc<TopicInfo>,
     /// Epoch of the group's assignment.
     pub epoch: Epoch,
-    /// Vgroups, each with the token that its shard holds for this consumer: polls and commits carry it. It stays while
-    /// the consumer keeps the vgroup.
+    /// The vgroups, each with the fencing token that polls and commits must carry. The token stays the same while the
+    /// consumer keeps the vgroup.
     pub vgroups: Vec<(VgroupId, Epoch)>,
-    /// What is about to be taken from the consumer, while it may still commit.
+    /// The vgroups that are being revoked. The consumer may still commit to them.
     pub hand_over: Option<HandOver>,
-    /// Vgroups of the topic that nobody of the group is given before they are back.
+    /// Vgroups of the topic that no member gets until they are back online.
     pub offline: Vec<OfflineVgroup>,
-    /// Without the right the consumer stays a member and gets nothing of the topic.
+    /// Whether the user may read the topic. If not, the consumer stays a member but receives nothing from it.
     pub permitted: bool,
 }
 
-/// A hand-over under way, as a consumer sees it that loses vgroups by it. It is waited for, some seconds at most, until it
-/// answers with [`Mnode::release`](crate::Mnode::release).
+/// A pending hand-over, as seen by a consumer that loses vgroups. The coordinator waits a few seconds at most for its
+/// [`Mnode::release`](crate::Mnode::release).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandOver {
-    /// Of the assignment to come.
+    /// The epoch of the pending assignment.
     pub epoch: Epoch,
-    /// What the consumer loses.
+    /// The vgroups that the consumer loses.
     pub revoked: BTreeSet<VgroupId>,
 }
 
-/// A vgroup whose shard does not serve.
+/// A vgroup that cannot be assigned.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OfflineVgroup {
-    /// Which.
+    /// The vgroup.
     pub vgroup: VgroupId,
-    /// Why.
+    /// The cause.
     pub error: Error,
 }
 
@@ -74,7 +74,7 @@ impl PartialEq for OfflineVgroup {
 impl Eq for OfflineVgroup {}
 
 impl Coordinator {
-    /// The assignment in force of a consumer.
+    /// A consumer's current assignment.
     ///
     /// # Errors
     /// 0x03E6
@@ -90,7 +90,7 @@ impl Coordinator {
                 Some(TopicAssignment {
                     topic: Arc::clone(topic),
                     epoch: group.epoch,
-                    // One that is gone is about to be taken away: its owner could only fail to read it.
+                    // A vgroup that is down is about to be revoked, and reading it would only fail.
                     vgroups: group
                         .owned_by(id)
                         .filter(|(vgroup, _)| self.is_served(&lineage, *vgroup))
@@ -116,7 +116,8 @@ impl Coordinator {
         lineage.chain(vgroup).all(|vgroup| !self.is_down(vgroup))
     }
 
-    /// Vgroups that nobody of the group has. One that took no new owner may go on being read by the one that it has.
+    /// The offline vgroups without an owner. One that only failed to store a new owner can still be read by its current
+    /// owner.
     fn offline_vgroups(&self, lineage: &Lineage, group: &Group) -> Vec<OfflineVgroup> {
         let is_owned = |vgroup: VgroupId| {
             let owner = group.owners.get(&vgroup).and_then(|owner| owner.consumer);

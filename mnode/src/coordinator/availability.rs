@@ -1,6 +1,6 @@
-//! Shards that do not serve, or could not be told an owner. They are left out of rebalances, so that one damaged shard
-//! does not hold the others' hand-over back, and are tried again: at once when they take a record or somebody joins who
-//! would be told of them, else with growing patience.
+//! Tracks offline vgroups: those that are down, or that failed to store an owner. Rebalances leave them out, so that
+//! one damaged vgroup does not block the hand-over of the others. They are retried at once when they apply a record or
+//! a consumer joins, and otherwise with exponential backoff.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,19 +8,21 @@ use model::{Code, Error, Result, VgroupId};
 
 use crate::state::GroupKey;
 
-/// Longest patience, in ticks.
+/// The longest backoff.
 const BACKOFF_TICKS_MAX: u32 = 16;
 
 #[derive(Clone, Debug)]
 struct Outage {
     failures: u32,
-    /// Ticks until it is asked again; `None` once it said that it is back.
+    /// Ticks until the next probe. `None` once the vgroup has reported that it is back.
     backoff_ticks: Option<u32>,
-    /// What it said last.
+    /// The most recent error.
     error: Error,
-    /// It said that it does not serve at all; else it only took no owner, and whoever owns it may go on reading.
+    /// Whether the vgroup does not serve at all. Otherwise it only failed to store an owner, and its current owner may
+    /// keep reading.
     is_down: bool,
-    /// Tried before its time since the last tick: one that takes records and no owner is not tried with every record.
+    /// Whether it was retried early since the last tick. A vgroup that accepts records but no owner must not be retried
+    /// for every record.
     is_retried_early: bool,
 }
 
@@ -29,7 +31,8 @@ impl Outage {
         Self { failures: 0, backoff_ticks: None, error, is_down: false, is_retried_early: false }
     }
 
-    /// Whether it answered, and said no. One that did not answer would have everybody wait for it once more.
+    /// Whether the vgroup answered with an error. Retrying one that did not answer would make the group wait for it
+    /// again.
     fn has_refused(&self) -> bool {
         let is_unanswered = matches!(
             self.error.code(),
@@ -43,7 +46,7 @@ impl Outage {
     }
 }
 
-/// Which shards are out of reach, and which groups' switch came to nothing because of it.
+/// The offline vgroups, and the groups whose pending switch failed because of one.
 #[derive(Debug, Default)]
 pub(super) struct Availability {
     outages: BTreeMap<VgroupId, Outage>,
@@ -58,7 +61,7 @@ impl Availability {
         }
     }
 
-    /// Somebody comes who may be told of shards that do not serve: what was true a while ago is asked again.
+    /// Probes the vgroups that are down again when a consumer joins, so that it does not get a stale status.
     pub(super) fn probe_down_vgroups(&mut self) {
         for outage in
             self.outages.values_mut().filter(|outage| outage.is_down && outage.backoff_ticks.is_some())
@@ -71,7 +74,7 @@ impl Availability {
         self.outages.get(&vgroup).filter(|outage| outage.backoff_ticks.is_some())
     }
 
-    /// What assignments say of a vgroup, whoever they are for.
+    /// The vgroup's status as every assignment reports it.
     fn reported_status(&self, vgroup: VgroupId) -> Option<(bool, Code, String)> {
         let outage = self.offline(vgroup)?;
         Some((outage.is_down, outage.error.code(), outage.error.message().to_owned()))
@@ -79,8 +82,8 @@ impl Availability {
 }
 
 impl super::Coordinator {
-    /// A shard did not take its new owner: the group's switch is given up and planned anew without it. Whether members are
-    /// to look at their assignments again.
+    /// Records that a vgroup failed to store its new owner. The group's switch is abandoned and planned again without
+    /// that vgroup. Returns whether the members must be notified.
     #[must_use]
     pub fn switch_failed(&mut self, key: &GroupKey, vgroup: VgroupId, error: Error) -> bool {
         let before = self.availability.reported_status(vgroup);
@@ -93,20 +96,20 @@ impl super::Coordinator {
         self.availability.reported_status(vgroup) != before
     }
 
-    /// The group's switch is over, one way or another.
+    /// Call when a new pending switch replaces the group's previous one, whether that succeeded or failed.
     pub fn switch_replaced(&mut self, key: &GroupKey) {
         self.availability.failed_switches.remove(key);
     }
 
-    /// A shard has taken a new owner. Whether members are to look at their assignments again, and groups that went without
-    /// it are to be planned anew.
+    /// Records that a vgroup has stored a new owner. Returns whether the members must be notified, and the groups that
+    /// left it out must be rebalanced.
     #[must_use]
     pub fn switched(&mut self, vgroup: VgroupId) -> bool {
         self.availability.outages.remove(&vgroup).is_some_and(|outage| outage.backoff_ticks.is_some())
     }
 
-    /// A shard that took no owner has taken a record since. It is tried at once, and once more with the next tick if that
-    /// comes to nothing. Whether members are to look at their assignments again.
+    /// Records that a vgroup that failed to store an owner has applied a record since. It is retried at once, and again
+    /// at the next tick if that fails. Returns whether the members must be notified.
     #[must_use]
     pub fn record_applied(&mut self, vgroup: VgroupId) -> bool {
         let before = self.availability.reported_status(vgroup);
@@ -121,7 +124,7 @@ impl super::Coordinator {
         self.availability.reported_status(vgroup) != before
     }
 
-    /// Shards that are due to be asked whether they are back.
+    /// The offline vgroups that are due for a probe.
     #[must_use]
     pub fn probes(&self) -> Vec<VgroupId> {
         self.availability
@@ -132,8 +135,8 @@ impl super::Coordinator {
             .collect()
     }
 
-    /// What a shard answered that was asked whether it serves. Whether members are to look at their assignments again: a
-    /// shard may go and come back while its owner stays the same, and then no rebalance tells them.
+    /// Records the result of a probe. Returns whether the members must be notified: a vgroup can go down and come back
+    /// without a change of owner, so no rebalance would notify them.
     #[must_use]
     pub fn probed(&mut self, vgroup: VgroupId, ready: Result<()>) -> bool {
         let before = self.availability.reported_status(vgroup);
@@ -152,24 +155,24 @@ impl super::Coordinator {
         self.availability.reported_status(vgroup) != before
     }
 
-    /// Why nobody is given this vgroup, if so.
+    /// The error that keeps this vgroup from being assigned, if any.
     #[must_use]
     pub fn offline(&self, vgroup: VgroupId) -> Option<&Error> {
         self.availability.offline(vgroup).map(|outage| &outage.error)
     }
 
-    /// Whether the shard does not serve at all, so that owning it is of no use.
+    /// Whether the vgroup does not serve at all, so that even its owner cannot read it.
     #[must_use]
     pub fn is_down(&self, vgroup: VgroupId) -> bool {
         self.availability.offline(vgroup).is_some_and(|outage| outage.is_down)
     }
 
-    /// Whether an owner is offered to the shard when somebody joins, though it took none the last time.
+    /// Whether to send the vgroup an owner when a consumer joins, even if the last attempt failed.
     pub(crate) fn should_offer_owner(&self, vgroup: VgroupId) -> bool {
         self.availability.offline(vgroup).is_none_or(Outage::has_refused)
     }
 
-    /// Whether the group's switch under way came to nothing. It is replaced by another before any shard is told more.
+    /// Whether the group's pending switch has failed. It must be replaced before any more owners are sent.
     pub(super) fn has_failed(&self, key: &GroupKey) -> bool {
         self.availability.failed_switches.contains(key)
     }
@@ -183,7 +186,7 @@ mod tests {
 
     const STUCK: VgroupId = VgroupId(3);
 
-    /// Two vgroups. The disk of one takes no byte, for so long that it is tried every sixteenth tick.
+    /// Two vgroups. The disk of one has been full for so long that its backoff is at the maximum of 16 ticks.
     fn with_long_full_disk() -> World {
         let mut world = World::new(2);
         world.full.insert(STUCK);
@@ -196,7 +199,7 @@ mod tests {
         world
     }
 
-    /// How many vgroups a consumer is told are its own, and how many off-line.
+    /// The numbers of assigned and offline vgroups in a consumer's assignment.
     fn assigned_and_offline(world: &World, id: u64) -> (usize, usize) {
         let assignment = world.coordinator.assignment(&world.state, ConsumerId(id)).unwrap();
         (assignment.topics[0].vgroups.len(), assignment.topics[0].offline.len())
@@ -221,7 +224,7 @@ mod tests {
         assert_eq!(
             (assigned_and_offline(&world, 1), assigned_and_offline(&world, 2)),
             ((2, 0), (2, 0)),
-            "and nobody else waits for a tick"
+            "the others get it without a tick"
         );
     }
 
@@ -232,10 +235,10 @@ mod tests {
         assert!(world.coordinator.record_applied(STUCK));
         world.drive();
         assert_eq!(assigned_and_offline(&world, 1), (2, 0));
-        assert!(!world.coordinator.record_applied(STUCK), "no news of one that serves");
+        assert!(!world.coordinator.record_applied(STUCK), "no change for an online vgroup");
     }
 
-    /// One that takes rows and no owner would have its groups planned with every row.
+    /// Otherwise a vgroup that accepts rows but no owner would cause a rebalance for every row.
     #[test]
     fn applied_records_cause_one_early_retry_per_tick() {
         let mut world = with_long_full_disk();
@@ -251,7 +254,7 @@ mod tests {
         }
     }
 
-    /// A shard that answers nobody was waited for: not once more by everybody who comes.
+    /// Otherwise every new consumer would wait for the same timeout.
     #[test]
     fn an_unresponsive_vgroup_does_not_delay_a_join() {
         let mut world = World::new(2);
@@ -264,7 +267,7 @@ mod tests {
         assert_eq!((assigned_and_offline(&world, 2), world.refusals), ((1, 1), before));
     }
 
-    /// The metadata's own disk may be as full as the shard's, so that the switch cannot be replaced either.
+    /// The mnode's disk may be full too, so that the switch cannot be replaced either.
     #[test]
     fn a_switch_that_failed_is_not_tried_again_before_it_is_replaced() {
         let mut world = World::new(2);
@@ -276,6 +279,6 @@ mod tests {
         world.switch(&key).unwrap_err();
         assert!(world.coordinator.work(&world.state).is_empty());
         world.plan();
-        assert!(world.coordinator.may_switch(&world.state, &key), "another, without that shard");
+        assert!(world.coordinator.may_switch(&world.state, &key), "a new switch, without that vgroup");
     }
 }

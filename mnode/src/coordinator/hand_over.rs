@@ -1,6 +1,6 @@
-//! Planned hand-overs: a member that is to give vgroups up gets the time to finish with them and to commit, so that their
-//! next owner begins behind what it has handled. Nothing rests on its word: until the shards are told their next owner
-//! they take its commits, from then on they refuse them, whatever was or was not said here.
+//! Cooperative hand-overs. A member that loses vgroups gets time to finish its messages and commit, so that the next
+//! owner starts after them. Correctness does not depend on its cooperation: a vgroup accepts its commits until it
+//! stores the next owner, and rejects them afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use model::{ConsumerId, Epoch, Result, TopicId};
 
 use crate::state::{GroupKey, IntentKind, MnodeState};
 
-/// Ticks after which a hand-over goes on without those that have said nothing: a member that handles one message for
-/// long delivers that one twice, and nobody waits for it any longer.
+/// Ticks after which a hand-over proceeds without the members that have not released. A message that such a member is
+/// still processing is then delivered twice.
 const RELEASE_TIMEOUT_TICKS: u32 = 2;
 
 #[derive(Debug)]
@@ -25,10 +25,11 @@ impl HandOver {
     }
 }
 
-/// Who can be told of a hand-over, and who has answered.
+/// Which consumers can be notified of a hand-over, and which have released their vgroups.
 #[derive(Debug, Default)]
 pub(super) struct HandOvers {
-    /// Watches of each consumer's assignment: one without any, a dead one say, is not waited for.
+    /// The number of watches on each consumer's assignment. A consumer without one, such as a dead one, is not waited
+    /// for.
     listening: BTreeMap<ConsumerId, u32>,
     in_progress: BTreeMap<GroupKey, HandOver>,
     /// From a leader change to the first tick, every consumer counts as listening.
@@ -36,7 +37,7 @@ pub(super) struct HandOvers {
 }
 
 impl HandOvers {
-    /// The entry of the group's switch under way: a switch that replaces another asks anew.
+    /// The entry for the group's pending switch. A switch that replaces another needs new releases.
     fn entry(&mut self, key: &GroupKey, epoch: Epoch) -> &mut HandOver {
         let found = self.in_progress.entry(key.clone()).or_insert(HandOver::new(epoch));
         if found.epoch != epoch {
@@ -64,7 +65,7 @@ impl super::Coordinator {
         Self { hand_overs: HandOvers { reconnecting: true, ..HandOvers::default() }, ..Self::default() }
     }
 
-    /// The consumer begins, or ceases, to watch its assignment.
+    /// Call when the consumer starts or stops watching its assignment.
     pub fn set_listening(&mut self, consumer: ConsumerId, is_listening: bool) {
         let watches = self.hand_overs.listening.entry(consumer).or_default();
         *watches = if is_listening { watches.saturating_add(1) } else { watches.saturating_sub(1) };
@@ -73,8 +74,8 @@ impl super::Coordinator {
         }
     }
 
-    /// The consumer is done with what the hand-over `epoch` of its group on `topic` takes from it. Without effect when
-    /// that hand-over is over or was replaced.
+    /// Records that the consumer has released the vgroups that it loses in the hand-over `epoch` on `topic`. Has no
+    /// effect if that hand-over has ended or was replaced.
     ///
     /// # Errors
     /// 0x03E6 if the consumer is unknown or was removed.
@@ -93,10 +94,11 @@ impl super::Coordinator {
         Ok(())
     }
 
-    /// Whether the shards may be told the owners of the group's switch under way: everybody who loses vgroups by it has
-    /// released them, cannot be asked, or took too long. Not while a group that had this name is being dropped: its shards
-    /// would take the drop, or its next try, for one of the new group, or the new group for the old one's heir. Nor once a
-    /// shard has refused: while this log takes no record either, the same switch would fail without end.
+    /// Whether the owners of the group's pending switch may be sent to the vgroups. Every member that loses vgroups
+    /// must have released them, have no watch, or have timed out. It is false while a group of the same name is being
+    /// dropped: the vgroups would apply the drop or its retry to the new group, or give the new group the old one's
+    /// state. It is also false once a vgroup has refused: if the mnode's log accepts no record either, the same switch
+    /// would fail for ever.
     #[must_use]
     pub fn may_switch(&self, state: &MnodeState, key: &GroupKey) -> bool {
         let Some(group) = state.group(key) else { return false };
@@ -122,7 +124,7 @@ mod tests {
     use super::*;
     use crate::coordinator::world::World;
 
-    /// Consumer 1 owns all four and listens; consumer 2 comes.
+    /// Consumer 1 owns all four vgroups and watches its assignment. Consumer 2 joins.
     fn joining() -> (World, GroupKey) {
         let mut world = World::new(4);
         world.subscribe(1, &["t"]).unwrap();
@@ -153,14 +155,14 @@ mod tests {
         release(&mut world, 1, &key, epoch).unwrap();
         world.drive();
         assert_eq!((world.count(1, "t"), world.count(2, "t")), (2, 2), "at once, without a tick");
-        assert!(!world.accepts(lost, &key, ConsumerId(1), token), "and now no more");
+        assert!(!world.accepts(lost, &key, ConsumerId(1), token), "its commits are now refused");
         assert_eq!(release(&mut world, 9, &key, epoch).unwrap_err().code(), model::Code::ConsumerNotExist);
     }
 
     #[test]
     fn a_hand_over_times_out_without_a_release() {
         let (mut world, key) = joining();
-        // Another switch's epoch, or another consumer's word, is no answer.
+        // A release for another epoch, or from another consumer, does not count.
         let epoch = world.group("t").last_epoch();
         release(&mut world, 1, &key, Epoch(epoch.0 - 1)).unwrap();
         release(&mut world, 2, &key, epoch).unwrap();
@@ -194,7 +196,7 @@ mod tests {
         let (mut world, key) = joining();
         let first = world.group("t").last_epoch();
         release(&mut world, 1, &key, first).unwrap();
-        // A shard refuses, the switch is planned anew without it.
+        // A vgroup refuses, so the switch is planned again without it.
         let lost = *world.group("t").revoked()[&ConsumerId(1)].first().unwrap();
         world.broken.insert(lost);
         world.drive();

@@ -11,8 +11,8 @@ use model::{DatabaseInfo, Epoch, VgroupId};
 use super::Coordinator;
 use crate::state::{Group, GroupKey, MnodeState};
 
-/// The retired vgroups that each group has drained according to their vnodes, and the group's epoch when they were asked.
-/// The rebalance that follows changes the epoch, and the owners take over from here.
+/// The retired vgroups that each group has drained according to their vnodes, with the group's epoch at the time of the
+/// probe. The next rebalance changes the epoch, and the replicated owners then carry this information.
 #[derive(Debug, Default)]
 pub(super) struct Drained(BTreeMap<GroupKey, (Epoch, BTreeSet<VgroupId>)>);
 

@@ -14,11 +14,11 @@ struct Counters {
     poll_time_ns: Option<i64>,
 }
 
-/// A consumer that has not been heard of for too long.
+/// A consumer whose heartbeat or poll has timed out.
 #[derive(Debug)]
 pub(super) struct Overdue {
     pub(super) consumer: ConsumerId,
-    /// Its subscribe that is overdue: a later one is not.
+    /// The subscription that timed out. A later one is not affected.
     pub(super) subscription: u64,
     pub(super) reason: RemovalReason,
 }
@@ -47,9 +47,9 @@ impl Liveness {
         self.0.get(&consumer)?.poll_time_ns
     }
 
-    /// Counts one tick. Returns who is overdue.
+    /// Counts one tick, and returns the consumers that have timed out.
     ///
-    /// A consumer that a new leader has never heard of starts from nothing here, and so gets its whole timeout.
+    /// A new leader starts every counter at zero, so each consumer gets its full timeout.
     pub(super) fn tick(&mut self, state: &MnodeState) -> Vec<Overdue> {
         self.0.retain(|id, _| state.consumer_or_expired(*id).is_some());
         let interval_ms = state.setting(REBALANCE_INTERVAL_S).saturating_mul(1_000);

@@ -1,5 +1,6 @@
-//! What the leader knows besides the replicated state, and loses with it: who was heard of when, how far consumers say
-//! they are, which shards cannot be reached. Counts ticks, reads no clock; decides by returning commands.
+//! The leader's volatile state for consumer groups: when each consumer last sent a heartbeat, the progress that
+//! consumers report, and which vgroups are offline. It is lost when leadership changes. The coordinator counts ticks
+//! instead of reading a clock, and returns its decisions as commands.
 
 mod assignment;
 mod availability;
@@ -29,7 +30,7 @@ pub use assignment::{ConsumerAssignment, HandOver, OfflineVgroup, TopicAssignmen
 pub use progress::{OwnerCommit, PlaceReport, Progress};
 pub use work::Work;
 
-/// The leader's volatile side of the consumer groups.
+/// Coordinates the consumer groups on the leader.
 #[derive(Debug, Default)]
 pub struct Coordinator {
     liveness: liveness::Liveness,
@@ -39,34 +40,35 @@ pub struct Coordinator {
     removals: removals::Removals,
     drained: lineage::Drained,
     absences: queues::Absences,
-    /// Vnodes that have refused the owner in force.
+    /// Vnodes that have rejected the current owner.
     missed_owners: BTreeSet<(GroupKey, VgroupId)>,
 }
 
-/// What a consumer says with each heartbeat.
+/// A consumer's heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// Who.
+    /// The sender.
     pub consumer: ConsumerId,
     /// Whether the application has polled since the last heartbeat.
     pub polled: bool,
-    /// Where it is in each vgroup that it owns.
+    /// Its position in each vgroup that it owns.
     pub places: Vec<PlaceReport>,
 }
 
 /// The answer to a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeartbeatReply {
-    /// The consumer's epoch: if it knows another one it has to fetch its assignment.
+    /// The consumer's epoch. If the consumer has a different one, it must fetch its assignment.
     pub epoch: u64,
-    /// Topics that it may no longer read: a revoked consumer stays a member, its polls skip them, and members that may
-    /// read have its vgroups.
+    /// Topics that it no longer has the privilege to read. It stays a member, its polls skip these topics, and its
+    /// vgroups go to members that have the privilege.
     pub denied: Vec<TopicId>,
 }
 
 impl Coordinator {
-    /// One check: counts everybody one tick further. Returns the removal of what is clear since the check before, and of
-    /// what is overdue now; the rebalances that follow from these are the next [`plan`](Self::plan).
+    /// Advances all timers by one tick. Returns commands that delete the consumers that have left their groups since
+    /// the last tick, and expire those that have timed out. The next [`plan`](Self::plan) returns the resulting
+    /// rebalances.
     pub fn tick(&mut self, state: &MnodeState) -> Vec<Command> {
         self.availability.tick();
         self.hand_overs.tick(state);
@@ -90,7 +92,7 @@ impl Coordinator {
         commands
     }
 
-    /// Takes in a heartbeat.
+    /// Handles a heartbeat.
     ///
     /// # Errors
     /// 0x03E6 if the consumer is unknown or was removed.
@@ -112,14 +114,14 @@ impl Coordinator {
         Ok(HeartbeatReply { epoch: consumer.epoch, denied })
     }
 
-    /// A subscribe request was accepted: whatever was counted before no longer holds.
+    /// Call when a subscribe request is accepted. Resets the consumer's timers.
     pub fn subscribed(&mut self, consumer: ConsumerId) {
         self.liveness.reset(consumer);
         self.forget_removal(consumer);
         self.availability.probe_down_vgroups();
     }
 
-    /// The owner's commit was stored: it has read as far, though its next heartbeat is yet to come.
+    /// Call when an owner's commit is stored. Advances its reported position without waiting for its next heartbeat.
     pub fn committed(&mut self, state: &MnodeState, commit: &OwnerCommit) {
         if let Ok(consumer) = state.consumer(commit.consumer) {
             let key = GroupKey { topic: commit.topic, group: consumer.group.clone() };
@@ -133,12 +135,12 @@ impl Coordinator {
         self.liveness.poll_time_ns(consumer)
     }
 
-    /// The command that puts a pending assignment in force, once the shards hold it.
+    /// The command that activates a pending assignment, once the vgroups have stored it.
     #[must_use]
     pub fn activation(&self, state: &MnodeState, key: &GroupKey) -> Option<Command> {
         let group = state.group(key)?;
         let pending = group.pending.as_ref()?;
-        // Those that stay with their owner go on counting; those that cannot be reached lose theirs too.
+        // Save the progress of vgroups that lose their owner, including unreachable ones. The others keep counting.
         let moved =
             |vgroup: &&VgroupId| pending.moved.contains(vgroup) || !pending.next.owners.contains_key(vgroup);
         let settled: BTreeMap<_, _> = group

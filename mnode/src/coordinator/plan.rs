@@ -1,4 +1,4 @@
-//! Which groups need a rebalance, and what it would make of them.
+//! Decides which groups need a rebalance, and computes their next assignments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,8 @@ use crate::rebalance::{Assignment, rebalance};
 use crate::state::{Command, Group, GroupKey, MnodeState, Owner, Rebalance};
 
 impl Coordinator {
-    /// The rebalances that are due. Nothing for groups whose switch is under way: who comes or goes meanwhile is found
-    /// when it is over, so that a crowd that joins at once costs two hand-overs and not one each.
+    /// The rebalances that are due. Groups with a pending switch are skipped, and their membership changes are handled
+    /// when it ends. Many consumers that join at once therefore cause two hand-overs, not one each.
     #[must_use]
     pub fn plan(&self, state: &MnodeState) -> Vec<Command> {
         let wanted = state.wanted_members();
@@ -41,7 +41,7 @@ impl Coordinator {
                 }
             };
             if due {
-                // Who joins is not told what was true of a shard a while ago: it is offered an owner now.
+                // A new member must not get a stale offline status, so such vgroups are sent an owner again now.
                 let joins = group.pending.is_none() && !members.is_subset(&group.members);
                 let offered =
                     lineage.select(|v| self.offline(v).is_none() || (joins && self.should_offer_owner(v)));
@@ -61,8 +61,8 @@ impl Coordinator {
 }
 
 impl Group {
-    /// Whether the owners in force are all that can be had: every vgroup that can be reached is known, settled, and
-    /// has an owner that `is_expected`; none that is not served has an owner.
+    /// Whether the current owners need no change: every reachable vgroup has a settled entry whose owner `is_expected`,
+    /// and no vgroup that is down has an owner.
     fn is_up_to_date(
         &self,
         members: &BTreeSet<ConsumerId>,
@@ -83,8 +83,8 @@ impl Group {
         self.owners.iter().all(is_valid) && reachable.iter().all(settled)
     }
 
-    /// Whether each of `readers` has its share of the vgroups that can be reached and nobody else has any. Only a right
-    /// that was given or taken makes this untrue of a group whose members are what they were.
+    /// Whether the reachable vgroups are spread evenly over `readers`, and no other consumer has any. With unchanged
+    /// members, only a GRANT or REVOKE makes this false.
     fn is_balanced_among(&self, readers: &BTreeSet<ConsumerId>, reachable: &BTreeSet<VgroupId>) -> bool {
         let mut shares: BTreeMap<ConsumerId, u32> = readers.iter().map(|reader| (*reader, 0)).collect();
         let owned = self.owners.iter().filter(|(vgroup, _)| reachable.contains(vgroup));
@@ -99,8 +99,8 @@ impl Group {
     }
 }
 
-/// The members that vgroups are for. One whose right to read was taken stays a member and gives its vgroups up to those
-/// that may read; where nobody may, all keep what they have until somebody is given the right back.
+/// The members that may be assigned vgroups. A member that loses the privilege to read stays in the group, and its
+/// vgroups go to the others. If no member has the privilege, all keep their vgroups until one gets it back.
 fn readers(state: &MnodeState, key: &GroupKey, members: &BTreeSet<ConsumerId>) -> BTreeSet<ConsumerId> {
     let Some(topic) = state.catalog().topic_by_id(key.topic) else { return members.clone() };
     let may_read =
@@ -109,8 +109,8 @@ fn readers(state: &MnodeState, key: &GroupKey, members: &BTreeSet<ConsumerId>) -
     if readers.is_empty() { members.clone() } else { readers }
 }
 
-/// Groups on whose topic some consumer's wish is not applied. Nearly always they show in the members too; not where the
-/// group never listed a consumer that leaves, or still lists one that was deleted and has come back.
+/// The groups in which a consumer's subscription change is not applied yet. The member list usually differs too, except
+/// if a leaving consumer was never listed, or a deleted one is still listed and has subscribed again.
 fn unapplied(state: &MnodeState) -> BTreeSet<GroupKey> {
     let mut keys = BTreeMap::new();
     for consumer in state.consumers() {

@@ -1,4 +1,4 @@
-//! How far consumers say they are: the latest report of each vgroup's owner.
+//! Consumer progress: the latest report from each vgroup's owner.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub struct PlaceReport {
     pub topic: TopicId,
     /// Vgroup.
     pub vgroup: VgroupId,
-    /// The token under which the consumer has it.
+    /// The consumer's fencing token for the vgroup.
     pub epoch: Epoch,
     /// Position and log end, taken at one moment.
     pub place: Place,
@@ -25,22 +25,22 @@ pub struct PlaceReport {
 /// A commit that was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerCommit {
-    /// Whose.
+    /// The committing consumer.
     pub consumer: ConsumerId,
     /// Topic.
     pub topic: TopicId,
     /// Vgroup.
     pub vgroup: VgroupId,
-    /// The token under which the consumer has it.
+    /// The consumer's fencing token for the vgroup.
     pub epoch: Epoch,
     /// Next version to read.
     pub offset: Version,
 }
 
-/// What SHOW SUBSCRIPTIONS says of a vgroup of a group.
+/// A group's progress in one vgroup, as SHOW SUBSCRIPTIONS reports it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The last place reported by whoever had it last; none before the first report.
+    /// The last position that the most recent owner reported. `None` before the first report.
     pub place: Option<Place>,
     /// Rows delivered to the group, by all owners together.
     pub rows: u64,
@@ -59,7 +59,7 @@ struct Report {
 pub(super) struct Reports(BTreeMap<GroupKey, BTreeMap<VgroupId, Report>>);
 
 impl Reports {
-    /// Takes only what comes from the owner in force: a late report of a former owner would hide the new one's.
+    /// Accepts reports only from the current owner. A former owner's late report would overwrite the new owner's.
     pub(super) fn report(
         &mut self,
         state: &MnodeState,
@@ -73,20 +73,20 @@ impl Reports {
         }
         let (mut place, mut rows) = (report.place, report.rows);
         if let ReportedOffset::Log(offset) = place.offset {
-            // A consumer that sought ahead of what it had seen of the log must not show an offset beyond its end.
+            // After a seek past the log end that the consumer knows, the offset must not appear to be beyond the end.
             place.end = place.end.max(offset);
         }
         let reports = self.0.entry(key).or_default();
         if let Some(last) = reports.get(&report.vgroup)
             && (last.consumer, last.epoch) == (consumer, report.epoch)
         {
-            // Heartbeats may overtake each other; what was delivered stays delivered.
+            // Heartbeats can arrive out of order, and the row count must not decrease.
             rows = rows.max(last.rows);
         }
         reports.insert(report.vgroup, Report { consumer, epoch: report.epoch, place, rows });
     }
 
-    /// Whoever commits has read as far: what is shown must not lie below what it has committed since it reported.
+    /// Advances the reported position to a later commit, because a consumer has read everything that it commits.
     pub(super) fn committed(&mut self, key: &GroupKey, commit: &OwnerCommit) {
         let report = self.0.get_mut(key).and_then(|reports| reports.get_mut(&commit.vgroup));
         let is_owners =
@@ -98,7 +98,7 @@ impl Reports {
         }
     }
 
-    /// What the owner in force has reported under its token.
+    /// The current owner's report for its current token.
     pub(super) fn of_owner(&self, group: &Group, key: &GroupKey, vgroup: VgroupId) -> Option<Settled> {
         let owner = group.owners.get(&vgroup)?;
         let report = self.0.get(key)?.get(&vgroup)?;

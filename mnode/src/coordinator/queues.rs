@@ -61,7 +61,7 @@ impl Absences {
 }
 
 impl Coordinator {
-    /// Takes in an executor's `recalculate_delay_ms`.
+    /// Sets an executor's `recalculate_delay_ms`.
     pub fn set_recalculate_delay(&mut self, service_id: &str, ms: u32) {
         if ms == 0 {
             self.absences.delays.remove(service_id);
@@ -95,7 +95,7 @@ impl Coordinator {
     }
 }
 
-/// In the order of their numbers.
+/// The queue's partitions, in the order of their numbers.
 fn partitions(state: &MnodeState, queue: &Queue) -> impl Iterator<Item = (model::TopicId, model::VgroupId)> {
     let catalog = state.catalog();
     let topics = queue.topics().into_iter().filter_map(move |name| catalog.topic(&name).ok());

@@ -1,5 +1,5 @@
-//! Why consumers were removed: what they are told at their next call. In memory and bounded; who asks later, or another
-//! leader, is told the plain 0x03E6.
+//! Remembers why consumers were removed, for the error of their next call. The list is bounded and in memory. After an
+//! entry is evicted or the leader changes, the consumer gets a plain 0x03E6.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use model::{ConsumerId, Error};
 
 use crate::state::RemovalReason;
 
-/// The latest are kept.
+/// The oldest entries are evicted beyond this number.
 const REMOVALS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
@@ -28,17 +28,17 @@ impl Removals {
 }
 
 impl super::Coordinator {
-    /// A consumer is being removed.
+    /// Records why a consumer is being removed.
     pub fn removed(&mut self, consumer: ConsumerId, reason: RemovalReason) {
         self.removals.add(consumer, reason);
     }
 
-    /// It has subscribed again.
+    /// Call when the consumer subscribes again.
     pub(super) fn forget_removal(&mut self, consumer: ConsumerId) {
         self.removals.forget(consumer);
     }
 
-    /// Why a consumer is not known any more. With `user`, only to the user whose it was.
+    /// Why a consumer was removed. With `user`, only if the consumer belonged to that user.
     #[must_use]
     pub fn why_removed(&self, consumer: ConsumerId, user: Option<&str>) -> Option<Error> {
         let (_, reason) = self.removals.0.iter().find(|(id, _)| *id == consumer)?;

@@ -67,7 +67,7 @@ fn rule_01_resubscribe_races_with_the_tick_that_expires() {
     for _ in 0..5 {
         world.tick();
     }
-    // The tick decides, the subscribe is applied first.
+    // The tick decides to expire the consumer, but the subscribe is applied first.
     let expire = world.coordinator.tick(&world.state);
     world.subscribe(1, &["t"]).unwrap();
     for command in expire {
@@ -98,7 +98,7 @@ fn rule_02_removing_an_unlisted_consumer_completes() {
     for _ in 0..3 {
         world.tick_with(&[1]);
     }
-    assert_eq!(world.group("t").epoch, epoch, "no phantom is removed again and again");
+    assert_eq!(world.group("t").epoch, epoch, "the deleted member is removed only once");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn rule_02_a_deleted_member_that_comes_back_under_its_id_gets_ready() {
     world.subscribe(2, &["other", "t"]).unwrap();
     world.drive();
     world.drop_topic("other", true).unwrap();
-    // Before any rebalance: members are the same again, the consumer's own record is new.
+    // Before any rebalance, the member list is unchanged but the consumer's record is new.
     world.subscribe(2, &["t"]).unwrap();
     world.drive();
     assert_eq!(world.state.consumer(ConsumerId(2)).unwrap().state(), ConsumerState::Ready);
@@ -120,12 +120,12 @@ fn rule_03_assignments_use_only_current_members() {
     let mut world = joined(4, &[1, 2]);
     world.subscribe(2, &[]).unwrap();
     world.plan();
-    // Planned for one member; before it is in force, another joins and the first leaves.
+    // The plan has one member. Before it is activated, another joins and the first leaves.
     world.subscribe(3, &["t"]).unwrap();
     world.subscribe(1, &[]).unwrap();
     world.drive();
     assert_eq!(counts(&world, &[3]), [4]);
-    // A rebalance that counts somebody who is not there is refused.
+    // A rebalance that includes a departed consumer is refused.
     let key = world.key("g", "t");
     let stale = Rebalance {
         from_epoch: world.group("t").epoch,
@@ -193,7 +193,7 @@ fn rule_06_the_old_owner_is_fenced_before_the_new_one_learns() {
     world.drive();
     let (vgroup, token) = world.group("t").owned_by(ConsumerId(2)).next().unwrap();
     assert!(world.accepts(vgroup, &key, ConsumerId(2), token));
-    // What stays keeps its token: its consumer is not disturbed.
+    // A vgroup that does not move keeps its token, so its consumer is not interrupted.
     let kept = world.group("t").owned_by(ConsumerId(1)).next().unwrap();
     assert!(before.contains(&kept));
     assert!(world.accepts(kept.0, &key, ConsumerId(1), kept.1));
@@ -207,12 +207,12 @@ fn rule_06_a_consumer_that_gets_a_vgroup_back_has_a_new_token() {
     world.drive();
     assert!(
         !world.accepts(first.0, &world.key("g", "t"), ConsumerId(1), first.1),
-        "the pool has a fence too"
+        "a vgroup without an owner is fenced too"
     );
     world.subscribe(1, &["t"]).unwrap();
     world.drive();
     let again = world.group("t").owned_by(ConsumerId(1)).next().unwrap();
-    assert!(again.1 > first.1, "a commit of the first time that was under way is refused");
+    assert!(again.1 > first.1, "a late commit with the first token is refused");
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn rule_26_subscribing_does_not_conflict_with_ddl() {
     world.plan();
     world.switch(&world.key("g", "t")).unwrap();
     assert_eq!(counts(&world, &[1]), [2]);
-    // Statements on one database do conflict, with a code that says: try again.
+    // Statements on one database do conflict, with a retryable code.
     let refused = world.run(create).unwrap_err();
     assert_eq!(refused.code(), Code::Conflict);
     assert!(refused.may_retry());
@@ -362,7 +362,7 @@ fn rule_27_position_and_end_are_one_pair_and_rows_are_summed_on_owner_change() {
     world.drive();
     report(&mut world, 2, vgroup, 115, 120, 5);
     assert_eq!(progress(&world).rows, 75);
-    // A former owner's late report is nobody's.
+    // A former owner's late report is ignored.
     let late = PlaceReport {
         topic: key.topic,
         vgroup,
@@ -399,7 +399,7 @@ fn a_commit_counts_as_read_until_the_next_report() {
     }
     report(&mut world, 1, vgroup, 7, 110, 70);
     let sought = Place { offset: ReportedOffset::Log(7), end: 110 };
-    assert_eq!(place(&world), Some(sought), "it sought back, and says so");
+    assert_eq!(place(&world), Some(sought), "a report after a seek may move back");
 }
 
 #[test]
@@ -459,7 +459,7 @@ fn expires_without_polls_though_heartbeats_go_on() {
     world.tick_with(&[2]);
     assert_eq!(counts(&world, &[2]), [4]);
     assert_eq!(code(world.heartbeat(1, true)), Some(Code::ConsumerNotExist), "told at its next poll");
-    // What the healthy one had is not disturbed.
+    // The healthy consumer keeps its vgroups and tokens.
     let now: Vec<_> = world.group("t").owned_by(ConsumerId(2)).collect();
     assert!(kept.iter().all(|k| now.contains(k)));
 }
@@ -474,7 +474,7 @@ fn timeouts_scale_with_the_tick_interval() {
     assert!(world.state.consumer(ConsumerId(1)).is_err(), "2 x 6 s");
 }
 
-/// A steady consumer, and others that come and are killed; after two session timeouts nothing happens any more.
+/// One consumer stays while others join and are killed. After two session timeouts the group is stable.
 #[test]
 fn c002_nothing_is_rebalanced_while_membership_is_unchanged() {
     let mut world = joined(4, &[1]);
@@ -520,7 +520,7 @@ fn c010_a_join_completes_after_a_crash_at_any_point() {
     }
 }
 
-/// Dead members vanish by themselves; the first drop removes the group, the second is an error.
+/// Dead members expire. The first drop removes the group, and the second fails.
 #[test]
 fn c039_a_group_is_dropped_once() {
     let mut world = joined(4, &[1, 2, 3]);
@@ -579,7 +579,7 @@ fn drop_topic_while_members_leave_says_in_use_then_rebalancing() {
     world.drop_topic("t", false).unwrap();
 }
 
-/// A user `u` without rights.
+/// Creates a user `u` without privileges.
 fn make_user(world: &mut World) {
     let (name, hash) = ("u".into(), "h".into());
     let user = Command::CreateUser { by: "root".into(), name, hash, sysinfo: true, createdb: false };
@@ -628,7 +628,7 @@ fn vgroups_move_to_members_with_the_privilege() {
     assert_eq!(counts(&world, &[1, 2, 3]), [4, 0, 0]);
     let key = world.key("g", "t");
     assert_eq!(world.state.group(&key).unwrap().members.len(), 3, "they stay members");
-    // Nobody else: what they have waits for the right to come back, with their positions.
+    // If no member has the privilege, the members keep vgroups and positions until it is granted again.
     world.subscribe(1, &[]).unwrap();
     world.drive();
     assert_eq!(counts(&world, &[2, 3]), [2, 2]);

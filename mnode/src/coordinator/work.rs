@@ -1,4 +1,4 @@
-//! What the leader has to do on shards, one job each, and which job waits for which.
+//! The jobs that the leader runs on vgroups, and the dependencies between them.
 
 use model::{ConsumerId, Epoch, TopicId, VgroupId};
 
@@ -6,25 +6,25 @@ use super::Coordinator;
 use crate::state::{Group, GroupKey, IntentKind, MnodeState, Owner};
 use crate::vnode_control::{OwnerChange, TopicDdl};
 
-/// Something that is done by one job at a time.
+/// A unit of work. Only one job runs it at a time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
-    /// A statement is to be carried out by the shards.
+    /// Apply a statement on the vgroups.
     Intent {
-        /// Its number.
+        /// The intent's id.
         id: u64,
         /// The topic whose groups it removes.
         removes: Option<TopicId>,
     },
-    /// The shards are to be told a group's new owners.
+    /// Send a group's new owners to the vgroups.
     Switch(GroupKey),
-    /// A vnode has lost or missed a group's owner, and is to be told again.
+    /// Send a group's owner again to a vnode that has lost or missed it.
     RestoreOwner(GroupKey, VgroupId),
 }
 
 impl Work {
-    /// Whether it has to wait for another job: a shard that is told an owner after it has dropped the group would keep
-    /// the group for ever.
+    /// Whether this must wait for `other`. A vgroup that received an owner after dropping the group would keep the
+    /// group for ever.
     #[must_use]
     pub fn waits_for(&self, other: &Self) -> bool {
         match (self, other) {
@@ -45,7 +45,7 @@ fn removes(kind: &IntentKind) -> Option<TopicId> {
 }
 
 impl Coordinator {
-    /// What the state says is under way, statements first.
+    /// The pending work according to the state, statements first.
     #[must_use]
     pub fn work(&self, state: &MnodeState) -> Vec<Work> {
         let switches = state.groups().filter(|(key, _)| self.may_switch(state, key));
@@ -56,8 +56,8 @@ impl Coordinator {
         intents.chain(switches).chain(restores).collect()
     }
 
-    /// A vnode has refused a consumer's epoch. Returns whether that consumer is the owner in force, in which case the vnode
-    /// is told again: it was rebuilt empty, or its WAL was repaired.
+    /// Call when a vnode has rejected a consumer's epoch. Returns whether that consumer is the current owner, in which
+    /// case the owner is sent again: the vnode was rebuilt empty, or its WAL was repaired.
     #[must_use]
     pub fn fenced(
         &mut self,
@@ -75,7 +75,7 @@ impl Coordinator {
         state.group(&key).is_some_and(is_owner) && self.missed_owners.insert((key, vgroup))
     }
 
-    /// Begins a [`Work::RestoreOwner`]. Returns the owner in force, if there still is one.
+    /// Begins a [`Work::RestoreOwner`]. Returns the current owner, if there still is one.
     pub fn take_missed_owner(
         &mut self,
         state: &MnodeState,
@@ -100,7 +100,7 @@ mod tests {
     use crate::spec::DropGroupSpec;
     use crate::state::Command;
 
-    /// A shard forgets a group by its name. Were it told the new group's owner before, nobody could read that vgroup.
+    /// A vgroup drops a group by name. If it received the new group's owner first, the drop would leave it unreadable.
     #[test]
     fn a_recreated_group_waits_for_the_drop_of_the_old_one() {
         let mut world = World::new(2);

@@ -1,4 +1,4 @@
-//! State, coordinator and shards in one place on virtual time, driven by hand: what the async shell does, without it.
+//! A test harness with the state, the coordinator and fake vgroups on virtual time. It replaces the async driver.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::vnode_control::OwnerChange;
 
 pub(crate) const TICK_NS: i64 = 2_000_000_000;
 
-/// What a shard holds of a group: who may poll and commit, with which token.
+/// The fencing token and owner that each vgroup has stored for each topic and group.
 pub(super) type Fence = BTreeMap<(VgroupId, TopicId, String), (Epoch, Option<ConsumerId>)>;
 
 #[derive(Debug, Default)]
@@ -23,19 +23,19 @@ pub(super) struct World {
     pub(super) coordinator: Coordinator,
     pub(super) now_ns: i64,
     pub(super) fence: Fence,
-    /// Every owner ever told to a shard, by token: a token has one owner for ever.
+    /// Every owner that was sent to a vgroup, by token. A token must never have a second owner.
     owners_by_epoch: BTreeMap<(VgroupId, TopicId, String, Epoch), Option<ConsumerId>>,
-    /// Shards that refuse everything.
+    /// Vgroups that fail every request.
     pub(super) broken: BTreeSet<VgroupId>,
-    /// Shards that serve and take no record.
+    /// Vgroups that serve reads but accept no record.
     pub(super) full: BTreeSet<VgroupId>,
-    /// Shards that say they serve, and do not answer.
+    /// Vgroups that pass probes but do not answer requests.
     pub(super) silent: BTreeSet<VgroupId>,
-    /// Owner records left before the next one is lost: a crash in the middle of a switch.
+    /// How many Owner records succeed before a simulated crash in the middle of a switch.
     pub(super) owner_budget: Option<u32>,
-    /// How often shards were told an owner.
+    /// The number of owners that vgroups have accepted.
     pub(super) owner_calls: u32,
-    /// How often full and silent shards were offered one.
+    /// The number of owners that were sent to full and silent vgroups.
     pub(super) refusals: u32,
     version: u64,
 }
@@ -51,7 +51,7 @@ impl World {
     }
 
     pub(super) fn run(&mut self, command: Command) -> Result<Vec<Event>> {
-        // Through the bytes of the log, as in life.
+        // Encode and decode the command, as the real log does.
         let command = Command::decode(&command.encode()).unwrap();
         self.state.check(&command)?;
         self.version += 1;
@@ -126,7 +126,7 @@ impl World {
         }
     }
 
-    /// Subscribe of a consumer of group `g`.
+    /// Subscribes a consumer of group `g`.
     pub(super) fn subscribe(&mut self, id: u64, topics: &[&str]) -> Result<()> {
         self.subscribe_as(Self::spec(id, "g"), topics)
     }
@@ -154,7 +154,7 @@ impl World {
         self.group(topic).owned_by(ConsumerId(id)).count()
     }
 
-    /// What a shard does with an Owner record.
+    /// Applies an Owner record on a fake vgroup.
     pub(super) fn set_owner(&mut self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
         if self.broken.contains(&vgroup) {
             return Err(Error::of(Code::InvalidVgroup));
@@ -180,7 +180,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether a shard would serve this consumer with this token.
+    /// Whether a vgroup would serve this consumer with this token.
     pub(super) fn accepts(
         &self,
         vgroup: VgroupId,
@@ -192,7 +192,7 @@ impl World {
         current == Some(&(token, Some(consumer)))
     }
 
-    /// Tells the shards a pending assignment and puts it in force, if they all take it.
+    /// Sends a pending assignment to the vgroups, and activates it if all of them accept.
     pub(super) fn switch(&mut self, key: &GroupKey) -> Result<()> {
         let mut failed = None;
         for (vgroup, change) in self.state.owner_changes(key) {
@@ -217,7 +217,7 @@ impl World {
         Ok(())
     }
 
-    /// Whoever is told that it owns a vgroup can use it, and so nobody else can.
+    /// Asserts that each vgroup accepts its settled owner, and therefore no other consumer.
     pub(super) fn check_fences(&self, key: &GroupKey) {
         let Some(group) = self.state.group(key) else { return };
         assert!(group.pending.is_none());
@@ -238,7 +238,7 @@ impl World {
         }
     }
 
-    /// Everything that is due, to its end.
+    /// Runs all due work to completion.
     pub(super) fn drive(&mut self) {
         for _ in 0..100 {
             self.finish_intents();
@@ -251,7 +251,7 @@ impl World {
             let pending: Vec<_> =
                 pending.into_iter().filter(|key| self.coordinator.may_switch(&self.state, key)).collect();
             if pending.is_empty() {
-                // All wait for consumers to release what they lose.
+                // Every switch is waiting for consumers to release their vgroups.
                 return;
             }
             for key in pending {
@@ -260,10 +260,10 @@ impl World {
                 }
             }
         }
-        panic!("does not come to rest");
+        panic!("the coordinator does not converge");
     }
 
-    /// Asks the shards whose time has come whether they serve.
+    /// Probes the vgroups that are due.
     fn probe_due(&mut self) {
         for vgroup in self.coordinator.probes() {
             let broken = self.broken.contains(&vgroup);
@@ -272,7 +272,7 @@ impl World {
         }
     }
 
-    /// One check with what follows from it.
+    /// Runs one tick and the work that it causes.
     pub(super) fn tick(&mut self) {
         self.now_ns += TICK_NS;
         for command in self.coordinator.tick(&self.state) {
@@ -281,7 +281,7 @@ impl World {
         self.drive();
     }
 
-    /// A tick in which these consumers live and poll.
+    /// A tick before which these consumers send a heartbeat and poll.
     pub(super) fn tick_with(&mut self, alive: &[u64]) {
         for id in alive {
             self.heartbeat(*id, true).unwrap();
@@ -289,7 +289,7 @@ impl World {
         self.tick();
     }
 
-    /// The server's end and a new start from its snapshot: what only the leader knew is gone.
+    /// Restarts from a snapshot, which loses the coordinator's state.
     pub(super) fn restart(&mut self) {
         let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state: self.state.clone() };
         let bytes = snapshot.encode();

@@ -121,7 +121,7 @@ impl Notices {
         self.wake.notify_one();
     }
 
-    /// A shard answered, or did not: whoever may have it in their assignment looks again where that says something new, and
+    /// A vgroup answered, or did not: whoever may have it in their assignment looks again where that says something new, and
     /// groups that may have it, or must do without, are planned anew.
     pub(super) fn update_availability(&self, take_in: impl FnOnce(&mut Coordinator) -> bool) {
         let is_news = take_in(&mut self.coordinator.lock());

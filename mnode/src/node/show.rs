@@ -64,7 +64,7 @@ pub struct ConsumerRow {
 pub struct SubscriptionRow {
     /// `topic_name`
     pub topic: String,
-    /// Its id, by which the shard knows committed offset, lag and skipped versions.
+    /// Its id, by which the vgroup knows committed offset, lag and skipped versions.
     pub topic_id: TopicId,
     /// `consumer_group`
     pub group: String,

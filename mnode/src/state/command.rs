@@ -70,7 +70,7 @@ pub enum Command {
     DropTopic { by: String, spec: DropTopicSpec },
     /// DROP CONSUMER GROUP
     DropGroup { by: String, spec: DropGroupSpec },
-    /// Every shard has applied the intent.
+    /// Every vgroup has applied the intent.
     FinishIntent { id: u64 },
     /// The intent cannot be carried out: what it did so far is to be taken back. CREATE only.
     UndoIntent { id: u64 },
@@ -81,9 +81,9 @@ pub enum Command {
     Expire { consumers: BTreeMap<ConsumerId, u64> },
     /// These hold nothing any more and are deleted.
     Delete { consumers: BTreeSet<ConsumerId> },
-    /// Fixes the next assignment of a group. Its members learn it with `Activate`, after the shards did.
+    /// Fixes the next assignment of a group. Its members learn it with `Activate`, after the vgroups did.
     Rebalance(Rebalance),
-    /// The shards hold the pending assignment's owners: it is the assignment now.
+    /// The vgroups hold the pending assignment's owners: it is the assignment now.
     Activate {
         key: GroupKey,
         /// Of the pending assignment.
@@ -91,7 +91,7 @@ pub enum Command {
         /// What was reported of the moved vgroups while they had their last owner.
         settled: BTreeMap<VgroupId, Settled>,
     },
-    /// A command that replication brought: what it makes shards write is marked so. Of meaning for super tables.
+    /// A command that replication brought: what it makes vgroups write is marked so. Of meaning for super tables.
     Replicated(Box<Command>),
     /// A change of dnodes or placement.
     Cluster(ClusterCommand),
@@ -114,7 +114,7 @@ pub enum Command {
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,
-/// whose rebalance might choose otherwise than the Owner records that the shards hold.
+/// whose rebalance might choose otherwise than the Owner records that the vgroups hold.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rebalance {
     /// Whose.

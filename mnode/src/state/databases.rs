@@ -130,13 +130,13 @@ impl MnodeState {
         self.privileges(by).require_owner(&database.creator)?;
         self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), Error::of(Code::TopicMustDrop))?;
         self.check_database_has_no_stream(by, name)?;
-        // A CREATE that is going well is waited for. Anything else may hang on a damaged shard for ever, and dropping
+        // A CREATE that is going well is waited for. Anything else may hang on a damaged vgroup for ever, and dropping
         // the database is the way out of that.
         let going_well = |i: &Intent| i.database == database.info.id && i.can_undo() && !i.undo;
         if self.intents.values().any(going_well) { Err(Error::of(Code::Conflict)) } else { Ok(()) }
     }
 
-    /// The database is out of sight at once: nothing is written to it while its shards go.
+    /// The database is out of sight at once: nothing is written to it while its vgroups go.
     pub(super) fn apply_drop_database(&mut self, by: &str, name: &str, time_ns: i64) -> Vec<Event> {
         let Ok(database) = self.privileges(by).database(name).cloned() else { return vec![Event::Unchanged] };
         let info = database.info.clone();

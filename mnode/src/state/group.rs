@@ -25,7 +25,7 @@ pub struct Owner {
     pub consumer: Option<ConsumerId>,
     /// Epoch of the rebalance that gave it: the consumer's fencing token for this vgroup. Stays while it keeps it.
     pub epoch: Epoch,
-    /// Whether the shard is known to hold just this. Not after it could not be reached in the middle of a switch.
+    /// Whether the vgroup is known to hold just this. Not after it could not be reached in the middle of a switch.
     pub settled: bool,
 }
 
@@ -66,7 +66,7 @@ pub struct Settled {
     pub place: Option<Place>,
 }
 
-/// An assignment that is fixed and not in force: the shards are being told.
+/// An assignment that is fixed and not in force: the vgroups are being told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pending {
     /// Its epoch.
@@ -75,7 +75,7 @@ pub struct Pending {
     pub members: BTreeSet<ConsumerId>,
     /// Owners after it, of every vgroup that can be reached.
     pub next: Assignment,
-    /// Vgroups whose shard has to be told: the owner changes, or an earlier switch may have reached it.
+    /// Vgroups that have to be told: the owner changes, or an earlier switch may have reached it.
     pub moved: BTreeSet<VgroupId>,
 }
 

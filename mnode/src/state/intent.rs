@@ -1,4 +1,4 @@
-//! Statements that several shards must carry out: logged before the first shard hears of it, finished when the last
+//! Statements that several vgroups must carry out: logged before the first vgroup hears of it, finished when the last
 //! one has applied it, and found again after a crash in between.
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct Intent {
     pub create_time_ns: i64,
 }
 
-/// What every shard of the database has to do.
+/// What every vgroup of the database has to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum IntentKind {
     /// CREATE DATABASE. Not in the catalogue before it is finished.
@@ -52,7 +52,7 @@ pub enum IntentKind {
         /// Which.
         key: GroupKey,
     },
-    /// The same as `Stable`, brought by replication: the shards mark their records so.
+    /// The same as `Stable`, brought by replication: the vgroups mark their records so.
     ReplicatedStable(StableDdl),
     /// SPLIT VGROUP. The children enter the catalog when it is finished.
     SplitVgroup {
@@ -150,7 +150,7 @@ impl MnodeState {
         self.intents.get(&id)
     }
 
-    /// The shards that an intent has to visit.
+    /// The vgroups that an intent has to visit.
     #[must_use]
     pub fn intent_vgroups(&self, intent: &Intent) -> Vec<VgroupId> {
         let listed = self.catalog.database_by_id(intent.database).map(|database| &database.info);

@@ -76,9 +76,9 @@ pub enum Event {
     Users,
     /// Settings changed.
     Settings,
-    /// A statement for the shards was logged, or turned to be taken back.
+    /// A statement for the vgroups was logged, or turned to be taken back.
     Intent(u64),
-    /// A statement for the shards came to its end.
+    /// A statement for the vgroups came to its end.
     IntentDone {
         /// Which.
         id: u64,
@@ -89,7 +89,7 @@ pub enum Event {
     Subscribed(ConsumerId),
     /// Look whether groups need a rebalance.
     Membership,
-    /// A group has a pending assignment to be told to the shards.
+    /// A group has a pending assignment to be told to the vgroups.
     Pending(GroupKey),
     /// These have a new assignment, or are about to lose a part of theirs.
     Assigned(BTreeSet<ConsumerId>),

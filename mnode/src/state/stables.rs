@@ -10,7 +10,7 @@ use crate::spec::{StableChange, StableSpec};
 use crate::vnode_control::StableDdl;
 
 const NAME_BYTES_MAX: usize = 192;
-/// Issuer part of the uids given out here; the shards use their vgroup's number.
+/// Issuer part of the uids given out here; the vnodes use their vgroup's number.
 const ISSUER: u32 = 0;
 
 impl MnodeState {

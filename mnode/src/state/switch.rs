@@ -1,4 +1,4 @@
-//! A hand-over of vgroups: fixed as pending, told to the shards, put in force.
+//! A hand-over of vgroups: fixed as pending, told to the vgroups, put in force.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,12 +63,12 @@ impl MnodeState {
         let moved = |(vgroup, owner): (&VgroupId, &Option<ConsumerId>)| {
             let held = group.owners.get(vgroup);
             let same = held.is_some_and(|h| h.settled && h.consumer == *owner);
-            // Nobody ever owned it and nobody will: its shard need not hear of the group.
+            // Nobody ever owned it and nobody will: the vgroup need not hear of the group.
             let never = held.is_none() && owner.is_none();
             ((!same && !never) || maybe_told.contains(vgroup)).then_some(*vgroup)
         };
         let moved = rebalance.next.owners.iter().filter_map(moved).collect();
-        // A shard that could not be reached may still have been told by the switch that this one replaces.
+        // A vgroup that could not be reached may still have been told by the switch that this one replaces.
         for vgroup in maybe_told.iter().filter(|v| !rebalance.next.owners.contains_key(v)) {
             let unknown = Owner { consumer: None, epoch: group.epoch, settled: false };
             group.owners.entry(*vgroup).or_insert(unknown).settled = false;
@@ -83,7 +83,7 @@ impl MnodeState {
         vec![Event::Pending(rebalance.key.clone()), Event::Assigned(losers)]
     }
 
-    /// What the shards have to be told before a pending assignment may be put in force.
+    /// What the vgroups have to be told before a pending assignment may be put in force.
     #[must_use]
     pub fn owner_changes(&self, key: &GroupKey) -> Vec<(VgroupId, OwnerChange)> {
         let Some(pending) = self.groups.get(key).and_then(|g| g.pending.as_ref()) else { return Vec::new() };

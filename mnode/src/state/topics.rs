@@ -151,7 +151,7 @@ impl MnodeState {
         self.check_free(topic.database)
     }
 
-    /// Topic, groups and (with FORCE) consumers are out of sight at once; the shards' offsets follow.
+    /// Topic, groups and (with FORCE) consumers are out of sight at once; the vgroups' offsets follow.
     pub(super) fn apply_drop_topic(&mut self, by: &str, spec: &DropTopicSpec, time_ns: i64) -> Vec<Event> {
         let Ok(topic) = self.privileges(by).topic(&spec.name).cloned() else { return vec![Event::Unchanged] };
         let hint = "create the topic again and subscribe, or subscribe to other topics";
