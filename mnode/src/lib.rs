@@ -1,19 +1,22 @@
 //! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices, users, dnodes), where
 //! each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
 //!
-//! Three layers, each knowing only the ones before it:
+//! It parses no SQL (callers pass specs), reads no rows and serves no socket. Committed offsets belong to the vnodes.
+//! `docs/decisions/0006-fencing-epoch.md` describes how the hand-over of a vgroup is fenced.
 //!
-//! 1. [`MnodeState`], the replicated state: a [`Command`] is checked, agreed upon by the log and applied; the same log
-//!    gives the same state. [`rebalance()`] is the pure function behind every [`Assignment`].
-//! 2. [`Coordinator`], what only the leader knows: heartbeats and polls counted in ticks, progress reports, who has
-//!    released what a hand-over takes from it, vnodes out of reach. It decides by returning commands. Beside it, the
-//!    registry of [`Executors`] places the integrations.
-//! 3. [`Mnode`], the async shell: a Raft group, a driver task, waiting and waking. It reaches the vnodes through the
-//!    trait [`VnodeControl`].
+//! # Layers
 //!
-//! What this crate is not for: it parses no SQL (callers hand in specs), reads no rows, serves no socket, and keeps no
-//! committed offset, which belong to the vnodes' logs. How a hand-over of a vgroup is fenced is told in
-//! `docs/decisions/0006-fencing-epoch.md`.
+//! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
+//!
+//! 1. `node`: [`Mnode`], the async shell with the Raft group and the driver task.
+//! 2. `coordinator`, `registry`: the leader's volatile state. The [`Coordinator`] tracks heartbeats, polls, progress,
+//!    hand-overs and offline vgroups, and returns its decisions as commands. The registry of [`Executors`] places the
+//!    integrations.
+//! 3. `state`: [`MnodeState`], the replicated state. A [`Command`] is checked, committed and applied, and the same log
+//!    always gives the same state.
+//! 4. `rebalance`: [`rebalance()`], the pure function that computes every [`Assignment`].
+//! 5. `vnode_control`, `spec`: the trait [`VnodeControl`], through which the mnode calls vnodes; the arguments of
+//!    statements.
 
 mod coordinator;
 mod node;
@@ -47,3 +50,11 @@ pub use state::{
     TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

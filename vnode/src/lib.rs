@@ -8,19 +8,19 @@
 //!
 //! # Layers
 //!
-//! Lowest first. A module imports only modules in earlier rows; a test reads this table and checks that.
+//! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! | Modules | Purpose |
-//! |---|---|
-//! | `arrays`, `block`, `blocking`, `flush_trigger`, `status` | Basic types and helpers |
-//! | [`record`], [`store`] | WAL record bodies; memtables and data files |
-//! | [`state`], `options` | The deterministic state machine; options for opening a vnode |
-//! | [`propose`] | Validates requests and appends them to the WAL |
-//! | `replica` | The Raft group, state and proposer of a running vnode |
-//! | `checkpoint`, [`subscribe`], [`changes`] | Persists, exports, forks and restores the state; reads the WAL for consumers and for streams |
-//! | `background` | Flush, retention, compaction and cache loading tasks |
-//! | `scan` | Plans scans for queries |
-//! | `vnode`, `verify`, `sim`, `wire` | [`Vnode`]; offline checks; the synchronous vnode for simulation; messages between dnodes |
+//! 1. `sim`, `verify`, `wire`, `vnode`: the synchronous vnode for simulations, which release builds leave out; offline
+//!    checks; messages between dnodes; [`Vnode`].
+//! 2. `scan`: plans scans for queries.
+//! 3. `background`: flush, retention, compaction and cache loading tasks.
+//! 4. [`subscribe`], [`changes`], `checkpoint`: read the WAL for consumers and for streams; persist, export, fork and
+//!    restore the state.
+//! 5. `replica`: the Raft group, state and proposer of a running vnode.
+//! 6. [`propose`]: validates requests and appends them to the WAL.
+//! 7. [`state`], `options`: the deterministic state machine; options for opening a vnode.
+//! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
+//! 9. `arrays`, `block`, `blocking`, `flush_trigger`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;

@@ -7,22 +7,19 @@
 //!
 //! # Layers
 //!
-//! Lowest first. A module imports only modules in earlier rows; a test reads this table and checks that.
+//! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! | Modules | Purpose |
-//! |---|---|
-//! | `budget`, `foreground` | Memory accounting; tracking of running writes and scans |
-//! | `rows`, `manifest` | Row sets, keys and batches; the list of data files |
-//! | `deletions` | Tombstones and dropped tables |
-//! | `memtable`, `format` | Rows in memory; the layout of a data file |
-//! | `cache` | The decoded-page cache and the last cache |
-//! | `file` | Reading, writing and verifying data files |
-//! | `scan` | Merging memtables and files into a stream |
-//! | `flush` | Writing merged rows to files |
-//! | `compaction` | Picking, scheduling and merging files |
-//! | `memory` | The budget, page cache and scheduler that all vnodes share |
-//! | `mod` | [`Store`] |
-//! | `maintenance` | The methods of [`Store`] for background jobs |
+//! 1. `maintenance`: the methods of [`Store`] for background jobs.
+//! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
+//! 3. `compaction`: picking, scheduling and merging files.
+//! 4. `flush`: writing merged rows to files.
+//! 5. `scan`: merging memtables and files into a stream.
+//! 6. `file`: reading, writing and verifying data files.
+//! 7. `cache`: the decoded-page cache and the last cache.
+//! 8. `memtable`, `format`: rows in memory; the layout of a data file.
+//! 9. `deletions`: tombstones and dropped tables.
+//! 10. `rows`, `manifest`: row sets, keys and batches; the list of data files.
+//! 11. `budget`, `foreground`: memory accounting; tracking of running writes and scans.
 
 mod budget;
 mod cache;
