@@ -127,12 +127,15 @@ impl QueryStream {
     }
 
     /// All rows at once.
-    pub async fn collect(mut self) -> Result<Vec<RecordBatch>> {
-        let mut batches = Vec::new();
-        while let Some(batch) = self.next().await {
-            batches.push(batch?);
-        }
-        Ok(batches)
+    #[inline(never)]
+    pub fn collect(mut self) -> BoxFuture<'static, Result<Vec<RecordBatch>>> {
+        Box::pin(async move {
+            let mut batches = Vec::new();
+            while let Some(batch) = self.next().await {
+                batches.push(batch?);
+            }
+            Ok(batches)
+        })
     }
 }
 
@@ -252,38 +255,44 @@ impl Engine {
     }
 
     /// Plans and starts a query. Queries that differ only in child table or time range share a cached plan.
-    pub async fn answer(&self, request: QueryRequest) -> Result<QueryStream> {
-        let QueryRequest { query, relations, session } = &request;
-        let Some((key, parameters)) = PlanCacheKey::split(query, relations, session) else {
-            let plan = plan(query, relations, session)?;
-            tokio::task::yield_now().await;
-            return self.execute(&plan).await;
-        };
-        let prepared = match self.plans.get(&key) {
-            Some(prepared) => prepared,
-            None => {
-                let (plan, is_parameterized) = match plan(&key.query, &key.relations, session) {
-                    Ok(plan) => (plan, true),
-                    // Report errors against the query as it was written.
-                    Err(_) => (plan(query, relations, session)?, false),
-                };
+    #[inline(never)]
+    pub fn answer(&self, request: QueryRequest) -> BoxFuture<'_, Result<QueryStream>> {
+        Box::pin(async move {
+            let QueryRequest { query, relations, session } = &request;
+            let Some((key, parameters)) = PlanCacheKey::split(query, relations, session) else {
+                let plan = plan(query, relations, session)?;
                 tokio::task::yield_now().await;
-                let prepared = self.prepare(&plan).await?;
-                if is_parameterized && !plan.single_use {
-                    self.plans.insert(key, &prepared);
+                return self.execute(&plan).await;
+            };
+            let prepared = match self.plans.get(&key) {
+                Some(prepared) => prepared,
+                None => {
+                    let (plan, is_parameterized) = match plan(&key.query, &key.relations, session) {
+                        Ok(plan) => (plan, true),
+                        // Report errors against the query as it was written.
+                        Err(_) => (plan(query, relations, session)?, false),
+                    };
+                    tokio::task::yield_now().await;
+                    let prepared = self.prepare(&plan).await?;
+                    if is_parameterized && !plan.single_use {
+                        self.plans.insert(key, &prepared);
+                    }
+                    tokio::task::yield_now().await;
+                    prepared
                 }
-                tokio::task::yield_now().await;
-                prepared
-            }
-        };
-        self.start(&prepared.bind(&parameters, relations).map_err(from_datafusion)?)
+            };
+            self.start(&prepared.bind(&parameters, relations).map_err(from_datafusion)?)
+        })
     }
 
     /// Starts a query.
-    pub async fn execute(&self, plan: &Plan) -> Result<QueryStream> {
-        let prepared = self.prepare(plan).await?;
-        tokio::task::yield_now().await;
-        self.start(&prepared)
+    #[inline(never)]
+    pub fn execute<'a>(&'a self, plan: &'a Plan) -> BoxFuture<'a, Result<QueryStream>> {
+        Box::pin(async move {
+            let prepared = self.prepare(plan).await?;
+            tokio::task::yield_now().await;
+            self.start(&prepared)
+        })
     }
 
     fn start(&self, prepared: &Prepared) -> Result<QueryStream> {
@@ -296,24 +305,31 @@ impl Engine {
     }
 
     /// The plan as EXPLAIN shows it, a line an operator.
-    pub async fn explain(&self, plan: &Plan) -> Result<Vec<String>> {
-        let prepared = self.prepare(plan).await?;
-        let text = displayable(self.executable(&prepared, false)?.plan.as_ref()).indent(false).to_string();
-        Ok(hide_yields(&text))
+    #[inline(never)]
+    pub fn explain<'a>(&'a self, plan: &'a Plan) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            let prepared = self.prepare(plan).await?;
+            let text =
+                displayable(self.executable(&prepared, false)?.plan.as_ref()).indent(false).to_string();
+            Ok(hide_yields(&text))
+        })
     }
 
     /// Runs the query to its end and gives its plan with what each operator did, a line an operator.
-    pub async fn analyze(&self, plan: &Plan) -> Result<Vec<String>> {
-        let prepared = self.prepare(plan).await?;
-        let Executable { plan, context } = self.executable(&prepared, true)?;
-        let convert = error_converter(prepared.has_standard);
-        let mut stream = execute_stream(Arc::clone(&plan), context).map_err(convert)?;
-        while let Some(batch) = stream.next().await {
-            batch.map_err(convert)?;
-        }
-        let plan = with_task_metrics(plan).await.map_err(from_datafusion)?;
-        let text = DisplayableExecutionPlan::with_metrics(plan.as_ref()).indent(false).to_string();
-        Ok(hide_yields(&text))
+    #[inline(never)]
+    pub fn analyze<'a>(&'a self, plan: &'a Plan) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            let prepared = self.prepare(plan).await?;
+            let Executable { plan, context } = self.executable(&prepared, true)?;
+            let convert = error_converter(prepared.has_standard);
+            let mut stream = execute_stream(Arc::clone(&plan), context).map_err(convert)?;
+            while let Some(batch) = stream.next().await {
+                batch.map_err(convert)?;
+            }
+            let plan = with_task_metrics(plan).await.map_err(from_datafusion)?;
+            let text = DisplayableExecutionPlan::with_metrics(plan.as_ref()).indent(false).to_string();
+            Ok(hide_yields(&text))
+        })
     }
 }
 
