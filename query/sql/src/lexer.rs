@@ -9,6 +9,7 @@ use std::borrow::Cow;
 
 use model::SqlDialect;
 
+pub use model::unquote_name;
 pub use standard::with_dialect_quotes;
 pub(crate) use standard::{dialect_literal, dialect_string};
 
@@ -371,13 +372,6 @@ pub(crate) fn unescape_into(inner: &str, quote: char, text: &mut String) {
         rest = chars.as_str();
     }
     text.push_str(rest);
-}
-
-/// The name in a [`TokenKind::Quoted`] token.
-#[must_use]
-pub fn unquote_name(token: &str) -> String {
-    let inner = token.get(1..token.len().saturating_sub(1)).unwrap_or_default();
-    if token.starts_with('"') { inner.replace("\"\"", "\"") } else { inner.replace("``", "`") }
 }
 
 /// `sql` in lower case outside quotes and backticks, as error messages and default column names show it.

@@ -208,29 +208,16 @@ fn system_table(
 
 /// What a system table's Arrow column is declared as.
 fn declared_type(arrow: &Arrow) -> Result<Ty> {
-    Ok(Ty::plain(match arrow {
-        Arrow::Boolean => DataType::Bool,
-        Arrow::Int8 => DataType::TinyInt,
-        Arrow::Int16 => DataType::SmallInt,
-        Arrow::Int32 => DataType::Int,
-        Arrow::Int64 => DataType::BigInt,
-        Arrow::UInt8 => DataType::UTinyInt,
-        Arrow::UInt16 => DataType::USmallInt,
-        Arrow::UInt32 => DataType::UInt,
-        Arrow::UInt64 => DataType::UBigInt,
-        Arrow::Float32 => DataType::Float,
-        Arrow::Float64 => DataType::Double,
-        Arrow::Utf8 => DataType::Varchar(2048),
-        Arrow::Timestamp(unit, None) => {
-            let precision = match unit {
-                ArrowUnit::Microsecond => Precision::Us,
-                ArrowUnit::Nanosecond => Precision::Ns,
-                _ => Precision::Ms,
-            };
-            return Ok(Ty::of(DataType::Timestamp, precision));
-        }
-        other => return Err(Error::internal(format_args!("system table column of type {other}"))),
-    }))
+    let precision = match arrow {
+        Arrow::Timestamp(ArrowUnit::Microsecond, _) => Precision::Us,
+        Arrow::Timestamp(ArrowUnit::Nanosecond, _) => Precision::Ns,
+        _ => Precision::Ms,
+    };
+    // The column is read as it is, so a type that would need a cast does not fit.
+    let declared = DataType::from_arrow(arrow, 2048).map(|data_type| Ty::of(data_type, precision));
+    declared
+        .filter(|ty| ty.arrow() == *arrow)
+        .ok_or_else(|| Error::internal(format_args!("system table column of type {arrow}")))
 }
 
 /// The single empty row of a SELECT without FROM.

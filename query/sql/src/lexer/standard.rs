@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use model::SqlDialect;
+use model::{SqlDialect, quote_name};
 
 use super::{Lexer, TokenKind, unquote_name};
 
@@ -40,7 +40,7 @@ pub fn with_dialect_quotes(sql: &str, dialect: SqlDialect) -> Cow<'_, str> {
             TokenKind::Text => dialect_literal(source, dialect),
             // An unclosed string must stay unclosed.
             TokenKind::Illegal => dialect_string(source, dialect),
-            TokenKind::Quoted => Cow::Owned(format!("`{}`", unquote_name(source).replace('`', "``"))),
+            TokenKind::Quoted => Cow::Owned(quote_name(&unquote_name(source))),
             _ => continue,
         };
         respelled.extend([text(copied, token.start), &spelling]);

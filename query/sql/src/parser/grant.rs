@@ -31,7 +31,7 @@ const UNSUPPORTED: &[&[&str]] = &[
 /// A name as it has to be written.
 fn shown(name: &str) -> String {
     let plain = name.chars().all(|c| c == '_' || c.is_ascii_lowercase() || c.is_ascii_digit());
-    if plain { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
+    if plain { name.to_owned() } else { model::quote_name(name) }
 }
 
 impl Parser<'_> {
