@@ -51,18 +51,15 @@ fn a_view_answers_as_its_query_in_parentheses() {
         for definition in definitions {
             let mut s = store(&[&format!("CREATE VIEW w AS {definition}")]);
             s.distribute(layout);
-            let outcome = |sql: String| s.query(&sql).map(|found| rows(&found)).map_err(|error| error.code());
-            let mut answered = 0;
+            // Every definition has a timeline, so no query may fail.
+            let rows_of = |sql: String| {
+                rows(&s.query(&sql).unwrap_or_else(|error| panic!("{definition}: {sql}: {error}")))
+            };
             for sql in queries {
-                let of_view = outcome(sql.replace('@', "w"));
-                assert_eq!(
-                    of_view,
-                    outcome(sql.replace('@', &format!("({definition})"))),
-                    "{definition}: {sql}"
-                );
-                answered += usize::from(of_view.is_ok());
+                let of_subquery = rows_of(sql.replace('@', &format!("({definition})")));
+                assert!(!of_subquery.is_empty() || sql.contains("JOIN"), "{definition}: {sql}");
+                assert_eq!(rows_of(sql.replace('@', "w")), of_subquery, "{definition}: {sql}");
             }
-            assert!(answered >= 3, "{definition}");
         }
     }
 }
