@@ -1,8 +1,8 @@
-//! One vnode without a runtime, driven call by call: for simulations that join it to others on virtual time.
+//! A synchronous vnode, for simulations on virtual time. Only builds with debug assertions have it.
 //!
-//! What decides is the vnode's own: the proposer's checks, the records and their bytes, a log (over a disk in memory), the
-//! state machine, the reader of subscriptions. Modelled are the queue before the log and, instead of Raft, the moment at
-//! which a queued record is agreed upon: [`SimVnode::apply_next`].
+//! It uses the production code for validation, record encoding, the WAL, the state machine and subscription readers. It
+//! models only the queue before the WAL and, in place of Raft, the moment at which a queued record commits:
+//! [`SimVnode::apply_next`].
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,14 +25,14 @@ use crate::subscribe::{
     stored_position,
 };
 
-/// A queued record, to ask after.
+/// Identifies a queued record.
 pub type Ticket = u64;
 
 const DIR: &str = "vnode";
 /// As in a Raft group's log.
 const FIRST: Version = Version(1);
 
-/// The vnode.
+/// A vnode that its caller drives step by step.
 pub struct SimVnode {
     vgroup: VgroupId,
     database: Arc<DatabaseInfo>,
@@ -40,7 +40,7 @@ pub struct SimVnode {
     disks: SimDisks,
     wal: Wal,
     state: Arc<RwLock<VnodeState>>,
-    /// Compiled once for all vnodes of a simulation: they key it alike.
+    /// Shared by all vnodes of a simulation, which use the same topic ids.
     topics: Arc<TopicCache>,
     tracker: Arc<ReadTracker>,
     overlay: Overlay,
@@ -62,7 +62,7 @@ pub struct SimDisks {
 pub struct SimTopics(Arc<TopicCache>);
 
 impl SimVnode {
-    /// Without tables.
+    /// Creates a vnode without tables.
     ///
     /// # Errors
     /// None is known.
@@ -91,7 +91,7 @@ impl SimVnode {
         })
     }
 
-    /// What the log amounts to.
+    /// The applied state.
     pub fn state(&self) -> RwLockReadGuard<'_, VnodeState> {
         self.state.read()
     }
@@ -99,7 +99,7 @@ impl SimVnode {
     /// Queues rows.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// Invalid rows.
     pub fn write(&mut self, request: WriteRequest) -> Result<Ticket> {
         let context = self.context();
         let validated = write::validate(&self.state, &context, None, &request)?;
@@ -117,7 +117,7 @@ impl SimVnode {
         Ok(self.queue(checked, context.now_ns))
     }
 
-    /// Queues a commit; none where there is nothing to do.
+    /// Queues a commit. `None` if there is nothing to do.
     ///
     /// # Errors
     /// As [`Vnode::commit`](crate::Vnode::commit).
@@ -164,10 +164,10 @@ impl SimVnode {
         Ok(())
     }
 
-    /// Agrees on the oldest queued record and applies it.
+    /// Commits and applies the oldest queued record.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub fn apply_next(&mut self) -> Result<Option<Ticket>> {
         let Some((ticket, checked, time_ns)) = self.queue.pop_front() else { return Ok(None) };
         let Checked { kind, flags, body, schemas } = checked;
@@ -187,7 +187,7 @@ impl SimVnode {
     /// Fsyncs the log, as a [`Vnode`](crate::Vnode) does before it answers a control record.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub fn sync(&self) -> Result<()> {
         self.wal.sync().map(drop).map_err(Error::internal)
     }
@@ -196,7 +196,7 @@ impl SimVnode {
     /// continues with [`pad`](Self::pad) and [`restart`](Self::restart).
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub fn reopen_wal(&mut self) -> Result<Version> {
         self.wal = open_wal(&self.disks.wal, self.clock.now_ns())?;
         Ok(self.wal.next_version())
@@ -205,15 +205,15 @@ impl SimVnode {
     /// See [`Wal::pad`].
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub fn pad(&self) -> Result<()> {
         self.wal.pad(1, self.clock.now_ns()).map_err(Error::internal)
     }
 
-    /// Another leader: the state is made anew from the log, and what is queued is gone.
+    /// Simulates a leader change: rebuilds the state from the WAL, and discards the queued records.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub fn restart(&mut self) -> Result<()> {
         let mut state = empty(&self.database, &self.disks.data)?;
         let mut reader = self.wal.reader(FIRST);
@@ -259,7 +259,7 @@ impl SimVnode {
         Ok(stored_position(&self.state.read(), request).unwrap_or(here))
     }
 
-    /// With nothing else in flight before or after it.
+    /// Applies a record with nothing else in flight.
     fn exclusive(
         &mut self,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
@@ -318,7 +318,7 @@ impl fmt::Debug for SimVnode {
     }
 }
 
-/// One consumer's reading of one topic.
+/// One consumer's reader of one topic.
 #[derive(Debug)]
 pub struct SimReader {
     core: Core,
@@ -340,7 +340,7 @@ impl SimReader {
         self.core.position()
     }
 
-    /// Last version that was applied when this last looked: what it waits to be passed.
+    /// The last applied version at the time of the last read. The reader waits for a later one.
     #[must_use]
     pub const fn seen(&self) -> Version {
         self.core.seen()
