@@ -56,7 +56,7 @@ pub(super) struct Availability {
 impl Availability {
     pub(super) fn tick(&mut self) {
         for outage in self.outages.values_mut() {
-            outage.backoff_ticks = outage.backoff_ticks.map(|backoff_ticks| backoff_ticks.saturating_sub(1));
+            outage.backoff_ticks = outage.backoff_ticks.map(|ticks| ticks.saturating_sub(1));
             outage.is_retried_early = false;
         }
     }
@@ -114,11 +114,8 @@ impl super::Coordinator {
     pub fn record_applied(&mut self, vgroup: VgroupId) -> bool {
         let before = self.availability.reported_status(vgroup);
         if let Some(outage) = self.availability.outages.get_mut(&vgroup).filter(|outage| !outage.is_down) {
-            outage.backoff_ticks = if outage.is_retried_early {
-                outage.backoff_ticks.map(|backoff_ticks| backoff_ticks.min(1))
-            } else {
-                None
-            };
+            outage.backoff_ticks =
+                if outage.is_retried_early { outage.backoff_ticks.map(|ticks| ticks.min(1)) } else { None };
             outage.is_retried_early = true;
         }
         self.availability.reported_status(vgroup) != before

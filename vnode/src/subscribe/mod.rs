@@ -174,7 +174,7 @@ impl Subscription {
                 biased;
                 _ = self.closing.changed() => {}
                 () = deposed => {}
-                () = self.applied.skipped(self.core.seen()) => {}
+                () = self.applied.passed(self.core.seen()) => {}
             }
         })
     }
