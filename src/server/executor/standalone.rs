@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use client::{ConnectOptions, Connection, Consumer, ConsumerConfig};
+use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig};
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
 use grpc::{decode_body, encode_body};
@@ -58,7 +58,7 @@ pub(in crate::server) async fn run(config: &Config, secret: Option<ClusterSecret
     Ok(())
 }
 
-fn connect_options(config: &Config, secret: Option<ClusterSecret>) -> Result<ConnectOptions> {
+fn connect_options(config: &Config, secret: Option<ClusterSecret>) -> Result<ConnectionSettings> {
     let Some(secret) = secret.filter(|_| !config.join.value.is_empty()) else {
         return Err(Error::with(
             Code::InvalidConfig,
@@ -66,23 +66,18 @@ fn connect_options(config: &Config, secret: Option<ClusterSecret>) -> Result<Con
         )
         .hint("add --join HOST:PORT, and set TIDEMARK_CLUSTER_SECRET here and on the server"));
     };
-    let options = ConnectOptions {
-        host: config.join.value.join(","),
-        user: EXECUTOR_USER.to_owned(),
-        password: secret.executor_password(),
-        ..ConnectOptions::default()
-    };
-    Ok(match peer_ca(config) {
-        Some(file) => options.with_tls_ca(&file),
-        None => options,
-    })
+    let mut options = ConnectionSettings::new(config.join.value.join(","));
+    EXECUTOR_USER.clone_into(&mut options.user);
+    options.password = secret.executor_password();
+    options.tls_ca_file = peer_ca(config).map(Into::into);
+    Ok(options)
 }
 
 /// Waits for a server, so that the processes can start in any order.
-async fn connect(options: ConnectOptions) -> Result<Connection> {
+async fn connect(options: ConnectionSettings) -> Result<Connection> {
     let mut reported = String::new();
     loop {
-        match Connection::connect(options.clone()).await {
+        match Connection::open(options.clone()).await {
             Err(error) if error.code() == Code::AuthFailure => {
                 let text = format!("the server refused the executor's cluster secret: join={}", options.host);
                 return Err(Error::text(Code::AuthFailure, text)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Connection, ConsumerConfig};
+use client::{Connection, ConsumerSettings};
 use model::{Error, Result};
 
 use crate::args::{TopicKindArg, WriteMode, WriteOrder};
@@ -93,8 +93,8 @@ async fn read(
 ) -> Result<Vec<Duration>> {
     use std::sync::atomic::Ordering;
     let config =
-        ConsumerConfig::new("bench").with("auto.offset.reset", "earliest").map_err(Error::internal)?;
-    let consumer = connection.consumer(config)?;
+        ConsumerSettings::new("bench").with("auto.offset.reset", "earliest").map_err(Error::internal)?;
+    let consumer = connection.consumer_with(config)?;
     consumer.subscribe([DATABASE]).await?;
     let mut times = Vec::new();
     while counted.load(Ordering::Relaxed) < rows {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::ConsumerConfig;
+use client::ConsumerSettings;
 use model::{Error, Result};
 use parking_lot::Mutex;
 
@@ -25,8 +25,8 @@ pub(super) async fn run(target: &Target, rate: u64, seconds: u64, kind: TopicKin
     create_topic(&connection, kind).await?;
     let create = format!("CREATE TABLE {DATABASE}.d0 USING {DATABASE}.meters TAGS (0, 'here')");
     connection.sql(&create).await?.rows().await?;
-    let config = ConsumerConfig::new("bench").with("min.poll.rows", "1").map_err(Error::internal)?;
-    let consumer = target.connect().await?.consumer(config)?;
+    let config = ConsumerSettings::new("bench").with("min.poll.rows", "1").map_err(Error::internal)?;
+    let consumer = target.connect().await?.consumer_with(config)?;
     consumer.subscribe([DATABASE]).await?;
     // Resolves `latest`.
     consumer.poll(Duration::from_millis(200)).await?;

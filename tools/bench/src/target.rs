@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 use model::{Code, Error, Result};
 use tempfile::TempDir;
 use tool_common::child::ServerProcess;
@@ -21,13 +21,13 @@ const PINGS: usize = 2_000;
 
 /// A server, ours or somebody else's.
 pub(super) struct Target {
-    options: ConnectOptions,
+    options: ConnectionSettings,
     embedded: Option<(ServerProcess, TempDir)>,
 }
 
 impl Target {
     pub(super) async fn reach(args: &BenchArgs) -> Result<Self> {
-        let mut options = args.connect.options();
+        let mut options = args.connect.settings();
         let embedded = if args.embedded {
             let dir = tempfile::Builder::new().prefix("tidemark-bench-").tempdir();
             let dir = dir.map_err(|e| {
@@ -35,7 +35,7 @@ impl Target {
             })?;
             let server =
                 ServerProcess::start(&dir.path().join("data"), "127.0.0.1:0", &dir.path().join("log"))?;
-            options = ConnectOptions { host: server.address.clone(), ..ConnectOptions::default() };
+            options = ConnectionSettings::new(&server.address);
             Some((server, dir))
         } else {
             None

@@ -1,10 +1,11 @@
 //! The connection flags, and the sessions that a command ends when it exits.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use client::{ConnectOptions, Connection, Consumer, ConsumerConfig};
+use client::{Connection, ConnectionSettings, Consumer, ConsumerSettings};
 use model::Result;
 use parking_lot::Mutex;
 
@@ -39,26 +40,25 @@ pub struct ConnectArgs {
 }
 
 impl ConnectArgs {
-    /// The options that these make, with no current database and in UTC.
+    /// The settings for these flags, with no current database and in UTC.
     #[must_use]
-    pub fn options(&self) -> ConnectOptions {
-        let options = ConnectOptions {
-            host: self.host.clone(),
-            user: self.user.clone(),
-            password: self.password.clone(),
-            ..ConnectOptions::default()
-        };
-        self.tls.apply(with_token(options, self.token.as_deref()))
+    pub fn settings(&self) -> ConnectionSettings {
+        let mut settings = self.tls.settings(&self.host);
+        settings.user.clone_from(&self.user);
+        settings.password.clone_from(&self.password);
+        settings.token = self.token.as_deref().map(|token| token.trim().to_owned());
+        settings
     }
 
     /// Connects.
     ///
     /// # Errors
-    /// Those of [`Connection::connect`].
+    /// Those of [`Connection::open`].
     pub async fn connect(&self, database: &str, zone: &str) -> Result<Connection> {
-        let options =
-            ConnectOptions { database: database.to_owned(), zone: zone.to_owned(), ..self.options() };
-        open(options).await
+        let mut settings = self.settings();
+        database.clone_into(&mut settings.database);
+        zone.clone_into(&mut settings.zone);
+        open(settings).await
     }
 }
 
@@ -75,48 +75,40 @@ pub struct TlsArgs {
 }
 
 impl TlsArgs {
-    /// Adds these settings to `options`.
+    /// The default settings for `host`, with these TLS flags.
     #[must_use]
-    pub fn apply(&self, options: ConnectOptions) -> ConnectOptions {
-        match &self.tls_ca {
-            Some(file) => options.with_tls_ca(file),
-            None if self.tls => options.with_tls(),
-            None => options,
-        }
-    }
-}
-
-/// Adds the API token to `options`, if there is one.
-#[must_use]
-pub fn with_token(options: ConnectOptions, token: Option<&str>) -> ConnectOptions {
-    match token {
-        Some(token) => options.with_token(token.trim()),
-        None => options,
+    pub fn settings(&self, host: &str) -> ConnectionSettings {
+        let mut settings = ConnectionSettings::new(host);
+        settings.tls = self.tls;
+        settings.tls_ca_file = self.tls_ca.as_ref().map(PathBuf::from);
+        settings
     }
 }
 
 /// Opens a connection that lasts until [`log_out_all`].
-pub async fn open(options: ConnectOptions) -> Result<Connection> {
-    Connection::connect(options).await.inspect(|connection| OPENED.lock().push(connection.clone()))
+pub async fn open(settings: ConnectionSettings) -> Result<Connection> {
+    Connection::open(settings).await.inspect(|connection| OPENED.lock().push(connection.clone()))
 }
 
 /// Like [`open`], but reuses a connection with the same address and credentials, whatever its database, zone and
 /// SQL mode.
-pub async fn shared(options: &ConnectOptions) -> Result<Connection> {
-    let is_same = |other: &ConnectOptions| {
-        other.host == options.host && other.user == options.user && other.password == options.password
+pub async fn shared(settings: &ConnectionSettings) -> Result<Connection> {
+    let is_same = |other: &ConnectionSettings| {
+        (&other.host, other.tls, &other.tls_ca_file) == (&settings.host, settings.tls, &settings.tls_ca_file)
+            && (&other.user, &other.password, &other.token)
+                == (&settings.user, &settings.password, &settings.token)
     };
-    let found = OPENED.lock().iter().find(|connection| is_same(connection.options())).cloned();
+    let found = OPENED.lock().iter().find(|connection| is_same(connection.settings())).cloned();
     match found {
         Some(connection) => Ok(connection),
-        None => open(options.clone()).await,
+        None => open(settings.clone()).await,
     }
 }
 
 /// Creates a consumer on a [`shared`] connection.
-pub async fn consumer(config: ConsumerConfig) -> Result<Consumer> {
-    config.check()?;
-    shared(&config.connect).await?.consumer(config)
+pub async fn consumer(settings: ConsumerSettings) -> Result<Consumer> {
+    settings.check()?;
+    shared(&settings.connect).await?.consumer_with(settings)
 }
 
 /// Ends the sessions of all connections that [`open`] made.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 use model::{Error, Result};
 use tool_common::child::ServerProcess;
 
@@ -46,7 +46,7 @@ pub(super) async fn run(dir: &Path) -> Result<()> {
     demo.leaders().await?;
 
     demo.screen.step("Write 100 meters while a group of two consumers reads");
-    let hosts = &demo.connection.options().host;
+    let hosts = &demo.connection.settings().host;
     let consumer = |name| ConsumerProcess::start(name, hosts, "high_voltage", "billing", &demo.tally);
     let _consumers = [consumer("A")?, consumer("B")?];
     let stop = AtomicBool::new(false);
@@ -83,7 +83,7 @@ impl Demo {
             nodes.insert(dnode, node);
         }
         let host = nodes.values().map(|node| node.address.as_str()).collect::<Vec<_>>().join(",");
-        let connection = Connection::connect(ConnectOptions { host, ..ConnectOptions::default() }).await?;
+        let connection = Connection::open(ConnectionSettings::new(host)).await?;
         let demo = Self { screen, nodes, connection, tally: Arc::default() };
         let voters =
             "SELECT COUNT(*) FROM information_schema.ins_mnodes WHERE `role` IN ('leader', 'follower')";

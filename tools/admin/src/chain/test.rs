@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use client::{AutoOffsetReset, Connection, Consumer, ConsumerConfig};
+use client::{AutoOffsetReset, Connection, Consumer, ConsumerSettings};
 use executor::Settings;
 use executor::dry_run::DryRun;
 use model::integration::SecretJson;
@@ -161,9 +161,9 @@ impl<'a> Group<'a> {
     }
 
     fn consumer(&self) -> Result<Consumer> {
-        let mut config = ConsumerConfig::new(&self.name);
+        let mut config = ConsumerSettings::new(&self.name);
         (config.auto_offset_reset, config.enable_auto_commit) = (AutoOffsetReset::Earliest, false);
-        self.connection.consumer(config)
+        self.connection.consumer_with(config)
     }
 
     /// Another member would take a share of the rows.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{AutoOffsetReset, Connection, Consumer, ConsumerConfig};
+use client::{AutoOffsetReset, Connection, Consumer, ConsumerSettings};
 use model::Result;
 
 use super::retry::Retry;
@@ -69,13 +69,13 @@ impl Member<'_> {
 
     /// Joins the group, reads and leaves.
     async fn session(&self, retry: &mut Retry<'_>) -> Result<()> {
-        let mut config = ConsumerConfig::new(self.group.name);
+        let mut config = ConsumerSettings::new(self.group.name);
         config.client_id.clone_from(&self.name);
         config.auto_offset_reset = AutoOffsetReset::Earliest;
         config.auto_commit_interval_ms = COMMIT_INTERVAL_MS;
         // One WAL record at a time, so that the offsets of a slow member advance steadily.
         config.min_poll_rows = 1;
-        let consumer = self.connection.consumer(config)?;
+        let consumer = self.connection.consumer_with(config)?;
         let read = self.read(&consumer, retry).await;
         read.and(consumer.close().await)
     }

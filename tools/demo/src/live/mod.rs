@@ -12,7 +12,7 @@ mod signals;
 
 use std::path::Path;
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 use model::Result;
 use tool_common::Signals;
 
@@ -55,13 +55,13 @@ const fn servers_count(args: &DemoArgs) -> u32 {
 
 /// Returns only if the setup fails.
 async fn simulate(addresses: &Addresses, replicas: u32, screen: &Screen) -> Result<()> {
-    let options = ConnectOptions { host: addresses.grpc.clone(), ..ConnectOptions::default() };
-    let connection = Connection::connect(options).await?;
+    let options = ConnectionSettings::new(&addresses.grpc);
+    let connection = Connection::open(options).await?;
     let webhook = Webhook::start("voltage", check_reading).await?;
     schema::create_tables(&connection, replicas).await?;
     let devices = Devices::with_history(&connection).await?;
     schema::create_pipelines(&connection, &webhook.url).await?;
-    print_welcome(screen, addresses, connection.options());
+    print_welcome(screen, addresses, connection.settings());
     tokio::join!(
         devices.run(Fleet::Meters, screen),
         devices.run(Fleet::Boilers, screen),
@@ -82,7 +82,7 @@ fn check_reading(body: String) -> Response {
     }
 }
 
-fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectOptions) {
+fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSettings) {
     screen.print(
         "
    Data          100 meters in demo.meters and 4 boilers in plant.boilers, with an hour of history

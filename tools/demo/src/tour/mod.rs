@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use client::{ConnectOptions, Connection, ConsumerConfig};
+use client::{Connection, ConnectionSettings, ConsumerSettings};
 use model::{Error, Result};
 use tool_common::child::ServerProcess;
 
@@ -61,8 +61,8 @@ impl<'a> Story<'a> {
             dir.display(),
             server.address
         ));
-        let options = ConnectOptions { host: server.address.clone(), ..ConnectOptions::default() };
-        let connection = Connection::connect(options).await?;
+        let options = ConnectionSettings::new(&server.address);
+        let connection = Connection::open(options).await?;
         Ok(Self { dir, screen, server, connection, tally: Arc::default(), consumers: Vec::new() })
     }
 
@@ -226,9 +226,10 @@ impl<'a> Story<'a> {
             ticks.tick().await;
             self.sql(&format!("INSERT INTO demo.tape VALUES (now, {n})")).await?;
         }
-        let config = ConsumerConfig::new("viewer").with("enable.replay", "true").map_err(Error::internal)?;
+        let config =
+            ConsumerSettings::new("viewer").with("enable.replay", "true").map_err(Error::internal)?;
         let config = config.with("auto.offset.reset", "earliest").map_err(Error::internal)?;
-        let consumer = self.connection.consumer(config)?;
+        let consumer = self.connection.consumer_with(config)?;
         consumer.subscribe(["tape"]).await?;
         let mut arrivals = Vec::new();
         let mut written = Vec::new();

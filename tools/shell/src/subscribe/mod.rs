@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message, MessageKind};
+use client::{AutoOffsetReset, Consumer, ConsumerSettings, Message, MessageKind};
 use model::{Code, Error, Result, Zone, quote_text};
 use tool_common::connect::{self, ConnectArgs};
 use tool_common::{
@@ -151,9 +151,9 @@ fn parse_parameter(text: &str) -> Result<(String, String), String> {
 }
 
 impl SubscribeArgs {
-    fn config(&self) -> Result<ConsumerConfig> {
-        let mut config = ConsumerConfig::new("");
-        config.connect = self.connect.options();
+    fn config(&self) -> Result<ConsumerSettings> {
+        let mut config = ConsumerSettings::new("");
+        config.connect = self.connect.settings();
         for (option, value) in [("TOPIC", &self.topic), ("-g (--group)", &self.group)] {
             if value.trim().is_empty() {
                 return Err(Error::text(Code::InvalidParameters, format!("{option} is empty"))
@@ -165,9 +165,7 @@ impl SubscribeArgs {
         let reads_history = self.snapshot || self.since.is_some();
         config.auto_offset_reset =
             self.from.unwrap_or(if reads_history { From::Earliest } else { From::Latest }).policy();
-        if self.snapshot {
-            config = config.with_snapshot();
-        }
+        config.snapshot = self.snapshot;
         config.enable_auto_commit = self.commit.unwrap_or(Commit::Auto) == Commit::Auto;
         config.enable_replay = self.replay;
         config.reconnect = !self.no_reconnect;
@@ -182,7 +180,7 @@ impl SubscribeArgs {
     }
 
     /// That no `--set` says something else than an option, and no two options contradict each other.
-    fn check(&self, config: &ConsumerConfig) -> Result<()> {
+    fn check(&self, config: &ConsumerSettings) -> Result<()> {
         let conflicts = [
             ("-g", "group.id", config.group != self.group),
             (
@@ -196,8 +194,8 @@ impl SubscribeArgs {
                 self.commit.is_some_and(|commit| (commit == Commit::Auto) != config.enable_auto_commit),
             ),
             ("--replay", "enable.replay", self.replay != config.enable_replay && self.replay),
-            ("--snapshot", SNAPSHOT_KEY, self.snapshot && !config.is_snapshot_enabled()),
-            ("--since", SNAPSHOT_KEY, self.since.is_some() && config.is_snapshot_enabled()),
+            ("--snapshot", SNAPSHOT_KEY, self.snapshot && !config.snapshot),
+            ("--since", SNAPSHOT_KEY, self.since.is_some() && config.snapshot),
         ];
         if let Some((option, key, _)) = conflicts.iter().find(|(_, _, conflict)| *conflict) {
             let text = format!("{option} conflicts with --set {key}");
@@ -259,7 +257,7 @@ pub(super) async fn run(args: SubscribeArgs) -> Result<ExitCode> {
 
 async fn consume(
     args: &SubscribeArgs,
-    config: ConsumerConfig,
+    config: ConsumerSettings,
     zone: Zone,
     out: &mut impl io::Write,
     signals: &mut Signals,
@@ -316,7 +314,7 @@ async fn hidden_events(args: &SubscribeArgs) -> Result<()> {
         "SELECT `meta` FROM information_schema.ins_topics WHERE topic_name = {}",
         quote_text(&args.topic)
     );
-    let connection = connect::shared(&args.connect.options()).await?;
+    let connection = connect::shared(&args.connect.settings()).await?;
     let rows = connection.sql_with_dialect(model::SqlDialect::Tdengine, &sql).await?.rows().await?;
     let meta: Option<String> = rows.iter().next().map(|row| row.get(0)).transpose()?;
     if meta.as_deref() == Some("only") {

@@ -35,7 +35,7 @@ impl Printed {
         wait: Duration,
     ) -> Result<Option<Message>> {
         match consumer.poll(wait).await {
-            Err(error) if error.code() == Code::ConsumerNotExist && consumer.config().reconnect => {
+            Err(error) if error.code() == Code::ConsumerNotExist && consumer.settings().reconnect => {
                 self.join_again(topic, consumer, error).await.map(|()| None)
             }
             polled => polled,
@@ -60,7 +60,7 @@ impl Printed {
         for (_, vgroup) in consumer.membership().vgroups {
             let committed = consumer.committed(topic, vgroup).await.ok();
             let Some(printed) = self.0.get(&vgroup) else {
-                if committed.is_none() && consumer.config().auto_offset_reset == AutoOffsetReset::Latest {
+                if committed.is_none() && consumer.settings().auto_offset_reset == AutoOffsetReset::Latest {
                     note(&format!(
                         "vgroup {vgroup} has no known position: rows written before rejoining may be skipped"
                     ));
@@ -79,7 +79,7 @@ impl Printed {
 
 /// Whether the consumer's group is still there. One that its last member has left is.
 async fn has_group(topic: &str, consumer: &Consumer) -> Result<bool> {
-    let config = consumer.config();
+    let config = consumer.settings();
     let sql = format!(
         "SELECT COUNT(*) FROM information_schema.ins_subscriptions WHERE topic_name = {} AND consumer_group = {}",
         quote_text(topic),

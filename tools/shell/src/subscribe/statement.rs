@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use clap::{Parser as _, ValueEnum as _};
-use client::{Consumer, ConsumerConfig, Message};
+use client::{Consumer, ConsumerSettings, Message};
 use model::{Error, Result, Zone};
 use tool_common::connect::{self, ConnectArgs};
 use tool_common::{Signals, note, output_failed, stdout_abandoned};
@@ -215,8 +215,8 @@ pub(crate) async fn run(
         Parsed::Command(words) => return run_command(&words, connect, zone, out, signals).await,
         Parsed::Run(wanted) => wanted,
     };
-    let mut config = ConsumerConfig::new("");
-    config.connect = connect.options();
+    let mut config = ConsumerSettings::new("");
+    config.connect = connect.settings();
     if let Err(error) = config.set("auto.offset.reset", &wanted.offset) {
         return Ok(fault(&format!("failed to set auto.offset.reset to '{}'", wanted.offset), &error.into()));
     }

@@ -20,7 +20,7 @@ pub(super) struct Target<'a> {
 impl<'a> Target<'a> {
     pub async fn connect(args: &'a ImportArgs) -> Result<Self> {
         Ok(Self {
-            connection: shared(&args.connect.options()).await?,
+            connection: shared(&args.connect.settings()).await?,
             into: &args.into,
             precision_flag: args.precision,
         })

@@ -17,9 +17,9 @@ mod statement;
 mod width;
 
 use clap::{Args, ValueEnum};
-use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig};
+use client::{AutoOffsetReset, Connection, ConnectionSettings, ConsumerSettings};
 use model::{Code, Error, Result, quote_name, quote_text};
-use tool_common::connect::{self, TlsArgs, with_token};
+use tool_common::connect::{self, TlsArgs};
 use tool_common::note;
 
 use copy::Copy;
@@ -106,33 +106,28 @@ pub struct ReplicateArgs {
 }
 
 impl ReplicateArgs {
-    fn source(&self) -> ConnectOptions {
-        let options = ConnectOptions {
-            host: self.from.clone(),
-            user: self.user.clone(),
-            password: self.password.clone(),
-            ..ConnectOptions::default()
-        };
-        self.tls.apply(with_token(options, self.token.as_deref()))
+    fn source(&self) -> ConnectionSettings {
+        let mut settings = self.tls.settings(&self.from);
+        settings.user.clone_from(&self.user);
+        settings.password.clone_from(&self.password);
+        settings.token = self.token.as_deref().map(|token| token.trim().to_owned());
+        settings
     }
 
-    fn target(&self) -> ConnectOptions {
-        let options = ConnectOptions {
-            host: self.to.clone(),
-            user: self.to_user.as_ref().unwrap_or(&self.user).clone(),
-            password: self.to_password.as_ref().unwrap_or(&self.password).clone(),
-            replicates: true,
-            ..ConnectOptions::default()
-        };
-        let options = with_token(options, self.to_token.as_deref());
-        match &self.to_tls_ca {
-            Some(file) => options.with_tls_ca(file),
-            None => self.tls.apply(options),
+    fn target(&self) -> ConnectionSettings {
+        let mut settings = self.tls.settings(&self.to);
+        if let Some(file) = &self.to_tls_ca {
+            settings.tls_ca_file = Some(file.into());
         }
+        settings.user.clone_from(self.to_user.as_ref().unwrap_or(&self.user));
+        settings.password.clone_from(self.to_password.as_ref().unwrap_or(&self.password));
+        settings.token = self.to_token.as_deref().map(|token| token.trim().to_owned());
+        settings.replicates = true;
+        settings
     }
 
-    fn consumer(&self) -> ConsumerConfig {
-        let mut config = ConsumerConfig::new(&self.group);
+    fn consumer(&self) -> ConsumerSettings {
+        let mut config = ConsumerSettings::new(&self.group);
         config.auto_offset_reset = match self.start {
             Start::Earliest => AutoOffsetReset::Earliest,
             Start::Latest => AutoOffsetReset::Latest,
@@ -172,7 +167,7 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
     }
     let origin = args.accept_loss.then(|| Origin { connection: from.clone(), database: database.clone() });
     let copy = Copy::open(to, into, origin).await?;
-    let consumer = from.consumer(args.consumer())?;
+    let consumer = from.consumer_with(args.consumer())?;
     let source = Source {
         connection: from,
         database,

@@ -66,7 +66,7 @@ impl Source {
 
     /// The remedy when the target cannot be completed.
     pub(super) fn rebuild_hint(&self, consumer: &Consumer) -> String {
-        let (group, topic) = (quote_name(&consumer.config().group), quote_name(&self.topic));
+        let (group, topic) = (quote_name(&consumer.settings().group), quote_name(&self.topic));
         format!(
             "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
         )
