@@ -1,5 +1,5 @@
-//! Commits that nobody waits for. One request of them is on its way at a time; what comes meanwhile goes together with the
-//! next one, and of a vgroup only the last, since an offset speaks for those before it.
+//! Asynchronous commits. One request is in flight at a time. Commits that arrive meanwhile are sent together in the
+//! next request, and only the latest of each vgroup, because an offset covers the earlier ones.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,42 +13,42 @@ use super::driver::Shared;
 use super::offsets::Commit;
 use super::state::Key;
 
-/// Commits that are yet to be sent, and who is told of them.
+/// Commits that are not sent yet, with their callbacks.
 #[derive(Debug, Default)]
 pub(super) struct Background(Mutex<Queue>);
 
 #[derive(Debug, Default)]
 struct Queue {
     is_sending: bool,
-    waiting: Vec<Asked>,
+    waiting: Vec<PendingCommits>,
 }
 
-/// What one call asked for.
+/// The commits of one call.
 #[derive(Debug)]
-struct Asked {
+struct PendingCommits {
     commits: Vec<Commit>,
-    told: Told,
+    callback: OnceCallback,
 }
 
-/// A callback that is called once, whatever becomes of who holds it.
-struct Told(Option<CommitCallback>);
+/// A callback that is called exactly once, even if its holder is dropped.
+struct OnceCallback(Option<CommitCallback>);
 
-impl std::fmt::Debug for Told {
+impl std::fmt::Debug for OnceCallback {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Told").field(&self.0.is_some()).finish()
+        f.debug_tuple("OnceCallback").field(&self.0.is_some()).finish()
     }
 }
 
-impl Told {
-    fn tell(mut self, done: Result<()>) {
+impl OnceCallback {
+    fn call(mut self, done: Result<()>) {
         if let Some(callback) = self.0.take() {
-            // One that panics takes nobody else's answer along.
+            // A panic must not keep the other callbacks from being called.
             let _ = catch_unwind(AssertUnwindSafe(|| callback(done)));
         }
     }
 }
 
-impl Drop for Told {
+impl Drop for OnceCallback {
     fn drop(&mut self) {
         if let Some(callback) = self.0.take() {
             callback(Err(Error::of(Code::ConsumerClosed)));
@@ -57,15 +57,15 @@ impl Drop for Told {
 }
 
 impl Background {
-    /// Takes commits in. Whether nobody is sending any: then somebody has to.
-    fn add(&self, asked: Asked) -> bool {
+    /// Queues commits. Returns true if no task is sending, and the caller has to start one.
+    fn add(&self, pending: PendingCommits) -> bool {
         let mut queue = self.0.lock();
-        queue.waiting.push(asked);
+        queue.waiting.push(pending);
         !std::mem::replace(&mut queue.is_sending, true)
     }
 
-    /// All that waits; `None`, and nobody is sending any more, where nothing does.
-    fn next(&self) -> Option<Vec<Asked>> {
+    /// Takes all queued commits. If there are none, returns `None` and records that no task is sending.
+    fn next(&self) -> Option<Vec<PendingCommits>> {
         let mut queue = self.0.lock();
         let waiting = std::mem::take(&mut queue.waiting);
         queue.is_sending = !waiting.is_empty();
@@ -74,36 +74,44 @@ impl Background {
 }
 
 impl Shared {
-    /// Sends commits soon. `callback` is told, once; without one a failure is logged.
-    pub(super) fn commit_soon(self: &Arc<Self>, commits: Vec<Commit>, callback: Option<CommitCallback>) {
-        if self.background.add(Asked { commits, told: Told(callback) }) {
+    /// Queues commits, and calls `callback` once with the result. Without a callback, a failure is logged.
+    pub(super) fn commit_in_background(
+        self: &Arc<Self>,
+        commits: Vec<Commit>,
+        callback: Option<CommitCallback>,
+    ) {
+        if self.background.add(PendingCommits { commits, callback: OnceCallback(callback) }) {
             tokio::spawn(Arc::clone(self).send_commits());
         }
     }
 
     async fn send_commits(self: Arc<Self>) {
         while let Some(waiting) = self.background.next() {
-            let latest = latest(waiting.iter().flat_map(|asked| &asked.commits));
+            let latest = latest(waiting.iter().flat_map(|pending| &pending.commits));
             let (keys, commits): (Vec<_>, Vec<_>) = latest.into_iter().unzip();
-            let results: BTreeMap<_, _> = keys.into_iter().zip(self.store(&commits).await).collect();
-            let of = |commit: &Commit| results.get(&(commit.key, commit.epoch)).cloned().unwrap_or(Ok(()));
-            self.stored(waiting.iter().flat_map(|asked| &asked.commits).map(|commit| (commit, of(commit))));
-            for Asked { commits, told } in waiting {
-                let done = commits.iter().try_for_each(of);
-                // Who is put out of its group learns that from the next poll.
-                let is_news = |error: &Error| error.code() != Code::ConsumerNotExist;
-                if let (Err(error), None) = (&done, &told.0)
-                    && is_news(error)
+            let results: BTreeMap<_, _> =
+                keys.into_iter().zip(self.request_commits(&commits).await).collect();
+            let result_of =
+                |commit: &Commit| results.get(&(commit.key, commit.epoch)).cloned().unwrap_or(Ok(()));
+            self.record_commit_results(
+                waiting.iter().flat_map(|pending| &pending.commits).map(|commit| (commit, result_of(commit))),
+            );
+            for PendingCommits { commits, callback } in waiting {
+                let done = commits.iter().try_for_each(result_of);
+                // The next poll reports a removal from the group.
+                let should_log = |error: &Error| error.code() != Code::ConsumerNotExist;
+                if let (Err(error), None) = (&done, &callback.0)
+                    && should_log(error)
                 {
                     tracing::warn!(group = self.config.group, %error, "automatic commit failed");
                 }
-                told.tell(done);
+                callback.call(done);
             }
         }
     }
 }
 
-/// The last commit of each vgroup and token.
+/// The latest commit of each vgroup and epoch.
 fn latest<'a>(commits: impl Iterator<Item = &'a Commit>) -> BTreeMap<(Key, u64), Commit> {
     let mut latest: BTreeMap<(Key, u64), Commit> = BTreeMap::new();
     for commit in commits {
@@ -133,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_commit_speaks_for_those_before_it() {
+    fn only_the_latest_commit_of_a_vgroup_is_sent() {
         let commits = [
             commit(2, 1, 5, 1),
             commit(3, 1, 9, 2),
@@ -143,19 +151,19 @@ mod tests {
         ];
         let latest = latest(commits.iter());
         let sent: Vec<_> = latest.values().map(|c| (c.key.vgroup, c.epoch, c.offset)).collect();
-        assert_eq!(sent, [(2, 1, 8), (2, 6, 4), (3, 1, 9)], "under its own token each");
+        assert_eq!(sent, [(2, 1, 8), (2, 6, 4), (3, 1, 9)], "one for each epoch");
     }
 
     #[test]
-    fn one_sends_until_nothing_waits() {
+    fn one_task_sends_until_the_queue_is_empty() {
         let background = Background::default();
-        let asked = || Asked { commits: vec![commit(2, 1, 5, 1)], told: Told(None) };
-        assert!(background.add(asked()));
-        assert!(!background.add(asked()), "who sends takes it along");
+        let pending = || PendingCommits { commits: vec![commit(2, 1, 5, 1)], callback: OnceCallback(None) };
+        assert!(background.add(pending()));
+        assert!(!background.add(pending()), "the running task sends it");
         assert_eq!(background.next().map(|waiting| waiting.len()), Some(2));
-        assert!(!background.add(asked()), "it is on its way");
+        assert!(!background.add(pending()), "a request is in flight");
         assert_eq!(background.next().map(|waiting| waiting.len()), Some(1));
         assert!(background.next().is_none());
-        assert!(background.add(asked()), "the next one begins anew");
+        assert!(background.add(pending()), "the next commit starts a new task");
     }
 }

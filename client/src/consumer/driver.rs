@@ -1,4 +1,4 @@
-//! The thin shell around a consumer's state: one task that keeps the streams to the server open and pumps them.
+//! The async shell around a consumer's state: one task that keeps the streams to the server open and serves them.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use super::hand_over::{OfflineVgroup, Release};
 use super::offsets::Commit;
 use super::settings::ConsumerSettings;
 use super::state::{Outgoing, Request, State};
-use super::wire::{self, Decoder, News};
+use super::wire::{self, Decoded, Decoder};
 use crate::retry::{RetryPolicy, cost_of_outage, is_transient};
 
-/// Heartbeats start at multiples of this since 1970: the consumers of all processes beat together, and a server that has a
-/// thousand of them wakes up for a few dozen at a time.
-const BEATS_TOGETHER: Duration = Duration::from_millis(100);
+/// Heartbeats start at multiples of this since 1970. The consumers of all processes then send together, and a server
+/// with a thousand of them wakes up once for a few dozen.
+const HEARTBEAT_ALIGNMENT: Duration = Duration::from_millis(100);
 
-/// What a consumer's calls and its driver share.
+/// The data that a consumer's methods and its driver share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) service: Arc<dyn SubscriptionService>,
@@ -36,84 +36,84 @@ pub(super) struct Shared {
     pub(super) excluded_mark: Mutex<u32>,
     pub(super) started: Instant,
     pub(super) state: Mutex<State>,
-    /// Something arrived, or the state is another.
+    /// Notified when an event arrives or the state changes.
     pub(super) changed: Notify,
-    /// There may be requests to send.
+    /// Notified when there may be requests to send.
     pub(super) outgoing: Notify,
     pub(super) background: Background,
 }
 
 /// Why a session with the server ended.
-enum End {
-    /// The connection broke: open another.
-    Broken(Error),
-    /// The coordinator does not know the consumer any more, or refuses it.
-    Gone(Error),
+enum SessionEnd {
+    /// The connection broke, and the consumer may reconnect.
+    Transient(Error),
+    /// The coordinator has removed the consumer, or rejects it.
+    Fatal(Error),
 }
 
-impl End {
+impl SessionEnd {
     fn of(error: Error) -> Self {
         let is_transient = matches!(error.code(), Code::Internal | Code::Terminated | Code::InvalidMessage);
-        if is_transient || error.may_retry() { Self::Broken(error) } else { Self::Gone(error) }
+        if is_transient || error.may_retry() { Self::Transient(error) } else { Self::Fatal(error) }
     }
 
     fn ended(what: &str) -> Self {
-        Self::Broken(Error::with(Code::Unreachable, what))
+        Self::Transient(Error::with(Code::Unreachable, what))
     }
 }
 
-/// Keeps the consumer connected until the group forgets it; aborted by unsubscribe, close and drop.
+/// Keeps the consumer connected until it is removed from its group. Unsubscribe, close and drop abort it.
 pub(super) async fn drive(shared: Arc<Shared>) {
     let mut backoff = shared.retry.backoff(shared.consumer);
-    let mut known = true;
+    let mut is_subscribed = true;
     loop {
         let mut reached = false;
-        let end = session(&shared, known, &mut reached).await;
+        let end = session(&shared, is_subscribed, &mut reached).await;
         if reached {
             backoff.reset();
         }
-        known = false;
+        is_subscribed = false;
         let Some(error) = shared.end_session(end) else { return };
         let pause = backoff.next_pause();
         // A relay has no connection to lose: its streams end at shutdown or with its session.
         if shared.state.lock().relay_host.is_none() {
-            // A target of its own: a program that tells its users by itself mutes it.
+            // It has its own log target, so that a program that reports this itself can mute it.
             tracing::warn!(target: "client::connection", group = shared.config.group, %error, ?pause, "consumer lost its connection");
         }
         tokio::time::sleep(pause).await;
     }
 }
 
-/// One session: from (re)subscribing to the first stream that ends. `reached` is set once the server has answered.
-async fn session(shared: &Arc<Shared>, known: bool, reached: &mut bool) -> End {
-    if !known {
+/// Runs one session, from resubscribing until the first stream ends. Sets `reached` once the server has answered.
+async fn session(shared: &Arc<Shared>, is_subscribed: bool, reached: &mut bool) -> SessionEnd {
+    if !is_subscribed {
         let topics = shared.state.lock().requested();
         if let Err(error) = shared.service.subscribe(shared.subscription(topics)).await {
-            return End::of(error);
+            return SessionEnd::of(error);
         }
     }
     let request = v1::WatchAssignmentRequest { consumer: shared.consumer };
     let watch = match shared.service.watch_assignment(request).await {
         Ok(watch) => watch,
-        Err(error) => return End::of(error),
+        Err(error) => return SessionEnd::of(error),
     };
     let number = shared.state.lock().connected();
     let consume = match shared.service.consume(requests(Arc::clone(shared), number).boxed()).await {
         Ok(consume) => consume,
-        Err(error) => return End::of(error),
+        Err(error) => return SessionEnd::of(error),
     };
     *reached = true;
-    shared.state.lock().reached();
+    shared.state.lock().session_established();
     tokio::select! {
         biased;
         end = watch_assignment(shared, watch) => end,
         end = receive(shared, consume) => end,
-        never = beat(shared) => match never {},
+        never = send_heartbeats(shared) => match never {},
         never = hand_over(shared) => match never {},
     }
 }
 
-/// What goes up the consume stream: the opening, then the state's requests as they come, until another session begins.
+/// The requests of the consume stream: the open request, then those of the state until another session begins.
 fn requests(shared: Arc<Shared>, number: u64) -> impl Stream<Item = v1::ConsumeRequest> + Send + 'static {
     let settings = shared.state.lock().settings.clone();
     let open = wire::open(shared.consumer, &shared.config, &settings, *shared.excluded_mark.lock());
@@ -126,32 +126,35 @@ fn requests(shared: Arc<Shared>, number: u64) -> impl Stream<Item = v1::ConsumeR
     })
 }
 
-async fn watch_assignment(shared: &Shared, mut watch: BoxStream<'static, Result<v1::Assignment>>) -> End {
+async fn watch_assignment(
+    shared: &Shared,
+    mut watch: BoxStream<'static, Result<v1::Assignment>>,
+) -> SessionEnd {
     loop {
         match watch.try_next().await {
             Ok(Some(assignment)) => {
                 let applied = shared.state.lock().assign(assignment);
                 match applied {
-                    Ok(offline) => offline.iter().for_each(tell_offline),
-                    Err(error) if error.code() == Code::NotSupported => return End::Gone(error),
-                    Err(error) => return End::Broken(error),
+                    Ok(offline) => offline.iter().for_each(log_offline),
+                    Err(error) if error.code() == Code::NotSupported => return SessionEnd::Fatal(error),
+                    Err(error) => return SessionEnd::Transient(error),
                 }
                 shared.changed.notify_waiters();
                 shared.outgoing.notify_waiters();
             }
-            Ok(None) => return End::ended("the assignment stream ended"),
-            Err(error) => return End::of(error),
+            Ok(None) => return SessionEnd::ended("the assignment stream ended"),
+            Err(error) => return SessionEnd::of(error),
         }
     }
 }
 
-/// A target of its own: a program that tells its users by itself mutes it.
-fn tell_offline(offline: &OfflineVgroup) {
+/// It has its own log target, so that a program that reports this itself can mute it.
+fn log_offline(offline: &OfflineVgroup) {
     let OfflineVgroup { topic, vgroup, error } = offline;
     tracing::warn!(target: "client::offline", topic, vgroup, %error, "vgroup is offline and delivers no messages");
 }
 
-/// Gives up what hand-overs take, each once the application is done with it.
+/// Releases revoked vgroups once the application has processed their messages.
 async fn hand_over(shared: &Arc<Shared>) -> Infallible {
     loop {
         let outgoing = shared.outgoing.notified();
@@ -159,7 +162,7 @@ async fn hand_over(shared: &Arc<Shared>) -> Infallible {
         outgoing.as_mut().enable();
         let release = shared.state.lock().next_release();
         match release {
-            // By itself: a session that ends meanwhile must not leave a commit half done.
+            // In its own task, so that the end of the session cannot cancel the commit halfway.
             Some(release) => drop(tokio::spawn({
                 let shared = Arc::clone(shared);
                 async move { shared.release(release).await }
@@ -169,90 +172,93 @@ async fn hand_over(shared: &Arc<Shared>) -> Infallible {
     }
 }
 
-async fn receive(shared: &Shared, mut consume: BoxStream<'static, Result<v1::ConsumeResponse>>) -> End {
+async fn receive(
+    shared: &Shared,
+    mut consume: BoxStream<'static, Result<v1::ConsumeResponse>>,
+) -> SessionEnd {
     let mut decoder = Decoder::default();
     loop {
         let response = match consume.try_next().await {
             Ok(Some(response)) => response,
-            Ok(None) => return End::ended("the message stream ended"),
-            Err(error) => return End::of(error),
+            Ok(None) => return SessionEnd::ended("the message stream ended"),
+            Err(error) => return SessionEnd::of(error),
         };
         match decoder.decode(response) {
             Ok(None) => {}
-            Ok(Some(News::Denied(topics))) => {
+            Ok(Some(Decoded::Denied(topics))) => {
                 shared.state.lock().denied(&topics);
                 shared.changed.notify_waiters();
                 shared.outgoing.notify_waiters();
             }
-            Ok(Some(News::Vgroup(incoming))) => {
+            Ok(Some(Decoded::Vgroup(incoming))) => {
                 let now = shared.now();
-                let (broken, has_errands) = {
+                let (unreadable, has_pending_requests) = {
                     let mut state = shared.state.lock();
-                    let broken = state.received(incoming.key, incoming.generation, incoming.event, now);
-                    (broken, state.has_errands())
+                    let unreadable = state.received(incoming.key, incoming.generation, incoming.event, now);
+                    (unreadable, state.has_pending_requests())
                 };
-                broken.iter().for_each(tell_offline);
+                unreadable.iter().for_each(log_offline);
                 shared.changed.notify_waiters();
-                if has_errands {
+                if has_pending_requests {
                     shared.outgoing.notify_waiters();
                 }
             }
-            Err(error) => return End::Broken(error),
+            Err(error) => return SessionEnd::Transient(error),
         }
     }
 }
 
-/// Heartbeats travel on the stream that is open anyway, and only news come back: a thousand idle consumers cost a server
-/// little. That it is there at all the transport finds out.
-async fn beat(shared: &Shared) -> Infallible {
-    let first = Instant::now() + until_beat(since_epoch());
+/// Heartbeats use the consume stream, and the server answers only when something has changed, so a thousand idle
+/// consumers cost it little. The transport detects a dead server.
+async fn send_heartbeats(shared: &Shared) -> Infallible {
+    let first = Instant::now() + until_heartbeat(since_epoch());
     let mut ticks = tokio::time::interval_at(first, shared.config.heartbeat_interval());
-    // Not `Delay`: who is a little late each time would fall out of step with the others.
+    // With `Delay`, late ticks would add up and lose the alignment with other consumers.
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
-        shared.state.lock().beat(shared.consumer);
+        shared.state.lock().queue_heartbeat(shared.consumer);
         shared.outgoing.notify_waiters();
     }
 }
 
-/// How long until heartbeats are sent, at `now` since 1970.
-fn until_beat(now: Duration) -> Duration {
-    let into = now.as_nanos() % BEATS_TOGETHER.as_nanos();
-    BEATS_TOGETHER.saturating_sub(Duration::from_nanos(u64::try_from(into).unwrap_or(0)))
+/// The time until the next aligned heartbeat. `now` counts from 1970.
+fn until_heartbeat(now: Duration) -> Duration {
+    let into = now.as_nanos() % HEARTBEAT_ALIGNMENT.as_nanos();
+    HEARTBEAT_ALIGNMENT.saturating_sub(Duration::from_nanos(u64::try_from(into).unwrap_or(0)))
 }
 
-#[expect(clippy::disallowed_methods, reason = "what the consumers of several processes have in common")]
+#[expect(clippy::disallowed_methods, reason = "only the wall clock is shared between processes")]
 fn since_epoch() -> Duration {
-    // Before 1970 nobody is in step, and nothing depends on it.
+    // A clock before 1970 only loses the alignment.
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default()
 }
 
 impl Shared {
-    /// Time since the consumer was made: what its state counts in.
+    /// The time since the consumer was created, which is the clock of its state.
     pub(super) fn now(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// Tells the state that a session ended. `None` where there shall be no other, else why.
-    fn end_session(&self, end: End) -> Option<Error> {
+    /// Records the end of a session. Returns its cause if the consumer should reconnect.
+    fn end_session(&self, end: SessionEnd) -> Option<Error> {
         let mut state = self.state.lock();
         state.disconnected();
         match end {
-            // Streams end in any order when the coordinator lets a consumer go.
-            End::Broken(error) if self.config.reconnect && !state.is_leaving() => {
-                state.lost(&error);
+            // The streams end in any order when the consumer leaves its group.
+            SessionEnd::Transient(error) if self.config.reconnect && !state.is_leaving() => {
+                state.session_failed(&error);
                 Some(error)
             }
-            End::Broken(error) | End::Gone(error) => {
-                state.gone(&error);
+            SessionEnd::Transient(error) | SessionEnd::Fatal(error) => {
+                state.removed(&error);
                 self.changed.notify_waiters();
                 None
             }
         }
     }
 
-    /// The next request for session `number`, when there is one; `None` once that is over.
+    /// Waits for the next request of session `number`. Returns `None` once that session has ended.
     async fn next_request(&self, number: u64) -> Option<Request> {
         loop {
             let outgoing = self.outgoing.notified();
@@ -267,17 +273,17 @@ impl Shared {
         }
     }
 
-    /// What `look` finds in the state, now or after a change, up to `deadline`.
+    /// Waits until `check` returns a value for the state, or until `deadline`.
     pub(super) async fn wait_until<T>(
         &self,
         deadline: Instant,
-        look: impl Fn(&State) -> Option<T>,
+        check: impl Fn(&State) -> Option<T>,
     ) -> Option<T> {
         loop {
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            if let Some(found) = look(&self.state.lock()) {
+            if let Some(found) = check(&self.state.lock()) {
                 return Some(found);
             }
             tokio::time::timeout_at(deadline, changed).await.ok()?;
@@ -304,22 +310,22 @@ impl Shared {
         }
     }
 
-    /// Tells the coordinator the whole set of topics; the same request twice does no harm.
+    /// Sends the complete set of topics to the coordinator. The request is idempotent.
     pub(super) async fn request_topics(&self, topics: Vec<String>) -> Result<()> {
         let message = self.subscription(topics);
         self.retrying(|| self.service.subscribe(message.clone())).await
     }
 
-    /// A last heartbeat, so that what SHOW SUBSCRIPTIONS keeps of this consumer is final. Nothing depends on it.
-    pub(super) async fn report(&self) {
+    /// Sends a last heartbeat, so that SHOW SUBSCRIPTIONS has this consumer's final progress. A failure is harmless.
+    pub(super) async fn send_last_heartbeat(&self) {
         let message = self.state.lock().heartbeat(self.consumer);
         if let Err(error) = self.service.heartbeat(message).await {
             tracing::debug!(%error, "last heartbeat failed");
         }
     }
 
-    /// Commits what was handled of revoked vgroups, then lets their next owner have them. Should either fail, the next
-    /// owner waits a little longer, or delivers some of it again.
+    /// Commits the processed messages of revoked vgroups, then releases them to their next owner. If the commit fails,
+    /// that owner gets some messages again. If the release fails, it waits a little longer.
     async fn release(&self, release: Release) {
         let Release { topic, hand_over, commits } = release;
         if !commits.is_empty() {
@@ -327,8 +333,8 @@ impl Shared {
             if let Err(error) = &done {
                 tracing::info!(group = self.config.group, %error, "cannot commit revoked vgroups");
             }
-            if let Some(told) = &self.config.on_auto_commit {
-                told(done);
+            if let Some(callback) = &self.config.on_auto_commit {
+                callback(done);
             }
         }
         let message = v1::ReleaseRequest { consumer: self.consumer, topic, hand_over };
@@ -337,16 +343,16 @@ impl Shared {
         }
     }
 
-    /// Sends commits and takes the answers in; the first error of any.
+    /// Sends commits and records their results. Returns the first error.
     pub(super) async fn commit(&self, commits: Vec<Commit>) -> Result<()> {
-        let results = self.store(&commits).await;
-        self.stored(commits.iter().zip(results.iter().cloned()));
+        let results = self.request_commits(&commits).await;
+        self.record_commit_results(commits.iter().zip(results.iter().cloned()));
         results.into_iter().collect()
     }
 
-    /// Sends commits; an answer for each.
+    /// Sends commits, and returns a result for each.
     #[inline(never)]
-    pub(super) fn store<'a>(&'a self, commits: &'a [Commit]) -> BoxFuture<'a, Vec<Result<()>>> {
+    pub(super) fn request_commits<'a>(&'a self, commits: &'a [Commit]) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
             if commits.is_empty() {
                 return Vec::new();
@@ -368,8 +374,8 @@ impl Shared {
         })
     }
 
-    /// Takes in what became of commits.
-    pub(super) fn stored<'a>(&self, commits: impl Iterator<Item = (&'a Commit, Result<()>)>) {
+    /// Records the results of commits in the state.
+    pub(super) fn record_commit_results<'a>(&self, commits: impl Iterator<Item = (&'a Commit, Result<()>)>) {
         let mut state = self.state.lock();
         for (commit, result) in commits {
             state.commit_done(commit, &result);
@@ -392,12 +398,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heartbeats_fall_together() {
+    fn heartbeats_are_aligned() {
         for now_ns in [0, 1, 99_999_999, 100_000_000, 1_766_192_400_123_456_789] {
             let now = Duration::from_nanos(now_ns);
-            let wait = until_beat(now);
-            assert!(wait > Duration::ZERO && wait <= BEATS_TOGETHER, "{now_ns}");
-            assert_eq!((now + wait).as_nanos() % BEATS_TOGETHER.as_nanos(), 0, "{now_ns}");
+            let wait = until_heartbeat(now);
+            assert!(wait > Duration::ZERO && wait <= HEARTBEAT_ALIGNMENT, "{now_ns}");
+            assert_eq!((now + wait).as_nanos() % HEARTBEAT_ALIGNMENT.as_nanos(), 0, "{now_ns}");
         }
     }
 }

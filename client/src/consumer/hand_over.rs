@@ -1,8 +1,8 @@
-//! What the coordinator says of vgroups beside who reads them: some are about to be another member's, some are off-line.
+//! Vgroups that deliver nothing, because they are revoked or offline.
 //!
-//! A vgroup that is revoked delivers nothing more. Once the application has polled past what it was handed of it, which is
-//! how it says that this is handled, the position is committed if commits are automatic, and the vgroup is released: its
-//! next owner begins behind it. The coordinator waits for that some seconds and no longer.
+//! A revoked vgroup delivers no more messages. The next poll signals that the application has processed the earlier
+//! ones. The position is then committed if auto-commit is on, and the vgroup is released, so that its next owner starts
+//! after that position. The coordinator waits only a few seconds for the release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,11 +27,11 @@ pub struct OfflineVgroup {
 #[derive(Clone, Copy, Debug)]
 struct HandOver {
     number: u64,
-    /// The application is done with them, and the coordinator is told so.
+    /// The application has processed their messages, and the release is under way or sent.
     released: bool,
 }
 
-/// What is to be done when the application is done with revoked vgroups: the commits first.
+/// The release of revoked vgroups, and the commits to send before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Release {
     pub(crate) topic: u64,
@@ -39,16 +39,16 @@ pub(crate) struct Release {
     pub(crate) commits: Vec<Commit>,
 }
 
-/// What an assignment says of vgroups that are not simply the consumer's.
+/// The revoked and offline vgroups of an assignment.
 #[derive(Debug, Default)]
-pub(super) struct Exceptions {
+pub(super) struct UnavailableVgroups {
     hand_overs: BTreeMap<u64, HandOver>,
     revoked: BTreeSet<Key>,
     offline: BTreeMap<Key, OfflineVgroup>,
 }
 
-impl Exceptions {
-    /// Takes in what the assignment says of one topic.
+impl UnavailableVgroups {
+    /// Adds those of one topic.
     pub(super) fn add(&mut self, topic: &v1::AssignedTopic) {
         let key = |vgroup| Key { topic: topic.id, vgroup };
         self.revoked.extend(topic.vgroups.iter().filter(|v| v.revoked).map(|v| key(v.vgroup)));
@@ -64,49 +64,49 @@ impl Exceptions {
 }
 
 impl State {
-    /// Takes in what a new assignment says. Returns what has gone off-line since the one before.
-    pub(super) fn except(&mut self, mut new: Exceptions) -> Vec<OfflineVgroup> {
+    /// Applies the revoked and offline vgroups of a new assignment. Returns those that have newly gone offline.
+    pub(super) fn apply_unavailable(&mut self, mut new: UnavailableVgroups) -> Vec<OfflineVgroup> {
         for (topic, hand_over) in &mut new.hand_overs {
             let known =
-                self.exceptions.hand_overs.get(topic).filter(|known| known.number == hand_over.number);
+                self.unavailable.hand_overs.get(topic).filter(|known| known.number == hand_over.number);
             hand_over.released = known.is_some_and(|known| known.released);
         }
-        let keys: Vec<_> = self.parts.keys().copied().collect();
+        let keys: Vec<_> = self.vgroups.keys().copied().collect();
         for key in keys {
             self.revoke(key, new.revoked.contains(&key));
         }
-        let known = &self.exceptions.offline;
-        let news = new.offline.iter().filter(|(key, _)| !known.contains_key(key));
-        let news = news.map(|(_, offline)| offline.clone()).collect();
-        self.exceptions = new;
-        news
+        let known = &self.unavailable.offline;
+        let newly_offline = new.offline.iter().filter(|(key, _)| !known.contains_key(key));
+        let newly_offline = newly_offline.map(|(_, offline)| offline.clone()).collect();
+        self.unavailable = new;
+        newly_offline
     }
 
     fn revoke(&mut self, key: Key, revoked: bool) {
-        let Some(part) = self.parts.get_mut(&key).filter(|part| part.revoked != revoked) else { return };
-        part.revoked = revoked;
-        // Starts at its position with the next poll, if it stays after all.
-        part.reading = Reading::Idle;
+        let Some(entry) = self.vgroups.get_mut(&key).filter(|entry| entry.revoked != revoked) else { return };
+        entry.revoked = revoked;
+        // If the revocation is withdrawn, the next poll restarts the vgroup at its position.
+        entry.reading = Reading::Idle;
         if revoked {
-            part.broken = None;
-            // What was fetched and not handed out is the next owner's; so are answers under way.
-            part.read_to = part.position.and_then(|at| u64::try_from(at).ok()).unwrap_or(0);
+            entry.read_error = None;
+            // Prefetched messages and responses in flight are dropped, because the next owner delivers them.
+            entry.read_to = entry.position.and_then(|at| u64::try_from(at).ok()).unwrap_or(0);
             self.generation += 1;
-            part.generation = self.generation;
+            entry.generation = self.generation;
             self.queue.retain(|queued| queued.key != key);
             self.errors.retain(|(of, _)| *of != key);
             self.requests.push_back(Request::Stop(key));
         }
     }
 
-    /// A hand-over whose vgroups the application is done with, once.
+    /// Returns a hand-over whose messages the application has processed. Each is returned once.
     pub(crate) fn next_release(&mut self) -> Option<Release> {
-        let parts = &self.parts;
+        let vgroups = &self.vgroups;
         let is_done = |topic: u64| {
-            let mut revoked = parts.iter().filter(|(key, part)| key.topic == topic && part.revoked);
-            revoked.all(|(_, part)| !part.in_hands && !part.is_held && part.committing.is_none())
+            let mut revoked = vgroups.iter().filter(|(key, entry)| key.topic == topic && entry.revoked);
+            revoked.all(|(_, entry)| !entry.is_processing && !entry.is_held && entry.committing.is_none())
         };
-        let mut open = self.exceptions.hand_overs.iter_mut().filter(|(_, hand_over)| !hand_over.released);
+        let mut open = self.unavailable.hand_overs.iter_mut().filter(|(_, hand_over)| !hand_over.released);
         let (&topic, hand_over) = open.find(|(topic, _)| is_done(**topic))?;
         hand_over.released = true;
         let hand_over = hand_over.number;
@@ -117,21 +117,21 @@ impl State {
         Some(Release { topic, hand_over, commits })
     }
 
-    /// Whether the driver may have something to do. It is woken only then: with each message it would be for nothing.
-    pub(crate) fn has_errands(&self) -> bool {
-        !self.requests.is_empty() || self.exceptions.hand_overs.values().any(|hand_over| !hand_over.released)
+    /// Whether the driver may have work. Checking this avoids waking it for every message.
+    pub(crate) fn has_pending_requests(&self) -> bool {
+        !self.requests.is_empty() || self.unavailable.hand_overs.values().any(|hand_over| !hand_over.released)
     }
 
-    /// A new session's coordinator may not know what the last one was told.
-    pub(super) fn release_again(&mut self) {
-        self.exceptions.hand_overs.values_mut().for_each(|hand_over| hand_over.released = false);
+    /// The coordinator of a new session may not have received earlier releases, so they are sent again.
+    pub(super) fn reset_releases(&mut self) {
+        self.unavailable.hand_overs.values_mut().for_each(|hand_over| hand_over.released = false);
     }
 
-    /// Vgroups of which nothing is delivered.
+    /// The vgroups that are offline or unreadable.
     pub(crate) fn offline(&self) -> Vec<OfflineVgroup> {
-        let broken = self.parts.keys().filter_map(|key| Some((*key, self.broken(*key)?)));
-        let mut offline: BTreeMap<_, _> = broken.collect();
-        offline.extend(self.exceptions.offline.iter().map(|(key, offline)| (*key, offline.clone())));
+        let unreadable = self.vgroups.keys().filter_map(|key| Some((*key, self.unreadable_vgroup(*key)?)));
+        let mut offline: BTreeMap<_, _> = unreadable.collect();
+        offline.extend(self.unavailable.offline.iter().map(|(key, offline)| (*key, offline.clone())));
         offline.into_values().collect()
     }
 }

@@ -1,4 +1,4 @@
-//! What a consumer does about vgroups that are taken from it, and those that are off-line.
+//! Revoked and offline vgroups in the consumer's state.
 
 use proto::v1;
 
@@ -8,7 +8,7 @@ use super::state_tests::{Rig, TOPIC, key, ms, offsets_of, settings};
 
 const HAND_OVER: u64 = 40;
 
-/// Reads vgroups 2 and 3; message 1..5 of vgroup 3 was handed out.
+/// Reads vgroups 2 and 3. Message 1..5 of vgroup 3 is delivered.
 fn handling(settings: Settings) -> Rig {
     let mut rig = Rig::reading(settings, &[2, 3]);
     rig.message(3, 1, 5);
@@ -51,41 +51,41 @@ fn release(rig: &mut Rig) -> Option<(u64, Vec<(u32, i64)>)> {
 }
 
 #[test]
-fn what_was_handled_is_committed_before_the_vgroup_is_released() {
+fn processed_messages_are_committed_before_the_vgroup_is_released() {
     let mut rig = handling(settings());
     revoke(&mut rig, &[3], Some(HAND_OVER));
     assert!(rig.sent.contains(&Request::Stop(key(3))));
-    assert_eq!(release(&mut rig), None, "the application has the message in its hands");
-    assert!(rig.poll().is_none(), "nothing more of it, and the poll says that the message is handled");
+    assert_eq!(release(&mut rig), None, "the application is processing the message");
+    assert!(rig.poll().is_none(), "delivery stops, and the poll marks the message as processed");
     assert_eq!(release(&mut rig), Some((HAND_OVER, vec![(3, 5)])));
     assert_eq!(release(&mut rig), None, "once");
-    assert_eq!(rig.position(3), 5, "what was fetched and not handed out is the next owner's");
+    assert_eq!(rig.position(3), 5, "prefetched messages are left to the next owner");
     assert!(rig.poll().is_none());
     rig.message(2, 1, 2);
-    assert!(rig.poll().is_some(), "the other goes on");
+    assert!(rig.poll().is_some(), "the other vgroup continues");
 }
 
 #[test]
-fn a_vgroup_of_which_nothing_is_in_hands_is_released_at_once() {
+fn a_vgroup_without_unprocessed_messages_is_released_at_once() {
     let mut rig = handling(settings());
     revoke(&mut rig, &[2], Some(HAND_OVER));
     assert_eq!(release(&mut rig), Some((HAND_OVER, Vec::new())));
 }
 
 #[test]
-fn commits_by_hand_are_the_applications() {
+fn a_release_waits_for_manual_commits() {
     let mut rig = handling(Settings { auto_commit_interval: None, ..settings() });
     revoke(&mut rig, &[3], Some(HAND_OVER));
     assert_eq!(release(&mut rig), None, "it may be about to commit");
     let commit = rig.state.commit_offset("t", 3, 5).unwrap().unwrap();
     assert!(rig.poll().is_none());
-    assert_eq!(release(&mut rig), None, "the commit is under way: what comes first decides who is fenced");
+    assert_eq!(release(&mut rig), None, "a release could overtake and fence the commit in flight");
     rig.state.commit_done(&commit, &Ok(()));
     assert_eq!(release(&mut rig), Some((HAND_OVER, Vec::new())));
 }
 
 #[test]
-fn a_commit_under_way_is_awaited() {
+fn a_release_waits_for_a_commit_in_flight() {
     let mut rig = handling(settings());
     rig.now = ms(5_000);
     let (commits, _) = rig.poll_full();
@@ -95,12 +95,12 @@ fn a_commit_under_way_is_awaited() {
     rig.poll();
     assert_eq!(release(&mut rig), None);
     rig.state.commit_done(&commits[0], &Ok(()));
-    // The second message was handed out by the poll that committed the first.
+    // The poll that committed the first message delivered the second.
     assert_eq!(release(&mut rig), Some((HAND_OVER, vec![(3, 9)])));
 }
 
 #[test]
-fn a_vgroup_that_stays_after_all_is_read_on() {
+fn reading_resumes_if_a_revocation_is_withdrawn() {
     let mut rig = handling(settings());
     revoke(&mut rig, &[3], Some(HAND_OVER));
     assert!(rig.poll().is_none() && release(&mut rig).is_some());
@@ -110,11 +110,11 @@ fn a_vgroup_that_stays_after_all_is_read_on() {
     let (generation, position) = rig.started(3).unwrap();
     assert!(generation > stale && position == Some(5), "{generation} {position:?}");
     rig.message(3, 5, 9);
-    assert_eq!(rig.poll().unwrap().begin(), 5, "nothing twice, nothing left out");
+    assert_eq!(rig.poll().unwrap().begin(), 5, "no duplicate and no gap");
 }
 
 #[test]
-fn another_hand_over_and_another_session_are_answered_anew() {
+fn a_new_hand_over_or_session_is_released_again() {
     let mut rig = handling(settings());
     revoke(&mut rig, &[3], Some(HAND_OVER));
     rig.poll();
@@ -130,7 +130,7 @@ fn another_hand_over_and_another_session_are_answered_anew() {
 }
 
 #[test]
-fn off_line_vgroups_are_told_once_and_forgotten_when_they_are_back() {
+fn offline_vgroups_are_reported_once_per_outage() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
     let mut news = |offline: &[u32]| {
         let news = rig.state.assign(assignment(&[], None, offline)).unwrap();
@@ -140,7 +140,7 @@ fn off_line_vgroups_are_told_once_and_forgotten_when_they_are_back() {
     assert_eq!(news(&[4]), (vec![4], vec![4]));
     assert_eq!(news(&[4, 5]), (vec![5], vec![4, 5]));
     assert_eq!(news(&[5]), (vec![], vec![5]));
-    assert_eq!(news(&[4, 5]), (vec![4], vec![4, 5]), "gone again is news again");
+    assert_eq!(news(&[4, 5]), (vec![4], vec![4, 5]), "a second outage is reported too");
     let told = rig.state.offline();
     assert_eq!((told[0].topic.as_str(), told[0].error.code()), ("t", model::Code::Damaged));
     rig.state.unsubscribed();

@@ -1,4 +1,4 @@
-//! Reading the past: seeking by write time, and the speed of a replay.
+//! Seeking by write time, and the speed of a replay.
 
 use model::{Code, Error, Result};
 
@@ -33,7 +33,7 @@ impl Consumer {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let answers = self.shared.ask_offsets(&keys, Some(time_ns)).await?;
+        let answers = self.shared.refresh_offsets(&keys, Some(time_ns)).await?;
         let mut found = Vec::with_capacity(keys.len());
         for (key, answer) in keys.iter().zip(answers) {
             let since = answer.since.ok_or_else(|| {
@@ -89,7 +89,7 @@ impl Consumer {
             return invalid("a replay speed needs replay", "set enable.replay=true");
         }
         let mut state = self.shared.state.lock();
-        if state.shown() == ConsumerState::Ready {
+        if state.consumer_state() == ConsumerState::Ready {
             return invalid("cannot change the speed of a running replay", "unsubscribe first");
         }
         state.settings.replay_speed = speed.total_cmp(&1.0).is_ne().then_some(speed);

@@ -1,4 +1,4 @@
-//! How a consumer stands, for programs that tell it to people.
+//! A consumer's assignment and connection state, for status displays.
 
 use std::collections::BTreeSet;
 

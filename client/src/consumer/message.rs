@@ -1,4 +1,4 @@
-//! What poll hands out.
+//! The messages that `poll` returns.
 
 use std::fmt;
 use std::ops::Range;
@@ -71,11 +71,11 @@ pub struct Message {
     pub(crate) snapshot: Option<SnapshotSpan>,
 }
 
-/// A log record's share of a message.
+/// The rows that one WAL record contributes to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RecordRun {
     pub(crate) version: u64,
-    /// Rows that are its own, counted through all blocks.
+    /// Its rows, counted across all blocks.
     pub(crate) rows: usize,
 }
 
@@ -242,10 +242,10 @@ pub(crate) fn offset(version: u64) -> i64 {
 /// Rows with the same schema. In super table and database topics, they also belong to the same table.
 #[derive(Clone)]
 pub struct Block {
-    of: Arc<Blocks>,
+    shared: Arc<SharedBatch>,
     name: Range<usize>,
     rows: Range<usize>,
-    /// Its rows alone, once somebody has asked for them as columns.
+    /// This block's slice of the shared batch, created on first use.
     batch: OnceLock<RecordBatch>,
 }
 
@@ -253,25 +253,25 @@ impl Block {
     /// Returns the table name, or `None` in a query topic. Select `tbname` in the topic's query to get it there.
     #[must_use]
     pub fn table(&self) -> Option<&str> {
-        self.of.names.get(self.name.clone()).filter(|name| !name.is_empty())
+        self.shared.names.get(self.name.clone()).filter(|name| !name.is_empty())
     }
 
     /// Returns the name of the table's super table, or `None` for a normal table and in a query topic.
     #[must_use]
     pub fn stable(&self) -> Option<&str> {
-        self.of.layout.stable.as_deref()
+        self.shared.layout.stable.as_deref()
     }
 
     /// Returns the column names and types.
     #[must_use]
     pub fn columns(&self) -> &[Column] {
-        &self.of.layout.columns
+        &self.shared.layout.columns
     }
 
     /// Returns the rows as an Arrow record batch.
     #[must_use]
     pub fn batch(&self) -> &RecordBatch {
-        let all = &self.of.batch;
+        let all = &self.shared.batch;
         if self.rows == (0..all.num_rows()) {
             return all;
         }
@@ -282,7 +282,7 @@ impl Block {
     /// does not allocate.
     #[must_use]
     pub fn shared_batch(&self) -> (&RecordBatch, Range<usize>) {
-        (&self.of.batch, self.rows.clone())
+        (&self.shared.batch, self.rows.clone())
     }
 
     /// Number of rows.
@@ -293,7 +293,7 @@ impl Block {
 
     /// Iterates over the rows.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        rows_of(&self.of.layout.columns, &self.of.batch, self.rows.clone())
+        rows_of(&self.shared.layout.columns, &self.shared.batch, self.rows.clone())
     }
 }
 
@@ -306,22 +306,22 @@ impl fmt::Debug for Block {
     }
 }
 
-/// Rows of tables one after the other, as they come: what their blocks share.
+/// The rows of several tables in one batch, as received. Their blocks share it.
 #[derive(Debug)]
-pub(crate) struct Blocks {
+pub(crate) struct SharedBatch {
     layout: Layout,
     batch: RecordBatch,
-    /// One after the other.
+    /// The table names, concatenated.
     names: String,
 }
 
-impl Blocks {
-    /// Cuts rows into the blocks of their tables, of each of which `runs` has the length of its name and its rows. Rows
-    /// without any are one block.
+impl SharedBatch {
+    /// Splits a batch into one block for each table. `runs` has each table's name length and row count. Without runs,
+    /// the batch is one block.
     ///
     /// # Errors
-    /// Where names or rows are left, or missing.
-    pub(crate) fn cut(
+    /// If `runs` does not cover exactly the names and the rows.
+    pub(crate) fn split_by_table(
         layout: Layout,
         batch: RecordBatch,
         names: String,
@@ -329,8 +329,8 @@ impl Blocks {
         out: &mut Vec<Block>,
     ) -> Result<()> {
         let end = (names.len(), batch.num_rows());
-        let of = Arc::new(Self { layout, batch, names });
-        let block = |name, rows| Block { of: Arc::clone(&of), name, rows, batch: OnceLock::new() };
+        let shared = Arc::new(Self { layout, batch, names });
+        let block = |name, rows| Block { shared: Arc::clone(&shared), name, rows, batch: OnceLock::new() };
         if runs.is_empty() && end.0 == 0 {
             out.push(block(0..0, 0..end.1));
             return Ok(());
@@ -339,7 +339,7 @@ impl Blocks {
         let (mut at, mut is_text) = ((0, 0), true);
         for (name, rows) in runs {
             let next = (at.0 + name, at.1 + rows);
-            is_text &= of.names.is_char_boundary(next.0);
+            is_text &= shared.names.is_char_boundary(next.0);
             out.push(block(at.0..next.0, at.1..next.1));
             at = next;
         }
@@ -363,18 +363,18 @@ mod tests {
 
     use super::*;
 
-    fn cut(names: &str, runs: &[(usize, usize)]) -> Result<Vec<Block>> {
+    fn split_by_table(names: &str, runs: &[(usize, usize)]) -> Result<Vec<Block>> {
         let column = Column { name: "v".into(), data_type: DataType::Int, precision: Precision::Ms };
         let layout = Layout::new(vec![column]);
         let values: ArrayRef = Arc::new(Int32Array::from(vec![1, 2, 3]));
         let batch = RecordBatch::try_new(Arc::clone(&layout.schema), vec![values]).unwrap();
         let mut blocks = Vec::new();
-        Blocks::cut(layout, batch, names.to_owned(), runs, &mut blocks).map(|()| blocks)
+        SharedBatch::split_by_table(layout, batch, names.to_owned(), runs, &mut blocks).map(|()| blocks)
     }
 
     #[test]
     fn each_table_is_a_block() {
-        let blocks = cut("aößb", &[(1, 2), (5, 1)]).unwrap();
+        let blocks = split_by_table("aößb", &[(1, 2), (5, 1)]).unwrap();
         let seen = |block: &Block| {
             let rows: Vec<i32> = block.rows().map(|row| row.get(0).unwrap()).collect();
             let columns = Block::clone(block).batch().column(0).to_data();
@@ -384,12 +384,12 @@ mod tests {
         };
         let seen: Vec<_> = blocks.iter().map(seen).collect();
         assert_eq!(seen, [(Some("a".into()), vec![1, 2]), (Some("ößb".into()), vec![3])]);
-        let of_a_query = cut("", &[]).unwrap();
+        let of_a_query = split_by_table("", &[]).unwrap();
         assert_eq!((of_a_query.len(), of_a_query[0].table(), of_a_query[0].rows_len()), (1, None, 3));
     }
 
     #[test]
-    fn rows_and_names_that_do_not_fit_are_refused() {
+    fn mismatched_rows_and_names_are_rejected() {
         let wrong: [(&str, &[(usize, usize)]); 6] = [
             ("a", &[]),
             ("a", &[(1, 2)]),
@@ -399,7 +399,11 @@ mod tests {
             ("ö", &[(1, 1), (1, 2)]),
         ];
         for (names, runs) in wrong {
-            assert_eq!(cut(names, runs).unwrap_err().code(), Code::InvalidMessage, "{names} {runs:?}");
+            assert_eq!(
+                split_by_table(names, runs).unwrap_err().code(),
+                Code::InvalidMessage,
+                "{names} {runs:?}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What `tidemark replicate` needs to begin with a snapshot, and to follow a topic across a split.
+//! Methods for `tidemark replicate`: beginning with a snapshot, and following a topic across a split.
 
 use std::collections::BTreeSet;
 
@@ -38,14 +38,14 @@ impl Consumer {
         for vgroup in vgroups {
             let mut state = self.shared.state.lock();
             let key = state.key(topic, *vgroup)?;
-            let epoch = state.part(key)?.epoch;
+            let epoch = state.vgroup_state(key)?.epoch;
             commits
                 .push(Commit { begins_snapshot: true, ..state.commit(key, epoch, Position::in_wal(0), 0) });
-            if let Some(part) = state.parts.get_mut(&key) {
-                (part.committed, part.committing) = (None, None);
+            if let Some(entry) = state.vgroups.get_mut(&key) {
+                (entry.committed, entry.committing) = (None, None);
             }
         }
-        self.shared.store(&commits).await.into_iter().collect()
+        self.shared.request_commits(&commits).await.into_iter().collect()
     }
 
     /// Commits `end` in a retired vgroup, and discards its snapshot if it has one.
@@ -53,7 +53,7 @@ impl Consumer {
         let commit = {
             let mut state = self.shared.state.lock();
             let key = state.key(topic, vgroup)?;
-            let epoch = state.part(key)?.epoch;
+            let epoch = state.vgroup_state(key)?.epoch;
             state.commit(key, epoch, Position::in_wal(message::offset(end)), end)
         };
         self.shared.commit(vec![commit]).await
@@ -86,7 +86,8 @@ impl Consumer {
     pub fn read_end(&self, topic: &str, vgroup: u32) -> Option<i64> {
         let state = self.shared.state.lock();
         let key = state.key(topic, vgroup).ok()?;
-        let part = state.parts.get(&key).filter(|part| part.reading == Reading::Active && part.at_end)?;
-        state.queue.iter().all(|queued| queued.key != key).then(|| message::offset(part.read_to))
+        let entry =
+            state.vgroups.get(&key).filter(|entry| entry.reading == Reading::Active && entry.at_end)?;
+        state.queue.iter().all(|queued| queued.key != key).then(|| message::offset(entry.read_to))
     }
 }

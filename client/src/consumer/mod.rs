@@ -76,7 +76,7 @@ pub enum ConsumerState {
     Closed,
 }
 
-/// How long one poll of a stream waits.
+/// The timeout of each poll in [`Consumer::stream`].
 const STREAM_POLL: Duration = Duration::from_secs(1);
 const TOPIC_BYTES_MAX: usize = 192;
 /// TMQ's budget: 240 attempts, half a second apart.
@@ -143,13 +143,13 @@ impl fmt::Debug for Consumer {
 
 impl Drop for Consumer {
     fn drop(&mut self) {
-        // What a driver that is at work just now sees of the end is no lost connection.
+        // A driver that is still running must not report the end of its streams as a lost connection.
         self.shared.state.lock().leaving();
         self.stop_driver();
     }
 }
 
-/// What the state is to know of a configuration.
+/// The settings that the state machine needs.
 fn state_settings(config: &ConsumerSettings) -> Settings {
     Settings {
         reset: config.auto_offset_reset,
@@ -170,7 +170,7 @@ impl Connection {
     /// [`Code::InvalidParameters`] for a missing or invalid group, or a heartbeat interval not below the session
     /// timeout.
     pub fn consumer_with(&self, settings: ConsumerSettings) -> Result<Consumer> {
-        Consumer::over(Arc::new(GrpcService(self.clone())), self.settings().retry.clone(), settings)
+        Consumer::build(Arc::new(GrpcService(self.clone())), self.settings().retry.clone(), settings)
     }
 
     /// Like [`Self::consumer_with`], with the configuration of earlier releases.
@@ -206,7 +206,7 @@ impl Consumer {
     /// # Errors
     /// See [`ConsumerSettings::check`].
     pub fn in_process(service: Arc<dyn SubscriptionService>, settings: ConsumerSettings) -> Result<Self> {
-        Self::over(service, settings.connect.retry.clone(), settings)
+        Self::build(service, settings.connect.retry.clone(), settings)
     }
 
     /// Like [`Self::in_process`], with the configuration of earlier releases.
@@ -217,7 +217,7 @@ impl Consumer {
         Ok(Self::in_process(service, config.clone().into())?.keeping(config))
     }
 
-    fn over(
+    fn build(
         service: Arc<dyn SubscriptionService>,
         retry: RetryPolicy,
         settings: ConsumerSettings,
@@ -263,7 +263,7 @@ impl Consumer {
     /// Returns the lifecycle state.
     #[must_use]
     pub fn state(&self) -> ConsumerState {
-        self.shared.state.lock().shown()
+        self.shared.state.lock().consumer_state()
     }
 
     // ------------------------------------------------------------------------------------------------ subscription
@@ -282,7 +282,7 @@ impl Consumer {
     /// - [`Code::InvalidParameters`] for a name longer than 192 bytes.
     /// - [`Code::ConsumerClosed`] after `close`.
     pub async fn subscribe<T: Into<String>>(&self, topics: impl IntoIterator<Item = T>) -> Result<()> {
-        // TDengine's clients take an empty name for none.
+        // TDengine's clients ignore an empty name.
         let topics: BTreeSet<String> =
             topics.into_iter().map(Into::into).filter(|t: &String| !t.is_empty()).collect();
         self.subscribe_boxed(topics).await
@@ -298,14 +298,14 @@ impl Consumer {
                 return Err(Error::with(Code::InvalidParameters, format!("topic name too long: {long}")));
             }
             let _one_at_a_time = self.membership.lock().await;
-            if self.shared.state.lock().is_shut() {
+            if self.shared.state.lock().is_closed_by_application() {
                 return Err(Error::of(Code::ConsumerClosed));
             }
             let deadline = Instant::now() + SUBSCRIBE_BUDGET;
             self.commit_before_change(&topics).await;
             self.request_topics(topics.iter().cloned().collect()).await?;
             if self.state() != ConsumerState::Ready {
-                // The driver of an earlier subscription may be on its way out.
+                // The driver of an earlier subscription may still be exiting.
                 self.stop_driver();
             }
             self.shared.state.lock().accepted(topics, self.shared.now());
@@ -323,10 +323,10 @@ impl Consumer {
         })
     }
 
-    /// Whoever changes the set has done with what was handed out, as whoever polls on has; of topics that are left out
-    /// nothing could be committed later.
+    /// Like a poll, a change of topics signals that the delivered messages are processed. Removed topics cannot be
+    /// committed afterwards.
     async fn commit_before_change(&self, topics: &BTreeSet<String>) {
-        let changes = self.shared.state.lock().leaves_topics(topics);
+        let changes = self.shared.state.lock().removes_topics(topics);
         if changes && self.shared.config.commits_automatically() {
             let done = self.commit_all_sync().await;
             if let Err(error) = done {
@@ -335,7 +335,7 @@ impl Consumer {
         }
     }
 
-    /// Tells the coordinator the set; tries again while it is busy with this consumer or with the database.
+    /// Sends the topics to the coordinator. Retries while it is busy with this consumer or with the database.
     async fn request_topics(&self, topics: Vec<String>) -> Result<()> {
         let mut failed = 0;
         loop {
@@ -366,8 +366,8 @@ impl Consumer {
         Box::pin(async move {
             let _one_at_a_time = self.membership.lock().await;
             let left = self.leave().await;
-            // The end of its streams is no lost connection while the state says that the consumer leaves: so the driver is
-            // over before the state says something else.
+            // The end of the streams is not a lost connection while the state is leaving. So the driver must have
+            // stopped before that state changes.
             if let Some(driver) = self.stop_driver() {
                 let _ = driver.await;
             }
@@ -385,7 +385,7 @@ impl Consumer {
             true => self.commit_all_sync().await,
             false => Ok(()),
         };
-        self.shared.report().await;
+        self.shared.send_last_heartbeat().await;
         self.shared.state.lock().leaving();
         let gone = match self.request_topics(Vec::new()).await {
             Ok(()) => {
@@ -408,7 +408,7 @@ impl Consumer {
     /// See [`Self::unsubscribe`]. The consumer is closed even on error.
     pub async fn close(&self) -> Result<()> {
         let left = self.unsubscribe().await;
-        self.shared.state.lock().shut();
+        self.shared.state.lock().close();
         self.shared.changed.notify_waiters();
         left
     }
@@ -426,7 +426,7 @@ impl Consumer {
         }
     }
 
-    /// Aborts the driver, which may be at work for a moment yet.
+    /// Aborts the driver. It may still run for a moment.
     fn stop_driver(&self) -> Option<JoinHandle<()>> {
         let driver = self.driver.lock().take()?;
         driver.abort();
@@ -458,11 +458,11 @@ impl Consumer {
             tokio::pin!(changed);
             changed.as_mut().enable();
             let now = self.shared.now();
-            let (step, has_errands) = {
+            let (step, has_pending_requests) = {
                 let mut state = self.shared.state.lock();
-                (state.take(now), state.has_errands())
+                (state.take(now), state.has_pending_requests())
             };
-            if has_errands {
+            if has_pending_requests {
                 self.shared.outgoing.notify_waiters();
             }
             let until = match step? {
@@ -474,7 +474,7 @@ impl Consumer {
             }
             match until.into_iter().chain(deadline).min() {
                 Some(wake) => {
-                    // Either way the state is looked at again.
+                    // The state is checked again after a timeout too.
                     let _ = tokio::time::timeout(wake.saturating_sub(now), changed).await;
                 }
                 None => changed.await,
@@ -484,7 +484,7 @@ impl Consumer {
 
     fn commit_automatically(&self, due: Vec<Commit>) {
         if !due.is_empty() {
-            self.shared.commit_soon(due, self.shared.config.on_auto_commit.clone());
+            self.shared.commit_in_background(due, self.shared.config.on_auto_commit.clone());
         }
     }
 
@@ -518,7 +518,7 @@ impl Consumer {
                 return None;
             }
             loop {
-                // Who waits for the next message has done with the one before: each round may commit it.
+                // Asking for the next message signals that the previous one is processed, so each poll may commit it.
                 if let Some(result) = self.poll(STREAM_POLL).await.transpose() {
                     let open = result.is_ok() || self.state() != ConsumerState::Closed;
                     return Some((result, open));
@@ -564,13 +564,13 @@ impl Consumer {
     /// succession may be coalesced into the last one.
     pub fn commit_async(&self, message: &Message, callback: impl Fn(Result<()>) + Send + Sync + 'static) {
         let commit = self.shared.state.lock().commit_message(message);
-        self.tell_later(commit.map(|commit| commit.into_iter().collect()), Arc::new(callback));
+        self.commit_with_callback(commit.map(|commit| commit.into_iter().collect()), Arc::new(callback));
     }
 
     /// Like [`Self::commit_all_sync`], but returns immediately and calls `callback` once with the result.
     pub fn commit_all_async(&self, callback: impl Fn(Result<()>) + Send + Sync + 'static) {
         let commits = self.shared.state.lock().commit_all();
-        self.tell_later(commits, Arc::new(callback));
+        self.commit_with_callback(commits, Arc::new(callback));
     }
 
     /// Like [`Self::commit_offset_sync`], but returns immediately and calls `callback` once with the result.
@@ -582,12 +582,12 @@ impl Consumer {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) {
         let commit = self.shared.state.lock().commit_offset(topic, vgroup, offset);
-        self.tell_later(commit.map(|commit| commit.into_iter().collect()), Arc::new(callback));
+        self.commit_with_callback(commit.map(|commit| commit.into_iter().collect()), Arc::new(callback));
     }
 
-    fn tell_later(&self, commits: Result<Vec<Commit>>, callback: CommitCallback) {
+    fn commit_with_callback(&self, commits: Result<Vec<Commit>>, callback: CommitCallback) {
         match commits {
-            Ok(commits) => self.shared.commit_soon(commits, Some(callback)),
+            Ok(commits) => self.shared.commit_in_background(commits, Some(callback)),
             Err(error) => callback(Err(error)),
         }
     }
@@ -604,7 +604,7 @@ impl Consumer {
         if let Some(known) = self.shared.state.lock().committed(key) {
             return Ok(known);
         }
-        let offsets = self.shared.ask_offsets(&[key], None).await?.pop().unwrap_or_default();
+        let offsets = self.shared.refresh_offsets(&[key], None).await?.pop().unwrap_or_default();
         self.shared.state.lock().committed_with(key, &offsets)
     }
 
@@ -635,7 +635,7 @@ impl Consumer {
     pub async fn assignment(&self, topic: &str) -> Result<Vec<VgroupAssignment>> {
         let keys = self.shared.state.lock().keys(topic)?;
         if !keys.is_empty() {
-            self.shared.ask_offsets(&keys, None).await?;
+            self.shared.refresh_offsets(&keys, None).await?;
         }
         self.shared.state.lock().assignment(topic)
     }
@@ -699,23 +699,23 @@ impl Consumer {
     }
 }
 
-/// A poll that waits; counted even if its future is dropped.
+/// Counts a waiting poll, until it returns or its future is dropped.
 struct Waiting<'a>(&'a Shared);
 
 impl<'a> Waiting<'a> {
     fn new(shared: &'a Shared) -> Self {
-        shared.state.lock().waits(true);
+        shared.state.lock().count_waiting_poll(true);
         Self(shared)
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().waits(false);
+        self.0.state.lock().count_waiting_poll(false);
     }
 }
 
-/// The request that asks the shards about `keys`.
+/// The request for the offsets of `keys`.
 fn offsets_request(group: &str, keys: &[state::Key], since_ns: Option<i64>) -> v1::OffsetsRequest {
     let of = keys.iter().map(|key| v1::TopicVgroup { topic: key.topic, vgroup: key.vgroup }).collect();
     v1::OffsetsRequest { group: group.to_owned(), of, since_ns }
@@ -741,12 +741,12 @@ impl Shared {
         })
     }
 
-    /// Asks the shards about `keys` and takes their answers in.
-    async fn ask_offsets(&self, keys: &[state::Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
+    /// Fetches the offsets of `keys`, and records them in the state.
+    async fn refresh_offsets(&self, keys: &[state::Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
         let offsets = self.fetch_offsets(keys, since_ns).await?;
         let mut state = self.state.lock();
         for (key, offsets) in keys.iter().zip(&offsets) {
-            state.learn(*key, offsets);
+            state.record_offsets(*key, offsets);
         }
         Ok(offsets)
     }

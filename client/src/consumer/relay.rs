@@ -29,7 +29,7 @@ impl Consumer {
     /// Records that the client has received the versions before `offset` of `message`, the last one polled.
     pub fn confirm(&self, message: &Message, offset: i64) {
         if let Some(limit) = self.shared.state.lock().commit_limit(message) {
-            // The position may lie past the message, behind records that the topic does not show.
+            // The position may be past the message, after records that the topic filters out.
             *limit = if offset < message.next() { offset } else { i64::MAX };
         }
     }
@@ -55,8 +55,8 @@ impl Consumer {
             if let Some(driver) = self.stop_driver() {
                 let _ = driver.await;
             }
-            self.shared.report().await;
-            self.shared.state.lock().shut();
+            self.shared.send_last_heartbeat().await;
+            self.shared.state.lock().close();
             self.shared.changed.notify_waiters();
             self.request_topics(Vec::new()).await
         })
@@ -65,6 +65,6 @@ impl Consumer {
 
 impl State {
     fn commit_limit(&mut self, message: &Message) -> Option<&mut i64> {
-        self.parts.get_mut(&message.key).filter(|part| part.epoch == message.epoch)?.commit_limit.as_mut()
+        self.vgroups.get_mut(&message.key).filter(|entry| entry.epoch == message.epoch)?.commit_limit.as_mut()
     }
 }

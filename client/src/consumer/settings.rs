@@ -202,7 +202,7 @@ const GROUP_BYTES_MAX: usize = 192;
 const CLIENT_ID_BYTES_MAX: usize = 255;
 const INT_MAX: i64 = i32::MAX as i64;
 
-/// What a value is refused with inside [`ConsumerSettings::set`]: what the key takes.
+/// A description of a key's valid values, for the error of [`ConsumerSettings::set`].
 type Range = &'static str;
 
 impl ConsumerSettings {
@@ -369,7 +369,7 @@ fn int(value: &str, min: i64, max: i64, range: Range) -> Result<u32, Range> {
     fits.and_then(|number| u32::try_from(number).ok()).ok_or(range)
 }
 
-/// What is no number counts as 0, as in C.
+/// Text that is not a number counts as 0, as in C.
 fn non_zero(value: &str) -> bool {
     value.trim().parse::<i64>().is_ok_and(|number| number != 0)
 }
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_are_numbers_take_anything() {
+    fn numeric_flags_accept_any_text() {
         for key in ["msg.enable.batchmeta", "msg.consume.excluded"] {
             assert_eq!(["0", "1", "-3", "text"].map(|v| set(key, v)), [0; 4], "{key}");
         }
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_built_says_so_and_may_be_switched_off() {
+    fn an_unsupported_feature_can_only_be_switched_off() {
         let refused = ConsumerSettings::default().set("msg.consume.rawdata", "1").unwrap_err();
         assert!(matches!(refused, ConfigError::NotSupported { .. }), "{refused}");
         assert_eq!((refused.number(), set("msg.consume.rawdata", "0")), (-1, 0));

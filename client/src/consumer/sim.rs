@@ -1,7 +1,7 @@
-//! A consumer without a connection, driven call by call: for simulations that join it to a server's parts on virtual time.
+//! A consumer without a connection, for simulations that connect it to server components on virtual time.
 //!
-//! What decides is the consumer's own state, behind its own reading and writing of the wire; the simulation carries what is
-//! sent and plays the driver.
+//! It uses the production state machine, encoder and decoder. The simulation carries the messages and replaces the
+//! driver.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use super::offsets::Commit;
 use super::settings::ConsumerSettings;
 use super::state::{Outgoing, State, Step};
 use super::state_settings;
-use super::wire::{self, Decoder, News};
+use super::wire::{self, Decoded, Decoder};
 
-/// The consumer.
+/// A consumer that the simulation drives call by call.
 #[derive(Debug)]
 pub struct SimConsumer {
     id: u64,
@@ -27,12 +27,12 @@ pub struct SimConsumer {
     session: u64,
 }
 
-/// Commits to send, with what is to be known of them once they are answered.
+/// Commits to send. Pass them to [`SimConsumer::committed`] with their results.
 #[derive(Clone, Debug)]
 pub struct SimCommits(Vec<Commit>);
 
 impl SimConsumer {
-    /// Not subscribed.
+    /// Creates a consumer that is not subscribed.
     #[must_use]
     pub fn new(id: u64, config: ConsumerConfig) -> Self {
         let config = ConsumerSettings::from(config);
@@ -46,58 +46,58 @@ impl SimConsumer {
         wire::subscription(self.id, &self.config, topics, String::new())
     }
 
-    /// The set in force, to ask for again.
+    /// The requested topics, to subscribe to again after a reconnect.
     #[must_use]
     pub fn requested(&self) -> Vec<String> {
         self.state.requested()
     }
 
-    /// The coordinator has taken the set.
+    /// Records that the coordinator has accepted `topics`.
     pub fn accepted(&mut self, topics: BTreeSet<String>, now: Duration) {
         self.state.accepted(topics, now);
     }
 
-    /// Whether this set leaves out topics of the one in force.
+    /// Whether `topics` omits a topic of the current subscription.
     #[must_use]
     pub fn leaves_topics(&self, topics: &BTreeSet<String>) -> bool {
-        self.state.leaves_topics(topics)
+        self.state.removes_topics(topics)
     }
 
-    /// Whether it has its assignment.
+    /// Whether the consumer has its assignment.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.state.is_ready()
     }
 
-    /// It asks to leave.
+    /// Records that the consumer has asked to leave its group.
     pub fn leaving(&mut self) {
         self.state.leaving();
     }
 
-    /// Whether it was let go.
+    /// Whether the coordinator has confirmed that the consumer left.
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.state.has_left()
     }
 
-    /// It is no longer a member.
+    /// Records that the consumer has left its group.
     pub fn unsubscribed(&mut self) {
         self.state.unsubscribed();
     }
 
-    /// The coordinator does not know it.
+    /// Records that the coordinator has removed the consumer.
     pub fn gone(&mut self, error: &Error) {
-        self.state.gone(error);
+        self.state.removed(error);
     }
 
-    /// A new stream; its first request.
+    /// Starts a consume stream, and returns its first request.
     pub fn connected(&mut self) -> v1::ConsumeRequest {
         self.decoder = Decoder::default();
         self.session = self.state.connected();
         wire::open(self.id, &self.config, &self.state.settings, 0)
     }
 
-    /// The stream has ended.
+    /// Records the end of the stream.
     pub fn disconnected(&mut self) {
         self.state.disconnected();
     }
@@ -110,30 +110,30 @@ impl SimConsumer {
         }
     }
 
-    /// An answer of the stream.
+    /// Applies a response of the stream.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// If it cannot be decoded.
     pub fn received(&mut self, response: v1::ConsumeResponse, now: Duration) -> Result<()> {
         match self.decoder.decode(response)? {
-            Some(News::Vgroup(incoming)) => {
+            Some(Decoded::Vgroup(incoming)) => {
                 self.state.received(incoming.key, incoming.generation, incoming.event, now);
             }
-            Some(News::Denied(topics)) => self.state.denied(&topics),
+            Some(Decoded::Denied(topics)) => self.state.denied(&topics),
             None => {}
         }
         Ok(())
     }
 
-    /// A new assignment.
+    /// Applies a new assignment.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// If it cannot be decoded.
     pub fn assign(&mut self, assignment: v1::Assignment) -> Result<()> {
         self.state.assign(assignment).map(drop)
     }
 
-    /// A poll begins: the commits that are due.
+    /// Begins a poll, and returns the automatic commits that are due.
     ///
     /// # Errors
     /// As [`Consumer::poll`](super::Consumer::poll).
@@ -141,7 +141,7 @@ impl SimConsumer {
         self.state.enter_poll(now).map(SimCommits)
     }
 
-    /// The next message, if one is here.
+    /// The next prefetched message.
     ///
     /// # Errors
     /// As [`Consumer::poll`](super::Consumer::poll).
@@ -152,7 +152,7 @@ impl SimConsumer {
         }
     }
 
-    /// Commits where a message ends.
+    /// Commits the position after a message.
     ///
     /// # Errors
     /// As [`Consumer::commit_sync`](super::Consumer::commit_sync).
@@ -174,26 +174,26 @@ impl SimConsumer {
         wire::commits(self.id, &self.config, &commits.0)
     }
 
-    /// How each of them ended.
+    /// Records the result of each commit.
     pub fn committed(&mut self, commits: &SimCommits, results: &[Result<()>]) {
         for (commit, result) in commits.0.iter().zip(results) {
             self.state.commit_done(commit, result);
         }
     }
 
-    /// A hand-over that it is done with: the commits first, then the answer.
+    /// A hand-over that is ready: the commits to send first, and then the release.
     pub fn next_release(&mut self) -> Option<(SimCommits, v1::ReleaseRequest)> {
         let release = self.state.next_release()?;
         let (topic, hand_over) = (release.topic, release.hand_over);
         Some((SimCommits(release.commits), v1::ReleaseRequest { consumer: self.id, topic, hand_over }))
     }
 
-    /// What the next heartbeat says.
+    /// The next heartbeat.
     pub fn heartbeat(&mut self) -> v1::HeartbeatRequest {
         self.state.heartbeat(self.id)
     }
 
-    /// How it ended.
+    /// Records the response to a heartbeat, or `None` if it failed.
     pub fn heartbeat_done(&mut self, request: &v1::HeartbeatRequest, answer: Option<&v1::HeartbeatResponse>) {
         match answer {
             Some(answer) => self.state.denied(&answer.denied_topics),
@@ -203,7 +203,7 @@ impl SimConsumer {
 }
 
 impl SimCommits {
-    /// Whether there is none.
+    /// Whether there are no commits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

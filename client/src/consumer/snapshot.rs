@@ -9,7 +9,7 @@ use proto::v1;
 
 use super::message::Message;
 use super::settings::AutoOffsetReset;
-use super::state::{Key, Part, State};
+use super::state::{Key, State, VgroupState};
 
 /// A position that can be committed or resumed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Position {
     }
 }
 
-/// Where a message lies in a snapshot.
+/// The positions before and after a snapshot message.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotSpan {
     /// `None` for the consumer's first message of the vgroup, which follows the committed offset.
@@ -38,9 +38,9 @@ pub(crate) struct SnapshotSpan {
 /// A vgroup's progress in its snapshot.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotProgress {
-    /// The cursor of [`Part::position`].
+    /// The cursor of [`VgroupState::position`].
     pub(super) cursor: Vec<u8>,
-    /// Whether reading starts with a snapshot, once the server has told.
+    /// Whether reading starts with a snapshot; `None` until the server has reported it.
     pub(super) is_first: Option<bool>,
     /// Set while the latest message is from the snapshot.
     pub(super) latest: Option<SnapshotSpan>,
@@ -53,7 +53,7 @@ pub(super) fn snapshot_error(key: Key) -> Error {
     ))
 }
 
-impl Part {
+impl VgroupState {
     /// The position with its cursor.
     pub(super) fn full_position(&self) -> Option<Position> {
         Some(Position { offset: self.position?, cursor: self.snapshot.cursor.clone() })
@@ -111,7 +111,7 @@ impl State {
             return self.seek(message.topic(), message.vgroup(), begin);
         };
         let key = self.key(message.topic(), message.vgroup())?;
-        if self.part(key)?.epoch != message.epoch {
+        if self.vgroup_state(key)?.epoch != message.epoch {
             return Err(Error::of(Code::ConsumerMismatch));
         }
         self.move_to(key, span.before.clone());

@@ -81,7 +81,7 @@ fn offsets_are_refused_until_the_snapshot_ends() {
         ];
         assert_eq!(errors.map(|error| error.code()), [Code::SnapshotMode; 5]);
     };
-    rig.state.learn(key(VGROUP), &offsets);
+    rig.state.record_offsets(key(VGROUP), &offsets);
     assert_refused(&mut rig);
     stored(&mut rig, b"a");
     stored(&mut rig, b"b");

@@ -1,8 +1,8 @@
-//! What a consumer decides, without clock, tasks or sockets: events and the time go in, requests, messages and errors
-//! come out. Behaviour and error codes follow TDengine's TMQ.
+//! The consumer's state machine, without clock, tasks or sockets. It takes events and the time, and returns requests,
+//! messages and errors. Behaviour and error codes follow TDengine's TMQ.
 //!
-//! `offsets` holds the calls about positions and commits, `snapshot` their rules in snapshot mode, and `hand_over` what is
-//! taken away. `driver` carries this out.
+//! `offsets` has positions and commits, `snapshot` their rules in snapshot mode, and `hand_over` revoked and offline
+//! vgroups. `driver` does the I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use model::{Code, Error, ErrorKind, Precision, Result};
 use proto::v1;
 
-use super::hand_over::{Exceptions, OfflineVgroup};
+use super::hand_over::{OfflineVgroup, UnavailableVgroups};
 use super::membership::Membership;
 use super::message::{Block, Message, MessageKind, RecordRun, Skipped};
 use super::offsets::Commit;
@@ -26,13 +26,13 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    /// Of what concerns a topic as a whole, whatever the consumer has of it. No vgroup has this number.
+    /// The key for errors of a whole topic, whichever of its vgroups are assigned. No vgroup has the number 0.
     const fn of_topic(topic: u64) -> Self {
         Self { topic, vgroup: 0 }
     }
 }
 
-/// A topic subscribed to.
+/// A subscribed topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicInfo {
     pub(crate) id: u64,
@@ -41,7 +41,7 @@ pub(crate) struct TopicInfo {
     pub(crate) precision: Precision,
 }
 
-/// What the consumer was configured with, as far as it decides by it.
+/// The settings that affect the state machine.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) reset: AutoOffsetReset,
@@ -54,14 +54,14 @@ pub(crate) struct Settings {
     pub(crate) messages_ahead: u32,
 }
 
-/// Versions a log holds: `first..end`.
+/// The versions in a WAL: `first..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogRange {
     pub(crate) first: u64,
     pub(crate) end: u64,
 }
 
-/// A message as it came, checked and decoded.
+/// A validated and decoded message that is not delivered yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Received {
     pub(crate) begin: u64,
@@ -78,24 +78,24 @@ pub(crate) struct Received {
     pub(crate) cursor: Vec<u8>,
 }
 
-/// What arrives on the consume stream.
+/// An event of one vgroup on the consume stream.
 #[derive(Debug)]
 pub(crate) enum Event {
     Message(Box<Received>),
-    /// Nothing to give up to `position`; there the reader goes on, or waits for the log to grow.
+    /// There is nothing to deliver before `position`. The reader continues there, or waits for new writes.
     CaughtUp {
         position: u64,
         log: LogRange,
         reading_on: bool,
-        /// The topic's table is in no shard.
+        /// The topic's table exists in no vgroup.
         no_table: bool,
     },
-    /// The snapshot has found nothing to deliver yet, and goes on.
+    /// The snapshot continues, and has found nothing to deliver yet.
     InSnapshot(LogRange),
     Fault(Error),
 }
 
-/// What is to be sent on the consume stream, in this order.
+/// A request for the consume stream. Requests are sent in the order in which they are queued.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Request {
     Start { key: Key, epoch: u64, generation: u64, position: Option<u64>, cursor: Vec<u8> },
@@ -104,12 +104,12 @@ pub(crate) enum Request {
     Heartbeat(v1::HeartbeatRequest),
 }
 
-/// What [`State::next_request`] has for a session.
+/// The result of [`State::next_request`].
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Outgoing {
     Request(Request),
     Nothing,
-    /// Another session is the current one.
+    /// A newer session has replaced this one.
     Ended,
 }
 
@@ -117,22 +117,22 @@ pub(crate) enum Outgoing {
 #[derive(Debug)]
 pub(crate) enum Step {
     Message(Box<Message>),
-    /// Nothing yet: look again after the next event, or at `until`.
+    /// No message yet. Check again after the next event, or at `until`.
     Wait {
         until: Option<Duration>,
     },
 }
 
-/// A vgroup that answered with an error rests this long.
-const REST: Duration = Duration::from_millis(100);
-/// One whose shard cannot read its log rests longer: only an operator, or retention, mends that.
-const REST_BROKEN: Duration = Duration::from_secs(5);
-/// Records that nobody sees and that come after a commit move the position only by this many at once: a commit is such
-/// a record itself, and else an idle consumer would commit for ever.
+/// The pause before a vgroup is restarted after an error.
+const ERROR_BACKOFF: Duration = Duration::from_millis(100);
+/// The pause if the vnode cannot read its WAL. It is longer, because only an operator or retention can fix that.
+const UNREADABLE_BACKOFF: Duration = Duration::from_secs(5);
+/// After a commit, filtered records advance the position only in steps of at least this size. A commit is such a
+/// record, so an idle consumer would otherwise commit for ever.
 const IDLE_VERSIONS_MAX: i64 = 1_024;
 
-/// Whether an error says that the shard cannot read its log on, whoever asks: damage, an unreadable disk, a fault of ours.
-fn is_broken(error: &Error) -> bool {
+/// Whether the vnode cannot read further in its WAL, for any consumer: damage, an I/O error or an internal error.
+fn is_unreadable(error: &Error) -> bool {
     matches!(error.code().kind(), ErrorKind::Damaged | ErrorKind::Internal) || error.code() == Code::Io
 }
 
@@ -147,7 +147,7 @@ pub(super) enum Phase {
     Closed(Closed),
 }
 
-/// Why a consumer is closed: what of an error can be compared.
+/// Why a consumer is closed. Unlike an [`Error`], it can be compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Closed {
     code: Code,
@@ -170,47 +170,49 @@ pub(super) enum Reading {
     /// Starts at the next poll.
     Idle,
     Active,
-    Resting {
+    BackingOff {
         until: Duration,
     },
 }
 
+/// The consumer's state for one assigned vgroup of one topic.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(super) struct VgroupState {
     pub(super) epoch: u64,
-    /// Of the latest start: answers to earlier ones are stale.
+    /// The generation of the latest start request. Responses to earlier ones are stale.
     pub(super) generation: u64,
     pub(super) reading: Reading,
-    /// Next version to read; `None` while the policy is not resolved. -1 is what a caller sought.
+    /// The next version to read; `None` until the reset policy is resolved. -1 comes from a seek to the start of the
+    /// WAL.
     pub(super) position: Option<i64>,
-    /// How far the log was read, invisible records included.
+    /// How far the WAL was read, including filtered records.
     pub(super) read_to: u64,
     pub(super) current: Option<i64>,
     pub(super) snapshot: SnapshotProgress,
     pub(super) committed: Option<Position>,
-    /// Sent, not answered.
+    /// The commit in flight.
     pub(super) committing: Option<Position>,
-    /// Of the commit that `committed` is from: answers may overtake each other.
+    /// The sequence number of `committed`, because responses may arrive out of order.
     pub(super) committed_sequence: u64,
     pub(super) log: Option<LogRange>,
     pub(super) rows: u64,
-    /// The application was handed something of it and has not polled since.
-    pub(super) in_hands: bool,
+    /// The application has received a message of this vgroup, and has not polled since.
+    pub(super) is_processing: bool,
     /// Messages from earlier polls are still being processed, so a hand-over must wait.
     pub(super) is_held: bool,
     /// While a message is being relayed, the position is committed only up to here.
     pub(super) commit_limit: Option<i64>,
-    /// About to be another member's: nothing more is delivered.
+    /// The vgroup is moving to another member, and delivers no more messages.
     pub(super) revoked: bool,
-    /// Why nothing comes of it though it is this consumer's: its shard cannot read on. Until something comes.
-    pub(super) broken: Option<Error>,
-    /// The application wants nothing of it for now.
+    /// Why the vnode cannot read further in its WAL. The next successful event clears it.
+    pub(super) read_error: Option<Error>,
+    /// The application has paused the vgroup.
     paused: bool,
-    /// The reader waits for the log to grow: it has nothing that could still come.
+    /// The reader has sent everything, and waits for new writes.
     pub(super) at_end: bool,
 }
 
-impl Part {
+impl VgroupState {
     fn new(epoch: u64) -> Self {
         Self {
             epoch,
@@ -225,27 +227,27 @@ impl Part {
             committed_sequence: 0,
             log: None,
             rows: 0,
-            in_hands: false,
+            is_processing: false,
             is_held: false,
             commit_limit: None,
             revoked: false,
-            broken: None,
+            read_error: None,
             paused: false,
             at_end: false,
         }
     }
 
-    /// Whether messages of it are wanted, and the consumer's.
-    const fn is_wanted(&self) -> bool {
+    /// Whether the vgroup should deliver messages.
+    const fn should_deliver(&self) -> bool {
         !self.revoked && !self.paused
     }
 
-    /// The latest commit that was sent or is known.
+    /// The commit in flight, or else the cached one.
     pub(super) fn last_commit(&self) -> Option<&Position> {
         self.committing.as_ref().or(self.committed.as_ref())
     }
 
-    /// Nothing visible up to `to`. This also ends a snapshot.
+    /// Advances past the filtered records before `to`. This also ends a snapshot.
     fn caught_up(&mut self, to: u64) {
         let to = super::message::offset(to);
         let settled = self.position.is_some() && self.position == self.last_commit().map(|at| at.offset);
@@ -261,7 +263,7 @@ impl Part {
 pub(super) struct Queued {
     pub(super) key: Key,
     message: Box<Received>,
-    /// Nothing visible follows up to here.
+    /// Only filtered records follow the message, up to this version.
     trailing: Option<u64>,
 }
 
@@ -272,11 +274,11 @@ pub(crate) struct State {
     pub(super) phase: Phase,
     requested: BTreeSet<String>,
     pub(super) topics: BTreeMap<u64, Arc<TopicInfo>>,
-    pub(super) parts: BTreeMap<Key, Part>,
-    pub(super) exceptions: Exceptions,
+    pub(super) vgroups: BTreeMap<Key, VgroupState>,
+    pub(super) unavailable: UnavailableVgroups,
     pub(super) denied: BTreeSet<u64>,
     pub(super) queue: VecDeque<Queued>,
-    /// What ended the messages of a vgroup. It stands behind those that came before it.
+    /// Errors that stopped a vgroup. Each is reported after the messages that arrived before it.
     pub(super) errors: VecDeque<(Key, Error)>,
     pub(super) requests: VecDeque<Request>,
     connected: bool,
@@ -285,9 +287,9 @@ pub(crate) struct State {
     pub(super) generation: u64,
     pub(super) sequence: u64,
     polled: bool,
-    /// The last heartbeat told of polls.
-    told_polled: bool,
-    /// Polls that wait now: they count as liveness for as long as they wait.
+    /// The last heartbeat reported a poll.
+    reported_poll: bool,
+    /// The number of waiting polls. They count as liveness for as long as they wait.
     waiting: u32,
     auto_commit_due: Duration,
     ready: bool,
@@ -297,9 +299,9 @@ pub(crate) struct State {
     session: u64,
     /// Sessions that the server has answered.
     connections: u64,
-    /// Why there is no connection now, where there was one.
+    /// The error that ended the last connection, while reconnecting.
     lost: Option<Error>,
-    /// Topics whose table is in no shard.
+    /// Topics whose table exists in no vgroup.
     without_table: BTreeSet<u64>,
     /// By topic name and vgroup.
     pub(super) positions_at_removal: BTreeMap<(String, u32), i64>,
@@ -318,8 +320,8 @@ impl State {
             phase: Phase::Init,
             requested: BTreeSet::new(),
             topics: BTreeMap::new(),
-            parts: BTreeMap::new(),
-            exceptions: Exceptions::default(),
+            vgroups: BTreeMap::new(),
+            unavailable: UnavailableVgroups::default(),
             denied: BTreeSet::new(),
             queue: VecDeque::new(),
             errors: VecDeque::new(),
@@ -329,7 +331,7 @@ impl State {
             generation: 0,
             sequence: 0,
             polled: false,
-            told_polled: false,
+            reported_poll: false,
             waiting: 0,
             auto_commit_due: Duration::ZERO,
             ready: false,
@@ -348,70 +350,70 @@ impl State {
 
     // ------------------------------------------------------------------------------------------------ subscription
 
-    /// The coordinator has taken `topics` as the new set.
+    /// Records that the coordinator has accepted `topics` as the new subscription.
     pub(crate) fn accepted(&mut self, topics: BTreeSet<String>, now: Duration) {
         if self.phase != Phase::Ready {
             self.phase = Phase::Idle;
             self.auto_commit_due = now + self.settings.auto_commit_interval.unwrap_or_default();
         }
-        // The same set again changes nothing, so no assignment will follow; and that of another set may have been faster
-        // than the answer to the request for it.
+        // No assignment follows if the set is unchanged. The assignment of a changed set may have arrived before the
+        // response to the request.
         self.ready = self.phase == Phase::Ready && self.names() == topics;
         self.requested = topics;
     }
 
-    /// The consumer asks to leave its group: an assignment without topics will say that it has.
+    /// Records that the consumer has asked to leave its group. An assignment without topics confirms it.
     pub(crate) fn leaving(&mut self) {
         self.left = false;
         self.leaving = true;
     }
 
-    /// Whether it has asked to leave.
+    /// Whether the consumer has asked to leave.
     pub(crate) fn is_leaving(&self) -> bool {
         self.leaving
     }
 
-    /// Whether the coordinator has let it go.
+    /// Whether the coordinator has confirmed that the consumer left.
     pub(crate) fn has_left(&self) -> bool {
         self.left || matches!(self.phase, Phase::Closed(..))
     }
 
-    /// Left the group: what was fetched is dropped, the handle may subscribe again.
+    /// Records that the consumer has left its group, and drops prefetched messages. It may subscribe again.
     pub(crate) fn unsubscribed(&mut self) {
-        self.forget_all();
-        // Being forgotten by the coordinator is what leaving was for.
-        let left = std::mem::take(&mut self.leaving) && !self.is_shut();
+        self.clear_subscription();
+        // A removal while leaving is a success.
+        let left = std::mem::take(&mut self.leaving) && !self.is_closed_by_application();
         if left || self.phase == Phase::Ready {
             self.phase = Phase::Idle;
         }
     }
 
-    /// The coordinator no longer knows the consumer, or its connection is not to be mended.
-    pub(crate) fn gone(&mut self, error: &Error) {
+    /// Closes the consumer because the coordinator has removed it, or because it will not reconnect.
+    pub(crate) fn removed(&mut self, error: &Error) {
         // A removal can be reported twice, and the second time no vgroups are left.
-        if !self.parts.is_empty() {
-            let position = |(key, part): (&Key, &Part)| {
-                let position = part.position.filter(|_| !part.is_in_snapshot())?;
+        if !self.vgroups.is_empty() {
+            let position = |(key, entry): (&Key, &VgroupState)| {
+                let position = entry.position.filter(|_| !entry.is_in_snapshot())?;
                 Some(((self.topics.get(&key.topic)?.name.clone(), key.vgroup), position))
             };
-            self.positions_at_removal = self.parts.iter().filter_map(position).collect();
+            self.positions_at_removal = self.vgroups.iter().filter_map(position).collect();
         }
-        self.forget_all();
-        if !self.is_shut() {
+        self.clear_subscription();
+        if !self.is_closed_by_application() {
             self.phase = Phase::Closed(Closed::by(error));
         }
     }
 
-    /// Closed by the application, for good.
-    pub(crate) fn shut(&mut self) {
-        self.forget_all();
+    /// Closes the consumer permanently, at the application's request.
+    pub(crate) fn close(&mut self) {
+        self.clear_subscription();
         self.phase = Phase::Closed(Closed::by(&Error::of(Code::ConsumerClosed)));
     }
 
-    fn forget_all(&mut self) {
+    fn clear_subscription(&mut self) {
         self.topics.clear();
-        self.parts.clear();
-        self.exceptions = Exceptions::default();
+        self.vgroups.clear();
+        self.unavailable = UnavailableVgroups::default();
         self.queue.clear();
         self.errors.clear();
         self.denied.clear();
@@ -431,11 +433,11 @@ impl State {
         self.phase == Phase::Ready
     }
 
-    pub(crate) fn is_shut(&self) -> bool {
+    pub(crate) fn is_closed_by_application(&self) -> bool {
         matches!(&self.phase, Phase::Closed(closed) if closed.code == Code::ConsumerClosed)
     }
 
-    /// Why calls fail, if they do.
+    /// The error for all calls, if the consumer is closed.
     pub(crate) fn closed(&self) -> Option<Error> {
         match &self.phase {
             Phase::Closed(closed) => Some(closed.error()),
@@ -443,8 +445,8 @@ impl State {
         }
     }
 
-    /// Whether a subscription to `topics` drops topics of the one in force.
-    pub(crate) fn leaves_topics(&self, topics: &BTreeSet<String>) -> bool {
+    /// Whether `topics` omits a topic of the current subscription.
+    pub(crate) fn removes_topics(&self, topics: &BTreeSet<String>) -> bool {
         self.is_ready() && !self.names().is_subset(topics)
     }
 
@@ -452,14 +454,14 @@ impl State {
         self.topics.values().map(|topic| topic.name.clone()).collect()
     }
 
-    /// Topics asked for, to ask again after the connection broke.
+    /// The requested topics, to subscribe to again after a reconnect.
     pub(crate) fn requested(&self) -> Vec<String> {
         self.requested.iter().cloned().collect()
     }
 
-    /// A new assignment. A vgroup that stays with the same epoch keeps its position and what was fetched of it; one
-    /// that came back with another was somebody else's meanwhile and starts at the committed offset. Returns what has gone
-    /// off-line.
+    /// Applies a new assignment. A vgroup with an unchanged epoch keeps its position and its prefetched messages. One
+    /// with a new epoch had another owner meanwhile, and starts at the committed offset. Returns the vgroups that have
+    /// gone offline.
     pub(crate) fn assign(&mut self, assignment: v1::Assignment) -> Result<Vec<OfflineVgroup>> {
         self.check_server(&assignment)?;
         self.left = assignment.ready && assignment.topics.is_empty();
@@ -467,86 +469,89 @@ impl State {
             return Ok(Vec::new());
         }
         self.has_history = assignment.has_history;
-        let mut exceptions = Exceptions::default();
+        let mut unavailable = UnavailableVgroups::default();
         let mut topics = BTreeMap::new();
         let mut owned = BTreeMap::new();
         for topic in assignment.topics {
-            exceptions.add(&topic);
+            unavailable.add(&topic);
             let precision = proto::convert::precision_from_wire(topic.precision)?;
             let info = TopicInfo { id: topic.id, name: topic.name, database: topic.database, precision };
             topics.insert(topic.id, Arc::new(info));
             owned.extend(topic.vgroups.iter().map(|v| (Key { topic: topic.id, vgroup: v.vgroup }, v.epoch)));
         }
-        let lost = |(key, part): (&Key, &Part)| (owned.get(key) != Some(&part.epoch)).then_some(*key);
-        let lost: Vec<_> = self.parts.iter().filter_map(lost).collect();
+        let lost =
+            |(key, entry): (&Key, &VgroupState)| (owned.get(key) != Some(&entry.epoch)).then_some(*key);
+        let lost: Vec<_> = self.vgroups.iter().filter_map(lost).collect();
         for key in lost {
-            self.parts.remove(&key);
+            self.vgroups.remove(&key);
             self.queue.retain(|queued| queued.key != key);
-            self.errors.retain(|(of, _)| *of != key);
+            self.errors.retain(|(failed, _)| *failed != key);
             self.requests.push_back(Request::Stop(key));
         }
         for (key, epoch) in owned {
-            self.parts.entry(key).or_insert_with(|| Part { paused: self.pauses_new, ..Part::new(epoch) });
+            self.vgroups
+                .entry(key)
+                .or_insert_with(|| VgroupState { paused: self.pauses_new, ..VgroupState::new(epoch) });
         }
-        let offline = self.except(exceptions);
+        let offline = self.apply_unavailable(unavailable);
         self.topics = topics;
         if self.names() == self.requested {
             self.ready = true;
             self.phase = Phase::Ready;
         }
-        self.refill();
+        self.grant_credit();
         Ok(offline)
     }
 
     // -------------------------------------------------------------------------------------------------- connection
 
-    /// A new consume stream; its number. What was fetched but not handed out is fetched again.
+    /// Starts a consume stream, and returns its number. Prefetched messages are dropped and fetched again.
     pub(crate) fn connected(&mut self) -> u64 {
         self.session += 1;
         self.requests.clear();
         self.queue.clear();
         self.credit = 0;
         self.connected = true;
-        self.release_again();
-        // Another server, or the same one after a repair, may read what the last one could not.
-        let reads = |part: &Part| part.reading == Reading::Active || part.broken.is_some();
-        let read: Vec<_> = self.parts.iter().filter(|(_, p)| reads(p)).map(|(key, _)| *key).collect();
+        self.reset_releases();
+        // Unreadable vgroups restart too: another server, or the same one after a repair, may be able to read them.
+        let reads = |entry: &VgroupState| entry.reading == Reading::Active || entry.read_error.is_some();
+        let read: Vec<_> = self.vgroups.iter().filter(|(_, p)| reads(p)).map(|(key, _)| *key).collect();
         for key in read {
             self.start(key);
         }
-        self.refill();
+        self.grant_credit();
         self.session
     }
 
     /// The server has answered the new session.
-    pub(crate) fn reached(&mut self) {
+    pub(crate) fn session_established(&mut self) {
         self.connections += 1;
         self.lost = None;
     }
 
-    /// The session ended by `error`, and another will be tried.
-    pub(crate) fn lost(&mut self, error: &Error) {
+    /// Records that the session ended with `error`, and that the consumer will reconnect.
+    pub(crate) fn session_failed(&mut self, error: &Error) {
         self.lost = Some(error.clone());
     }
 
-    /// How the consumer stands.
+    /// The current assignment and connection state.
     pub(crate) fn membership(&self) -> Membership {
         let topic = |key: &Key| Some((self.topics.get(&key.topic)?.name.clone(), key.vgroup));
         let name = |topic: &u64| Some(self.topics.get(topic)?.name.clone());
         Membership {
-            vgroups: self.parts.keys().filter_map(topic).collect(),
+            vgroups: self.vgroups.keys().filter_map(topic).collect(),
             connections: self.connections,
             lost: self.lost.clone(),
             topics_without_table: self.without_table.iter().filter_map(name).collect(),
         }
     }
 
-    /// The stream broke; what was fetched may still be handed out.
+    /// Records the end of the stream. Prefetched messages can still be delivered.
     pub(crate) fn disconnected(&mut self) {
         self.connected = false;
         self.requests.clear();
-        // The last heartbeat may have gone with the stream.
-        self.polled |= std::mem::take(&mut self.told_polled);
+        // The last heartbeat may have been lost with the stream.
+        self.polled |= std::mem::take(&mut self.reported_poll);
     }
 
     /// The next request for the stream of session `number`.
@@ -557,51 +562,51 @@ impl State {
         self.requests.pop_front().map_or(Outgoing::Nothing, Outgoing::Request)
     }
 
-    /// Starts, or starts over, the messages of a vgroup at its position.
+    /// Starts or restarts reading a vgroup at its position.
     pub(super) fn start(&mut self, key: Key) {
         let denied = self.denied.contains(&key.topic);
-        let Some(part) = self.parts.get_mut(&key).filter(|part| part.is_wanted()) else { return };
+        let Some(entry) = self.vgroups.get_mut(&key).filter(|entry| entry.should_deliver()) else { return };
         self.queue.retain(|queued| queued.key != key);
-        self.errors.retain(|(of, _)| *of != key);
+        self.errors.retain(|(failed, _)| *failed != key);
         self.generation += 1;
-        part.generation = self.generation;
-        part.reading = Reading::Active;
-        part.at_end = false;
+        entry.generation = self.generation;
+        entry.reading = Reading::Active;
+        entry.at_end = false;
         if !self.connected || denied {
             return;
         }
-        let position = part.position.map(|at| part.wire_offset(at));
+        let position = entry.position.map(|at| entry.wire_offset(at));
         self.requests.push_back(Request::Start {
             key,
-            epoch: part.epoch,
-            generation: part.generation,
+            epoch: entry.epoch,
+            generation: entry.generation,
             position,
-            cursor: part.snapshot.cursor.clone(),
+            cursor: entry.snapshot.cursor.clone(),
         });
     }
 
-    /// Nothing more of a vgroup is handed out; what was fetched of it is dropped.
+    /// Stops delivering a vgroup, and drops its prefetched messages.
     pub(super) fn pause(&mut self, key: Key) {
-        let Some(part) = self.parts.get_mut(&key).filter(|part| !part.paused) else { return };
+        let Some(entry) = self.vgroups.get_mut(&key).filter(|entry| !entry.paused) else { return };
         self.generation += 1;
-        part.generation = self.generation;
-        part.paused = true;
-        part.reading = Reading::Idle;
+        entry.generation = self.generation;
+        entry.paused = true;
+        entry.reading = Reading::Idle;
         self.queue.retain(|queued| queued.key != key);
-        self.errors.retain(|(of, _)| *of != key);
+        self.errors.retain(|(failed, _)| *failed != key);
         self.requests.push_back(Request::Stop(key));
-        self.refill();
+        self.grant_credit();
     }
 
-    /// The next poll goes on with a vgroup where it stood.
+    /// The next poll restarts the vgroup at its position.
     pub(super) fn resume(&mut self, key: Key) {
-        if let Some(part) = self.parts.get_mut(&key) {
-            part.paused = false;
+        if let Some(entry) = self.vgroups.get_mut(&key) {
+            entry.paused = false;
         }
     }
 
-    /// Lets the server send as many messages as there is room for, in few requests.
-    pub(super) fn refill(&mut self) {
+    /// Grants the server credit for the free room in the queue. Small grants are combined, to save requests.
+    pub(super) fn grant_credit(&mut self) {
         let queued = u32::try_from(self.queue.len()).unwrap_or(u32::MAX);
         let room = self.settings.messages_ahead.saturating_sub(self.credit).saturating_sub(queued);
         if self.connected && room > 0 && (room * 2 >= self.settings.messages_ahead || self.credit == 0) {
@@ -610,8 +615,8 @@ impl State {
         }
     }
 
-    /// Something of the vgroup `key`, in answer to the start called `generation`. Returns the vgroup where this is the
-    /// news that nothing comes of it.
+    /// Applies an event of vgroup `key` that answers the start request `generation`. Returns the vgroup if it has just
+    /// become unreadable.
     pub(crate) fn received(
         &mut self,
         key: Key,
@@ -622,22 +627,22 @@ impl State {
         if matches!(event, Event::Message(_)) {
             self.credit = self.credit.saturating_sub(1);
         }
-        let part = self.parts.get_mut(&key).filter(|part| part.generation == generation);
-        let Some(part) = part.filter(|_| !self.denied.contains(&key.topic)) else {
-            self.refill();
+        let entry = self.vgroups.get_mut(&key).filter(|entry| entry.generation == generation);
+        let Some(entry) = entry.filter(|_| !self.denied.contains(&key.topic)) else {
+            self.grant_credit();
             return None;
         };
         if !matches!(event, Event::Fault(_)) {
-            part.broken = None;
+            entry.read_error = None;
         }
         match event {
             Event::Message(message) => {
-                part.log = Some(message.log);
-                part.read_to = message.next;
-                // The reader says no more where it then waits for the log to grow.
-                part.at_end = message.cursor.is_empty() && message.next >= message.log.end;
+                entry.log = Some(message.log);
+                entry.read_to = message.next;
+                // No caught-up event follows a message that reaches the end of the WAL.
+                entry.at_end = message.cursor.is_empty() && message.next >= message.log.end;
                 if self.queue.iter().all(|queued| queued.key != key) {
-                    part.snapshot.is_first = Some(!message.cursor.is_empty());
+                    entry.snapshot.is_first = Some(!message.cursor.is_empty());
                 }
                 self.without_table.remove(&key.topic);
                 self.queue.push_back(Queued { key, message, trailing: None });
@@ -647,28 +652,28 @@ impl State {
                     true => self.without_table.insert(key.topic),
                     false => self.without_table.remove(&key.topic),
                 };
-                part.at_end = !reading_on;
-                part.log = Some(log);
-                part.read_to = position;
+                entry.at_end = !reading_on;
+                entry.log = Some(log);
+                entry.read_to = position;
                 match self.queue.iter_mut().rev().find(|queued| queued.key == key) {
                     Some(last) => last.trailing = Some(position),
-                    None => part.caught_up(position),
+                    None => entry.caught_up(position),
                 }
             }
             Event::InSnapshot(log) => {
-                part.log = Some(log);
-                part.at_end = false;
-                part.snapshot.is_first = Some(true);
+                entry.log = Some(log);
+                entry.at_end = false;
+                entry.snapshot.is_first = Some(true);
             }
             Event::Fault(error) => {
-                part.reading = Reading::Resting { until: now + REST };
+                entry.reading = Reading::BackingOff { until: now + ERROR_BACKOFF };
                 match error.code() {
-                    // Another consumer has it: the assignment says so in a moment.
+                    // Another member owns the vgroup. A new assignment will follow.
                     Code::ConsumerMismatch => {}
-                    Code::ConsumerNotExist => self.gone(&error),
-                    // The next heartbeat's answer says it too, or that the right is back.
+                    Code::ConsumerNotExist => self.removed(&error),
+                    // The next heartbeat response confirms this, or reports that the privilege is back.
                     Code::NoPrivilege => self.deny(key.topic, error),
-                    _ if is_broken(&error) => return self.broke(key, error, now),
+                    _ if is_unreadable(&error) => return self.mark_unreadable(key, error, now),
                     _ if error.may_retry() && error.code() != Code::FetchTimeout => {}
                     _ => self.errors.push_back((key, error)),
                 }
@@ -677,28 +682,29 @@ impl State {
         None
     }
 
-    /// The shard cannot read on: no error of a poll, which would end applications that the other vgroups have rows for.
-    fn broke(&mut self, key: Key, error: Error, now: Duration) -> Option<OfflineVgroup> {
-        let part = self.parts.get_mut(&key)?;
-        part.reading = Reading::Resting { until: now + REST_BROKEN };
-        let is_news = part.broken.as_ref().is_none_or(|known| known.message() != error.message());
-        part.broken = Some(error);
-        self.broken(key).filter(|_| is_news)
+    /// Records that the vnode cannot read further. `poll` does not fail, because that would stop applications whose
+    /// other vgroups still have rows.
+    fn mark_unreadable(&mut self, key: Key, error: Error, now: Duration) -> Option<OfflineVgroup> {
+        let entry = self.vgroups.get_mut(&key)?;
+        entry.reading = Reading::BackingOff { until: now + UNREADABLE_BACKOFF };
+        let is_new = entry.read_error.as_ref().is_none_or(|known| known.message() != error.message());
+        entry.read_error = Some(error);
+        self.unreadable_vgroup(key).filter(|_| is_new)
     }
 
-    /// Why nothing comes of a vgroup of this consumer, if so.
-    pub(super) fn broken(&self, key: Key) -> Option<OfflineVgroup> {
-        let error = self.parts.get(&key)?.broken.clone()?;
+    /// The vgroup with its error, if it is assigned and unreadable.
+    pub(super) fn unreadable_vgroup(&self, key: Key) -> Option<OfflineVgroup> {
+        let error = self.vgroups.get(&key)?.read_error.clone()?;
         let topic = self.topics.get(&key.topic)?.name.clone();
         Some(OfflineVgroup { topic, vgroup: key.vgroup, error })
     }
 
     // -------------------------------------------------------------------------------------------------------- poll
 
-    /// What a poll does on entry: is it allowed, and which commits are due. They cover what earlier polls handed out.
+    /// Begins a poll, and returns the automatic commits that are due. They cover the messages of earlier polls.
     ///
     /// # Errors
-    /// Never subscribed, closed, or no longer known.
+    /// If the consumer has never subscribed, is closed, or was removed from its group.
     pub(crate) fn enter_poll(&mut self, now: Duration) -> Result<Vec<Commit>> {
         if let Some(error) = self.closed() {
             return Err(error);
@@ -706,9 +712,9 @@ impl State {
         if self.phase == Phase::Init {
             return Err(Error::of(Code::SubscribeFirst));
         }
-        for part in self.parts.values_mut() {
-            part.in_hands = false;
-            part.commit_limit = None;
+        for entry in self.vgroups.values_mut() {
+            entry.is_processing = false;
+            entry.commit_limit = None;
         }
         Ok(self.count_poll(now))
     }
@@ -725,61 +731,63 @@ impl State {
         }
     }
 
-    /// Whether something may still come of what is in the log already: a message is here or on its way, or replay holds
-    /// one back. Not while the connection is broken, which may take any time.
+    /// Whether a backlog remains: a message is queued or in flight, or replay delays one. While disconnected, only
+    /// queued messages count, because a reconnect may take any time.
     pub(crate) fn is_reading(&self) -> bool {
-        let reads = |(key, part): (&Key, &Part)| {
-            let reads_on = !part.at_end && part.is_wanted() && part.broken.is_none();
+        let reads = |(key, entry): (&Key, &VgroupState)| {
+            let reads_on = !entry.at_end && entry.should_deliver() && entry.read_error.is_none();
             reads_on && !self.denied.contains(&key.topic)
         };
-        !self.queue.is_empty() || (self.connected && self.parts.iter().any(reads))
+        !self.queue.is_empty() || (self.connected && self.vgroups.iter().any(reads))
     }
 
-    /// A poll begins or ends to wait.
-    pub(crate) fn waits(&mut self, begins: bool) {
+    /// Records that a poll starts or stops waiting.
+    pub(crate) fn count_waiting_poll(&mut self, begins: bool) {
         self.waiting = if begins { self.waiting + 1 } else { self.waiting.saturating_sub(1) };
     }
 
     /// The next message or error, or how long to wait for one. Starts vgroups that wait for a poll.
     ///
     /// # Errors
-    /// What befell a vgroup, once; or the consumer, for good.
+    /// A vgroup's error is returned once. That of a closed consumer is returned every time.
     pub(crate) fn take(&mut self, now: Duration) -> Result<Step> {
         if let Some(error) = self.closed() {
             return Err(error);
         }
         let waiting: BTreeSet<_> = self.queue.iter().map(|queued| queued.key).collect();
-        let told = self.errors.iter().position(|(key, _)| !waiting.contains(key));
-        if let Some((_, error)) = told.and_then(|at| self.errors.remove(at)) {
+        let reportable = self.errors.iter().position(|(key, _)| !waiting.contains(key));
+        if let Some((_, error)) = reportable.and_then(|at| self.errors.remove(at)) {
             return Err(error);
         }
-        let due = |(key, part): &(&Key, &Part)| match part.reading {
-            Reading::Idle => part.is_wanted(),
+        let due = |(key, entry): &(&Key, &VgroupState)| match entry.reading {
+            Reading::Idle => entry.should_deliver(),
             Reading::Active => false,
-            // What came before the error is handed out first.
-            Reading::Resting { until } => until <= now && !waiting.contains(key),
+            // Messages that arrived before the error are delivered first.
+            Reading::BackingOff { until } => until <= now && !waiting.contains(key),
         };
-        let due: Vec<_> = self.parts.iter().filter(due).map(|(key, _)| *key).collect();
+        let due: Vec<_> = self.vgroups.iter().filter(due).map(|(key, _)| *key).collect();
         if self.connected {
             for key in due {
                 self.start(key);
             }
         }
         while let Some(queued) = self.queue.pop_front() {
-            self.refill();
-            if let Some(message) = self.hand_out(queued) {
+            self.grant_credit();
+            if let Some(message) = self.deliver(queued) {
                 return Ok(Step::Message(message));
             }
         }
-        let rest = |part: &Part| match part.reading {
-            Reading::Resting { until } => Some(until),
+        let backoff_end = |entry: &VgroupState| match entry.reading {
+            Reading::BackingOff { until } => Some(until),
             Reading::Idle | Reading::Active => None,
         };
-        Ok(Step::Wait { until: self.parts.values().filter_map(rest).min().filter(|_| self.connected) })
+        Ok(Step::Wait {
+            until: self.vgroups.values().filter_map(backoff_end).min().filter(|_| self.connected),
+        })
     }
 
-    fn hand_out(&mut self, queued: Queued) -> Option<Box<Message>> {
-        let part = self.parts.get_mut(&queued.key)?;
+    fn deliver(&mut self, queued: Queued) -> Option<Box<Message>> {
+        let entry = self.vgroups.get_mut(&queued.key)?;
         let topic = Arc::clone(self.topics.get(&queued.key.topic)?);
         let Received {
             begin,
@@ -795,13 +803,13 @@ impl State {
             cursor,
         } = *queued.message;
         let snapshot = (!cursor.is_empty())
-            .then(|| SnapshotSpan { before: part.full_position(), cursor: cursor.clone() });
-        part.snapshot.cursor = cursor;
-        part.snapshot.latest.clone_from(&snapshot);
+            .then(|| SnapshotSpan { before: entry.full_position(), cursor: cursor.clone() });
+        entry.snapshot.cursor = cursor;
+        entry.snapshot.latest.clone_from(&snapshot);
         let message = Message {
             topic,
             key: queued.key,
-            epoch: part.epoch,
+            epoch: entry.epoch,
             begin,
             next,
             kind,
@@ -814,45 +822,45 @@ impl State {
             records,
             snapshot,
         };
-        part.position = Some(message.next());
-        part.current = Some(message.begin());
-        part.in_hands = true;
-        part.commit_limit = self.relay_host.is_some().then(|| message.begin());
-        part.rows += u64::try_from(message.rows_len()).unwrap_or(u64::MAX);
+        entry.position = Some(message.next());
+        entry.current = Some(message.begin());
+        entry.is_processing = true;
+        entry.commit_limit = self.relay_host.is_some().then(|| message.begin());
+        entry.rows += u64::try_from(message.rows_len()).unwrap_or(u64::MAX);
         if let Some(to) = queued.trailing {
-            part.caught_up(to);
+            entry.caught_up(to);
         }
         Some(Box::new(message))
     }
 
     // --------------------------------------------------------------------------------------------------- heartbeat
 
-    /// What the next heartbeat reports.
+    /// Builds the next heartbeat.
     pub(crate) fn heartbeat(&mut self, consumer: u64) -> v1::HeartbeatRequest {
         let polled = std::mem::take(&mut self.polled) || self.waiting > 0;
-        self.told_polled = polled;
+        self.reported_poll = polled;
         let waiting: BTreeSet<_> = self.queue.iter().map(|queued| queued.key).collect();
-        let progress = self.parts.iter().map(|(key, part)| {
-            let read = if waiting.contains(key) { 0 } else { part.read_to };
-            let position = part.position.filter(|_| !part.is_in_snapshot());
+        let progress = self.vgroups.iter().map(|(key, entry)| {
+            let read = if waiting.contains(key) { 0 } else { entry.read_to };
+            let position = entry.position.filter(|_| !entry.is_in_snapshot());
             let position = position.map(|at| u64::try_from(at).unwrap_or(0).max(read));
-            // The range is that of the latest answer: a position sought since may lie at its end, never behind.
-            let end = part.log.map_or(0, |log| log.end).max(position.unwrap_or(0));
-            let (rows, epoch) = (part.rows, part.epoch);
+            // The range is from the latest response. The reported end must not be before a position that was set since.
+            let end = entry.log.map_or(0, |log| log.end).max(position.unwrap_or(0));
+            let (rows, epoch) = (entry.rows, entry.epoch);
             v1::Progress { topic: key.topic, vgroup: key.vgroup, position, end, rows, epoch }
         });
-        // A right that was given back between two heartbeats would be no news to the server.
+        // Ask for a response: the server sees no change if a privilege was revoked and restored between two heartbeats.
         let answer = !self.denied.is_empty();
         v1::HeartbeatRequest { consumer, polled, progress: progress.collect(), answer }
     }
 
-    /// It is time for a heartbeat: the next request but for what waits already.
-    pub(crate) fn beat(&mut self, consumer: u64) {
+    /// Queues a heartbeat after the pending requests.
+    pub(crate) fn queue_heartbeat(&mut self, consumer: u64) {
         let heartbeat = self.heartbeat(consumer);
         self.requests.push_back(Request::Heartbeat(heartbeat));
     }
 
-    /// A heartbeat was not answered: the next one tells again that there were polls.
+    /// Records that a heartbeat failed, so that the next one reports its polls again.
     #[cfg(any(test, debug_assertions))]
     pub(crate) fn heartbeat_failed(&mut self, request: &v1::HeartbeatRequest) {
         self.polled |= request.polled;
@@ -861,10 +869,10 @@ impl State {
     /// Topics that the user may no longer read. Their vgroups are skipped until that changes.
     pub(crate) fn denied(&mut self, topics: &[u64]) {
         let denied: BTreeSet<_> = topics.iter().copied().collect();
-        let back: Vec<_> = self.denied.difference(&denied).copied().collect();
+        let restored: Vec<_> = self.denied.difference(&denied).copied().collect();
         self.denied.retain(|topic| denied.contains(topic));
-        self.errors.retain(|(of, _)| !back.contains(&of.topic));
-        let again = self.parts.keys().filter(|key| back.contains(&key.topic)).copied();
+        self.errors.retain(|(failed, _)| !restored.contains(&failed.topic));
+        let again = self.vgroups.keys().filter(|key| restored.contains(&key.topic)).copied();
         for key in again.collect::<Vec<_>>() {
             self.start(key);
         }
@@ -872,18 +880,18 @@ impl State {
             let name = self.topics.get(&topic).map_or_else(String::new, |topic| topic.name.clone());
             self.deny(topic, Error::with(Code::NoPrivilege, format_args!("topic={name}")));
         }
-        self.refill();
+        self.grant_credit();
     }
 
-    /// The right to read `topic` was taken: nothing more of it is handed out, and a poll tells `error`, once; also where
-    /// other members have its vgroups already.
+    /// Stops delivering `topic` because the privilege to read it was revoked. One poll returns `error`, even if the
+    /// topic's vgroups have already moved to other members.
     fn deny(&mut self, topic: u64, error: Error) {
         if !self.denied.insert(topic) {
             return;
         }
         self.queue.retain(|queued| queued.key.topic != topic);
-        self.errors.retain(|(of, _)| of.topic != topic);
-        let keys: Vec<_> = self.parts.keys().filter(|key| key.topic == topic).copied().collect();
+        self.errors.retain(|(failed, _)| failed.topic != topic);
+        let keys: Vec<_> = self.vgroups.keys().filter(|key| key.topic == topic).copied().collect();
         self.requests.extend(keys.into_iter().map(Request::Stop));
         self.errors.push_back((Key::of_topic(topic), error));
     }

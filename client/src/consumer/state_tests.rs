@@ -1,4 +1,4 @@
-//! The consumer's decisions on virtual time: no server, no sleeping.
+//! The consumer's state machine on virtual time, without a server.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub(super) fn settings() -> Settings {
     }
 }
 
-/// A state with a server's side to it: what was sent, and what to answer.
+/// A state and a fake server, which records requests and sends events.
 pub(super) struct Rig {
     pub(super) state: State,
     pub(super) now: Duration,
@@ -107,11 +107,11 @@ impl Rig {
     }
 
     pub(super) fn event(&mut self, vgroup: u32, event: Event) {
-        self.event_news(vgroup, event);
+        self.event_reports_offline(vgroup, event);
     }
 
-    /// The same; whether it is the news that nothing comes of the vgroup.
-    fn event_news(&mut self, vgroup: u32, event: Event) -> bool {
+    /// Also returns whether the vgroup has just become unreadable.
+    fn event_reports_offline(&mut self, vgroup: u32, event: Event) -> bool {
         let generation = self.started(vgroup).expect("not started").0;
         let news = self.state.received(key(vgroup), generation, event, self.now);
         self.pump();
@@ -127,7 +127,7 @@ impl Rig {
         self.event(vgroup, Event::CaughtUp { position, log, reading_on: false, no_table: false });
     }
 
-    /// Entry and look of one poll with timeout 0: the commits it sends and what it returns.
+    /// One poll with timeout 0: the commits that it sends, and its result.
     pub(super) fn poll_full(&mut self) -> (Vec<Commit>, Result<Option<Message>, Error>) {
         let commits = match self.state.enter_poll(self.now) {
             Ok(commits) => commits,
@@ -185,17 +185,17 @@ fn polling_without_a_subscription_is_an_error_only_before_the_first() {
     assert!(rig.poll().is_none());
     rig.state.unsubscribed();
     assert!(rig.poll().is_none(), "nothing, and no error, after unsubscribe");
-    rig.state.shut();
+    rig.state.close();
     assert_eq!(rig.poll_error(), Code::ConsumerClosed);
     assert_eq!(rig.state.seek("t", 2, 1).unwrap_err().code(), Code::ConsumerClosed);
 }
 
 #[test]
-fn a_removed_consumer_answers_so_until_it_subscribes_again() {
+fn a_removed_consumer_fails_until_it_subscribes_again() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 2);
-    rig.state.gone(&Error::of(Code::ConsumerNotExist));
-    assert_eq!(rig.poll_error(), Code::ConsumerNotExist, "what was fetched is dropped");
+    rig.state.removed(&Error::of(Code::ConsumerNotExist));
+    assert_eq!(rig.poll_error(), Code::ConsumerNotExist, "prefetched messages are dropped");
     assert_eq!(rig.poll_error(), Code::ConsumerNotExist, "at every poll");
     rig.state.unsubscribed();
     assert_eq!(rig.poll_error(), Code::ConsumerNotExist, "unsubscribing changes nothing");
@@ -207,11 +207,11 @@ fn a_removed_consumer_answers_so_until_it_subscribes_again() {
 }
 
 #[test]
-fn rule_15_being_forgotten_while_leaving_is_success() {
+fn rule_15_removal_while_leaving_is_success() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.state.leaving();
     assert!(!rig.state.has_left());
-    rig.state.gone(&Error::of(Code::ConsumerNotExist));
+    rig.state.removed(&Error::of(Code::ConsumerNotExist));
     assert!(rig.state.has_left());
     rig.state.unsubscribed();
     assert!(rig.poll().is_none());
@@ -265,13 +265,13 @@ fn reading_starts_with_the_first_poll() {
 }
 
 #[test]
-fn one_message_a_poll_and_positions_move_when_it_is_handed_out() {
+fn each_poll_delivers_one_message_and_moves_the_position() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
     rig.caught_up(3, 9);
     rig.message(2, 1, 4);
     rig.message(2, 4, 6);
     rig.message(3, 9, 10);
-    assert_eq!(rig.position(2), 1, "arrived is not handed out: the policy, resolved");
+    assert_eq!(rig.position(2), 1, "a queued message only resolves the reset policy");
     assert_eq!(rig.position(3), 9);
     let first = rig.poll().unwrap();
     assert_eq!((first.vgroup(), first.begin(), first.next()), (2, 1, 4));
@@ -280,11 +280,15 @@ fn one_message_a_poll_and_positions_move_when_it_is_handed_out() {
     assert_eq!(rig.poll().unwrap().vgroup(), 3);
     assert!(rig.poll().is_none());
     let assigned = rig.state.assignment("t").unwrap();
-    assert_eq!(assigned.iter().map(|a| a.current).collect::<Vec<_>>(), [4, 9], "where the latest began");
+    assert_eq!(
+        assigned.iter().map(|a| a.current).collect::<Vec<_>>(),
+        [4, 9],
+        "the start of the latest message"
+    );
 }
 
 #[test]
-fn the_server_is_allowed_no_more_than_there_is_room_for() {
+fn credit_never_exceeds_the_free_room() {
     let mut rig = Rig::reading(settings(), &[2]);
     let granted =
         |rig: &Rig| rig.sent.iter().map(|r| if let Request::Credit(n) = r { *n } else { 0 }).sum::<u32>();
@@ -300,13 +304,13 @@ fn the_server_is_allowed_no_more_than_there_is_room_for() {
 }
 
 #[test]
-fn a_caught_up_mark_takes_effect_behind_the_messages_before_it() {
+fn a_caught_up_mark_takes_effect_after_the_messages_before_it() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     rig.caught_up(2, 8);
     assert_eq!(rig.position(2), 1);
     rig.poll().unwrap();
-    assert_eq!(rig.position(2), 8, "invisible records behind the message are read too");
+    assert_eq!(rig.position(2), 8, "filtered records after the message are read too");
     rig.caught_up(2, 20);
     assert_eq!(rig.position(2), 20);
 }
@@ -322,7 +326,7 @@ fn rule_12_automatic_commits_cover_earlier_polls_only() {
     assert_eq!(offsets_of(&rig.poll_full().0), [], "not due");
     rig.now = ms(5_000);
     let (commits, second) = rig.poll_full();
-    assert_eq!(offsets_of(&commits), [(2, 4)], "not what this very poll hands out");
+    assert_eq!(offsets_of(&commits), [(2, 4)], "not the message of this poll");
     assert_eq!(second.unwrap().unwrap().next(), 6);
     rig.state.commit_done(&commits[0], &Ok(()));
     rig.now = ms(9_999);
@@ -350,13 +354,13 @@ fn an_idle_consumer_does_not_commit_for_ever() {
     assert_eq!(sent, 1);
     assert_eq!((rig.position(2), rig.state.committed(key(2))), (10, Some(10)), "position and commit agree");
     let heartbeat = rig.state.heartbeat(1);
-    assert_eq!(heartbeat.progress[0].position, Some(110), "what is shown is how far it has read");
+    assert_eq!(heartbeat.progress[0].position, Some(110), "the heartbeat reports the read position");
     rig.caught_up(2, 5_000);
     assert_eq!(rig.position(2), 5_000, "far enough to be worth a commit");
 }
 
 #[test]
-fn commits_are_known_in_the_order_they_were_sent() {
+fn commits_are_cached_in_the_order_they_were_sent() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     rig.message(2, 4, 6);
@@ -366,11 +370,11 @@ fn commits_are_known_in_the_order_they_were_sent() {
     assert!(one.sequence < two.sequence);
     rig.state.commit_done(&two, &Ok(()));
     rig.state.commit_done(&one, &Ok(()));
-    assert_eq!(rig.state.committed(key(2)), Some(6), "the answer of the older came late");
-    assert_eq!(rig.state.commit_message(&second).unwrap(), None, "equal is success without asking");
+    assert_eq!(rig.state.committed(key(2)), Some(6), "the older response came late");
+    assert_eq!(rig.state.commit_message(&second).unwrap(), None, "an equal offset needs no request");
     let back = rig.state.commit_message(&first).unwrap().unwrap();
     rig.state.commit_done(&back, &Ok(()));
-    assert_eq!(rig.state.committed(key(2)), Some(4), "may go backwards when told to");
+    assert_eq!(rig.state.committed(key(2)), Some(4), "an explicit commit may go backwards");
 }
 
 #[test]
@@ -398,7 +402,7 @@ fn replay_commits_nothing() {
 // --------------------------------------------------------------------------------------------------- seek and checks
 
 #[test]
-fn rule_13_seeking_makes_what_is_under_way_stale() {
+fn rule_13_a_seek_makes_responses_in_flight_stale() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     rig.poll().unwrap();
@@ -443,8 +447,10 @@ fn checks_come_in_their_order() {
     assert_eq!(code(&mut rig, "t", 99, -7), Some(Code::VgroupNotAssigned));
     assert_eq!(code(&mut rig, "t", 2, -7), Some(Code::NeedAssignment));
     assert_eq!(rig.state.position("t", 2).unwrap_err().code(), Code::NeedAssignment);
-    rig.state
-        .learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
+    rig.state.record_offsets(
+        key(2),
+        &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() },
+    );
     for (offset, expected) in [
         (2, Some(Code::OffsetOutOfRange)),
         (11, Some(Code::OffsetOutOfRange)),
@@ -457,7 +463,7 @@ fn checks_come_in_their_order() {
     }
     assert_eq!(rig.position(2), -1, "kept as it was given");
     rig.poll();
-    assert_eq!(rig.started(2).unwrap().1, Some(3), "and means the begin");
+    assert_eq!(rig.started(2).unwrap().1, Some(3), "-1 means the start of the WAL");
 }
 
 #[test]
@@ -466,9 +472,11 @@ fn positions_before_any_message_are_those_of_commit_or_policy() {
         let mut rig = Rig::new(Settings { reset, ..settings() });
         rig.subscribe();
         rig.assign(&[(2, 1), (4, 1)]);
-        rig.state
-            .learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
-        rig.state.learn(
+        rig.state.record_offsets(
+            key(2),
+            &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() },
+        );
+        rig.state.record_offsets(
             key(4),
             &v1::Offsets { committed: Some(5), log_first: 3, log_end: 10, ..Default::default() },
         );
@@ -481,7 +489,7 @@ fn positions_before_any_message_are_those_of_commit_or_policy() {
 // --------------------------------------------------------------------------------------------------------- rebalance
 
 #[test]
-fn a_kept_vgroup_keeps_its_position_and_what_was_fetched() {
+fn a_kept_vgroup_keeps_its_position_and_prefetched_messages() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
     rig.message(2, 1, 4);
     rig.message(2, 4, 6);
@@ -491,12 +499,12 @@ fn a_kept_vgroup_keeps_its_position_and_what_was_fetched() {
     assert!(rig.sent.contains(&Request::Stop(key(3))));
     assert_eq!(rig.position(2), 4);
     assert_eq!(rig.poll().unwrap().next(), 6);
-    assert!(rig.poll().is_none(), "what was fetched of the lost vgroup is dropped");
+    assert!(rig.poll().is_none(), "the lost vgroup's messages are dropped");
     assert_eq!(rig.state.seek("t", 3, 1).unwrap_err().code(), Code::VgroupNotAssigned);
 }
 
 #[test]
-fn a_vgroup_that_was_somebody_elses_meanwhile_starts_at_the_committed_offset() {
+fn a_vgroup_with_a_new_epoch_starts_at_the_committed_offset() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     let message = rig.poll().unwrap();
@@ -507,7 +515,7 @@ fn a_vgroup_that_was_somebody_elses_meanwhile_starts_at_the_committed_offset() {
     rig.state.received(key(2), old, self::message(4, 6), rig.now);
     assert!(rig.poll().is_none(), "an answer to the old start");
     let commit = rig.state.commit_message(&message).unwrap().unwrap();
-    assert_eq!(commit.epoch, 1, "the shard refuses it: read before the vgroup was another's");
+    assert_eq!(commit.epoch, 1, "the old epoch makes the vnode reject it");
     rig.state.commit_done(&commit, &Ok(()));
     assert_eq!(rig.state.committed(key(2)), None);
 }
@@ -549,14 +557,14 @@ fn losing_a_vgroup_is_not_an_error_of_poll() {
 }
 
 #[test]
-fn errors_are_told_once_an_occurrence() {
+fn each_error_is_reported_once() {
     let mut rig = Rig::reading(Settings { reset: AutoOffsetReset::None, ..settings() }, &[2]);
     for _ in 0..3 {
         rig.event(2, Event::Fault(Error::of(Code::NoCommittedOffset)));
         assert_eq!(rig.poll_error(), Code::NoCommittedOffset);
         assert!(rig.poll().is_none());
         rig.now += ms(100);
-        assert!(rig.poll().is_none(), "asks the shard again");
+        assert!(rig.poll().is_none(), "restarts the vgroup");
     }
     rig.event(2, Event::Fault(Error::of(Code::FetchTimeout)));
     assert_eq!(rig.poll_error(), Code::FetchTimeout);
@@ -567,7 +575,7 @@ fn errors_are_told_once_an_occurrence() {
 }
 
 #[test]
-fn a_waiting_poll_wakes_when_a_resting_vgroup_may_start() {
+fn a_waiting_poll_wakes_when_a_backoff_ends() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.now = ms(500);
     rig.event(2, Event::Fault(Error::of(Code::InvalidVgroup)));
@@ -575,14 +583,14 @@ fn a_waiting_poll_wakes_when_a_resting_vgroup_may_start() {
 }
 
 #[test]
-fn after_a_break_reading_goes_on_from_the_positions() {
+fn a_reconnect_resumes_from_the_positions() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
     rig.message(2, 1, 4);
     rig.message(2, 4, 6);
     let old = rig.session;
     rig.poll().unwrap();
     rig.state.disconnected();
-    assert_eq!(rig.poll().unwrap().next(), 6, "what was fetched is still good");
+    assert_eq!(rig.poll().unwrap().next(), 6, "prefetched messages stay valid");
     rig.sent.clear();
     rig.connect();
     let starts: Vec<_> = rig.sent.iter().filter(|r| matches!(r, Request::Start { .. })).cloned().collect();
@@ -595,7 +603,7 @@ fn after_a_break_reading_goes_on_from_the_positions() {
 }
 
 #[test]
-fn a_topic_that_may_not_be_read_is_skipped_until_it_may() {
+fn a_denied_topic_is_skipped_until_the_privilege_returns() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     rig.poll().unwrap();
@@ -605,30 +613,30 @@ fn a_topic_that_may_not_be_read_is_skipped_until_it_may() {
     assert!(rig.sent.contains(&Request::Stop(key(2))));
     assert_eq!(rig.state.take(Duration::ZERO).unwrap_err().code(), Code::NoPrivilege);
     rig.state.denied(&[TOPIC]);
-    assert!(rig.poll().is_none(), "told once");
+    assert!(rig.poll().is_none(), "reported once");
     rig.message(2, 6, 7);
-    assert!(rig.poll().is_none(), "a message that was under way");
-    assert_eq!(rig.state.commit_all().unwrap(), [], "what it had is not committed meanwhile");
+    assert!(rig.poll().is_none(), "a message that was in flight");
+    assert_eq!(rig.state.commit_all().unwrap(), [], "a denied topic is not committed");
     rig.state.denied(&[]);
     rig.pump();
-    assert_eq!(rig.started(2).unwrap().1, Some(4), "from where it was");
+    assert_eq!(rig.started(2).unwrap().1, Some(4), "at the earlier position");
 }
 
 #[test]
-fn it_is_told_also_when_others_have_the_vgroups_already() {
+fn a_denial_is_reported_after_the_vgroups_have_moved() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.assign(&[]);
     rig.state.denied(&[TOPIC]);
     assert_eq!(rig.state.take(Duration::ZERO).unwrap_err().code(), Code::NoPrivilege);
     rig.state.denied(&[]);
     rig.state.denied(&[TOPIC]);
-    // Back before it was told: there is nothing to tell any more.
+    // The privilege is restored before a poll, so there is no error to report.
     rig.state.denied(&[]);
     assert!(rig.poll().is_none());
 }
 
 #[test]
-fn heartbeats_tell_of_polls_and_of_consistent_positions() {
+fn heartbeats_report_polls_and_consistent_positions() {
     let mut rig = Rig::reading(settings(), &[2]);
     assert!(rig.state.heartbeat(1).polled);
     let quiet = rig.state.heartbeat(1);
@@ -636,15 +644,15 @@ fn heartbeats_tell_of_polls_and_of_consistent_positions() {
     rig.poll();
     let lost = rig.state.heartbeat(1);
     rig.state.heartbeat_failed(&lost);
-    assert!(rig.state.heartbeat(1).polled, "told again when the first was lost");
-    rig.state.waits(true);
-    assert!(rig.state.heartbeat(1).polled && rig.state.heartbeat(1).polled, "a poll that waits is one");
-    rig.state.waits(false);
+    assert!(rig.state.heartbeat(1).polled, "repeated after a lost heartbeat");
+    rig.state.count_waiting_poll(true);
+    assert!(rig.state.heartbeat(1).polled && rig.state.heartbeat(1).polled, "a waiting poll counts");
+    rig.state.count_waiting_poll(false);
     assert!(!rig.state.heartbeat(1).polled);
     assert_eq!(quiet.progress[0].position, None, "the policy is not resolved");
     rig.message(2, 1, 4);
     rig.caught_up(2, 8);
-    assert_eq!(rig.state.heartbeat(1).progress[0].position, None, "arrived is not handed out");
+    assert_eq!(rig.state.heartbeat(1).progress[0].position, None, "a queued message is not delivered yet");
     rig.poll().unwrap();
     let progress = rig.state.heartbeat(1).progress[0];
     assert_eq!((progress.position, progress.end), (Some(8), 8));
@@ -663,14 +671,14 @@ fn a_gap_shows_in_the_message() {
 }
 
 #[test]
-fn it_reads_until_every_vgroup_waits_for_new_writes() {
+fn is_reading_until_every_vgroup_waits_for_new_writes() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
-    assert!(rig.state.is_reading(), "nothing was heard yet");
+    assert!(rig.state.is_reading(), "no event has arrived yet");
     rig.caught_up(2, 5);
     assert!(rig.state.is_reading(), "the other may still have something");
     let log = LogRange { first: 1, end: 9 };
     rig.event(3, Event::CaughtUp { position: 4, log, reading_on: true, no_table: false });
-    assert!(rig.state.is_reading(), "only time was up");
+    assert!(rig.state.is_reading(), "only the fetch timed out");
     let Event::Message(mut received) = message(4, 8) else { unreachable!() };
     received.log = log;
     rig.event(3, Event::Message(received));
@@ -678,16 +686,16 @@ fn it_reads_until_every_vgroup_waits_for_new_writes() {
     assert!(rig.state.is_reading(), "the next one may be held back by replay");
     rig.message(3, 8, 9);
     rig.poll().unwrap();
-    assert!(!rig.state.is_reading(), "a message that reaches the end says it too");
+    assert!(!rig.state.is_reading(), "a message can reach the end too");
     rig.message(2, 5, 6);
     assert!(rig.state.is_reading(), "it waits to be polled");
     rig.poll().unwrap();
     rig.state.disconnected();
-    assert!(!rig.state.is_reading(), "who knows when that is mended");
+    assert!(!rig.state.is_reading(), "a reconnect may take any time");
 }
 
 #[test]
-fn what_came_before_an_error_is_handed_out_first() {
+fn messages_before_an_error_are_delivered_first() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
     rig.message(2, 1, 2);
     rig.message(2, 2, 5);
@@ -698,28 +706,28 @@ fn what_came_before_an_error_is_handed_out_first() {
     assert_eq!(begins, [1, 2]);
     assert_eq!(rig.poll_error(), Code::TopicNotExist, "before messages of others: they may never end");
     assert_eq!(rig.poll().expect("a message").vgroup(), 3);
-    // An error of before a seek is not of what is read after it.
+    // A seek discards earlier errors.
     rig.event(2, Event::Fault(Error::of(Code::TopicNotExist)));
     rig.state.seek("t", 2, 1).unwrap();
     rig.pump();
     assert!(rig.poll().is_none());
 }
 
-/// A vgroup whose log is damaged is told once, and holds back nobody.
+/// A damaged WAL is reported once.
 #[test]
-fn c073_what_cannot_be_read_holds_the_others_back_by_nothing() {
+fn an_unreadable_vgroup_does_not_block_the_others() {
     let damage = |version| Event::Fault(Error::with(Code::Damaged, format!("version={version}")));
     let offline = |rig: &Rig| rig.state.offline().iter().map(|o| o.vgroup).collect::<Vec<_>>();
     let mut rig = Rig::reading(settings(), &[2, 3]);
     rig.message(2, 1, 2);
-    assert!(rig.event_news(2, damage(2)));
+    assert!(rig.event_reports_offline(2, damage(2)));
     rig.message(3, 1, 9);
     assert_eq!(offline(&rig), [2]);
     let vgroups: Vec<_> = (0..2).map(|_| rig.poll().expect("no error").vgroup()).collect();
     assert_eq!(vgroups, [2, 3]);
     rig.caught_up(3, 9);
-    assert!(!rig.state.is_reading(), "nothing more is to be waited for");
-    // Tried again by and by, and not told again for the same.
+    assert!(!rig.state.is_reading(), "no backlog remains");
+    // It is retried later, and the same error is not reported again.
     let started = rig.started(2);
     rig.now += Duration::from_secs(1);
     assert!(rig.poll().is_none());
@@ -727,15 +735,15 @@ fn c073_what_cannot_be_read_holds_the_others_back_by_nothing() {
     rig.now += Duration::from_secs(5);
     assert!(rig.poll().is_none());
     assert_ne!(rig.started(2), started);
-    assert!(!rig.event_news(2, damage(2)));
-    assert!(rig.event_news(2, damage(7)), "another place is news");
-    // A seek goes on at once; a message says that it is over.
+    assert!(!rig.event_reports_offline(2, damage(2)));
+    assert!(rig.event_reports_offline(2, damage(7)), "damage elsewhere is reported");
+    // A seek restarts it at once, and a message clears the error.
     rig.state.seek("t", 2, 1).unwrap();
     rig.pump();
     rig.message(2, 8, 9);
     assert_eq!((rig.poll().expect("a message").begin(), offline(&rig)), (8, vec![]));
     // A new session asks again at once: the server may have been repaired.
-    assert!(rig.event_news(2, damage(9)));
+    assert!(rig.event_reports_offline(2, damage(9)));
     rig.state.disconnected();
     rig.connect();
     assert_eq!(rig.started(2).expect("started").1, Some(9));
@@ -744,7 +752,7 @@ fn c073_what_cannot_be_read_holds_the_others_back_by_nothing() {
 }
 
 #[test]
-fn a_seek_gives_back_the_room_of_what_it_drops() {
+fn a_seek_returns_the_credit_of_dropped_messages() {
     let mut rig = Rig::reading(settings(), &[2]);
     (1..=4).for_each(|version| rig.message(2, version, version + 1));
     rig.sent.clear();
@@ -754,17 +762,17 @@ fn a_seek_gives_back_the_room_of_what_it_drops() {
 }
 
 #[test]
-fn a_paused_vgroup_hands_out_nothing_and_goes_on_where_it_stood() {
+fn a_paused_vgroup_delivers_nothing_and_resumes_at_its_position() {
     let mut rig = Rig::reading(settings(), &[2, 3]);
     rig.message(2, 5, 6);
     rig.message(3, 7, 8);
     rig.message(2, 6, 7);
     assert_eq!(rig.poll().unwrap().vgroup(), 2);
     rig.state.pause(key(2));
-    assert_eq!(rig.poll().unwrap().vgroup(), 3, "what was fetched of the other one is dropped");
+    assert_eq!(rig.poll().unwrap().vgroup(), 3, "the paused vgroup's messages are dropped");
     assert!(rig.poll().is_none());
     rig.message(2, 6, 7);
-    assert!(rig.poll().is_none(), "what was under way is stale");
+    assert!(rig.poll().is_none(), "responses in flight are stale");
     assert!(rig.sent.contains(&Request::Stop(key(2))));
     rig.state.resume(key(2));
     assert!(rig.poll().is_none());

@@ -1,4 +1,4 @@
-//! Messages of the consume stream to the state's events, and requests back.
+//! Decodes responses of the consume stream into the state's events, and encodes its requests.
 
 use std::collections::HashMap;
 
@@ -7,22 +7,22 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event as Wire;
 
-use super::message::{Block, Blocks, MessageKind, RecordRun, Skipped, offset};
+use super::message::{Block, MessageKind, RecordRun, SharedBatch, Skipped, offset};
 use super::offsets::Commit;
 use super::settings::{AutoOffsetReset, ConsumerSettings};
 use super::state::{Event, Key, LogRange, Received, Request, Settings};
 use crate::decode::Layout;
 
-/// What a response says.
+/// A decoded response.
 #[derive(Debug)]
-pub(super) enum News {
-    /// Of a vgroup.
+pub(super) enum Decoded {
+    /// An event of one vgroup.
     Vgroup(Incoming),
-    /// Topics that the user may no longer read, all of them.
+    /// All topics that the user may no longer read.
     Denied(Vec<u64>),
 }
 
-/// One decoded event and whose it is.
+/// An event with its vgroup and generation.
 #[derive(Debug)]
 pub(super) struct Incoming {
     pub(super) key: Key,
@@ -30,27 +30,27 @@ pub(super) struct Incoming {
     pub(super) event: Event,
 }
 
-/// Reads a consume stream; knows the schemas that it has announced.
+/// Decodes one consume stream, and keeps the schemas that it has announced.
 #[derive(Debug, Default)]
 pub(super) struct Decoder {
     schemas: HashMap<u32, Layout>,
 }
 
 impl Decoder {
-    /// What a response says; `None` where it only announced a schema.
-    pub(super) fn decode(&mut self, response: v1::ConsumeResponse) -> Result<Option<News>> {
+    /// Returns `None` for a response that only announces a schema.
+    pub(super) fn decode(&mut self, response: v1::ConsumeResponse) -> Result<Option<Decoded>> {
         let event = response.event.ok_or_else(|| Error::with(Code::InvalidMessage, "an empty event"))?;
-        Ok(Some(News::Vgroup(match event {
+        Ok(Some(Decoded::Vgroup(match event {
             Wire::Schema(schema) => {
                 let stable = (!schema.stable.is_empty()).then(|| schema.stable.into());
                 self.schemas.insert(schema.id, Layout { stable, ..Layout::from_wire(schema.columns)? });
                 return Ok(None);
             }
-            Wire::Heartbeat(answer) => return Ok(Some(News::Denied(answer.denied_topics))),
+            Wire::Heartbeat(answer) => return Ok(Some(Decoded::Denied(answer.denied_topics))),
             Wire::Message(message) => Incoming {
                 key: Key { topic: message.topic, vgroup: message.vgroup },
                 generation: message.generation,
-                // A message that cannot be read ends its vgroup's messages, not the others'.
+                // An undecodable message stops only its own vgroup.
                 event: self
                     .message(message)
                     .map_or_else(Event::Fault, |message| Event::Message(Box::new(message))),
@@ -88,7 +88,7 @@ impl Decoder {
             v1::MessageKind::Metadata => MessageKind::Metadata,
         };
         let mut blocks = Vec::new();
-        message.blocks.into_iter().try_for_each(|block| self.cut(block, &mut blocks))?;
+        message.blocks.into_iter().try_for_each(|block| self.split_by_table(block, &mut blocks))?;
         let (from, to) = (offset(message.skipped_from), offset(message.skipped_to));
         let records = records(&message.record_versions, &message.record_rows, &blocks)?;
         Ok(Received {
@@ -106,8 +106,8 @@ impl Decoder {
         })
     }
 
-    /// The blocks that the application sees, one a table.
-    fn cut(&self, block: v1::RowBlock, out: &mut Vec<Block>) -> Result<()> {
+    /// Splits a wire block into one block for each table.
+    fn split_by_table(&self, block: v1::RowBlock, out: &mut Vec<Block>) -> Result<()> {
         let v1::RowBlock { tables, name_bytes, table_rows, schema, frame } = block;
         let layout = self
             .schemas
@@ -115,19 +115,21 @@ impl Decoder {
             .ok_or_else(|| Error::with(Code::InvalidMessage, format!("schema={schema} was not announced")))?;
         let runs = name_bytes.iter().zip(&table_rows).map(|(name, rows)| (*name as usize, *rows as usize));
         let runs: Vec<_> = runs.collect();
-        Blocks::cut(layout.clone(), layout.batch(&frame)?, tables, &runs, out)
+        SharedBatch::split_by_table(layout.clone(), layout.batch(&frame)?, tables, &runs, out)
     }
 }
 
-/// Which record each row is from.
+/// Maps the rows to their WAL records.
 fn records(versions: &[u64], rows: &[u32], blocks: &[Block]) -> Result<Vec<RecordRun>> {
     let run = |(&version, &rows): (&u64, &u32)| RecordRun { version, rows: rows as usize };
     let records: Vec<_> = versions.iter().zip(rows).map(run).collect();
-    let (told, there): (usize, usize) =
+    let (record_rows, block_rows): (usize, usize) =
         (records.iter().map(|run| run.rows).sum(), blocks.iter().map(Block::rows_len).sum());
-    if versions.len() != rows.len() || told != there {
-        let text =
-            format!("row counts differ: records={} record_rows={told} block_rows={there}", versions.len());
+    if versions.len() != rows.len() || record_rows != block_rows {
+        let text = format!(
+            "row counts differ: records={} record_rows={record_rows} block_rows={block_rows}",
+            versions.len()
+        );
         return Err(Error::with(Code::InvalidMessage, text));
     }
     Ok(records)
@@ -137,7 +139,7 @@ fn request(action: Action) -> v1::ConsumeRequest {
     v1::ConsumeRequest { action: Some(action) }
 }
 
-/// The request for a whole set of topics, from `host`.
+/// The request that subscribes to exactly `topics`, from `host`.
 pub(super) fn subscription(
     consumer: u64,
     config: &ConsumerSettings,
@@ -185,9 +187,9 @@ pub(super) fn open(
     }))
 }
 
-/// A request of the state's.
-pub(super) fn to_wire(what: Request, reset: AutoOffsetReset) -> v1::ConsumeRequest {
-    request(match what {
+/// Encodes a request of the state machine.
+pub(super) fn to_wire(queued: Request, reset: AutoOffsetReset) -> v1::ConsumeRequest {
+    request(match queued {
         Request::Start { key, epoch, generation, position, cursor } => Action::Start(v1::ConsumeStart {
             topic: key.topic,
             vgroup: key.vgroup,

@@ -232,7 +232,7 @@ impl Batch {
     }
 }
 
-/// A tag as its type wants it. The shard checks again.
+/// Converts a tag to its type. The vnode checks it again.
 fn fit_tag(column: &TargetColumn, tag: &Value) -> Result<Value> {
     let data_type = column.column.data_type;
     let wrong = |code| Error::with(code, format!("tag={} type={data_type} value={tag}", column.column.name));
