@@ -1,7 +1,6 @@
 //! One value as text.
 
-use client::Column;
-use model::{Value, Zone, format_timestamp};
+use model::{Precision, Value, Zone, format_timestamp};
 
 /// For whom a value is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,9 +11,9 @@ pub enum Style {
     Exact,
 }
 
-/// The text of a value of `column`.
+/// The text of a value. `precision` is that of a timestamp.
 #[must_use]
-pub fn cell(value: &Value, column: &Column, zone: Zone, style: Style) -> String {
+pub fn cell(value: &Value, precision: Precision, zone: Zone, style: Style) -> String {
     match (value, style) {
         (Value::Null, Style::Plain) => "NULL".to_owned(),
         (Value::Null, Style::Exact) => String::new(),
@@ -23,8 +22,8 @@ pub fn cell(value: &Value, column: &Column, zone: Zone, style: Style) -> String 
         (Value::UInt(v), _) => v.to_string(),
         (Value::Float(v), _) => number(f64::from(*v), format!("{v:?}")),
         (Value::Double(v), _) => number(*v, format!("{v:?}")),
-        (Value::Timestamp(v), Style::Exact) => format_timestamp(*v, column.precision, zone),
-        (Value::Timestamp(v), Style::Plain) => local(&format_timestamp(*v, column.precision, zone)),
+        (Value::Timestamp(v), Style::Exact) => format_timestamp(*v, precision, zone),
+        (Value::Timestamp(v), Style::Plain) => local(&format_timestamp(*v, precision, zone)),
         (Value::Text(v), Style::Exact) => v.clone(),
         (Value::Text(v), Style::Plain) => escaped(v),
         (Value::Bytes(_), _) => value.to_string(),
@@ -60,14 +59,11 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::{DataType, Precision};
-
     use super::*;
 
     #[test]
     fn values_read_as_they_are() {
-        let column = Column { name: "x".into(), data_type: DataType::Timestamp, precision: Precision::Us };
-        let plain = |value| cell(&value, &column, Zone::UTC, Style::Plain);
+        let plain = |value| cell(&value, Precision::Us, Zone::UTC, Style::Plain);
         assert_eq!(plain(Value::Timestamp(-1)), "1969-12-31 23:59:59.999999");
         assert_eq!(plain(Value::Double(3.0)), "3");
         assert_eq!(plain(Value::Double(1e300)), "1e300");

@@ -2,19 +2,18 @@
 
 use std::io::{self, Write};
 
-use client::Column;
-use model::{DataType, Value, Zone};
+use model::{DataType, Precision, Value, Zone};
 
-use super::{Style, cell, formula};
+use crate::{Style, cell, formula};
 
 /// One value as a field. NULL is empty.
 #[must_use]
-pub fn field(value: &Value, column: &Column, zone: Zone, raw_text: bool) -> String {
+pub fn field(value: &Value, data_type: DataType, precision: Precision, zone: Zone, raw_text: bool) -> String {
     match value {
-        Value::Text(number) if column.data_type.is_decimal() => number.clone(),
+        Value::Text(number) if data_type.is_decimal() => number.clone(),
         // JSON that starts with a minus sign is a number.
-        Value::Text(text) => text_field(text, raw_text || column.data_type == DataType::Json),
-        _ => cell(value, column, zone, Style::Exact),
+        Value::Text(text) => text_field(text, raw_text || data_type == DataType::Json),
+        _ => cell(value, precision, zone, Style::Exact),
     }
 }
 

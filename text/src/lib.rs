@@ -1,0 +1,24 @@
+//! Values and rows as JSON, CSV and plain text.
+//!
+//! The REST API, MQTT, the sinks, the console and the command line share these encoders. This crate does not read any
+//! of the formats, and knows no protocol that carries them.
+//!
+//! Each module imports only those after it:
+//!
+//! 1. [`json`], [`csv`]: the formats.
+//! 2. `cell`, [`formula`]: the text of one value.
+
+mod cell;
+pub mod csv;
+pub mod formula;
+pub mod json;
+
+pub use self::cell::{Style, cell};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}
