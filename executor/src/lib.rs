@@ -10,6 +10,7 @@
 //! - `managed` reads topics in a consumer group and commits what has been delivered. It knows no sink.
 //! - `pack` decides what to send, retry and give up. It is synchronous.
 
+mod backoff;
 mod compiler;
 mod config;
 pub mod dry_run;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::rules::{Chain, Device, HistoryQuery, MAIN, Originator, Point, Queue, QueueSettings, Queued};
 use model::rules::{RuleCatalog, Uuid};
 use model::{Error, Result};
@@ -73,24 +74,35 @@ impl<'a> DryRun<'a> {
     ///
     /// # Errors
     /// A node does not emit its held messages. The failure of a message is only counted.
-    pub async fn feed(&self, read: &client::Message, kind: &str, limit: usize) -> Result<usize> {
-        let mut count = 0;
-        for queued in messages_of(read, kind).take(limit) {
-            self.submit(queued?).await?;
-            count += 1;
-        }
-        Ok(count)
+    #[inline(never)]
+    pub fn feed<'a>(
+        &'a self,
+        read: &'a client::Message,
+        kind: &'a str,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<usize>> {
+        Box::pin(async move {
+            let mut count = 0;
+            for queued in messages_of(read, kind).take(limit) {
+                self.submit(queued?).await?;
+                count += 1;
+            }
+            Ok(count)
+        })
     }
 
     /// Lets the time pass until no message is held.
     ///
     /// # Errors
     /// As for [`Self::feed`].
-    pub async fn finish(self) -> Result<Report> {
-        while let Some(source) = self.memory.source_with_held() {
-            self.advance(source, i64::MAX).await?;
-        }
-        Ok(self.memory.into_report(self.chains.nodes()))
+    #[inline(never)]
+    pub fn finish(self) -> BoxFuture<'static, Result<Report>> {
+        Box::pin(async move {
+            while let Some(source) = self.memory.source_with_held() {
+                self.advance(source, i64::MAX).await?;
+            }
+            Ok(self.memory.into_report(self.chains.nodes()))
+        })
     }
 
     /// Each originator of the topic has a clock of its own, because a topic is not ordered across tables.

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use model::{Code, Error, Result};
 use serde::de::IgnoredAny;
+use text::json::Encoder;
 
-use self::json::{write, write_base64};
+use self::json::write;
 pub(crate) use self::json::{write_columns, write_payload};
 use crate::config::{Fields, Metadata};
 use crate::item::{Content, Item, MqttMessage};
@@ -179,7 +180,7 @@ impl Payload<'_> {
         match self {
             Self::Json(json) => out.extend_from_slice(json.trim().as_bytes()),
             Self::Text(text) => write(text, out),
-            Self::Binary(bytes) => write_base64(bytes, out),
+            Self::Binary(bytes) => Encoder::SINK.write_bytes(bytes, out),
         }
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct Row<'a> {
 
 impl Layout {
     pub(super) fn new(columns: Vec<Column>) -> Self {
-        let keys = columns.iter().map(|column| serde_json::Value::from(&*column.name).to_string()).collect();
+        let keys = columns.iter().map(|column| text::json::string(&column.name)).collect();
         let is_variable = |column: &Column| {
             column.data_type == DataType::Json || column.data_type.is_string() || column.data_type.is_binary()
         };

@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::backoff::reinit_backoff;
 use crate::config::{Config, Delivery, Input};
 use crate::events::Events;
 use crate::managed::{Limits, Managed, Options, Stop, on_workers, panicked, start_versions};
@@ -24,8 +25,6 @@ use crate::{Host, Settings};
 use forwarder::Forwarder;
 pub(crate) use monitor::Monitor;
 
-/// The pause after the first failure. It doubles up to `reinit_frequency_ms`.
-pub(crate) const REINIT_PAUSE_FIRST: Duration = Duration::from_secs(10);
 /// How long a sink may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -86,7 +85,7 @@ impl Lifecycle {
     async fn run_until_stopped(&self) {
         let settings = &self.context.settings.integrations;
         let pause_max = Duration::from_millis(settings.reinit_frequency_ms);
-        let mut pause = REINIT_PAUSE_FIRST;
+        let mut backoff = reinit_backoff(settings);
         loop {
             let started = Instant::now();
             let ended = AssertUnwindSafe(self.forward()).catch_unwind().await;
@@ -102,12 +101,11 @@ impl Lifecycle {
                 return self.stop.requested().await;
             }
             if started.elapsed() > pause_max {
-                pause = REINIT_PAUSE_FIRST;
+                backoff.reset();
             }
-            if timeout(pause.min(pause_max), self.stop.requested()).await.is_ok() {
+            if timeout(backoff.next_pause(), self.stop.requested()).await.is_ok() {
                 return;
             }
-            pause = pause.saturating_mul(2);
             self.monitor.lifecycle_event("REINIT", None);
         }
     }

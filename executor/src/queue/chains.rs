@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use model::Backoff;
 use model::rules::{NodeId, Route, RuleCatalog};
 use parking_lot::Mutex;
 use rules::{Chains, NodeTypes};
@@ -12,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Shared;
-use crate::lifecycle::REINIT_PAUSE_FIRST;
+use crate::backoff::reinit_backoff;
 
 /// How long a message for an unknown node waits for a catalog that has it. Another executor may have got that first.
 const CATALOG_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -76,25 +77,26 @@ pub(super) struct Loader {
     pub(super) version: Option<Arc<Version>>,
     compiling: JoinSet<Version>,
     reinit_at: Option<Instant>,
-    reinit_pause: Duration,
+    reinit_backoff: Backoff,
 }
 
 impl Loader {
     pub(super) fn new(shared: Arc<Shared>, types: NodeTypes) -> Self {
         Self {
+            reinit_backoff: reinit_backoff(&shared.context.settings.integrations),
             shared,
             types: Arc::new(types),
             catalog: None,
             version: None,
             compiling: JoinSet::new(),
             reinit_at: None,
-            reinit_pause: REINIT_PAUSE_FIRST,
         }
     }
 
     pub(super) fn load(&mut self, catalog: Arc<RuleCatalog>) {
         self.shared.active.0.send_replace(None);
-        (self.catalog, self.reinit_pause) = (Some(catalog), REINIT_PAUSE_FIRST);
+        self.catalog = Some(catalog);
+        self.reinit_backoff.reset();
         self.compile();
     }
 
@@ -135,9 +137,7 @@ impl Loader {
     }
 
     fn schedule_reinit(&mut self) {
-        let pause_max = Duration::from_millis(self.shared.context.settings.integrations.reinit_frequency_ms);
-        self.reinit_at = Some(Instant::now() + self.reinit_pause.min(pause_max));
-        self.reinit_pause = self.reinit_pause.saturating_mul(2);
+        self.reinit_at = Some(Instant::now() + self.reinit_backoff.next_pause());
     }
 
     /// Catalogs that arrive during a compilation collapse to the newest.

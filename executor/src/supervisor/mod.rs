@@ -11,14 +11,16 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use model::executor::{Orders, Report};
 use model::integration::SinkType;
 use model::rules::{RuleCatalog, Uuid};
-use model::{Code, Error, Result};
+use model::{Backoff, Code, Error, Result};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::backoff::backoff;
 use crate::events::Events;
 use crate::lifecycle::Context;
 use crate::queue::Queues;
@@ -77,19 +79,22 @@ impl Executor {
     }
 
     /// Finishes running packs within the graceful time, commits, records the last events and leaves.
-    pub async fn stop(mut self) {
-        // An error means that the task has already ended.
-        let _ = self.stop.send(());
-        if let Some(Err(error)) = self.task.join_next().await {
-            tracing::error!(%error, "executor failed");
-        }
+    #[inline(never)]
+    pub fn stop(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            // An error means that the task has already ended.
+            let _ = self.stop.send(());
+            if let Some(Err(error)) = self.task.join_next().await {
+                tracing::error!(%error, "executor failed");
+            }
+        })
     }
 }
 
 /// Consecutive failed reports.
 struct Outage {
     start: Instant,
-    pause: Duration,
+    backoff: Backoff,
     logged: Option<Code>,
 }
 
@@ -256,7 +261,7 @@ impl Supervisor {
         let settings = &self.context.settings;
         let outage = self.outage.get_or_insert_with(|| Outage {
             start: Instant::now(),
-            pause: REPORT_PAUSE,
+            backoff: backoff(REPORT_PAUSE..=millis(settings.heartbeat_interval_ms)),
             logged: None,
         });
         // Short outages are normal, for example during an election.
@@ -264,9 +269,7 @@ impl Supervisor {
         if is_serious && outage.logged.replace(error.code()) != Some(error.code()) {
             tracing::warn!(service_id = settings.service_id, %error, "executor cannot report to the server");
         }
-        let pause = outage.pause.min(millis(settings.heartbeat_interval_ms));
-        outage.pause = pause * 2;
-        pause
+        outage.backoff.next_pause()
     }
 
     fn report(&self, wait_ms: u32) -> Report {

@@ -21,6 +21,7 @@ use rules::Services;
 use tokio::time::{sleep, timeout};
 
 use super::Shared;
+use crate::backoff::backoff;
 use crate::managed::on_workers;
 
 const BATCH_REQUESTS_MAX: usize = 1_024;
@@ -122,7 +123,8 @@ impl Services for Calls {
 
 impl Lane {
     async fn send_all(self: Arc<Self>) {
-        let (mut requests_max, mut pause) = (BATCH_REQUESTS_MAX, RETRY_PAUSE_FIRST);
+        let mut requests_max = BATCH_REQUESTS_MAX;
+        let mut backoff = backoff(RETRY_PAUSE_FIRST..=RETRY_PAUSE_MAX);
         while let Some(batch) = self.next_batch(requests_max) {
             let (again, outage) = match self.send(&batch).await {
                 Ok(results) => answer(batch, results),
@@ -147,9 +149,10 @@ impl Lane {
                 again.into_iter().rev().for_each(|waiting| state.waiting.push_front(waiting));
             }
             if is_outage {
-                sleep(pause).await;
+                sleep(backoff.next_pause()).await;
+            } else {
+                backoff.reset();
             }
-            pause = if is_outage { (pause * 2).min(RETRY_PAUSE_MAX) } else { RETRY_PAUSE_FIRST };
         }
     }
 

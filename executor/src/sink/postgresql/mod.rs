@@ -34,6 +34,7 @@ use self::offsets::Offsets;
 use self::writer::{Remaining, Session, Writer};
 use super::address_guard::AddressGuard;
 use super::{Batching, OpenContext, Results, Sink};
+use crate::backoff::backoff;
 use crate::item::{Content, Item};
 use crate::managed::PartitionId;
 use crate::template::Renderer;
@@ -205,17 +206,17 @@ impl Database {
 
     /// The pause also grows while probes succeed and writes fail, as on a full disk.
     async fn reconnect(self: Arc<Self>, limit: Duration) {
-        let (mut outage, mut pause) = (self.outage.subscribe(), RECONNECT_PAUSE_MIN);
+        let mut outage = self.outage.subscribe();
+        let mut backoff = backoff(RECONNECT_PAUSE_MIN..=RECONNECT_PAUSE_MAX);
         loop {
             let probed = Instant::now();
             if outage.wait_for(Option::is_some).await.is_err() {
                 return;
             }
             if probed.elapsed() > RECONNECT_PAUSE_MAX {
-                pause = RECONNECT_PAUSE_MIN;
+                backoff.reset();
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(RECONNECT_PAUSE_MAX);
+            sleep(backoff.next_pause()).await;
             self.probe(limit).await;
         }
     }
