@@ -1,32 +1,32 @@
-//! Where vgroups wait for one another.
+//! Synchronizes the vgroups at each change of a super table.
 //!
-//! A change of a super table is one record in the log of every vgroup, in the same order everywhere. Rows that one vgroup
-//! has before it must be written before it, those that another has behind it, behind it: so each vgroup stops at the
-//! change until all have come, then it is made once, and all go on.
+//! Such a change is one record in every vgroup's WAL, and all WALs have these changes in the same order. Rows before
+//! the record must be written with the old schema, and rows after it with the new one. So each vgroup pauses at the
+//! change until all have reached it. The change is then applied once, and all vgroups resume.
 //!
-//! A crash finds the group's committed offsets in one of two states, since a vgroup's offset in front of the change is
-//! committed before the change is made, and behind it only afterwards, and nothing else is done before all are: no vgroup
-//! is behind a change that another has not come to (nothing to do), or every vgroup is either in front of the change or
-//! right behind it ([`unfinished`]: it is made again and the offsets are completed).
+//! Each vgroup's offset is committed up to the change before it is applied, and past it afterwards. Nothing else is
+//! applied until all of those commits are done. So a crash leaves one of two states. Either no vgroup is past a change
+//! that another has not passed, and there is nothing to recover. Or every vgroup is directly before or directly after
+//! the change, and recovery applies it again and commits the remaining offsets (see [`partly_committed`]).
 
 use std::collections::BTreeMap;
 
 use model::{Code, Error, Result};
 
-/// The change that a vgroup has come to.
+/// A change of a super table in one vgroup's WAL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Arrival {
-    /// Its record in this vgroup's log.
+pub(super) struct StableChange {
+    /// The version of its record.
     pub(super) version: i64,
-    /// Its event: the same text in every vgroup.
+    /// Its event, which has the same text in every vgroup.
     pub(super) json: String,
 }
 
-/// All vgroups, and those that wait.
+/// The vgroups that are waiting at a change.
 #[derive(Debug)]
 pub(super) struct Barrier {
     vgroups: usize,
-    waiting: BTreeMap<u32, Arrival>,
+    waiting: BTreeMap<u32, StableChange>,
 }
 
 impl Barrier {
@@ -34,52 +34,56 @@ impl Barrier {
         Self { vgroups, waiting: BTreeMap::new() }
     }
 
-    /// Whether some vgroup waits.
+    /// Whether any vgroup is waiting.
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Whether `vgroup` waits.
-    pub(super) fn holds(&self, vgroup: u32) -> bool {
+    /// Whether `vgroup` is waiting.
+    pub(super) fn contains(&self, vgroup: u32) -> bool {
         self.waiting.contains_key(&vgroup)
     }
 
-    /// A vgroup has come to a change. Answers all of them once the last has come.
+    /// Records that `vgroup` has reached a change. Returns the change in every vgroup once the last one has reached it.
     ///
     /// # Errors
-    /// [`Code::OffsetOutOfRange`] when they have come to different changes.
-    pub(super) fn arrive(&mut self, vgroup: u32, arrival: Arrival) -> Result<Option<BTreeMap<u32, Arrival>>> {
-        if let Some((other, earlier)) = self.waiting.iter().find(|(_, earlier)| earlier.json != arrival.json)
-        {
+    /// [`Code::OffsetOutOfRange`] if the vgroups have reached different changes.
+    pub(super) fn arrive(
+        &mut self,
+        vgroup: u32,
+        change: StableChange,
+    ) -> Result<Option<BTreeMap<u32, StableChange>>> {
+        if let Some((other, earlier)) = self.waiting.iter().find(|(_, earlier)| earlier.json != change.json) {
             let text = format!(
                 "vgroups delivered conflicting metadata events: vgroup={other} version={} and \
                  vgroup={vgroup} version={}",
-                earlier.version, arrival.version
+                earlier.version, change.version
             );
             return Err(Error::text(Code::OffsetOutOfRange, text));
         }
-        self.waiting.insert(vgroup, arrival);
+        self.waiting.insert(vgroup, change);
         Ok((self.waiting.len() == self.vgroups).then(|| std::mem::take(&mut self.waiting)))
     }
 }
 
-/// What stands right before and right behind a vgroup's committed offset, of changes of super tables.
+/// The changes of super tables that are adjacent to a vgroup's committed offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Around {
-    pub(super) behind: Option<Arrival>,
-    pub(super) next: Option<Arrival>,
+pub(super) struct Neighbors {
+    pub(super) previous: Option<StableChange>,
+    pub(super) next: Option<StableChange>,
 }
 
-/// The change that a crash left half committed, and those vgroups that are still in front of it.
-pub(super) fn unfinished(around: &BTreeMap<u32, Around>) -> Option<BTreeMap<u32, Arrival>> {
-    // A vgroup right behind the change may already stand in front of the one after it.
-    around.values().filter_map(|at| at.next.as_ref()).find_map(|change| {
-        let is_it = |arrival: &Option<Arrival>| arrival.as_ref().is_some_and(|a| a.json == change.json);
-        let is_complete = around.values().all(|at| is_it(&at.next) || is_it(&at.behind));
-        let is_begun = around.values().any(|at| !is_it(&at.next));
-        let ahead = around.iter().filter(|(_, at)| is_it(&at.next));
-        let ahead = ahead.filter_map(|(vgroup, at)| Some((*vgroup, at.next.clone()?)));
-        (is_complete && is_begun).then(|| ahead.collect())
+/// Finds a change that a crash left committed in only some vgroups, and returns it for each of the others.
+pub(super) fn partly_committed(neighbors: &BTreeMap<u32, Neighbors>) -> Option<BTreeMap<u32, StableChange>> {
+    // For a vgroup that is past the change, `next` may already be the following change.
+    neighbors.values().filter_map(|at| at.next.as_ref()).find_map(|change| {
+        let is_same =
+            |other: &Option<StableChange>| other.as_ref().is_some_and(|other| other.json == change.json);
+        let is_adjacent_everywhere = neighbors.values().all(|at| is_same(&at.next) || is_same(&at.previous));
+        let is_started = neighbors.values().any(|at| !is_same(&at.next));
+        let remaining = neighbors.iter().filter(|(_, at)| is_same(&at.next));
+        let remaining = remaining.filter_map(|(vgroup, at)| Some((*vgroup, at.next.clone()?)));
+        (is_adjacent_everywhere && is_started).then(|| remaining.collect())
     })
 }
 
@@ -87,16 +91,16 @@ pub(super) fn unfinished(around: &BTreeMap<u32, Around>) -> Option<BTreeMap<u32,
 mod tests {
     use super::*;
 
-    fn at(version: i64, json: &str) -> Arrival {
-        Arrival { version, json: json.into() }
+    fn at(version: i64, json: &str) -> StableChange {
+        StableChange { version, json: json.into() }
     }
 
     #[test]
-    fn all_go_on_when_the_last_has_come() {
+    fn the_last_arrival_releases_all_vgroups() {
         let mut barrier = Barrier::new(3);
         assert_eq!(barrier.arrive(2, at(5, "x")).unwrap(), None);
         assert_eq!(barrier.arrive(4, at(9, "x")).unwrap(), None);
-        assert_eq!(barrier.arrive(4, at(9, "x")).unwrap(), None, "the same one again");
+        assert_eq!(barrier.arrive(4, at(9, "x")).unwrap(), None, "a repeated arrival");
         assert!(barrier.is_waiting());
         let all = barrier.arrive(3, at(7, "x")).unwrap().unwrap();
         assert_eq!(all.keys().copied().collect::<Vec<_>>(), [2, 3, 4]);
@@ -106,26 +110,26 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_completed_only_where_it_was_begun() {
-        let around = |list: &[(Option<&str>, Option<&str>)]| -> BTreeMap<u32, Around> {
-            let one = |(behind, next): &(Option<&str>, Option<&str>)| Around {
-                behind: behind.map(|json| at(1, json)),
+    fn only_a_partly_committed_change_is_recovered() {
+        let neighbors = |list: &[(Option<&str>, Option<&str>)]| -> BTreeMap<u32, Neighbors> {
+            let one = |(previous, next): &(Option<&str>, Option<&str>)| Neighbors {
+                previous: previous.map(|json| at(1, json)),
                 next: next.map(|json| at(2, json)),
             };
             (2..).zip(list.iter().map(one)).collect()
         };
         let rest = |list: &[(Option<&str>, Option<&str>)]| {
-            unfinished(&around(list)).map(|rest| rest.into_keys().collect::<Vec<_>>())
+            partly_committed(&neighbors(list)).map(|rest| rest.into_keys().collect::<Vec<_>>())
         };
         assert_eq!(rest(&[(Some("x"), None), (None, Some("x"))]), Some(vec![3]));
+        assert_eq!(rest(&[(Some("x"), Some("y")), (None, Some("x"))]), Some(vec![3]), "y follows directly");
+        assert_eq!(rest(&[(None, Some("x")), (None, Some("x"))]), None, "not started");
         assert_eq!(
-            rest(&[(Some("x"), Some("y")), (None, Some("x"))]),
-            Some(vec![3]),
-            "also where y comes next"
+            rest(&[(Some("x"), None), (None, Some("x")), (None, None)]),
+            None,
+            "one vgroup has not reached it"
         );
-        assert_eq!(rest(&[(None, Some("x")), (None, Some("x"))]), None, "not begun");
-        assert_eq!(rest(&[(Some("x"), None), (None, Some("x")), (None, None)]), None, "one has not come yet");
-        assert_eq!(rest(&[(Some("x"), None), (Some("x"), None)]), None, "all are behind it");
+        assert_eq!(rest(&[(Some("x"), None), (Some("x"), None)]), None, "all have passed it");
         assert_eq!(rest(&[(Some("w"), None), (None, Some("x"))]), None);
     }
 }

@@ -1,25 +1,25 @@
-//! Events of a WITH META topic, read from their JSON.
+//! Parses the JSON events of a WITH META topic.
 
 use model::{Code, DataType, Error, Result};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-/// A change of tables, or rows that were deleted.
+/// A schema change or a delete.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Event {
     CreateStable(Definition),
     CreateTable(Definition),
     CreateChildren(Vec<Child>),
-    Alter { on: On, table: String, change: Change },
+    Alter { kind: TableKind, table: String, change: Change },
     SetTags { table: String, tags: Vec<(String, Option<String>)> },
     DropStable(String),
     DropTables(Vec<String>),
     Delete(Delete),
 }
 
-/// What kind of table an ALTER is of.
+/// The kind of table that an ALTER applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum On {
+pub(super) enum TableKind {
     Stable,
     Normal,
 }
@@ -42,7 +42,7 @@ pub(super) struct Column {
     pub(super) is_key: bool,
 }
 
-/// How a column is stored: those that were told.
+/// The storage options that the event gives for a column.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Storage {
     pub(super) encode: Option<String>,
@@ -79,14 +79,14 @@ pub(super) enum Change {
         column: String,
         storage: Storage,
     },
-    /// COMMENT or TTL: which, and to what, is not told.
+    /// A change of COMMENT or TTL. The event has neither the option nor its value.
     Options,
 }
 
-/// Rows of a closed range of time.
+/// A delete of a closed time range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Delete {
-    /// A super table means those of its children that the vgroup has.
+    /// For a super table, the delete applies only to the child tables in the event's vgroup.
     pub(super) table: String,
     pub(super) timestamp: String,
     pub(super) first: i64,
@@ -94,13 +94,12 @@ pub(super) struct Delete {
 }
 
 impl Event {
-    /// Whether it is in the log of every vgroup, in the same order, and means one change of all of them together: it must
-    /// find all vgroups at the same place. Changes of a column's storage are in every log too, but do no harm when they
-    /// are made again.
-    pub(super) fn is_aligned(&self) -> bool {
+    /// Whether all vgroups must reach the event before it is applied. Changes of a column's storage options are also in
+    /// every vgroup's WAL, but repeating them is harmless.
+    pub(super) fn needs_barrier(&self) -> bool {
         match self {
             Self::CreateStable(_) | Self::DropStable(_) => true,
-            Self::Alter { on: On::Stable, change, .. } => {
+            Self::Alter { kind: TableKind::Stable, change, .. } => {
                 !matches!(change, Change::Storage { .. } | Change::Options)
             }
             _ => false,
@@ -179,76 +178,76 @@ struct RawChild {
     tags: Vec<RawTag>,
 }
 
-/// The events of a message, one or many.
+/// Parses a single event or a batch of them.
 ///
 /// # Errors
-/// [`Code::InvalidMessage`] for what is no event, or one of a kind that is not known here.
+/// [`Code::InvalidMessage`] if the text is not an event, or its kind is unknown.
 pub(super) fn parse(json: &str) -> Result<Vec<Event>> {
-    let unreadable =
+    let invalid =
         |e: serde_json::Error| Error::with(Code::InvalidMessage, format!("event={json}")).caused_by(e);
-    let whole: Json = serde_json::from_str(json).map_err(unreadable)?;
+    let whole: Json = serde_json::from_str(json).map_err(invalid)?;
     let objects = if whole.get("metas").is_some() {
-        serde_json::from_value::<Batch>(whole).map_err(unreadable)?.metas
+        serde_json::from_value::<Batch>(whole).map_err(invalid)?.metas
     } else {
         vec![whole]
     };
     let one = |object: Json| {
-        let raw: Raw = serde_json::from_value(object).map_err(unreadable)?;
+        let raw: Raw = serde_json::from_value(object).map_err(invalid)?;
         event(raw).map_err(|e| match e {
-            Unknown::Kind => Error::with(Code::InvalidMessage, format!("unknown event={json}")),
-            Unknown::Json(e) => unreadable(e),
-            Unknown::Type(e) => e,
+            ParseError::UnknownKind => Error::with(Code::InvalidMessage, format!("unknown event={json}")),
+            ParseError::Json(e) => invalid(e),
+            ParseError::Type(e) => e,
         })
     };
     objects.into_iter().map(one).collect()
 }
 
-enum Unknown {
-    Kind,
+enum ParseError {
+    UnknownKind,
     Json(serde_json::Error),
     Type(Error),
 }
 
-impl From<serde_json::Error> for Unknown {
+impl From<serde_json::Error> for ParseError {
     fn from(e: serde_json::Error) -> Self {
         Self::Json(e)
     }
 }
 
-fn event(raw: Raw) -> Result<Event, Unknown> {
+fn event(raw: Raw) -> Result<Event, ParseError> {
     let table_type = raw.table_type.clone().unwrap_or_default();
     Ok(match (raw.r#type.as_str(), table_type.as_str()) {
         ("create", "super") => Event::CreateStable(definition(raw)?),
         ("create", "normal") => Event::CreateTable(definition(raw)?),
         ("create", "child") => Event::CreateChildren(children(raw)?),
         ("alter", "child") if matches!(raw.alter_type, Some(4 | 15)) => set_tags(raw)?,
-        ("alter", kind) => {
-            let on = if kind == "super" { On::Stable } else { On::Normal };
+        ("alter", table_type) => {
+            let kind = if table_type == "super" { TableKind::Stable } else { TableKind::Normal };
             let table = raw.table_name.clone();
-            Event::Alter { on, table, change: change(raw)? }
+            Event::Alter { kind, table, change: change(raw)? }
         }
         ("drop", "super") => Event::DropStable(raw.table_name),
-        ("drop", _) => Event::DropTables(raw.table_name_list.ok_or(Unknown::Kind)?),
-        ("delete", _) => Event::Delete(raw.sql.as_deref().and_then(delete).ok_or(Unknown::Kind)?),
-        _ => return Err(Unknown::Kind),
+        ("drop", _) => Event::DropTables(raw.table_name_list.ok_or(ParseError::UnknownKind)?),
+        ("delete", _) => Event::Delete(raw.sql.as_deref().and_then(delete).ok_or(ParseError::UnknownKind)?),
+        _ => return Err(ParseError::UnknownKind),
     })
 }
 
-fn column(raw: RawColumn) -> Result<Column, Unknown> {
-    let data_type = proto::convert::type_from_wire(raw.r#type, raw.length).map_err(Unknown::Type)?;
+fn column(raw: RawColumn) -> Result<Column, ParseError> {
+    let data_type = proto::convert::type_from_wire(raw.r#type, raw.length).map_err(ParseError::Type)?;
     Ok(Column { name: raw.name, data_type, storage: raw.storage, is_key: raw.is_key })
 }
 
-fn definition(raw: Raw) -> Result<Definition, Unknown> {
+fn definition(raw: Raw) -> Result<Definition, ParseError> {
     let columns = raw.columns.into_iter().map(column).collect::<Result<_, _>>()?;
     let tags = raw.tags.into_iter().map(|tag| column(serde_json::from_value(tag)?));
     Ok(Definition { name: raw.table_name, columns, tags: tags.collect::<Result<_, _>>()? })
 }
 
-fn children(raw: Raw) -> Result<Vec<Child>, Unknown> {
+fn children(raw: Raw) -> Result<Vec<Child>, ParseError> {
     let list = if raw.create_list.is_empty() {
         let tags = raw.tags.into_iter().map(serde_json::from_value).collect::<Result<_, _>>()?;
-        vec![RawChild { table_name: raw.table_name, using: raw.using.ok_or(Unknown::Kind)?, tags }]
+        vec![RawChild { table_name: raw.table_name, using: raw.using.ok_or(ParseError::UnknownKind)?, tags }]
     } else {
         raw.create_list
     };
@@ -259,24 +258,24 @@ fn children(raw: Raw) -> Result<Vec<Child>, Unknown> {
     Ok(list.into_iter().map(child).collect())
 }
 
-fn set_tags(raw: Raw) -> Result<Event, Unknown> {
+fn set_tags(raw: Raw) -> Result<Event, ParseError> {
     let tags = if raw.alter_type == Some(4) {
         vec![(raw.col_name, raw.col_value.filter(|_| !raw.col_value_null))]
     } else {
         let one = |tag: Json| {
             let set: RawSet = serde_json::from_value(tag)?;
-            Ok::<_, Unknown>((set.col_name, set.col_value.filter(|_| !set.col_value_null)))
+            Ok::<_, ParseError>((set.col_name, set.col_value.filter(|_| !set.col_value_null)))
         };
         raw.tags.into_iter().map(one).collect::<Result<_, _>>()?
     };
     Ok(Event::SetTags { table: raw.table_name, tags })
 }
 
-fn change(raw: Raw) -> Result<Change, Unknown> {
-    let number = raw.alter_type.ok_or(Unknown::Kind)?;
+fn change(raw: Raw) -> Result<Change, ParseError> {
+    let number = raw.alter_type.ok_or(ParseError::UnknownKind)?;
     let Raw { col_name, col_new_name, col_type, col_length, storage, .. } = raw;
     let typed = |name: String, storage: Storage| {
-        let data_type = col_type.ok_or(Unknown::Kind)?;
+        let data_type = col_type.ok_or(ParseError::UnknownKind)?;
         column(RawColumn { name, r#type: data_type, length: col_length, is_key: false, storage })
     };
     Ok(match number {
@@ -290,12 +289,11 @@ fn change(raw: Raw) -> Result<Change, Unknown> {
         9 => Change::Options,
         10 => Change::RenameColumn { from: col_name, to: col_new_name },
         13 => Change::Storage { column: col_name, storage },
-        _ => return Err(Unknown::Kind),
+        _ => return Err(ParseError::UnknownKind),
     })
 }
 
-/// Reads ``delete from `tb` where `ts` >= S and `ts` <= E``. Names stand in it as they are, whatever they hold: so it is
-/// taken apart from its end.
+/// Parses ``delete from `tb` where `ts` >= S and `ts` <= E``. The names are not escaped, so parsing starts at the end.
 fn delete(sql: &str) -> Option<Delete> {
     let (rest, last) = sql.rsplit_once(" <= ")?;
     let rest = rest.strip_suffix('`')?;
@@ -323,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn definitions_and_children() {
+    fn create_events_are_parsed() {
         let create = r#"{"type":"create","tableType":"super","tableName":"st","columns":[{"name":"ts","type":9,
             "isPrimarykey":false,"encode":"delta-i","compress":"lz4","level":"medium"},
             {"name":"c","type":8,"length":9,"isPrimarykey":true}],
@@ -345,18 +343,18 @@ mod tests {
     }
 
     #[test]
-    fn alters_by_their_numbers() {
+    fn alter_types_map_to_changes() {
         let alter =
             |rest: &str| one(&format!(r#"{{"type":"alter","tableType":"super","tableName":"st",{rest}}}"#));
-        let Event::Alter { on: On::Stable, change, .. } =
+        let Event::Alter { kind: TableKind::Stable, change, .. } =
             alter(r#""alterType":7,"colName":"c","colType":8,"colLength":64"#)
         else {
             panic!("no alter")
         };
         let Change::ModifyColumn(column) = change else { panic!("{change:?}") };
         assert_eq!(column.data_type, DataType::Varchar(64));
-        assert!(alter(r#""alterType":1,"colName":"g","colType":4"#).is_aligned());
-        assert!(!alter(r#""alterType":9"#).is_aligned());
+        assert!(alter(r#""alterType":1,"colName":"g","colType":4"#).needs_barrier());
+        assert!(!alter(r#""alterType":9"#).needs_barrier());
         assert!(parse(r#"{"type":"alter","tableType":"super","tableName":"st","alterType":99}"#).is_err());
         let set = one(r#"{"type":"alter","tableType":"child","tableName":"a","alterType":15,"tags":[
             {"colName":"g","colValue":"11","colValueNull":false},{"colName":"h","colValueNull":true}]}"#);
@@ -365,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delete_is_read_whatever_the_names_hold() {
+    fn a_delete_is_parsed_with_any_characters_in_its_names() {
         for (table, timestamp) in
             [("tb", "ts"), ("a ` where `ts` >= 3", "t and `x"), ("", "ts"), ("it's", "a <= b")]
         {

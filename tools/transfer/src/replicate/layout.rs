@@ -33,7 +33,7 @@ impl Tables<'_> {
 impl Layout {
     pub(super) async fn fetch(connection: &Connection, database: &str) -> Result<Self> {
         let Some(layout) = connection.layout(database).await? else {
-            return Self::of_release_without_splits(connection, database).await;
+            return Self::fetch_without_splits(connection, database).await;
         };
         let links = layout
             .retired
@@ -43,7 +43,8 @@ impl Layout {
         Ok(Self { slots: layout.slots, parents, was_split: layout.was_split })
     }
 
-    async fn of_release_without_splits(connection: &Connection, database: &str) -> Result<Self> {
+    /// For a source that predates splits and has no layout call.
+    async fn fetch_without_splits(connection: &Connection, database: &str) -> Result<Self> {
         let sql = format!(
             "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = {} ORDER BY vgroup_id",
             quote_text(database)
@@ -68,7 +69,7 @@ impl Layout {
         all.into_iter().collect()
     }
 
-    pub(super) fn knows(&self, vgroup: u32) -> bool {
+    pub(super) fn contains(&self, vgroup: u32) -> bool {
         self.slots.contains(&vgroup) || self.is_retired(vgroup)
     }
 

@@ -1,19 +1,20 @@
-//! `tidemark replicate`: a database built again on another server from a topic of it, and kept equal.
+//! `tidemark replicate`: applies a database topic to another server.
 //!
-//! `event` reads what the topic tells of tables, `statement` writes it as SQL, `copy` applies it, `origin` knows tables that
-//! the topic no longer tells of, `barrier` lines the vgroups up at changes of super tables, `layout` knows which
-//! vgroup has which tables, and `run` goes through the topic. A new group first copies the stored data: `cut` checks that
-//! the vgroups' snapshots agree, `snapshot` applies them, and `width` fits their values to their schema.
+//! `run` consumes the topic and commits offsets. `event` parses metadata events, `statement` turns them into SQL, and
+//! `target` applies events and rows. `barrier` synchronizes the vgroups at changes of super tables, `layout` maps
+//! tables to vgroups, and `source_schema` fetches definitions that are no longer in the WAL. A new group first copies
+//! the stored data: `cut` checks that the snapshots are consistent, `snapshot` applies them, and `width` fits their
+//! values to their schema.
 
 mod barrier;
-mod copy;
 mod cut;
 mod event;
 mod layout;
-mod origin;
 mod run;
 mod snapshot;
+mod source_schema;
 mod statement;
+mod target;
 mod width;
 
 use clap::{Args, ValueEnum};
@@ -22,9 +23,9 @@ use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::connect::{self, TlsArgs};
 use tool_common::note;
 
-use copy::Copy;
-use origin::Origin;
 use run::{Replication, Source};
+use source_schema::SourceSchema;
+use target::TargetDatabase;
 
 /// Where a group without a committed offset starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -135,14 +136,14 @@ impl ReplicateArgs {
         config.client_id = "tidemark replicate".into();
         config.enable_auto_commit = false;
         config.exclude_replicated = true;
-        // The shortest there are: whoever goes on after a crash waits for the group to notice.
+        // The minimum, because a restart after a crash waits for the old session to time out.
         config.session_timeout_ms = 6_000;
         config.heartbeat_interval_ms = 1_000;
         config
     }
 }
 
-/// Runs it.
+/// Runs the command.
 pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
     let from = connect::open(args.source()).await;
     let from = from.map_err(|error| error.located(format!("--from {}", args.from)))?;
@@ -161,12 +162,13 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
             .hint("name another server with --to, or another database with --into"));
     }
     check_group_fits_target(&args, &from, &to, into).await?;
-    make_database(&from, &database, &to, into).await?;
+    ensure_database(&from, &database, &to, into).await?;
     if has_views(&from, &database).await {
         note(&format!("the views of {database} are not replicated: copy them with SHOW CREATE VIEW"));
     }
-    let origin = args.accept_loss.then(|| Origin { connection: from.clone(), database: database.clone() });
-    let copy = Copy::open(to, into, origin).await?;
+    let source_schema =
+        args.accept_loss.then(|| SourceSchema { connection: from.clone(), database: database.clone() });
+    let target = TargetDatabase::open(to, into, source_schema).await?;
     let consumer = from.consumer_with(args.consumer())?;
     let source = Source {
         connection: from,
@@ -176,7 +178,7 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
         is_from_latest: args.start == Start::Latest,
         accept_loss: args.accept_loss,
     };
-    let mut replication = Replication::new(consumer, source, copy);
+    let mut replication = Replication::new(consumer, source, target);
     let done = replication.run().await;
     note(&replication.summary());
     let closed = replication.close().await;
@@ -202,7 +204,7 @@ async fn is_same_server(
     }
 }
 
-/// The database of a topic that tells all of it.
+/// The database of `topic`, which must be a database topic with metadata events.
 async fn database_of(from: &Connection, topic: &str) -> Result<String> {
     let sql = format!(
         "SELECT db_name, `sql` FROM information_schema.ins_topics WHERE topic_name = {}",
@@ -230,7 +232,8 @@ async fn check_group_fits_target(
     to: &Connection,
     into: &str,
 ) -> Result<()> {
-    let is_new = create_text(to, into).await.is_err_and(|error| error.code() == Code::DatabaseNotExist);
+    let is_new =
+        show_create_database(to, into).await.is_err_and(|error| error.code() == Code::DatabaseNotExist);
     if !is_new || args.start == Start::Latest {
         return Ok(());
     }
@@ -255,7 +258,7 @@ async fn check_group_fits_target(
     )))
 }
 
-/// False if the source cannot tell.
+/// False if the query fails.
 async fn has_views(from: &Connection, database: &str) -> bool {
     let sql = format!(
         "SELECT view_name FROM information_schema.ins_views WHERE db_name = {} LIMIT 1",
@@ -265,15 +268,16 @@ async fn has_views(from: &Connection, database: &str) -> bool {
     rows.is_ok_and(|rows| rows.iter().next().is_some())
 }
 
-async fn create_text(connection: &Connection, database: &str) -> Result<String> {
+async fn show_create_database(connection: &Connection, database: &str) -> Result<String> {
     let rows =
         connection.sql(&format!("SHOW CREATE DATABASE {}", quote_name(database))).await?.rows().await?;
     rows.iter().next().ok_or_else(|| Error::with(Code::DatabaseNotExist, database))?.get(1)
 }
 
-/// Makes the copy's database with the options of the source's, if it is missing; one that is there must keep time alike.
-async fn make_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
-    let wanted = create_text(from, database).await?;
+/// Creates the target database with the source's options if it is missing. An existing one must have the same
+/// precision.
+async fn ensure_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
+    let wanted = show_create_database(from, database).await?;
     let prefix = format!("CREATE DATABASE {}", quote_name(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
     let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quote_name(into));
@@ -284,7 +288,7 @@ async fn make_database(from: &Connection, database: &str, to: &Connection, into:
         }
         created => drop(created?),
     }
-    let found = create_text(to, into).await?;
+    let found = show_create_database(to, into).await?;
     let precision = |text: &str| {
         let mut words = text.split_whitespace().skip_while(|word| *word != "PRECISION");
         words.nth(1).map(str::to_owned)
@@ -292,10 +296,14 @@ async fn make_database(from: &Connection, database: &str, to: &Connection, into:
     if precision(&wanted) == precision(&found) {
         return Ok(());
     }
-    let tell = |text: &str| precision(text).unwrap_or_default();
+    let precision_text = |text: &str| precision(text).unwrap_or_default();
     Err(Error::text(
         Code::InvalidParameters,
-        format!("database {into} has precision {}, and {database} has {}", tell(&found), tell(&wanted)),
+        format!(
+            "database {into} has precision {}, and {database} has {}",
+            precision_text(&found),
+            precision_text(&wanted)
+        ),
     )
     .hint("choose another --into, or drop the database there"))
 }

@@ -1,8 +1,9 @@
-//! Going through the topic: what is applied when, and what is committed when.
+//! The replication loop: the order in which messages are applied and offsets are committed.
 //!
-//! Rows are written in batches and their offsets committed now and then: written again they are the same rows. Around an
-//! event both happen at once: everything before it is written and committed, the event applied, and its own offset
-//! committed. So a crash repeats rows back to the last event, or that event alone, and never rows across an event.
+//! Rows are written in batches, and their offsets are committed periodically, since writing a row again is harmless.
+//! Before an event, all earlier rows are written and committed. The event is then applied and committed at once. So a
+//! restart after a crash repeats either the rows since the last event or one event, and never rows from before an
+//! applied event.
 //!
 //! A new group first copies a snapshot of every vgroup (see `snapshot`), and reads the WALs from there.
 //!
@@ -20,38 +21,38 @@ use model::{Code, Error, Result, quote_name};
 use tokio::time::Instant;
 use tool_common::{Signals, note};
 
-use super::barrier::{Around, Arrival, Barrier, unfinished};
-use super::copy::Copy;
+use super::barrier::{Barrier, Neighbors, StableChange, partly_committed};
 use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
 use super::snapshot::InitialCopy;
+use super::target::TargetDatabase;
 
-/// How long one look for a message lasts.
-pub(super) const LOOK: Duration = Duration::from_millis(200);
-/// Rows, and time, after which what was written is committed.
-const ROWS_MAX: u64 = 50_000;
-pub(super) const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
-/// Longer than it takes a group to notice that a member has gone.
-const MEMBERS_MAX: Duration = Duration::from_secs(30);
+/// The timeout of one poll.
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+/// Offsets are committed after this many rows, or after this period.
+const UNCOMMITTED_ROWS_MAX: u64 = 50_000;
+pub(super) const COMMIT_PERIOD: Duration = Duration::from_secs(1);
+/// How long to wait for all vgroups. It exceeds the session timeout of a crashed member.
+const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long vgroups wait at a change of a super table while the others have nothing left to read.
-const BARRIER_MAX: Duration = Duration::from_secs(60);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(60);
 /// A vgroup that takes longer to answer may be without a leader, and deliver the change later.
-const PROBE_MAX: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rebalances in a row that may interrupt the replication before it has applied a message.
 const INTERRUPTIONS_MAX: u32 = 10;
 
-/// Where the log of a vgroup begins, unless a split created it.
+/// The first version of a WAL, unless a split created the vgroup.
 const FIRST_OFFSET: i64 = 1;
 
-/// What is read.
+/// The topic, and the flags that control how it is read.
 #[derive(Debug)]
 pub(super) struct Source {
     pub(super) connection: Connection,
     pub(super) database: String,
     pub(super) topic: String,
     pub(super) until_end: bool,
-    /// A group without offsets begins with what comes.
+    /// A group without offsets starts at the end of the WAL.
     pub(super) is_from_latest: bool,
     pub(super) accept_loss: bool,
 }
@@ -73,12 +74,12 @@ impl Source {
     }
 }
 
-/// A replication under way.
+/// A running replication.
 #[derive(Debug)]
 pub(super) struct Replication {
     consumer: Consumer,
     source: Source,
-    copy: Copy,
+    target: TargetDatabase,
     layout: Layout,
     /// The assignment that `reading` was derived from.
     assigned: BTreeSet<u32>,
@@ -91,20 +92,20 @@ pub(super) struct Replication {
     first_read: BTreeMap<u32, i64>,
     interruptions: u32,
     /// Snapshots were requested and do not form a cut yet, so the group's offsets are no progress.
-    is_beginning: bool,
+    is_starting_snapshots: bool,
     barrier: Barrier,
     /// When a vgroup last had something to read, or none was waiting at the barrier.
-    progressed: Instant,
-    /// Where each vgroup's messages end that were given to the copy and are not committed.
+    progressed_at: Instant,
+    /// For each vgroup, the offset after the messages that are queued for the target but not committed.
     uncommitted: BTreeMap<u32, i64>,
     uncommitted_rows: u64,
-    committed: Instant,
+    committed_at: Instant,
     events: u64,
     progress: ProgressBar,
 }
 
 impl Replication {
-    pub(super) fn new(consumer: Consumer, source: Source, copy: Copy) -> Self {
+    pub(super) fn new(consumer: Consumer, source: Source, target: TargetDatabase) -> Self {
         let progress =
             if stderr().is_terminal() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         Self {
@@ -114,30 +115,30 @@ impl Replication {
             commit_at_end: BTreeSet::new(),
             first_read: BTreeMap::new(),
             interruptions: 0,
-            is_beginning: false,
+            is_starting_snapshots: false,
             barrier: Barrier::new(0),
-            progressed: Instant::now(),
+            progressed_at: Instant::now(),
             consumer,
             source,
-            copy,
+            target,
             uncommitted: BTreeMap::new(),
             uncommitted_rows: 0,
-            committed: Instant::now(),
+            committed_at: Instant::now(),
             events: 0,
             progress,
         }
     }
 
-    /// What was done, in one line.
+    /// The counts of rows and events, as one line.
     pub(super) fn summary(&self) -> String {
-        let expired = match self.copy.expired {
+        let expired = match self.target.expired {
             0 => String::new(),
             rows => format!(" expired={rows}"),
         };
-        format!("replicated rows={} events={}{expired}", self.copy.rows, self.events)
+        format!("replicated rows={} events={}{expired}", self.target.rows, self.events)
     }
 
-    /// Replicates until the end is reached, or a signal comes.
+    /// Replicates until a signal arrives or, with --until-end, the end is reached.
     pub(super) async fn run(&mut self) -> Result<()> {
         let mut signals = Signals::new()?;
         tokio::select! {
@@ -149,7 +150,7 @@ impl Replication {
                 Err(error) if self.is_interruption(&error).await? => self.interruptions += 1,
                 done => return done,
             }
-            self.copy.flush().await?;
+            self.target.flush().await?;
             self.uncommitted.clear();
         }
     }
@@ -174,20 +175,20 @@ impl Replication {
             ready = self.prepare() => ready?,
             () = signals.next() => return Ok(()),
         }
-        let ends = self.ends().await?;
+        let ends = self.end_offsets().await?;
         loop {
             let message = tokio::select! {
                 message = self.poll() => message?,
-                () = signals.next() => return self.settle().await,
+                () = signals.next() => return self.flush_and_commit().await,
             };
             self.check_assignment(message.as_ref())?;
             match message {
                 Some(message) => {
-                    self.take(message).await?;
+                    self.apply_message(message).await?;
                     self.interruptions = 0;
                 }
                 None => {
-                    self.settle().await?;
+                    self.flush_and_commit().await?;
                     self.commit_ends().await?;
                     if self.source.until_end && !self.barrier.is_waiting() && self.has_reached(&ends) {
                         return Ok(());
@@ -196,11 +197,12 @@ impl Replication {
                 }
             }
             self.check_barrier().await?;
-            let is_due = self.uncommitted_rows >= ROWS_MAX || self.committed.elapsed() >= UNCOMMITTED_MAX;
+            let is_due =
+                self.uncommitted_rows >= UNCOMMITTED_ROWS_MAX || self.committed_at.elapsed() >= COMMIT_PERIOD;
             if is_due {
-                self.settle().await?;
+                self.flush_and_commit().await?;
                 self.commit_ends().await?;
-                self.copy.forget_schemas().await?;
+                self.target.reset_writers().await?;
             }
             self.progress.set_message(self.summary());
             self.progress.tick();
@@ -208,7 +210,7 @@ impl Replication {
     }
 
     async fn poll(&mut self) -> Result<Option<Message>> {
-        let message = self.consumer.poll(LOOK).await?;
+        let message = self.consumer.poll(POLL_TIMEOUT).await?;
         if let Some(message) = &message {
             self.first_read.entry(message.vgroup()).or_insert_with(|| message.begin());
         }
@@ -245,14 +247,14 @@ impl Replication {
             && self.consumer.membership().lost.is_none()
             && self.consumer.offline().is_empty();
         if !is_stuck {
-            self.progressed = Instant::now();
-        } else if self.progressed.elapsed() >= BARRIER_MAX {
+            self.progressed_at = Instant::now();
+        } else if self.progressed_at.elapsed() >= BARRIER_TIMEOUT {
             if self.are_others_at_end().await {
                 let text = "only some vgroups deliver a change of a super table";
                 let hint = format!("if this repeats, {}", self.source.rebuild_hint(&self.consumer));
                 return Err(Error::text(Code::OffsetOutOfRange, text).hint(hint));
             }
-            self.progressed = Instant::now();
+            self.progressed_at = Instant::now();
         }
         Ok(())
     }
@@ -260,9 +262,9 @@ impl Replication {
     /// Whether the vgroups that have not reached the barrier are available and read to their end.
     async fn are_others_at_end(&self) -> bool {
         let offsets =
-            tokio::time::timeout(PROBE_MAX, self.source.offsets(&self.consumer, &self.layout)).await;
+            tokio::time::timeout(PROBE_TIMEOUT, self.source.offsets(&self.consumer, &self.layout)).await;
         let is_done = |vgroup: &u32| {
-            self.barrier.holds(*vgroup) || self.consumer.read_end(&self.source.topic, *vgroup).is_some()
+            self.barrier.contains(*vgroup) || self.consumer.read_end(&self.source.topic, *vgroup).is_some()
         };
         matches!(offsets, Ok(Ok(_))) && self.reading.iter().all(is_done)
     }
@@ -271,7 +273,7 @@ impl Replication {
     fn check_online(&self) -> Result<()> {
         let is_blocked =
             self.source.until_end && !self.consumer.is_reading() && !self.consumer.offline().is_empty();
-        if is_blocked { Err(self.not_all("")) } else { Ok(()) }
+        if is_blocked { Err(self.incomplete_assignment("")) } else { Ok(()) }
     }
 
     /// Leaves the group.
@@ -282,7 +284,7 @@ impl Replication {
 
     // ---------------------------------------------------------------------------------------------------- beginning
 
-    /// Waits until the consumer has every vgroup, copies unfinished snapshots, and completes what a crash left half done.
+    /// Waits until the consumer has every vgroup, copies unfinished snapshots, and recovers from a crash.
     async fn prepare(&mut self) -> Result<()> {
         let is_first = self.assigned.is_empty();
         // Reading the WAL of a vgroup would discard its unread snapshot.
@@ -303,11 +305,11 @@ impl Replication {
 
     /// Leaves all vgroups paused.
     async fn await_vgroups(&mut self) -> Result<()> {
-        let deadline = Instant::now() + MEMBERS_MAX;
-        let mut is_told = !self.assigned.is_empty();
+        let deadline = Instant::now() + ASSIGNMENT_TIMEOUT;
+        let mut is_reported = !self.assigned.is_empty();
         loop {
             self.assigned = self.assignment();
-            // Nothing may come of one before all are here.
+            // No vgroup may deliver messages until all are assigned.
             for vgroup in &self.assigned {
                 match self.consumer.pause(&self.source.topic, *vgroup) {
                     Err(e) if e.code() == Code::VgroupNotAssigned => {}
@@ -316,17 +318,18 @@ impl Replication {
             }
             self.layout = self.fetch_layout().await?;
             let live = self.layout.live();
-            if live.is_subset(&self.assigned) && self.assigned.iter().all(|vgroup| self.layout.knows(*vgroup))
+            if live.is_subset(&self.assigned)
+                && self.assigned.iter().all(|vgroup| self.layout.contains(*vgroup))
             {
                 return Ok(());
             }
             let text = format!("{} of {} vgroups", live.intersection(&self.assigned).count(), live.len());
             if Instant::now() >= deadline {
-                return Err(self.not_all(&text));
+                return Err(self.incomplete_assignment(&text));
             }
-            if !is_told {
+            if !is_reported {
                 note(&format!("waiting for the group's other member to leave: assigned {text}"));
-                is_told = true;
+                is_reported = true;
             }
             // No message can come. The poll waits, and reports a removal from the group.
             self.poll().await?;
@@ -336,28 +339,28 @@ impl Replication {
     /// Begins the snapshots of a new group, and copies those that are unfinished. Returns whether there were any.
     async fn copy_snapshots(&mut self) -> Result<bool> {
         let mut offsets = self.source.offsets(&self.consumer, &self.layout).await?;
-        if !self.is_beginning && self.needs_snapshots(&offsets).await? {
-            self.is_beginning = true;
+        if !self.is_starting_snapshots && self.needs_snapshots(&offsets).await? {
+            self.is_starting_snapshots = true;
         }
         let mut initial = InitialCopy {
             consumer: &self.consumer,
             source: &self.source,
             layout: &self.layout,
-            copy: &mut self.copy,
+            target: &mut self.target,
             events: &mut self.events,
             progress: &self.progress,
         };
-        self.is_beginning = self.is_beginning || initial.is_overtaken(&offsets)?;
-        if self.is_beginning {
+        self.is_starting_snapshots = self.is_starting_snapshots || initial.has_expired(&offsets)?;
+        if self.is_starting_snapshots {
             offsets = initial.begin().await?;
-            self.is_beginning = false;
+            self.is_starting_snapshots = false;
         }
         if !offsets.values().any(|at| at.in_snapshot) {
             return Ok(false);
         }
-        let rows = initial.copy.rows;
+        let rows = initial.target.rows;
         let copied = initial.run(&offsets, &self.assigned).await;
-        if self.copy.rows > rows {
+        if self.target.rows > rows {
             self.interruptions = 0;
         }
         copied.map(|()| true)
@@ -374,10 +377,10 @@ impl Replication {
         if self.source.is_from_latest {
             return Ok(false);
         }
-        if self.copy.is_empty().await? {
+        if self.target.is_empty().await? {
             return Ok(true);
         }
-        // The tables may come from a replication in the other direction. Only the WAL tells which changes to skip then.
+        // The tables may come from a replication in the other direction. Only the WAL marks the changes to skip.
         let is_wal_complete = self.gaps(offsets, true).is_empty();
         if !is_wal_complete {
             note(
@@ -387,11 +390,12 @@ impl Replication {
         Ok(!is_wal_complete)
     }
 
-    /// Reports records that retention has deleted before the group read them. Where nothing more comes, no message would.
+    /// Reports records that retention deleted before the group read them. An idle vgroup delivers no message that would
+    /// show the gap.
     async fn check_retention(&mut self, is_first: bool) -> Result<()> {
         let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
         for (vgroup, lost) in self.gaps(&offsets, is_first) {
-            self.lost(vgroup, lost)?;
+            self.report_gap(vgroup, lost)?;
         }
         self.commit_at_end.clear();
         for (&vgroup, at) in &offsets {
@@ -431,7 +435,7 @@ impl Replication {
         gaps
     }
 
-    fn not_all(&self, text: &str) -> Error {
+    fn incomplete_assignment(&self, text: &str) -> Error {
         let offline = self.consumer.offline();
         let error =
             Error::text(Code::ConsumerNotReady, format!("the group has another member: assigned {text}"));
@@ -447,11 +451,11 @@ impl Replication {
         }
     }
 
-    /// Looks at each committed offset for a change of a super table that was made and not committed for all vgroups, and
-    /// completes it. Leaves every vgroup paused where its group stands.
+    /// Completes a change of a super table that was committed in only some vgroups. Leaves every vgroup paused at its
+    /// committed offset.
     async fn recover(&mut self) -> Result<()> {
         let topic = self.source.topic.clone();
-        let mut around = BTreeMap::new();
+        let mut neighbors = BTreeMap::new();
         for at in self.consumer.assignment(&topic).await? {
             let committed = match self.consumer.committed(&topic, at.vgroup).await {
                 Ok(committed) => Some(committed),
@@ -460,7 +464,7 @@ impl Replication {
             };
             if let Some(&first) = self.first_read.get(&at.vgroup) {
                 if committed.is_none() && first < at.begin {
-                    self.lost(at.vgroup, client::Skipped { from: first, to: at.begin })?;
+                    self.report_gap(at.vgroup, client::Skipped { from: first, to: at.begin })?;
                 }
                 self.consumer.seek(
                     &topic,
@@ -472,21 +476,27 @@ impl Replication {
                 continue;
             }
             let found = match committed {
-                Some(committed) => self.look_around(at.vgroup, committed, at.begin, at.end).await?,
-                None => Around::default(),
+                Some(committed) => self.read_neighbors(at.vgroup, committed, at.begin, at.end).await?,
+                None => Neighbors::default(),
             };
-            around.insert(at.vgroup, found);
+            neighbors.insert(at.vgroup, found);
         }
-        if let Some(ahead) = unfinished(&around) {
-            self.change(&ahead).await?;
+        if let Some(waiting) = partly_committed(&neighbors) {
+            self.apply_stable_change(&waiting).await?;
         }
         Ok(())
     }
 
-    async fn look_around(&mut self, vgroup: u32, committed: i64, begin: i64, end: i64) -> Result<Around> {
+    async fn read_neighbors(
+        &mut self,
+        vgroup: u32,
+        committed: i64,
+        begin: i64,
+        end: i64,
+    ) -> Result<Neighbors> {
         let topic = self.source.topic.clone();
-        let mut found = Around::default();
-        // What retention has taken cannot be looked at; nor is there anything to complete that long after.
+        let mut found = Neighbors::default();
+        // Retention has deleted these records, so they cannot be checked.
         if committed < begin {
             return Ok(found);
         }
@@ -504,10 +514,10 @@ impl Replication {
                 return Err(Error::of(Code::TopicRebalancing));
             }
             let version = message.last_version();
-            let arrival = is_aligned(&message)?.map(|json| Arrival { version, json });
-            match arrival {
-                Some(arrival) if version == committed - 1 => found.behind = Some(arrival),
-                Some(arrival) if version == committed => found.next = Some(arrival),
+            let change = barrier_event(&message)?.map(|json| StableChange { version, json });
+            match change {
+                Some(change) if version == committed - 1 => found.previous = Some(change),
+                Some(change) if version == committed => found.next = Some(change),
                 _ => {}
             }
             if version >= committed {
@@ -519,7 +529,7 @@ impl Replication {
         Ok(found)
     }
 
-    async fn ends(&self) -> Result<BTreeMap<u32, i64>> {
+    async fn end_offsets(&self) -> Result<BTreeMap<u32, i64>> {
         let assignment = self.consumer.assignment(&self.source.topic).await?;
         Ok(assignment.into_iter().map(|at| (at.vgroup, at.end)).collect())
     }
@@ -536,14 +546,14 @@ impl Replication {
 
     // ----------------------------------------------------------------------------------------------------- messages
 
-    async fn take(&mut self, message: Message) -> Result<()> {
+    async fn apply_message(&mut self, message: Message) -> Result<()> {
         match message.skipped() {
-            Some(lost) if message.is_truncation() => self.diverged(message.vgroup(), lost)?,
-            Some(lost) => self.lost(message.vgroup(), lost)?,
+            Some(lost) if message.is_truncation() => self.report_divergence(message.vgroup(), lost)?,
+            Some(lost) => self.report_gap(message.vgroup(), lost)?,
             None => {}
         }
         match message.kind() {
-            MessageKind::TableMeta => self.events(&message).await,
+            MessageKind::TableMeta => self.apply_events(&message).await,
             _ => {
                 let mut creates = Vec::new();
                 for event in message.json().map_or_else(|| Ok(Vec::new()), event::parse)? {
@@ -551,7 +561,7 @@ impl Replication {
                         creates.extend(children);
                     }
                 }
-                self.copy.write(&message, creates).await?;
+                self.target.write(&message, creates).await?;
                 self.uncommitted.insert(message.vgroup(), message.next());
                 self.uncommitted_rows += message.rows_len() as u64;
                 Ok(())
@@ -560,7 +570,7 @@ impl Replication {
     }
 
     /// The target may hold rows, tables and tags that the source no longer has, and new rows would join them.
-    fn diverged(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
+    fn report_divergence(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
         let text = format!(
             "the source lost records that were already copied: vgroup={vgroup} versions={}..{}",
             lost.from, lost.to
@@ -573,7 +583,7 @@ impl Replication {
             .hint("rows, tables and tags may differ now: rebuild the target, or continue with --accept-loss"))
     }
 
-    fn lost(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
+    fn report_gap(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
         let text = format!(
             "the next records are no longer in the source's WAL: vgroup={vgroup} versions={}..{}",
             lost.from, lost.to
@@ -593,61 +603,61 @@ impl Replication {
         ))
     }
 
-    async fn events(&mut self, message: &Message) -> Result<()> {
+    async fn apply_events(&mut self, message: &Message) -> Result<()> {
         let (vgroup, version) = (message.vgroup(), message.last_version());
-        self.settle().await?;
+        self.flush_and_commit().await?;
         self.commit(vgroup, version).await?;
-        if let Some(json) = is_aligned(message)? {
+        if let Some(json) = barrier_event(message)? {
             self.consumer.pause(&self.source.topic, vgroup)?;
-            let arrived = self.barrier.arrive(vgroup, Arrival { version, json });
+            let arrived = self.barrier.arrive(vgroup, StableChange { version, json });
             let arrived = arrived.map_err(|error| error.hint(self.source.rebuild_hint(&self.consumer)))?;
             let Some(all) = arrived else { return Ok(()) };
-            self.change(&all).await?;
+            self.apply_stable_change(&all).await?;
             for vgroup in all.keys() {
                 self.consumer.resume(&self.source.topic, *vgroup)?;
             }
             return Ok(());
         }
         for event in message.json().map_or_else(|| Ok(Vec::new()), event::parse)? {
-            self.copy.apply(event, self.layout.tables(vgroup)).await?;
+            self.target.apply(event, self.layout.tables(vgroup)).await?;
             self.events += 1;
         }
         self.commit(vgroup, message.next()).await
     }
 
-    /// Makes a change of a super table; the vgroups that stand in front of it, paused, are committed and set behind it.
-    async fn change(&mut self, ahead: &BTreeMap<u32, Arrival>) -> Result<()> {
-        if let Some((&vgroup, arrival)) = ahead.first_key_value() {
-            for event in event::parse(&arrival.json)? {
-                self.copy.apply(event, self.layout.tables(vgroup)).await?;
+    /// Applies a change of a super table. Then commits and seeks past it in the paused vgroups of `waiting`.
+    async fn apply_stable_change(&mut self, waiting: &BTreeMap<u32, StableChange>) -> Result<()> {
+        if let Some((&vgroup, change)) = waiting.first_key_value() {
+            for event in event::parse(&change.json)? {
+                self.target.apply(event, self.layout.tables(vgroup)).await?;
                 self.events += 1;
             }
         }
         // Retired vgroups last: one that is committed to its end leaves the assignment, and `recover` no longer sees it.
         let (retired, live): (Vec<_>, Vec<_>) =
-            ahead.iter().partition(|(vgroup, _)| self.layout.is_retired(**vgroup));
-        for (vgroup, arrival) in live.into_iter().chain(retired) {
-            self.commit(*vgroup, arrival.version + 1).await?;
+            waiting.iter().partition(|(vgroup, _)| self.layout.is_retired(**vgroup));
+        for (vgroup, change) in live.into_iter().chain(retired) {
+            self.commit(*vgroup, change.version + 1).await?;
         }
-        // Not before all of them are committed: nothing may come of one.
-        for (vgroup, arrival) in ahead {
-            self.consumer.seek(&self.source.topic, *vgroup, arrival.version + 1)?;
+        // Only after all commits, so that no vgroup delivers a later message before then.
+        for (vgroup, change) in waiting {
+            self.consumer.seek(&self.source.topic, *vgroup, change.version + 1)?;
         }
         Ok(())
     }
 
-    /// Everything given to the copy is written, and committed.
-    async fn settle(&mut self) -> Result<()> {
-        self.copy.flush().await?;
+    /// Writes all queued rows, and commits their offsets.
+    async fn flush_and_commit(&mut self) -> Result<()> {
+        self.target.flush().await?;
         for (vgroup, next) in std::mem::take(&mut self.uncommitted) {
             self.commit(vgroup, next).await?;
         }
         self.uncommitted_rows = 0;
-        self.committed = Instant::now();
+        self.committed_at = Instant::now();
         Ok(())
     }
 
-    /// Everything that was polled must be settled.
+    /// Commits the vgroups of `commit_at_end` that are read to their end. All polled messages must be committed first.
     async fn commit_ends(&mut self) -> Result<()> {
         for vgroup in self.commit_at_end.clone() {
             if let Some(end) = self.consumer.read_end(&self.source.topic, vgroup) {
@@ -663,11 +673,11 @@ impl Replication {
     }
 }
 
-/// The event of a message, if it is one that all vgroups come to together.
-fn is_aligned(message: &Message) -> Result<Option<String>> {
+/// The message's JSON if it is an event that needs the barrier.
+fn barrier_event(message: &Message) -> Result<Option<String>> {
     let Some(json) = message.json().filter(|_| message.kind() == MessageKind::TableMeta) else {
         return Ok(None);
     };
     let events = event::parse(json)?;
-    Ok(events.iter().any(Event::is_aligned).then(|| json.to_owned()))
+    Ok(events.iter().any(Event::needs_barrier).then(|| json.to_owned()))
 }

@@ -13,14 +13,14 @@ use model::{Code, Error, Result};
 use tokio::time::Instant;
 use tool_common::note;
 
-use super::copy::Copy;
 use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
-use super::run::{LOOK, Source, UNCOMMITTED_MAX};
+use super::run::{COMMIT_PERIOD, POLL_TIMEOUT, Source};
+use super::target::TargetDatabase;
 
-/// How long to look for a moment without a change of a super table, and the pause between attempts.
-const CUT_MAX: Duration = Duration::from_secs(30);
+/// How long to retry while a super table is changing, and the pause between attempts.
+const CUT_TIMEOUT: Duration = Duration::from_secs(30);
 const CUT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Copies the group's snapshots. All vgroups are paused before and after.
@@ -28,7 +28,7 @@ pub(super) struct InitialCopy<'a> {
     pub(super) consumer: &'a Consumer,
     pub(super) source: &'a Source,
     pub(super) layout: &'a Layout,
-    pub(super) copy: &'a mut Copy,
+    pub(super) target: &'a mut TargetDatabase,
     pub(super) events: &'a mut u64,
     pub(super) progress: &'a ProgressBar,
 }
@@ -50,7 +50,7 @@ struct Progress {
 impl InitialCopy<'_> {
     /// Begins a snapshot in every live vgroup, replacing the group's positions.
     pub(super) async fn begin(&self) -> Result<Offsets> {
-        let (live, deadline) = (self.layout.live(), Instant::now() + CUT_MAX);
+        let (live, deadline) = (self.layout.live(), Instant::now() + CUT_TIMEOUT);
         loop {
             self.consumer.begin_snapshots(&self.source.topic, &live).await?;
             let offsets = self.source.offsets(self.consumer, self.layout).await?;
@@ -85,22 +85,22 @@ impl InitialCopy<'_> {
         let mut progress = Progress::default();
         let mut committed = Instant::now();
         while progress.finished.len() < vgroups.len() {
-            match consumer.poll(LOOK).await? {
-                Some(message) => self.take(message, &vgroups, &mut progress).await?,
+            match consumer.poll(POLL_TIMEOUT).await? {
+                Some(message) => self.apply_message(message, &vgroups, &mut progress).await?,
                 None => self.check_online(&vgroups)?,
             }
             self.pause_finished(&vgroups, &mut progress)?;
-            if committed.elapsed() >= UNCOMMITTED_MAX {
-                self.copy.forget_schemas().await?;
+            if committed.elapsed() >= COMMIT_PERIOD {
+                self.target.reset_writers().await?;
                 for message in std::mem::take(&mut progress.uncommitted).into_values() {
                     consumer.commit_sync(&message).await?;
                 }
                 committed = Instant::now();
             }
-            self.progress.set_message(format!("copying stored data: rows={}", self.copy.rows));
+            self.progress.set_message(format!("copying stored data: rows={}", self.target.rows));
             self.progress.tick();
         }
-        self.copy.forget_schemas().await?;
+        self.target.reset_writers().await?;
         for (&vgroup, &version) in &progress.finished {
             consumer.seek(topic, vgroup, version)?;
             consumer.commit_offset_sync(topic, vgroup, version).await?;
@@ -109,7 +109,7 @@ impl InitialCopy<'_> {
         Ok(())
     }
 
-    async fn take(
+    async fn apply_message(
         &mut self,
         message: Message,
         vgroups: &BTreeSet<u32>,
@@ -120,7 +120,7 @@ impl InitialCopy<'_> {
             return Err(Error::of(Code::TopicRebalancing));
         }
         if let Some(lost) = message.skipped() {
-            return Err(self.overtaken(vgroup, lost));
+            return Err(self.expired_error(vgroup, lost));
         }
         if !message.is_snapshot() {
             // The vgroup is paused next, and this message comes again after all snapshots.
@@ -129,7 +129,7 @@ impl InitialCopy<'_> {
         if let Some(json) = message.json() {
             self.create(json, vgroup, &mut progress.stables).await?;
         }
-        self.copy.write(&message, Vec::new()).await?;
+        self.target.write(&message, Vec::new()).await?;
         if let Some(previous) = progress.latest.insert(vgroup, message) {
             progress.uncommitted.insert(vgroup, previous);
         }
@@ -145,11 +145,11 @@ impl InitialCopy<'_> {
             }
             match event {
                 Event::CreateChildren(more) => children.extend(more),
-                event => self.copy.apply(event, self.layout.tables(vgroup)).await?,
+                event => self.target.apply(event, self.layout.tables(vgroup)).await?,
             }
             *self.events += 1;
         }
-        self.copy.apply(Event::CreateChildren(children), self.layout.tables(vgroup)).await
+        self.target.apply(Event::CreateChildren(children), self.layout.tables(vgroup)).await
     }
 
     fn pause_finished(&self, vgroups: &BTreeSet<u32>, progress: &mut Progress) -> Result<()> {
@@ -184,14 +184,14 @@ impl InitialCopy<'_> {
     }
 
     /// Whether retention has deleted the WAL after an unfinished snapshot, which is an error without --accept-loss.
-    pub(super) fn is_overtaken(&self, offsets: &Offsets) -> Result<bool> {
+    pub(super) fn has_expired(&self, offsets: &Offsets) -> Result<bool> {
         let vgroups = cut::unfinished(self.layout, offsets);
-        let overtaken = offsets
+        let expired = offsets
             .iter()
             .find(|(vgroup, at)| vgroups.contains(vgroup) && at.snapshot_version < at.log_first);
-        let Some((&vgroup, at)) = overtaken else { return Ok(false) };
+        let Some((&vgroup, at)) = expired else { return Ok(false) };
         let lost = Skipped { from: at.snapshot_version.cast_signed(), to: at.log_first.cast_signed() };
-        let error = self.overtaken(vgroup, lost);
+        let error = self.expired_error(vgroup, lost);
         if !self.source.accept_loss {
             return Err(error);
         }
@@ -202,7 +202,7 @@ impl InitialCopy<'_> {
         Ok(true)
     }
 
-    fn overtaken(&self, vgroup: u32, Skipped { from, to }: Skipped) -> Error {
+    fn expired_error(&self, vgroup: u32, Skipped { from, to }: Skipped) -> Error {
         let text = format!(
             "the records after the unfinished snapshot are no longer in the source's WAL: vgroup={vgroup} \
              versions={from}..{to}"

@@ -1,4 +1,4 @@
-//! SQL that makes again what an event tells.
+//! Turns events into SQL for the target.
 
 use client::Target;
 use model::{Code, DataType, Error, Result, Value, quote_name, quote_text};
@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 use super::event::{Change, Child, Column, Definition, Delete, Storage};
 
-/// A table of a database, as statements name it.
+/// A table's quoted, qualified name.
 pub(super) fn full_name(database: &str, table: &str) -> String {
     format!("{}.{}", quote_name(database), quote_name(table))
 }
@@ -35,9 +35,9 @@ fn storage(storage: &Storage) -> String {
     given.map(|(word, value)| format!(" {word} {}", quote_text(value))).collect()
 }
 
-/// A child for a CREATE TABLE of many, with tags in the order of its super table.
+/// One child table's clause of a multi-table CREATE TABLE, with its tags in the super table's order.
 pub(super) fn child(database: &str, child: &Child, stable: &Target) -> Result<String> {
-    let tags = create_tags(child, stable)?;
+    let tags = tag_values(child, stable)?;
     let literals: Vec<_> =
         stable.tags().zip(&tags).map(|(tag, value)| literal(tag.data_type, value)).collect();
     Ok(format!(
@@ -48,7 +48,7 @@ pub(super) fn child(database: &str, child: &Child, stable: &Target) -> Result<St
     ))
 }
 
-/// The statement of an ALTER; `None` where the event does not tell what to do.
+/// The ALTER statement, or `None` if the event lacks the new value.
 pub(super) fn alter(database: &str, kind: &str, table: &str, change: &Change) -> Option<String> {
     let what = match change {
         Change::AddColumn(column) => format!("ADD COLUMN {}", definition(column)),
@@ -67,7 +67,7 @@ pub(super) fn alter(database: &str, kind: &str, table: &str, change: &Change) ->
     Some(format!("ALTER {kind} {} {what}", full_name(database, table)))
 }
 
-/// `table`, or the children of it that are `among`.
+/// The DELETE statement, limited to the child tables in `among` if that is given.
 pub(super) fn delete(database: &str, delete: &Delete, among: Option<&[String]>) -> String {
     let timestamp = quote_name(&delete.timestamp);
     let mut conditions = Vec::new();
@@ -89,7 +89,7 @@ pub(super) fn delete(database: &str, delete: &Delete, among: Option<&[String]>) 
     sql
 }
 
-/// ALTER TABLE .. SET TAG, the values as the event has them: text within quotes of its own.
+/// The ALTER TABLE .. SET TAG statement. The values are in the form that [`tag_value`] parses.
 pub(super) fn set_tags(
     database: &str,
     table: &str,
@@ -106,8 +106,8 @@ pub(super) fn set_tags(
     Ok(format!("ALTER TABLE {} SET TAG {}", full_name(database, table), sets.join(", ")))
 }
 
-/// All tags of a new child in the order of its super table.
-pub(super) fn create_tags(child: &Child, stable: &Target) -> Result<Vec<Value>> {
+/// All tags of a new child table, in the super table's order.
+pub(super) fn tag_values(child: &Child, stable: &Target) -> Result<Vec<Value>> {
     let missing = child.tags.iter().find(|(name, _)| stable.tags().all(|tag| tag.name != *name));
     if let Some((name, _)) = missing {
         return Err(Error::with(
@@ -126,7 +126,7 @@ pub(super) fn create_tags(child: &Child, stable: &Target) -> Result<Vec<Value>> 
     stable.tags().map(value).collect()
 }
 
-/// A value from its text: strings and bytes stand within quotes, everything else is bare.
+/// Parses a tag value of an event. Strings and bytes are in double quotes, and other values are unquoted.
 fn tag_value(data_type: DataType, name: &str, text: &str) -> Result<Value> {
     let inner = || text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
     let value = match data_type {
@@ -156,7 +156,7 @@ fn bytes(text: &str) -> Option<Vec<u8>> {
     (0..digits.len()).step_by(2).map(pair).collect()
 }
 
-/// A tag's literal. Every number is written so that it comes back as the same.
+/// A tag's SQL literal. Numbers round-trip exactly.
 fn literal(data_type: DataType, value: &Value) -> String {
     match value {
         Value::Float(v) => format!("{v:e}"),
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_come_back_from_their_text() {
+    fn tag_values_are_parsed_and_quoted() {
         let value = |data_type, text| tag_value(data_type, "g", text).unwrap();
         assert_eq!(value(DataType::Varchar(9), "\"a\"b\""), Value::Text("a\"b".into()));
         assert_eq!(value(DataType::Varchar(9), "\"\""), Value::Text(String::new()));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delete_names_no_bound_that_is_none() {
+    fn a_delete_omits_open_bounds() {
         let all =
             Delete { table: "t".into(), timestamp: "ts".into(), first: i64::MIN, last_inclusive: i64::MAX };
         assert_eq!(delete("d", &all, None), "DELETE FROM `d`.`t`");

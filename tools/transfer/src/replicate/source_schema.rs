@@ -1,36 +1,39 @@
-//! Tables whose making the log no longer tells: they are made as the source has them now.
+//! Reads a table's current definition from the source, for a table whose CREATE is no longer in the WAL.
 
 use client::Connection;
 use model::{Code, Result, quote_name, quote_text};
 
 use super::statement::full_name;
 
-/// The database that is copied.
+/// The source database.
 #[derive(Debug)]
-pub(super) struct Origin {
+pub(super) struct SourceSchema {
     pub(super) connection: Connection,
     pub(super) database: String,
 }
 
-impl Origin {
-    /// The statements that make `table` in the database `copy`, its super table first. None where the source has no such
-    /// table either: it was dropped since, and the event of that will come.
-    pub(super) async fn definition(&self, copy: &str, table: &str) -> Result<Vec<String>> {
-        let Some(sql) = self.create_text(table).await? else { return Ok(Vec::new()) };
+impl SourceSchema {
+    /// The statements that create `table` in `target_database`, its super table first. Empty if the table has since
+    /// been dropped from the source; the topic will deliver that event later.
+    pub(super) async fn definition(&self, target_database: &str, table: &str) -> Result<Vec<String>> {
+        let Some(sql) = self.show_create_table(table).await? else { return Ok(Vec::new()) };
         let name = quote_name(table);
         if let Some(rest) = sql.strip_prefix(&format!("CREATE STABLE {name}")) {
-            return Ok(vec![format!("CREATE STABLE IF NOT EXISTS {}{rest}", full_name(copy, table))]);
+            return Ok(vec![format!(
+                "CREATE STABLE IF NOT EXISTS {}{rest}",
+                full_name(target_database, table)
+            )]);
         }
         let rest = sql.strip_prefix(&format!("CREATE TABLE {name}")).unwrap_or_default();
-        let create = format!("CREATE TABLE IF NOT EXISTS {}", full_name(copy, table));
+        let create = format!("CREATE TABLE IF NOT EXISTS {}", full_name(target_database, table));
         let Some(stable) = self.stable_of(table).await? else { return Ok(vec![format!("{create}{rest}")]) };
-        let mut statements = Box::pin(self.definition(copy, &stable)).await?;
+        let mut statements = Box::pin(self.definition(target_database, &stable)).await?;
         let tags = rest.strip_prefix(&format!(" USING {}", quote_name(&stable))).unwrap_or_default();
-        statements.push(format!("{create} USING {}{tags}", full_name(copy, &stable)));
+        statements.push(format!("{create} USING {}{tags}", full_name(target_database, &stable)));
         Ok(statements)
     }
 
-    async fn create_text(&self, table: &str) -> Result<Option<String>> {
+    async fn show_create_table(&self, table: &str) -> Result<Option<String>> {
         let sql = format!("SHOW CREATE TABLE {}", full_name(&self.database, table));
         let rows = match self.connection.sql(&sql).await {
             Err(error) if error.code() == Code::TableNotExist => return Ok(None),

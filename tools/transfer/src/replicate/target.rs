@@ -1,4 +1,4 @@
-//! The copy: what is applied to the other server. Everything here may be done twice in a row and is then as if done once.
+//! Applies rows and events to the target database. Every operation is idempotent.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,57 +9,61 @@ use arrow::datatypes::{DataType as Arrow, Int64Type};
 use client::{Batch, Block, Connection, Message, Row, Writer};
 use model::{Code, Error, Result, quote_text};
 
-use super::event::{Change, Child, Column, Definition, Delete, Event, On};
+use super::event::{Change, Child, Column, Definition, Delete, Event, TableKind};
 use super::layout::Tables;
-use super::origin::Origin;
+use super::source_schema::SourceSchema;
 use super::statement;
 use super::width::without_long_values;
 
-/// Writers that are kept at most: a database of many normal tables needs one for each.
+/// Limit of the writer cache. Each normal table needs its own writer.
 const WRITERS_MAX: usize = 1_024;
-/// Names in one statement.
+/// The most table names in one statement.
 const NAMES_MAX: usize = 500;
-/// How often a statement is tried again while the server is busy or away.
-const ATTEMPTS: u32 = 5;
+/// Attempts of a statement while the server is busy or unreachable.
+const ATTEMPTS_MAX: u32 = 5;
 
-/// The database that is made equal.
+/// The database that receives the changes.
 #[derive(Debug)]
-pub(super) struct Copy {
+pub(super) struct TargetDatabase {
     connection: Connection,
     database: String,
-    /// Where tables are looked up that the topic has not told of, if the copy may lack what the log no longer has.
-    origin: Option<Origin>,
-    /// Super table of each child, `None` of a normal table.
+    /// With --accept-loss, supplies the definitions of tables whose CREATE is no longer in the WAL.
+    source_schema: Option<SourceSchema>,
+    /// The super table of each child table, or `None` for a normal table.
     owners: HashMap<String, Option<Arc<str>>>,
-    /// By super table or normal table, with its schema as of now.
+    /// By super table or normal table. A writer caches the schema that it was created with.
     writers: HashMap<String, Writer>,
     /// Rows written.
     pub(super) rows: u64,
-    /// Rows left out because `KEEP` of the copy no longer takes them.
+    /// Rows that were skipped because they are outside the target's `KEEP`.
     pub(super) expired: u64,
 }
 
-/// Rows that go into one batch: of one writer, with one set of columns.
-struct Open {
+/// A batch that is being filled, for one writer and one set of columns.
+struct PendingBatch {
     owner: String,
     columns: Vec<String>,
     batch: Batch,
 }
 
-impl Copy {
-    /// Learns what tables there are.
-    pub(super) async fn open(connection: Connection, database: &str, origin: Option<Origin>) -> Result<Self> {
-        let mut copy = Self {
+impl TargetDatabase {
+    /// Loads the list of existing tables.
+    pub(super) async fn open(
+        connection: Connection,
+        database: &str,
+        source_schema: Option<SourceSchema>,
+    ) -> Result<Self> {
+        let mut target = Self {
             connection,
             database: database.to_owned(),
-            origin,
+            source_schema,
             owners: HashMap::new(),
             writers: HashMap::new(),
             rows: 0,
             expired: 0,
         };
-        copy.learn("").await?;
-        Ok(copy)
+        target.load_tables("").await?;
+        Ok(target)
     }
 
     /// Whether the database has neither tables nor super tables.
@@ -76,7 +80,7 @@ impl Copy {
         Ok(true)
     }
 
-    async fn learn(&mut self, condition: &str) -> Result<()> {
+    async fn load_tables(&mut self, condition: &str) -> Result<()> {
         let sql = format!(
             "SELECT table_name, stable_name FROM information_schema.ins_tables WHERE db_name = {}{condition}",
             quote_text(&self.database)
@@ -89,14 +93,14 @@ impl Copy {
         Ok(())
     }
 
-    /// What rows of `table` are written through: its super table, or itself.
+    /// The table whose writer takes the rows of `table`: its super table, or itself.
     async fn owner(&mut self, table: &str) -> Result<String> {
-        let this = format!(" AND table_name = {}", quote_text(table));
+        let condition = format!(" AND table_name = {}", quote_text(table));
         if !self.owners.contains_key(table) {
-            self.learn(&this).await?;
+            self.load_tables(&condition).await?;
         }
-        if !self.owners.contains_key(table) && self.adopt(table).await? {
-            self.learn(&this).await?;
+        if !self.owners.contains_key(table) && self.create_from_source(table).await? {
+            self.load_tables(&condition).await?;
         }
         match self.owners.get(table) {
             Some(Some(stable)) => Ok(stable.to_string()),
@@ -108,10 +112,10 @@ impl Copy {
         }
     }
 
-    /// Makes a table as the source has it now, if the copy may. Whether there is such a table.
-    async fn adopt(&self, table: &str) -> Result<bool> {
-        let Some(origin) = &self.origin else { return Ok(false) };
-        let statements = origin.definition(&self.database, table).await?;
+    /// With --accept-loss, creates `table` from the source's current definition. Returns whether it did.
+    async fn create_from_source(&self, table: &str) -> Result<bool> {
+        let Some(source_schema) = &self.source_schema else { return Ok(false) };
+        let statements = source_schema.definition(&self.database, table).await?;
         for sql in &statements {
             self.run(sql).await?;
         }
@@ -121,10 +125,12 @@ impl Copy {
     async fn writer(&mut self, owner: &str) -> Result<&Writer> {
         if !self.writers.contains_key(owner) {
             if self.writers.len() >= WRITERS_MAX {
-                self.forget_schemas().await?;
+                self.reset_writers().await?;
             }
             let writer = match self.connection.writer(&self.database, owner).await {
-                Err(error) if error.code() == Code::TableNotExist && self.adopt(owner).await? => {
+                Err(error)
+                    if error.code() == Code::TableNotExist && self.create_from_source(owner).await? =>
+                {
                     self.connection.writer(&self.database, owner).await?
                 }
                 writer => writer?,
@@ -134,93 +140,101 @@ impl Copy {
         self.writers.get(owner).ok_or_else(|| Error::internal("writer is missing from the cache"))
     }
 
-    /// Gives rows on; [`Self::flush`] tells whether they are written. `creates`: tables that the write made.
+    /// Queues the rows of `message`; [`Self::flush`] waits for them. `creates` are the tables that the write created.
     pub(super) async fn write(&mut self, message: &Message, creates: Vec<Child>) -> Result<()> {
         let mut creates: HashMap<String, Child> =
             creates.into_iter().map(|child| (child.name.clone(), child)).collect();
-        let mut open: Option<Open> = None;
+        let mut pending: Option<PendingBatch> = None;
         for block in message.blocks() {
             let table =
                 block.table().ok_or_else(|| Error::with(Code::InvalidMessage, "rows without a table"))?;
-            let made = creates.get(table);
-            if let Some(child) = made {
+            let created = creates.get(table);
+            if let Some(child) = created {
                 self.owners.insert(table.to_owned(), Some(Arc::from(child.stable.as_str())));
             }
             let owner = match self.owner(table).await {
-                // Dropped since: the event of that will come.
-                Err(error) if error.code() == Code::TableNotExist && self.origin.is_some() => continue,
+                // The table was dropped later, and that event will follow.
+                Err(error) if error.code() == Code::TableNotExist && self.source_schema.is_some() => continue,
                 owner => owner?,
             };
             let columns: Vec<String> = block.columns().iter().map(|column| column.name.clone()).collect();
-            if open.as_ref().is_some_and(|open| open.owner != owner) {
-                self.send(open.take()).await?;
+            if pending.as_ref().is_some_and(|pending| pending.owner != owner) {
+                self.send(pending.take()).await?;
             }
-            let is_known = self.knows(&owner, &columns, made).await?;
-            let fits = open.as_ref().is_some_and(|open| open.owner == owner && open.columns == columns);
-            if !fits || !is_known {
-                self.send(open.take()).await?;
+            let has_schema = self.has_schema_for(&owner, &columns, created).await?;
+            let fits =
+                pending.as_ref().is_some_and(|pending| pending.owner == owner && pending.columns == columns);
+            if !fits || !has_schema {
+                self.send(pending.take()).await?;
             }
-            if !is_known {
-                self.forget_schemas().await?;
+            if !has_schema {
+                self.reset_writers().await?;
             }
             let writer = self.writer(&owner).await?;
-            let (mut arrays, left_out) = within(block, &writer.target().times())?;
+            let (mut arrays, skipped) = rows_in_range(block, &writer.target().times())?;
             if message.is_snapshot() {
                 for (array, column) in arrays.iter_mut().zip(block.columns()) {
                     *array = without_long_values(array, column.data_type)?;
                 }
             }
-            let mut current = match open.take() {
-                Some(open) => open,
+            let mut current = match pending.take() {
+                Some(pending) => pending,
                 None => {
                     let names: Vec<&str> = columns.iter().map(String::as_str).collect();
-                    let batch = writer.batch_of(&names).map_err(|e| of_table(e, table))?;
-                    Open { owner, columns, batch }
+                    let batch = writer.batch_of(&names).map_err(|e| schema_mismatch(e, table))?;
+                    PendingBatch { owner, columns, batch }
                 }
             };
             let rows = arrays.first().map_or(0, |array| array.len());
             if rows > 0 {
-                let target = match made {
+                let target = match created {
                     Some(child) => {
-                        let tags = statement::create_tags(child, writer.target())?;
+                        let tags = statement::tag_values(child, writer.target())?;
                         creates.remove(table);
                         current.batch.child(block.table().unwrap_or_default(), &tags)?
                     }
                     None => current.batch.table(table)?,
                 };
-                current.batch.push_arrays(target, &arrays).map_err(|e| of_table(e, table))?;
+                current.batch.push_arrays(target, &arrays).map_err(|e| schema_mismatch(e, table))?;
             }
-            self.expired += left_out;
-            open = Some(current);
+            self.expired += skipped;
+            pending = Some(current);
         }
-        self.send(open).await?;
-        // Tables whose rows are gone: they were dropped since, and the event of that will come.
+        self.send(pending).await?;
+        // These tables have no rows in the message, so no write has created them.
         self.create_children(creates.into_values().collect()).await
     }
 
-    /// Whether the writer knows all that the rows have. The copy's own clients, or a replication from elsewhere, may have
-    /// changed the table since it was made; the topic does not tell that.
-    async fn knows(&mut self, owner: &str, columns: &[String], made: Option<&Child>) -> Result<bool> {
+    /// Whether the writer's cached schema has these columns and the new table's tags. The target's own clients, or
+    /// another replication, may have altered the table, and the topic has no event for that.
+    async fn has_schema_for(
+        &mut self,
+        owner: &str,
+        columns: &[String],
+        created: Option<&Child>,
+    ) -> Result<bool> {
         let target = self.writer(owner).await?.target();
         let has_columns = columns.iter().all(|name| target.columns().any(|column| column.name == *name));
-        Ok(has_columns && made.is_none_or(|child| statement::create_tags(child, target).is_ok()))
+        Ok(has_columns && created.is_none_or(|child| statement::tag_values(child, target).is_ok()))
     }
 
-    /// Writers know the schema that was in force when they were made, and what `KEEP` took then.
-    pub(super) async fn forget_schemas(&mut self) -> Result<()> {
+    /// Flushes and drops the writers, which cache the schema and the time range of `KEEP`.
+    pub(super) async fn reset_writers(&mut self) -> Result<()> {
         self.flush().await?;
         self.writers.clear();
         Ok(())
     }
 
-    async fn send(&mut self, open: Option<Open>) -> Result<()> {
-        match open {
-            Some(open) if !open.batch.is_empty() => self.writer(&open.owner).await?.write(open.batch).await,
+    async fn send(&mut self, pending: Option<PendingBatch>) -> Result<()> {
+        match pending {
+            Some(pending) if !pending.batch.is_empty() => {
+                self.writer(&pending.owner).await?.write(pending.batch).await
+            }
             _ => Ok(()),
         }
     }
 
-    /// Waits until everything given so far is written.
+    /// Waits until all queued rows are written.
     pub(super) async fn flush(&mut self) -> Result<()> {
         for writer in self.writers.values() {
             self.rows += writer.flush().await?;
@@ -228,7 +242,7 @@ impl Copy {
         Ok(())
     }
 
-    /// Does what an event tells. `tables` are those of the vgroup that it came from. Everything given before must be flushed.
+    /// Applies an event. `tables` are the tables of the event's vgroup. All earlier rows must be flushed.
     pub(super) async fn apply(&mut self, event: Event, tables: Tables<'_>) -> Result<()> {
         match event {
             Event::CreateStable(stable) => {
@@ -240,10 +254,10 @@ impl Copy {
                 Ok(())
             }
             Event::CreateChildren(children) => self.create_children(children).await,
-            Event::Alter { on, table, change } => self.alter(on, &table, &change).await,
+            Event::Alter { kind, table, change } => self.alter(kind, &table, &change).await,
             Event::SetTags { table, tags } => {
                 let owner = self.owner(&table).await?;
-                self.forget_schemas().await?;
+                self.reset_writers().await?;
                 let database = self.database.clone();
                 let sql = statement::set_tags(&database, &table, &tags, self.writer(&owner).await?.target())?;
                 self.run(&sql).await
@@ -259,14 +273,14 @@ impl Copy {
         }
     }
 
-    /// Makes a table; one that is there must be the same.
+    /// Creates a table. An existing table is accepted if it has the same columns and tags.
     async fn create(&mut self, sql: &str, wanted: &Definition) -> Result<()> {
         self.writers.remove(&wanted.name);
         let Err(error) = self.run(sql).await else { return Ok(()) };
         let Some(found) = self.describe(&wanted.name).await? else { return Err(error) };
-        let is = |column: &Column, tag| Described::of(column, tag);
-        let columns = wanted.columns.iter().map(|column| is(column, false));
-        let wanted: Vec<_> = columns.chain(wanted.tags.iter().map(|tag| is(tag, true))).collect();
+        let describe = |column: &Column, tag| DescribedColumn::of(column, tag);
+        let columns = wanted.columns.iter().map(|column| describe(column, false));
+        let wanted: Vec<_> = columns.chain(wanted.tags.iter().map(|tag| describe(tag, true))).collect();
         if found == wanted {
             return Ok(());
         }
@@ -277,42 +291,42 @@ impl Copy {
 
     async fn create_children(&mut self, children: Vec<Child>) -> Result<()> {
         if !children.is_empty() {
-            self.forget_schemas().await?;
+            self.reset_writers().await?;
         }
-        for some in children.chunks(NAMES_MAX) {
-            let mut parts = Vec::with_capacity(some.len());
-            for child in some {
+        for chunk in children.chunks(NAMES_MAX) {
+            let mut parts = Vec::with_capacity(chunk.len());
+            for child in chunk {
                 let database = self.database.clone();
                 let writer = self.writer(&child.stable).await?;
                 parts.push(statement::child(&database, child, writer.target())?);
             }
             self.run(&format!("CREATE TABLE {}", parts.join(" "))).await?;
-            for child in some {
+            for child in chunk {
                 self.owners.insert(child.name.clone(), Some(Arc::from(child.stable.as_str())));
             }
         }
         Ok(())
     }
 
-    async fn alter(&mut self, on: On, table: &str, change: &Change) -> Result<()> {
-        let kind = if on == On::Stable { "STABLE" } else { "TABLE" };
-        let Some(sql) = statement::alter(&self.database, kind, table, change) else { return Ok(()) };
+    async fn alter(&mut self, kind: TableKind, table: &str, change: &Change) -> Result<()> {
+        let keyword = if kind == TableKind::Stable { "STABLE" } else { "TABLE" };
+        let Some(sql) = statement::alter(&self.database, keyword, table, change) else { return Ok(()) };
         self.writers.remove(table);
         let Err(error) = self.run(&sql).await else { return Ok(()) };
-        // Made twice in a row it is refused the second time: what counts is how the table is now.
+        // A repeated ALTER fails, so check whether the table already has the change.
         match self.describe(table).await? {
-            Some(found) if is_in_force(change, &found) => Ok(()),
-            None if self.adopt(table).await? => Ok(()),
+            Some(found) if is_applied(change, &found) => Ok(()),
+            None if self.create_from_source(table).await? => Ok(()),
             _ => Err(error),
         }
     }
 
     async fn drop_tables(&mut self, tables: &[String]) -> Result<()> {
-        for some in tables.chunks(NAMES_MAX) {
+        for chunk in tables.chunks(NAMES_MAX) {
             let name = |table: &String| format!("IF EXISTS {}", statement::full_name(&self.database, table));
-            let names: Vec<_> = some.iter().map(name).collect();
+            let names: Vec<_> = chunk.iter().map(name).collect();
             self.run(&format!("DROP TABLE {}", names.join(", "))).await?;
-            for table in some {
+            for table in chunk {
                 self.owners.remove(table);
                 self.writers.remove(table);
             }
@@ -320,8 +334,8 @@ impl Copy {
         Ok(())
     }
 
-    /// A delete from a super table is told by each vgroup for itself: it means the children that this one has, and rows of
-    /// the others may have come since.
+    /// Each vgroup has its own event for a delete from a super table. It applies only to that vgroup's child tables,
+    /// because newer rows of other vgroups may already be written.
     async fn delete(&mut self, delete: &Delete, tables: Tables<'_>) -> Result<()> {
         match self.owner(&delete.table).await {
             Ok(_) => return self.run(&statement::delete(&self.database, delete, None)).await,
@@ -336,13 +350,13 @@ impl Copy {
         let rows = self.connection.sql(&sql).await?.rows().await?;
         let names = rows.iter().map(|row: Row<'_>| row.get::<String>(0)).collect::<Result<Vec<_>>>()?;
         let names: Vec<_> = names.into_iter().filter(|name| tables.contains(name)).collect();
-        for some in names.chunks(NAMES_MAX) {
-            self.run(&statement::delete(&self.database, delete, Some(some))).await?;
+        for chunk in names.chunks(NAMES_MAX) {
+            self.run(&statement::delete(&self.database, delete, Some(chunk))).await?;
         }
         Ok(())
     }
 
-    /// Runs a statement that may be run again.
+    /// Runs an idempotent statement, with retries.
     async fn run(&self, sql: &str) -> Result<()> {
         let mut attempt = 1;
         loop {
@@ -351,9 +365,9 @@ impl Copy {
                 Err(error) => Err(error),
             };
             match done {
-                Err(error) if attempt < ATTEMPTS && is_passing(&error) => {
+                Err(error) if attempt < ATTEMPTS_MAX && is_transient(&error) => {
                     attempt += 1;
-                    // Answers once the server does, after the connection's own pauses.
+                    // Waits for the server, with the connection's backoff.
                     self.connection.ping().await?;
                 }
                 done => return done,
@@ -361,8 +375,8 @@ impl Copy {
         }
     }
 
-    /// Columns and tags of a table; `None` where there is none.
-    async fn describe(&self, table: &str) -> Result<Option<Vec<Described>>> {
+    /// The columns and tags of a table, or `None` if it does not exist.
+    async fn describe(&self, table: &str) -> Result<Option<Vec<DescribedColumn>>> {
         let sql = format!("DESCRIBE {}", statement::full_name(&self.database, table));
         let rows = match self.connection.sql(&sql).await {
             Ok(result) => result.rows().await?,
@@ -373,26 +387,26 @@ impl Copy {
             let note = row.by_name::<String>("note")?;
             let (is_tag, is_key) = (note == "TAG", note == "COMPOSITE KEY");
             let (name, kind) = (row.by_name("field")?, row.by_name("type")?);
-            Ok(Described { name, kind, length: row.by_name("length")?, is_tag, is_key })
+            Ok(DescribedColumn { name, kind, length: row.by_name("length")?, is_tag, is_key })
         };
         rows.iter().map(one).collect::<Result<Vec<_>>>().map(Some)
     }
 }
 
-fn is_passing(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     error.code() == Code::Unreachable || error.may_retry()
 }
 
-fn of_table(error: Error, table: &str) -> Error {
+fn schema_mismatch(error: Error, table: &str) -> Error {
     let text = format!("{}: table={table}", error.message());
     Error::text(error.code(), text)
         .caused_by(error)
         .hint("the target table does not match the topic's schema: check whether another client altered it")
 }
 
-/// A column as DESCRIBE tells it.
+/// A row of DESCRIBE.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Described {
+struct DescribedColumn {
     name: String,
     kind: String,
     length: i32,
@@ -400,7 +414,7 @@ struct Described {
     is_key: bool,
 }
 
-impl Described {
+impl DescribedColumn {
     fn of(column: &Column, is_tag: bool) -> Self {
         let Column { name, data_type, is_key, .. } = column;
         let (kind, length) = (data_type.described_name(), data_type.described_length().cast_signed());
@@ -408,15 +422,15 @@ impl Described {
     }
 }
 
-/// Whether a table is as a change wanted it.
-fn is_in_force(change: &Change, found: &[Described]) -> bool {
+/// Whether a table with these columns already has `change`.
+fn is_applied(change: &Change, found: &[DescribedColumn]) -> bool {
     let named =
         |name: &str, is_tag| found.iter().any(|column| column.name == name && column.is_tag == is_tag);
     match change {
         Change::AddColumn(column) | Change::ModifyColumn(column) => {
-            found.contains(&Described::of(column, false))
+            found.contains(&DescribedColumn::of(column, false))
         }
-        Change::AddTag(tag) | Change::ModifyTag(tag) => found.contains(&Described::of(tag, true)),
+        Change::AddTag(tag) | Change::ModifyTag(tag) => found.contains(&DescribedColumn::of(tag, true)),
         Change::DropColumn(name) => !named(name, false),
         Change::DropTag(name) => !named(name, true),
         Change::RenameColumn { from, to } => !named(from, false) && named(to, false),
@@ -425,8 +439,8 @@ fn is_in_force(change: &Change, found: &[Described]) -> bool {
     }
 }
 
-/// The rows of a block that the copy still takes, and how many it does not.
-fn within(block: &Block, times: &std::ops::RangeInclusive<i64>) -> Result<(Vec<ArrayRef>, u64)> {
+/// The rows of `block` whose timestamps are in `times`, and the number of the others.
+fn rows_in_range(block: &Block, times: &std::ops::RangeInclusive<i64>) -> Result<(Vec<ArrayRef>, u64)> {
     let columns = block.batch().columns();
     let Some(timestamps) = columns.first() else { return Ok((Vec::new(), 0)) };
     let ticks = cast(timestamps, &Arrow::Int64).map_err(Error::internal)?;
@@ -436,8 +450,8 @@ fn within(block: &Block, times: &std::ops::RangeInclusive<i64>) -> Result<(Vec<A
     }
     let kept: BooleanArray = ticks.values().iter().map(|tick| Some(times.contains(tick))).collect();
     let arrays = columns.iter().map(|column| filter(column, &kept).map_err(Error::internal));
-    let left_out = kept.len() - kept.true_count();
-    Ok((arrays.collect::<Result<_>>()?, left_out as u64))
+    let skipped = kept.len() - kept.true_count();
+    Ok((arrays.collect::<Result<_>>()?, skipped as u64))
 }
 
 #[cfg(test)]
@@ -448,7 +462,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_in_force_when_the_table_is_as_it_wanted() {
+    fn an_applied_change_is_recognized_from_the_columns() {
         let column = |name: &str, data_type| Column {
             name: name.into(),
             data_type,
@@ -456,9 +470,9 @@ mod tests {
             is_key: false,
         };
         let found = [
-            Described::of(&column("ts", DataType::Timestamp), false),
-            Described::of(&column("c", DataType::Varchar(9)), false),
-            Described::of(&column("g", DataType::Int), true),
+            DescribedColumn::of(&column("ts", DataType::Timestamp), false),
+            DescribedColumn::of(&column("c", DataType::Varchar(9)), false),
+            DescribedColumn::of(&column("g", DataType::Int), true),
         ];
         let rename = |from: &str, to: &str| Change::RenameTag { from: from.into(), to: to.into() };
         for (change, wanted) in [
@@ -470,7 +484,7 @@ mod tests {
             (rename("f", "g"), true),
             (rename("g", "h"), false),
         ] {
-            assert_eq!(is_in_force(&change, &found), wanted, "{change:?}");
+            assert_eq!(is_applied(&change, &found), wanted, "{change:?}");
         }
     }
 }
