@@ -8,6 +8,7 @@ mod types;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::Error;
 use model::executor::NodeCounters;
 use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
@@ -155,8 +156,11 @@ impl BackgroundNode {
     }
 
     /// Does the work. Dropping the future stops it.
-    pub async fn run(&self, services: &dyn Services) {
-        let cx = Context { services, node: self.info(), queue: None, callers: &[], executions: 0 };
-        self.vertex.node.run(&cx).await;
+    #[inline(never)]
+    pub fn run<'a>(&'a self, services: &'a dyn Services) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let cx = Context { services, node: self.info(), queue: None, callers: &[], executions: 0 };
+            self.vertex.node.run(&cx).await;
+        })
     }
 }

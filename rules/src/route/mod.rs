@@ -32,6 +32,8 @@ const SLICE_STEPS: u32 = 1024;
 
 impl Chains {
     /// Runs a message of `queue` until all of its branches have ended. Dropping the future cancels the running nodes.
+    ///
+    /// The future is not boxed, because this runs for each message.
     pub async fn process(
         &self,
         queued: Queued,

@@ -9,12 +9,14 @@ use futures::future::join_all;
 use model::rules::{Call, Held, HeldCall, MAIN, Message, Queued, Reply};
 use model::{Error, Result};
 
-use super::{RETRY_PAUSE, now_ms, retrying};
+use super::{now_ms, retrying};
 use crate::context::Context;
 use crate::node::{Output, SUCCESS};
 
 /// Other executors add messages too, so the node has to ask.
 const POLL_PERIOD: Duration = Duration::from_millis(250);
+/// The pause before a result is stored again. It is fixed, so that `maxRetries` stands for a known time.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// How a node keeps messages.
 #[derive(Clone, Copy)]

@@ -8,11 +8,12 @@ mod message_count;
 #[cfg(test)]
 mod tests;
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::rules::{EntityType, Originator};
-use model::{Error, Result};
+use model::{Backoff, Error, Result};
 
 use crate::context::Context;
 use crate::node::NodeType;
@@ -31,8 +32,8 @@ pub(crate) const TYPES: &[NodeType] = &[
 const NS_PER_MS: i64 = 1_000_000;
 /// The longest period: 366 days.
 const SECONDS_MAX: u32 = 366 * 86_400;
-/// The pause after background work has failed.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// The pauses after a call to the server has failed.
+const RETRY_PAUSES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(10);
 
 fn now_ms(cx: &Context<'_>) -> i64 {
     cx.services.now_ns().div_euclid(NS_PER_MS)
@@ -49,15 +50,26 @@ fn own_originator(cx: &Context<'_>) -> Arc<Originator> {
     })
 }
 
-/// Repeats `attempt` until it succeeds.
+/// Repeats `attempt` with backoff until it succeeds.
+///
+/// The attempts have no limit, because giving up would lose a generated message, or leave held messages without a
+/// sender. Nothing accumulates meanwhile: the node has one such call at a time, and `maxPendingMsgs` bounds what it holds.
+/// The executor cancels the call when the chain changes or the node moves.
 async fn retrying<T, F: Future<Output = Result<T>>>(cx: &Context<'_>, attempt: impl Fn() -> F) -> T {
+    let mut backoff = None;
     loop {
         match attempt().await {
             Ok(value) => return value,
             Err(error) => log_failure(cx, &error),
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        let backoff = backoff.get_or_insert_with(|| Backoff::new(RETRY_PAUSES, random_seed(cx)));
+        tokio::time::sleep(backoff.next_pause()).await;
     }
+}
+
+/// The end of an id is random.
+fn random_seed(cx: &Context<'_>) -> u64 {
+    cx.services.new_id().0.last_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
 fn log_failure(cx: &Context<'_>, error: &Error) {

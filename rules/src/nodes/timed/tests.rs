@@ -18,6 +18,7 @@ struct Stored {
     emitted: Vec<Queued>,
     dead_letters: usize,
     refuses_emissions: bool,
+    refusals: usize,
 }
 
 struct Server {
@@ -55,7 +56,10 @@ impl Server {
             let mut stored = shared.lock();
             match call.clone() {
                 Call::Held { call, .. } => return Ok(stored.answer(call)),
-                Call::Enqueue { .. } if stored.refuses_emissions => return Err(Error::of(Code::RuleLimit)),
+                Call::Enqueue { .. } if stored.refuses_emissions => {
+                    stored.refusals += 1;
+                    return Err(Error::of(Code::RuleLimit));
+                }
                 Call::Enqueue { queued, .. } => stored.emitted.push(*queued),
                 other => panic!("{other:?}"),
             }
@@ -160,6 +164,23 @@ async fn a_generator_makes_its_count_across_restarts() {
     server.stored.lock().refuses_emissions = false;
     assert_eq!(server.data(&generator(5), 60_000).await, json!([{"n": 3}, {"n": 4}, {"n": 5}]));
     assert_eq!(server.data(&generator(5), 60_000).await, json!([]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_generator_backs_off_and_loses_no_message() {
+    let (server, node) = (Server::new(), generator(2));
+    server.stored.lock().refuses_emissions = true;
+    let recover = async {
+        // The first attempt is after 1 s, and the pauses are 1, 2, 4, 8 and then 10 s, less up to a quarter.
+        tokio::time::sleep(Duration::from_millis(4_500)).await;
+        assert_eq!(server.stored.lock().refusals, 3);
+        tokio::time::sleep(Duration::from_secs(600)).await;
+        let mut stored = server.stored.lock();
+        assert!((63..=84).contains(&stored.refusals), "{}", stored.refusals);
+        stored.refuses_emissions = false;
+    };
+    let (data, ()) = tokio::join!(server.data(&node, 620_000), recover);
+    assert_eq!(data, json!([{"n": 1}, {"n": 2}]));
 }
 
 #[tokio::test(start_paused = true)]
