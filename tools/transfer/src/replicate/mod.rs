@@ -1,10 +1,10 @@
 //! `tidemark replicate`: applies a database topic to another server.
 //!
-//! `run` consumes the topic and commits offsets. `event` parses metadata events, `statement` turns them into SQL, and
-//! `target` applies events and rows. `barrier` synchronizes the vgroups at changes of super tables, `layout` maps
-//! tables to vgroups, and `source_schema` fetches definitions that are no longer in the WAL. A new group first copies
-//! the stored data: `cut` checks that the snapshots are consistent, `snapshot` applies them, and `width` fits their
-//! values to their schema.
+//! `run` consumes the topic that `source` describes, and commits offsets. `event` parses metadata events, `statement`
+//! turns them into SQL, and `target` applies events and rows. `barrier` synchronizes the vgroups at changes of super
+//! tables, `layout` maps tables to vgroups, and `source_schema` fetches definitions that are no longer in the WAL. A
+//! new group first copies the stored data: `cut` checks that the snapshots are consistent, `snapshot` applies them, and
+//! `width` fits their values to their schema.
 
 mod barrier;
 mod cut;
@@ -12,6 +12,7 @@ mod event;
 mod layout;
 mod run;
 mod snapshot;
+mod source;
 mod source_schema;
 mod statement;
 mod target;
@@ -23,7 +24,8 @@ use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::connect::{self, TlsArgs};
 use tool_common::note;
 
-use run::{Replication, Source};
+use run::Replication;
+use source::Source;
 use source_schema::SourceSchema;
 use target::TargetDatabase;
 

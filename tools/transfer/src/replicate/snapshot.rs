@@ -16,7 +16,7 @@ use tool_common::note;
 use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
-use super::run::{COMMIT_PERIOD, POLL_TIMEOUT, Source};
+use super::source::{COMMIT_PERIOD, POLL_TIMEOUT, Source};
 use super::target::TargetDatabase;
 
 /// How long to retry while a super table is changing, and the pause between attempts.

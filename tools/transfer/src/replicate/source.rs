@@ -1,0 +1,43 @@
+//! The topic on the source, and how often it is polled and committed.
+
+use std::time::Duration;
+
+use client::{Connection, Consumer};
+use model::{Result, quote_name};
+
+use super::cut::Offsets;
+use super::layout::Layout;
+
+/// The timeout of one poll.
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+/// How often the offsets of written rows are committed.
+pub(super) const COMMIT_PERIOD: Duration = Duration::from_secs(1);
+
+/// The topic, and the flags that control how it is read.
+#[derive(Debug)]
+pub(super) struct Source {
+    pub(super) connection: Connection,
+    pub(super) database: String,
+    pub(super) topic: String,
+    pub(super) until_end: bool,
+    /// A group without offsets starts at the end of the WAL.
+    pub(super) is_from_latest: bool,
+    pub(super) accept_loss: bool,
+}
+
+impl Source {
+    /// The group's offsets in all vgroups of `layout`.
+    pub(super) async fn offsets(&self, consumer: &Consumer, layout: &Layout) -> Result<Offsets> {
+        let vgroups = layout.all();
+        let offsets = consumer.group_offsets(&self.topic, &vgroups).await?;
+        Ok(vgroups.into_iter().zip(offsets).collect())
+    }
+
+    /// The remedy when the target cannot be completed.
+    pub(super) fn rebuild_hint(&self, consumer: &Consumer) -> String {
+        let (group, topic) = (quote_name(&consumer.settings().group), quote_name(&self.topic));
+        format!(
+            "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
+        )
+    }
+}
