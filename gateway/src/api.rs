@@ -9,11 +9,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use engine::Session;
+use gateway_http::{Authorization, Gateway, Params, Peer, describe, status_of};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
-
-use crate::http::{self, Authorization, Params, Peer, describe, status_of};
-use crate::state::Gateway;
 
 /// Parsed JSON takes many times the memory of its text, so this is far below the limit of other bodies.
 const ENTITY_BYTES_MAX: usize = 1 << 20;
@@ -73,7 +71,7 @@ fn compare(a: Option<&Value>, b: Option<&Value>) -> Ordering {
 }
 
 pub(crate) async fn read_entity(gateway: &Gateway, headers: &HeaderMap, body: Body) -> Result<Value> {
-    let body = http::read_body(gateway, headers, body).await?;
+    let body = gateway_http::read_body(gateway, headers, body).await?;
     if body.len() > ENTITY_BYTES_MAX {
         return Err(Error::with(
             Code::RequestTooLarge,
@@ -88,7 +86,7 @@ pub(crate) async fn read_entity(gateway: &Gateway, headers: &HeaderMap, body: Bo
 }
 
 pub(crate) fn ok(body: &Value) -> Response {
-    ([(CACHE_CONTROL, "no-store")], http::json(StatusCode::OK, body.to_string())).into_response()
+    ([(CACHE_CONTROL, "no-store")], gateway_http::json(StatusCode::OK, body.to_string())).into_response()
 }
 
 /// The session that the request's credentials open.
@@ -150,6 +148,6 @@ impl IntoResponse for Failure {
         };
         let number = format!("{:#06x}", code.number());
         let body = json!({ "status": status.as_u16(), "message": describe(&self.0), "errorCode": number });
-        http::json(status, body.to_string())
+        gateway_http::json(status, body.to_string())
     }
 }

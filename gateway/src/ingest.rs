@@ -7,11 +7,9 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use engine::{PointOptions, SchemalessOutcome, Session};
+use gateway_http::{Authorization, Gateway, Params, Peer};
 use model::{Code, Error, Result};
 use query::schemaless::{Decoder, Protocol};
-
-use crate::http::{self, Authorization, Params, Peer};
-use crate::state::Gateway;
 
 /// An authenticated request whose body is not read yet.
 pub(crate) struct AgentRequest {
@@ -39,7 +37,8 @@ impl AgentRequest {
     }
 
     pub async fn read_body(&mut self) -> Result<Bytes> {
-        let body = http::read_body(&self.gateway, &self.headers, std::mem::take(&mut self.body)).await?;
+        let body =
+            gateway_http::read_body(&self.gateway, &self.headers, std::mem::take(&mut self.body)).await?;
         self.session.check_open()?;
         Ok(body)
     }
@@ -92,7 +91,7 @@ impl From<Error> for Failure {
     /// "partial write" whatever the status is.
     fn from(error: Error) -> Self {
         let status =
-            if error.may_retry() { StatusCode::SERVICE_UNAVAILABLE } else { http::status_of(&error) };
+            if error.may_retry() { StatusCode::SERVICE_UNAVAILABLE } else { gateway_http::status_of(&error) };
         match error.code() {
             Code::DatabaseNotExist => Self::new(status, format!("database not found: {error}")),
             _ => Self::new(status, error.to_string().replace("partial write", "incomplete write")),

@@ -5,14 +5,13 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::routing::{get, post};
-use engine::EventFilter;
+use gateway_http::{Gateway, Params};
 use model::integration::IntegrationId;
 use model::{Code, Error};
 use serde_json::{Value, json};
+use services::EventFilter;
 
 use crate::api::{ListQuery, Page, Reply, User, ok, one_of, read_entity};
-use crate::http::Params;
-use crate::state::Gateway;
 
 const SORT_PROPERTIES: [&str; 4] = ["createdTime", "name", "type", "enabled"];
 const EVENT_TYPES: [&str; 3] = ["LC_EVENT", "STATS", "ERROR"];
@@ -35,17 +34,17 @@ async fn save(
 ) -> Reply {
     let connect = Params::of(&uri).flag("check")?;
     let entity = read_entity(&gateway, &headers, body).await?;
-    Ok(ok(&gateway.engine.save_integration(&session, entity, connect).await?))
+    Ok(ok(&gateway.services.integrations.save_integration(&session, entity, connect).await?))
 }
 
 async fn check(State(gateway): State<Gateway>, User(session): User, headers: HeaderMap, body: Body) -> Reply {
     let entity = read_entity(&gateway, &headers, body).await?;
-    Ok(ok(&json!({ "warnings": gateway.engine.check_integration(&session, entity).await? })))
+    Ok(ok(&json!({ "warnings": gateway.services.integrations.check_integration(&session, entity).await? })))
 }
 
 async fn show(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
     let id: IntegrationId = id.parse()?;
-    let (entities, text) = (gateway.engine.integrations(&session).await?, id.to_string());
+    let (entities, text) = (gateway.services.integrations.integrations(&session).await?, id.to_string());
     if let Some(entity) =
         entities.iter().find(|entity| entity.get("id").and_then(Value::as_str) == Some(&text))
     {
@@ -60,18 +59,18 @@ async fn show(State(gateway): State<Gateway>, User(session): User, Path(id): Pat
 }
 
 async fn restart(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
-    gateway.engine.restart_integration(&session, id.parse()?).await?;
+    gateway.services.integrations.restart_integration(&session, id.parse()?).await?;
     Ok(ok(&json!({})))
 }
 
 async fn delete(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
-    gateway.engine.drop_integration(&session, id.parse()?).await?;
+    gateway.services.integrations.drop_integration(&session, id.parse()?).await?;
     Ok(ok(&json!({})))
 }
 
 async fn list(State(gateway): State<Gateway>, User(session): User, uri: Uri) -> Reply {
     let query = ListQuery::parse(&uri, &SORT_PROPERTIES)?;
-    Ok(query.respond(gateway.engine.integrations(&session).await?))
+    Ok(query.respond(gateway.services.integrations.integrations(&session).await?))
 }
 
 async fn events(
@@ -94,6 +93,6 @@ async fn events(
         offset: page.offset(),
         limit: page.size.into(),
     };
-    let found = gateway.engine.integration_events(&session, id.parse()?, filter).await?;
+    let found = gateway.services.integrations.integration_events(&session, id.parse()?, filter).await?;
     Ok(page.respond(found.events, found.total))
 }

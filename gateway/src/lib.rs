@@ -1,20 +1,17 @@
-//! The protocols of existing clients, as adapters over the engine.
+//! The protocols of existing clients, as adapters over the engine and its services.
 //!
 //! An adapter authenticates, decodes a request, calls the engine and encodes the result. It never builds SQL text from a
-//! request, and leaves authorization to the engine. The wire quirks of other products are confined to this crate.
+//! request, and leaves authorization to the engine. The web console and the native gRPC service are crates of their own.
 //!
-//! Each layer imports only those below it:
+//! Each module imports only those after it:
 //!
 //! 1. `routes`: the route table of the HTTP port.
-//! 2. One module for each protocol, and the web `console`. Those of metric agents share `ingest`.
-//! 3. `http`: connections, limits, credentials and the origin check.
-//! 4. `batch`, `state`, [`text`]: what the protocols share.
+//! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `integrations`, `rules`, `monitoring`: one
+//!    module for each protocol.
+//! 3. `ingest`, `api`: what the protocols of metric agents share, and what the JSON APIs share.
 
 mod api;
-mod batch;
-mod console;
 mod flight;
-mod http;
 mod influxdb;
 mod ingest;
 mod integrations;
@@ -25,12 +22,18 @@ mod prometheus;
 mod rest;
 mod routes;
 mod rules;
-mod state;
-pub mod text;
 mod ws;
 
-pub use flight::FlightSqlServer;
+pub use flight::flight_routes;
+pub use gateway_http::Settings;
 pub use monitoring::install_metrics;
 pub use mqtt::{MqttIngest, MqttNumbers, MqttServer, MqttSettings};
 pub use routes::{serve, serve_metrics};
-pub use state::Settings;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -11,15 +11,14 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use engine::{ClusterStatistics, IntegrationStatistics, Statistics};
+use engine::ClusterStatistics;
+use gateway_http::{Authorization, Gateway, Peer, refusal, status_of};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use model::integration::SinkType;
 use model::{Error, Result};
+use services::{IntegrationStatistics, Statistics};
 use tokio::time::Instant;
-
-use crate::http::{Authorization, Peer, refusal, status_of};
-use crate::state::Gateway;
 
 const BUCKETS_SECONDS: &[f64] = &[0.000_25, 0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10.0, 60.0];
 const UPKEEP_PERIOD: Duration = Duration::from_secs(5);
@@ -112,10 +111,10 @@ pub(crate) fn exposition(gauges: &str) -> Response {
 
 async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) -> Result<Statistics> {
     if gateway.settings.is_loopback || gateway.settings.public_metrics {
-        return gateway.engine.statistics(None).await;
+        return gateway.services.statistics(None).await;
     }
     let session = gateway.engine.authenticate(Authorization::of(headers)?.credentials(), Some(peer)).await?;
-    gateway.engine.statistics(Some(&session)).await
+    gateway.services.statistics(Some(&session)).await
 }
 
 /// Uses the process's recorder, because the executor records the other states of this metric there.

@@ -3,12 +3,11 @@
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::routing::{MethodRouter, post};
+use gateway_http::Gateway;
 use query::schemaless::Protocol;
 use serde_json::json;
 
-use crate::http;
 use crate::ingest::{AgentRequest, Failure};
-use crate::state::Gateway;
 
 pub(crate) fn routes() -> Router<Gateway> {
     Router::new()
@@ -22,7 +21,7 @@ fn put(protocol: Protocol) -> MethodRouter<Gateway> {
             AgentRequest::authenticate(gateway, request).await?.write_text(database, protocol).await
         };
         written.await.map_err(|Failure { status, message, .. }| {
-            http::json(status, json!({ "code": status.as_u16(), "message": message }).to_string())
+            gateway_http::json(status, json!({ "code": status.as_u16(), "message": message }).to_string())
         })
     })
 }

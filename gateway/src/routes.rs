@@ -2,33 +2,36 @@
 
 use std::sync::Arc;
 
+use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::get;
-use axum::{Extension, Router};
-use engine::Engine;
-use futures::Stream;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use gateway_http::{Gateway, Mount, Settings, check_origins};
 use model::{Code, Error};
+use services::Services;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::console::History;
-use crate::state::{Gateway, Settings};
-use crate::{http, monitoring};
+use crate::monitoring;
 
-/// Serves HTTP on `connections` until the engine's shutdown has begun and the requests in progress have ended.
-pub async fn serve(
-    engine: Arc<Engine>,
+/// Serves the protocols and `mount` on `connections`, until the engine's shutdown has begun and the requests in progress
+/// have ended.
+#[inline(never)]
+pub fn serve(
+    services: Arc<Services>,
     settings: Settings,
+    mount: Mount,
     tls: Option<TlsAcceptor>,
-    connections: impl Stream<Item = TcpStream>,
-) {
-    let gateway = Gateway { engine, settings: Arc::new(settings) };
-    let history = Arc::new(History::default());
+    connections: BoxStream<'static, TcpStream>,
+) -> BoxFuture<'static, ()> {
+    let (engine, settings) = (Arc::clone(&services.engine), Arc::new(settings));
+    let Mount { routes, background } = mount;
     let router = Router::new()
         .merge(monitoring::routes())
-        .merge(crate::console::routes().layer(Extension(Arc::clone(&history))))
+        .merge(routes)
         .merge(crate::influxdb::routes())
         .merge(crate::integrations::routes())
         .merge(crate::opentsdb::routes())
@@ -38,43 +41,47 @@ pub async fn serve(
         .merge(crate::ws::routes())
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
-        .layer(from_fn_with_state(Arc::clone(&gateway.settings), http::origin::guard))
-        .layer(from_fn(monitoring::record_request))
-        .with_state(gateway.clone());
-    tokio::select! {
-        () = http::server::serve(&gateway.settings, Some(Arc::clone(&gateway.engine)), router, tls, connections) => {}
-        () = history.record(&gateway.engine) => {}
-        () = monitoring::upkeep() => {}
-    }
+        .with_state(Gateway { engine: Arc::clone(&engine), services, settings: Arc::clone(&settings) });
+    let router = check_origins(router, Arc::clone(&settings)).layer(from_fn(monitoring::record_request));
+    Box::pin(async move {
+        tokio::select! {
+            () = gateway_http::serve(&settings, Some(engine), router, tls, connections) => {}
+            () = background => {}
+            () = monitoring::upkeep() => {}
+        }
+    })
 }
 
 /// Serves only `/metrics` and `/ping`, without credentials, for a process that has no engine. It does not end by itself.
-pub async fn serve_metrics(
+#[inline(never)]
+pub fn serve_metrics(
     settings: Settings,
     tls: Option<TlsAcceptor>,
-    connections: impl Stream<Item = TcpStream>,
-) {
+    connections: BoxStream<'static, TcpStream>,
+) -> BoxFuture<'static, ()> {
     let settings = Arc::new(settings);
     let router = Router::new()
         .route("/metrics", get(async || monitoring::exposition("")))
         .route("/ping", get(StatusCode::NO_CONTENT))
         .fallback(no_route)
-        .method_not_allowed_fallback(wrong_method)
-        .layer(from_fn_with_state(Arc::clone(&settings), http::origin::guard));
-    tokio::select! {
-        () = http::server::serve(&settings, None, router, tls, connections) => {}
-        () = monitoring::upkeep() => {}
-    }
+        .method_not_allowed_fallback(wrong_method);
+    let router = check_origins(router, Arc::clone(&settings));
+    Box::pin(async move {
+        tokio::select! {
+            () = gateway_http::serve(&settings, None, router, tls, connections) => {}
+            () = monitoring::upkeep() => {}
+        }
+    })
 }
 
 async fn no_route(uri: Uri) -> Response {
     let error = Error::with(Code::BadRequest, format!("no route for path={}", uri.path()))
         .hint("see docs/http.md for the routes");
-    http::refusal(StatusCode::NOT_FOUND, &error)
+    gateway_http::refusal(StatusCode::NOT_FOUND, &error)
 }
 
 async fn wrong_method(method: Method) -> Response {
     let error = Error::with(Code::BadRequest, format!("this route does not accept method={method}"))
         .hint("use a method that the Allow header names");
-    http::refusal(StatusCode::METHOD_NOT_ALLOWED, &error)
+    gateway_http::refusal(StatusCode::METHOD_NOT_ALLOWED, &error)
 }

@@ -10,6 +10,7 @@ use axum::http::{Request, Response};
 use engine::{Engine, Session};
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
+use gateway_http::Authorization;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 use hyper::body::Frame;
 use model::{Code, Error, Result};
@@ -21,7 +22,6 @@ use tonic::server::NamedService;
 use super::call::{status, transport_error};
 use super::service::FlightSql;
 use super::upload::MESSAGE_BYTES_MAX;
-use crate::http::Authorization;
 
 /// What any client may send before its credentials are verified.
 const UNVERIFIED_BYTES_MAX: usize = 64 << 10;
@@ -30,7 +30,7 @@ const LARGE_UNVERIFIED_CALLS_MAX: usize = 4;
 
 /// The Flight SQL service, to be added to a tonic server.
 #[derive(Clone)]
-pub struct FlightSqlServer {
+pub(super) struct FlightSqlServer {
     engine: Arc<Engine>,
     service: Arc<FlightSql>,
     large_calls: Arc<Semaphore>,

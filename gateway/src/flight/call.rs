@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use arrow_flight::sql::{Any, Command};
 use engine::{Engine, Session, StatementContext};
+use gateway_http::{Authorization, parse_zone};
 use model::{Code, Error, Result, SqlDialect, Zone};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tonic::{Request, Status};
 
 use super::registry::Registry;
-use crate::http::{Authorization, parse_zone};
 
 /// What USE and SET have chosen for the token of a handshake. A header takes precedence.
 #[derive(Default)]

@@ -20,4 +20,16 @@ mod service;
 mod statement;
 mod upload;
 
-pub use auth::FlightSqlServer;
+use std::sync::Arc;
+
+use engine::Engine;
+use tonic::service::Routes;
+
+use self::auth::FlightSqlServer;
+
+/// The Flight SQL service, for the gRPC port.
+#[inline(never)]
+#[must_use]
+pub fn flight_routes(engine: Arc<Engine>) -> Routes {
+    Routes::new(FlightSqlServer::new(engine))
+}

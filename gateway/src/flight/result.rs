@@ -11,10 +11,10 @@ use arrow_flight::{FlightData, SchemaAsIpc};
 use engine::{MESSAGE_BYTES, ResultSender, ResultStream};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _};
+use gateway_http::plain_arrays;
 use model::{Code, Error, Result};
 
 use super::call::Call;
-use crate::batch::plain_arrays;
 
 const MESSAGE_ROWS: usize = 65_536;
 

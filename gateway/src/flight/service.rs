@@ -14,6 +14,7 @@ use bytes::Bytes;
 use engine::Engine;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
+use gateway_http::Authorization;
 use model::{Error, Origin, Result};
 use prost::Message as _;
 use tonic::{Request, Response, Status, Streaming};
@@ -23,7 +24,6 @@ use super::registry::{Quota, Registry};
 use super::statement::{self, Executed, Statements};
 use super::upload::Upload;
 use super::{catalog, ingest, schema};
-use crate::http::Authorization;
 
 const CREATE_PREPARED: &str = "CreatePreparedStatement";
 const CLOSE_PREPARED: &str = "ClosePreparedStatement";

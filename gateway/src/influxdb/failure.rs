@@ -5,7 +5,6 @@ use axum::response::{IntoResponse, Response};
 use model::Error;
 use serde_json::json;
 
-use crate::http;
 use crate::ingest::Failure;
 
 const HEADER_BYTES_MAX: usize = 1_024;
@@ -55,7 +54,7 @@ impl IntoResponse for InfluxFailure {
         if let Some(line) = line {
             body["line"] = line.into();
         }
-        let mut response = http::json(status, body.to_string());
+        let mut response = gateway_http::json(status, body.to_string());
         let ascii =
             message.chars().take(HEADER_BYTES_MAX).map(|c| if c.is_ascii_graphic() { c } else { ' ' });
         if let Ok(header) = HeaderValue::try_from(ascii.collect::<String>()) {

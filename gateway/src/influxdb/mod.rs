@@ -11,13 +11,12 @@ use axum::middleware::map_response;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use engine::SchemalessProtocol;
+use gateway_http::{Gateway, Params};
 use model::{Code, Error, TimeUnit};
 use serde_json::json;
 
 use self::failure::InfluxFailure;
-use crate::http::{self, Params};
 use crate::ingest::AgentRequest;
-use crate::state::Gateway;
 
 /// The version that clients are told. InfluxDB 1.8 has both write APIs.
 const VERSION: &str = "1.8.10";
@@ -42,14 +41,14 @@ async fn add_version(mut response: Response) -> Response {
 
 async fn ping(uri: Uri) -> Response {
     if Params::of(&uri).flag("verbose").unwrap_or(true) {
-        return http::json(StatusCode::OK, json!({ "version": VERSION }).to_string());
+        return gateway_http::json(StatusCode::OK, json!({ "version": VERSION }).to_string());
     }
     StatusCode::NO_CONTENT.into_response()
 }
 
 async fn health() -> Response {
     let health = json!({ "name": "tidemark", "message": "ready for writes", "status": "pass", "checks": [], "version": VERSION });
-    http::json(StatusCode::OK, health.to_string())
+    gateway_http::json(StatusCode::OK, health.to_string())
 }
 
 async fn write_v1(State(gateway): State<Gateway>, request: Request) -> Result<StatusCode, InfluxFailure> {

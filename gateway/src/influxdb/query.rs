@@ -5,15 +5,13 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Outcome, ResultStream};
+use gateway_http::{Gateway, plain_arrays};
 use model::{Code, Error, Result, Zone};
 use serde_json::json;
 
 use super::failure::InfluxFailure;
 use super::influxql;
-use crate::batch::plain_arrays;
-use crate::http;
 use crate::ingest::AgentRequest;
-use crate::state::Gateway;
 
 const FORM_BYTES_MAX: usize = 64 << 10;
 
@@ -37,7 +35,7 @@ pub(super) async fn answer(
         let names = database_names(rows).await?;
         result["series"] = json!([{ "name": "databases", "columns": ["name"], "values": names }]);
     }
-    Ok(http::json(StatusCode::OK, json!({ "results": [result] }).to_string()))
+    Ok(gateway_http::json(StatusCode::OK, json!({ "results": [result] }).to_string()))
 }
 
 async fn database_names(mut rows: ResultStream) -> Result<Vec<[String; 1]>> {

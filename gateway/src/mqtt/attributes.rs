@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{MqttDevice, MqttStore};
 use parking_lot::Mutex;
 use serde_json::{Map, Value};
+use services::{MqttDevice, MqttStore};
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

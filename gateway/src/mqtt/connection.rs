@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use engine::MqttClient;
 use metrics::{counter, gauge};
 use model::mqtt::{Message, Properties};
 use model::{Code, Error, Result};
+use services::MqttClient;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::hub::{Registration, Successor};
@@ -122,7 +122,7 @@ impl Connection {
         if self.socket.input().is_empty() {
             return false;
         }
-        let may_publish = |topic: &str| self.state.engine.mqtt_may_publish(&self.peer.client, topic);
+        let may_publish = |topic: &str| self.state.mqtt.may_publish(&self.peer.client, topic);
         let used = self.session.receive(self.socket.input(), now, may_publish, effects);
         self.socket.consume(used);
         used > 0

@@ -1,7 +1,7 @@
 //! The topics of the device API that the listener answers itself.
 
-use engine::is_device_api;
 use model::mqtt::Message;
+use services::is_device_api;
 
 /// Reports changes of a device's shared attributes.
 pub(super) const ATTRIBUTES: &str = "v1/devices/me/attributes";

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use engine::DeviceSender;
 use model::mqtt::{Filter, Message};
 use parking_lot::Mutex;
+use routing::relay::rpc::DeviceSender;
 use tokio::time::Instant;
 
 use super::mailbox::{Delivery, Mailbox};

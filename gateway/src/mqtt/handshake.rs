@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{MqttClient, MqttLogin, Relayed};
 use model::mqtt::{Message, Properties};
 use model::{Code, Error, ErrorKind};
 use rand::Rng as _;
+use routing::relay::Relayed;
+use services::{MqttClient, MqttLogin};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
@@ -155,7 +156,7 @@ async fn log_in(state: &State, address: SocketAddr, login: MqttLogin<'_>) -> Res
         Ok(())
     };
     check_address()?;
-    let result = state.engine.mqtt_log_in(login).await;
+    let result = state.mqtt.log_in(login).await;
     // Checked again, so that attempts which began together do not all learn their result.
     check_address()?;
     result.map_err(|error| {
@@ -188,7 +189,7 @@ async fn register(state: &State, client: &MqttClient, id: &str) -> Registration 
     };
     if !id.is_empty() {
         let (client_id, owner) = (Arc::clone(&key.id), key.owner.clone());
-        state.engine.mqtt_relay().send(Relayed::Connected { client_id, owner, at_ns });
+        state.mqtt.relay().send(Relayed::Connected { client_id, owner, at_ns });
     }
     let (registration, previous) = state.hub.register(key, Arc::new(Mailbox::new(&state.settings)), at_ns);
     if let Some(finished) = previous {

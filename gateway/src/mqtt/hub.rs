@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use engine::{FilterTrie, MqttGroups, RelayReceiver, Relayed};
 use model::mqtt::{Filter, Message};
 use parking_lot::{Mutex, RwLock};
+use routing::relay::{RelayReceiver, Relayed};
+use services::{FilterTrie, MqttGroups};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

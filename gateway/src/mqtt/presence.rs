@@ -1,6 +1,6 @@
 //! Tells the rule chains that a device has connected or disconnected.
 
-use engine::MqttClient;
+use services::MqttClient;
 use tokio::time::timeout;
 
 use super::state::{Peer, State};

@@ -7,7 +7,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::Engine;
+use futures::future::BoxFuture;
+use model::Backoff;
+use services::Services;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -32,36 +34,39 @@ pub struct MqttServer {
 impl MqttServer {
     /// `settings` must have passed [`MqttSettings::check`].
     #[must_use]
-    pub fn new(engine: Arc<Engine>, settings: MqttSettings) -> Self {
+    pub fn new(services: &Services, settings: MqttSettings) -> Self {
         let slots = Arc::new(Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)));
-        Self { state: Arc::new(State::new(engine, settings)), slots }
+        Self { state: Arc::new(State::new(services, settings)), slots }
     }
 
     /// Serves until the engine shuts down, then finishes pending acknowledgements. Call it once for each listener.
-    pub async fn serve(self, listener: TcpListener, tls: Option<TlsAcceptor>) {
-        let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
-        let mut shutting_down = pin!(self.state.engine.shutting_down());
-        let mut tasks = JoinSet::new();
-        loop {
-            let (stream, address) = tokio::select! {
-                biased;
-                () = &mut shutting_down => break,
-                Some(_) = tasks.join_next() => continue,
-                accepted = accept(&listener) => accepted,
-            };
-            let slot = Arc::clone(&self.slots).try_acquire_owned();
-            let is_over_limit = slot.is_err();
-            let Ok(slot) = slot.or_else(|_| Arc::clone(&refusals).try_acquire_owned()) else {
-                metrics::counter!("tidemark_mqtt_refused_connections_total", "reason" => "limit")
-                    .increment(1);
-                continue;
-            };
-            let accepted = Accepted { stream, address, tls: tls.clone(), slot, is_over_limit };
-            tasks.spawn(connection(Arc::clone(&self.state), accepted));
-        }
-        drop(listener);
-        self.state.hub.stop();
-        while tasks.join_next().await.is_some() {}
+    #[inline(never)]
+    pub fn serve(self, listener: TcpListener, tls: Option<TlsAcceptor>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+            let mut shutting_down = pin!(self.state.engine.shutting_down());
+            let mut tasks = JoinSet::new();
+            loop {
+                let (stream, address) = tokio::select! {
+                    biased;
+                    () = &mut shutting_down => break,
+                    Some(_) = tasks.join_next() => continue,
+                    accepted = accept(&listener) => accepted,
+                };
+                let slot = Arc::clone(&self.slots).try_acquire_owned();
+                let is_over_limit = slot.is_err();
+                let Ok(slot) = slot.or_else(|_| Arc::clone(&refusals).try_acquire_owned()) else {
+                    metrics::counter!("tidemark_mqtt_refused_connections_total", "reason" => "limit")
+                        .increment(1);
+                    continue;
+                };
+                let accepted = Accepted { stream, address, tls: tls.clone(), slot, is_over_limit };
+                tasks.spawn(connection(Arc::clone(&self.state), accepted));
+            }
+            drop(listener);
+            self.state.hub.stop();
+            while tasks.join_next().await.is_some() {}
+        })
     }
 }
 
@@ -85,7 +90,7 @@ async fn connection(state: Arc<State>, accepted: Accepted) {
 
 /// Pauses after an error such as too many open files, which would otherwise repeat at once.
 async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(PAUSE_MIN..=PAUSE_MAX, rand::random_range(0..=u64::MAX));
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
@@ -97,8 +102,7 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
                 if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an MQTT connection");
-                tokio::time::sleep(pause).await;
-                pause = PAUSE_MAX.min(pause * 2);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use engine::MqttStoreSettings;
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
+use services::MqttStoreSettings;
 
 use super::rate::Rate;
 

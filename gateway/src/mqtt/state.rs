@@ -3,11 +3,13 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use engine::{Engine, MqttClient, MqttStore, Relayed, is_device_api};
+use engine::Engine;
 use metrics::{Counter, counter};
 use model::mqtt::Message;
 use model::{Clock as _, Code, Error};
 use parking_lot::Mutex;
+use routing::relay::Relayed;
+use services::{MqttClient, MqttState, MqttStore, Services, is_device_api};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -22,6 +24,7 @@ use super::throttle::{FailedLogins, LogLimit};
 
 pub(super) struct State {
     pub engine: Arc<Engine>,
+    pub mqtt: Arc<MqttState>,
     pub settings: Arc<MqttSettings>,
     pub store: MqttStore,
     pub hub: Arc<Hub>,
@@ -44,14 +47,16 @@ pub(super) struct Peer {
 }
 
 impl State {
-    pub fn new(engine: Arc<Engine>, settings: MqttSettings) -> Self {
-        let store = MqttStore::new(Arc::clone(&engine), settings.store());
-        let hub = Arc::new(Hub::new(Arc::clone(engine.mqtt_groups())));
-        engine.mqtt_relay().attach(Arc::clone(&hub) as _);
+    pub fn new(services: &Services, settings: MqttSettings) -> Self {
+        let mqtt = Arc::clone(&services.mqtt);
+        let store = mqtt.store().clone();
+        let hub = Arc::new(Hub::new(Arc::clone(mqtt.groups())));
+        mqtt.relay().attach(Arc::clone(&hub) as _);
         let devices = Arc::new(Devices::default());
-        engine.mqtt_relay().attach_devices(Arc::clone(&devices) as _);
+        mqtt.relay().attach_devices(Arc::clone(&devices) as _);
         Self {
-            engine,
+            engine: Arc::clone(&services.engine),
+            mqtt,
             devices,
             attributes: Watcher::new(store.clone()),
             store,
@@ -74,7 +79,7 @@ impl State {
         self.accepted.increment(messages.len() as u64);
         let public = messages.iter().filter(|message| !is_device_api(&message.topic));
         self.hub.publish(public.clone(), from);
-        let relay = self.engine.mqtt_relay();
+        let relay = self.mqtt.relay();
         public.for_each(|message| relay.send(Relayed::Publish(Arc::clone(message))));
     }
 

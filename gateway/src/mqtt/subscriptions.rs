@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use engine::{MqttClient, is_device_api};
 use model::mqtt::{Filter, Message};
 use model::{Code, Error, ErrorKind, Result, Version};
+use services::{MqttClient, is_device_api};
 use tokio::time::{Instant, timeout_at};
 
 use super::attributes::WatchGuard;
@@ -101,14 +101,16 @@ impl Subscriptions {
     async fn join(&mut self, client: &MqttClient, client_id: &str, filter: &Filter, qos: u8) -> Result<()> {
         if !self.groups.iter().any(|group| group.filter == *filter && group.qos == qos) {
             self.remove(filter);
-            let member = Member::join(&self.state.engine, client, client_id, filter.as_str(), qos).await?;
+            let member =
+                Member::join(&self.state.engine, &self.state.mqtt, client, client_id, filter.as_str(), qos)
+                    .await?;
             self.groups.push_back(Group { filter: filter.clone(), qos, member, tickets: BTreeMap::new() });
         }
         Ok(())
     }
 
     async fn listen(&mut self, client: &MqttClient, filter: &Filter, options: Options) -> Result<()> {
-        self.state.engine.mqtt_may_subscribe(client, filter)?;
+        self.state.mqtt.may_subscribe(client, filter)?;
         let _attributes = self.watch_attributes(client, filter, options.qos).await;
         let _rpc = match client {
             MqttClient::Device(device) if is_device_api(filter.as_str()) => {
@@ -182,18 +184,15 @@ impl Subscriptions {
 
     /// Checks that the client's credentials and grants still hold.
     pub fn authorize(&mut self, client: &MqttClient) -> Result<(), Refusal> {
-        let engine = &self.state.engine;
+        let (engine, mqtt) = (&self.state.engine, &self.state.mqtt);
         let denied = |error| Reason::NotAuthorized.of(&error);
-        engine.mqtt_check_client(client).map_err(denied)?;
+        mqtt.check_client(client).map_err(denied)?;
         if self.live.is_empty() {
             return Ok(());
         }
         let version = Some(engine.metadata().version());
         if self.authorized_at != version {
-            self.live
-                .keys()
-                .try_for_each(|filter| engine.mqtt_may_subscribe(client, filter))
-                .map_err(denied)?;
+            self.live.keys().try_for_each(|filter| mqtt.may_subscribe(client, filter)).map_err(denied)?;
             self.authorized_at = version;
         }
         Ok(())

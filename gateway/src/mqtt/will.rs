@@ -18,10 +18,7 @@ const DELAY_SEC_MAX: u32 = 600;
 pub(super) fn check(state: &State, peer: &Peer, message: &Message) -> Result<(), Refusal> {
     let valid = check_topic(&message.topic).and_then(|()| state.settings.check_levels(&message.topic));
     valid.map_err(|error| Reason::InvalidTopic.of(&error))?;
-    state
-        .engine
-        .mqtt_may_publish(&peer.client, &message.topic)
-        .map_err(|error| Reason::NotAuthorized.of(&error))
+    state.mqtt.may_publish(&peer.client, &message.topic).map_err(|error| Reason::NotAuthorized.of(&error))
 }
 
 /// Waits for the will's delay, and publishes it unless the client is back by then.

@@ -6,11 +6,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use engine::{MqttClient, Stored};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use model::Result;
 use model::mqtt::Message;
+use services::{MqttClient, Stored};
 use tokio::time::Instant;
 
 use super::state::State;

@@ -15,9 +15,9 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use gateway_http::Gateway;
 
 use crate::ingest::{AgentRequest, Failure};
-use crate::state::Gateway;
 
 pub(crate) fn routes() -> Router<Gateway> {
     Router::new()

@@ -2,10 +2,9 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use gateway_http::{AuthorizationError, describe, status_of};
 use model::{Code, Error};
 use tokio::time::Instant;
-
-use crate::http::{self, AuthorizationError, describe, status_of};
 
 /// The code of errors that only their text describes.
 const GENERIC: u16 = 0xffff;
@@ -61,7 +60,7 @@ impl Failure {
     pub fn into_response(self, started: Instant) -> Response {
         let (code, text) = (self.code, serde_json::Value::from(self.text));
         let timing = started.elapsed().as_nanos();
-        http::json(self.status, format!(r#"{{"code":{code},"desc":{text},"timing":{timing}}}"#))
+        gateway_http::json(self.status, format!(r#"{{"code":{code},"desc":{text},"timing":{timing}}}"#))
     }
 }
 

@@ -1,7 +1,7 @@
 //! TDengine's REST API: one SQL statement for each request, with a JSON result.
 
 mod failure;
-pub(crate) mod json;
+mod json;
 mod result;
 
 use axum::extract::{Path, Request, State};
@@ -11,13 +11,12 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use engine::Session;
+use gateway_http::{Authorization, Gateway, Params, Peer, parse_zone};
 use model::{Code, Error, Origin, Place, SqlDialect, Zone};
 use tokio::time::Instant;
 
 use self::failure::Failure;
 use self::json::Format;
-use crate::http::{self, Authorization, Params, Peer, parse_zone};
-use crate::state::Gateway;
 
 const USER_BYTES_MAX: usize = 24;
 
@@ -54,7 +53,7 @@ async fn execute(
     let session = authenticate(gateway, &head.headers, &params, peer).await?;
     let Options { session_zone, dialect, request_id, format } =
         Options::parse(&params, started).map_err(Failure::parameter)?;
-    let body = http::read_body(gateway, &head.headers, body).await.map_err(Failure::transport)?;
+    let body = gateway_http::read_body(gateway, &head.headers, body).await.map_err(Failure::transport)?;
     let cx = gateway.engine.context(database, session_zone).with_dialect(dialect);
     let outcome = gateway.engine.execute(&session, &cx, statement(&body)?).await;
     let code = outcome.as_ref().err().map_or(0, |error| error.code().number());
@@ -131,7 +130,7 @@ async fn login(
     match gateway.engine.log_in(&user, &password, Origin::Client, Some(peer)).await {
         Ok(token) => {
             let body = serde_json::json!({ "code": 0, "desc": token }).to_string();
-            ([(CACHE_CONTROL, "no-store")], http::json(StatusCode::OK, body)).into_response()
+            ([(CACHE_CONTROL, "no-store")], gateway_http::json(StatusCode::OK, body)).into_response()
         }
         Err(error) => Failure::login(error).into_response(started),
     }
@@ -147,7 +146,7 @@ async fn logout(
     match authenticate(&gateway, &headers, &Params::of(&uri), peer).await {
         Ok(session) => {
             session.log_out();
-            http::json(StatusCode::OK, r#"{"code":0}"#)
+            gateway_http::json(StatusCode::OK, r#"{"code":0}"#)
         }
         Err(failure) => failure.into_response(started),
     }

@@ -13,13 +13,11 @@ use axum::response::Response;
 use engine::{MESSAGE_BYTES, Outcome, ResultSender, ResultStream, Session};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use gateway_http::{Gateway, plain_arrays};
 use model::{Code, DataType, Error, Precision, Result};
 use query::plan::OutputColumn;
 
 use super::json::{Encoder, Format};
-use crate::batch::plain_arrays;
-use crate::http;
-use crate::state::Gateway;
 
 /// Rows are encoded in slices of at most this size, with a yield between chunks, because this runs on an I/O thread.
 const SLICE_ROWS: usize = 1_024;
@@ -62,7 +60,7 @@ fn affected(count: u64, format: Format) -> Result<Response> {
     let mut encoder = Encoder::new(vec![column], format);
     encoder.append(&[Arc::new(Int32Array::from_value(count.try_into().unwrap_or(i32::MAX), 1))])?;
     encoder.finish();
-    Ok(http::json(StatusCode::OK, encoder.text))
+    Ok(gateway_http::json(StatusCode::OK, encoder.text))
 }
 
 /// The first chunk is computed before the status is sent, so that most failures get an error response. A later failure
@@ -91,7 +89,7 @@ async fn rows(
         });
         Body::from_stream(receiver)
     };
-    let mut response = http::json(StatusCode::OK, body);
+    let mut response = gateway_http::json(StatusCode::OK, body);
     if is_gzip {
         response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }

@@ -5,14 +5,13 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::routing::{get, post};
-use engine::{ImportOptions, ImportedChain};
+use gateway_http::{Gateway, Params};
 use model::rules::MAIN;
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
+use services::{ImportOptions, ImportedChain};
 
 use crate::api::{ListQuery, Reply, User, ok, read_entity};
-use crate::http::{self, Params};
-use crate::state::Gateway;
 
 pub(super) fn routes() -> Router<Gateway> {
     Router::new()
@@ -29,15 +28,15 @@ pub(super) fn routes() -> Router<Gateway> {
 
 async fn list(State(gateway): State<Gateway>, User(session): User, uri: Uri) -> Reply {
     let query = ListQuery::parse(&uri, &["createdTime", "name", "root"])?;
-    Ok(query.respond(gateway.engine.chain_entities(&session)?))
+    Ok(query.respond(gateway.services.rules.chain_entities(&session)?))
 }
 
 async fn show(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
-    Ok(ok(&gateway.engine.chain_parts(&session, id.parse()?).await?.0))
+    Ok(ok(&gateway.services.rules.chain_parts(&session, id.parse()?).await?.0))
 }
 
 async fn show_metadata(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
-    Ok(ok(&gateway.engine.chain_parts(&session, id.parse()?).await?.1))
+    Ok(ok(&gateway.services.rules.chain_parts(&session, id.parse()?).await?.1))
 }
 
 async fn save(
@@ -49,8 +48,8 @@ async fn save(
 ) -> Reply {
     Params::only(&uri, &[])?;
     let entity = read_entity(&gateway, &headers, body).await?;
-    let id = gateway.engine.save_chain_entity(&session, entity).await?;
-    Ok(ok(&gateway.engine.chain_parts(&session, id).await?.0))
+    let id = gateway.services.rules.save_chain_entity(&session, entity).await?;
+    Ok(ok(&gateway.services.rules.chain_parts(&session, id).await?.0))
 }
 
 async fn save_metadata(
@@ -63,8 +62,8 @@ async fn save_metadata(
     // ThingsBoard's clients send `updateRelated`, which has no effect here.
     let stubs = stubs_unsupported(&Params::only(&uri, &["unsupported", "updateRelated"])?)?;
     let metadata = read_entity(&gateway, &headers, body).await?;
-    let id = gateway.engine.save_chain_metadata(&session, metadata, stubs).await?;
-    Ok(ok(&gateway.engine.chain_parts(&session, id).await?.1))
+    let id = gateway.services.rules.save_chain_metadata(&session, metadata, stubs).await?;
+    Ok(ok(&gateway.services.rules.chain_parts(&session, id).await?.1))
 }
 
 async fn set_root(
@@ -74,8 +73,8 @@ async fn set_root(
     uri: Uri,
 ) -> Reply {
     let (id, params) = (id.parse()?, Params::only(&uri, &["queue"])?);
-    gateway.engine.set_root_chain(&session, id, params.get("queue").unwrap_or(MAIN)).await?;
-    Ok(ok(&gateway.engine.chain_parts(&session, id).await?.0))
+    gateway.services.rules.set_root_chain(&session, id, params.get("queue").unwrap_or(MAIN)).await?;
+    Ok(ok(&gateway.services.rules.chain_parts(&session, id).await?.0))
 }
 
 async fn delete(
@@ -85,16 +84,18 @@ async fn delete(
     uri: Uri,
 ) -> Reply {
     Params::only(&uri, &[])?;
-    gateway.engine.drop_chain(&session, id.parse()?).await?;
+    gateway.services.rules.drop_chain(&session, id.parse()?).await?;
     Ok(ok(&json!({})))
 }
 
 async fn export(State(gateway): State<Gateway>, User(session): User, uri: Uri) -> Reply {
     let limit = Params::of(&uri).parse("limit", "a number of chains", |text| text.parse().ok())?;
     let (mut entities, mut metadata) = (Vec::new(), Vec::new());
-    for listed in gateway.engine.chain_entities(&session)?.into_iter().take(limit.unwrap_or(usize::MAX)) {
+    for listed in
+        gateway.services.rules.chain_entities(&session)?.into_iter().take(limit.unwrap_or(usize::MAX))
+    {
         let id = listed.pointer("/id/id").and_then(Value::as_str).unwrap_or_default().parse()?;
-        let parts = gateway.engine.chain_parts(&session, id).await?;
+        let parts = gateway.services.rules.chain_parts(&session, id).await?;
         entities.push(parts.0);
         metadata.push(parts.1);
     }
@@ -116,7 +117,7 @@ async fn import(
         root_of: params.get("queue").or(params.flag("root")?.then_some(MAIN)).map(str::to_owned),
     };
     // The body holds its share of the request memory until the import has ended.
-    let body = http::read_body(&gateway, &headers, body).await?;
+    let body = gateway_http::read_body(&gateway, &headers, body).await?;
     let file = str::from_utf8(&body).map_err(|cause| {
         Error::with(Code::BadRequest, format!("the body is not UTF-8: {cause}"))
             .hint("send a JSON object in UTF-8")
@@ -130,7 +131,14 @@ async fn import(
             "warnings": chain.warnings,
         })
     };
-    Ok(ok(&gateway.engine.import_chains(&session, file, options).await?.into_iter().map(describe).collect()))
+    Ok(ok(&gateway
+        .services
+        .rules
+        .import_chains(&session, file, options)
+        .await?
+        .into_iter()
+        .map(describe)
+        .collect()))
 }
 
 async fn test_script(
@@ -145,7 +153,7 @@ async fn test_script(
     if let (Some(members), Some(language)) = (request.as_object_mut(), Params::of(&uri).get("scriptLang")) {
         members.insert("scriptLang".to_owned(), language.into());
     }
-    let result = gateway.engine.test_script(&session, request.to_string()).await?;
+    let result = gateway.services.rules.test_script(&session, request.to_string()).await?;
     Ok(ok(&serde_json::from_str(&result).map_err(Error::internal)?))
 }
 

@@ -4,8 +4,7 @@ mod chains;
 mod queues;
 
 use axum::Router;
-
-use crate::state::Gateway;
+use gateway_http::Gateway;
 
 pub(crate) fn routes() -> Router<Gateway> {
     chains::routes().merge(queues::routes())

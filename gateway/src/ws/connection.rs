@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use engine::{Outcome, Session, StatementContext};
+use gateway_http::Gateway;
 use model::{Result, SqlDialect, Zone};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::login::Login;
 use super::results::Results;
-use crate::state::Gateway;
 
 /// What the handlers of one socket share.
 pub(super) struct Connection {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use gateway_http::Gateway;
 use model::{DIALECT_VERSION, Error, Result};
 use serde_json::json;
 
@@ -12,7 +13,6 @@ use super::request::Request;
 use super::stmt::{self, Statements};
 use super::transport::{Lane, Protocol};
 use super::{query, schemaless, session};
-use crate::state::Gateway;
 
 const STATUS_SERVICE_OK: u8 = 2;
 

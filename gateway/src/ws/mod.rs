@@ -24,11 +24,11 @@ mod transport;
 
 use axum::Router;
 use axum::routing::get;
+use gateway_http::Gateway;
 
 use self::dispatch::SqlSocket;
 use self::tmq::TmqSocket;
 use self::transport::upgrade;
-use crate::state::Gateway;
 
 pub(crate) fn routes() -> Router<Gateway> {
     Router::new()

@@ -29,7 +29,7 @@ pub(super) async fn execute(
     sql: &str,
 ) -> Result<Reply> {
     // Boxed, because every request's task would otherwise have the size of this future.
-    let outcome = Box::pin(connection.gateway.engine.execute(session, &connection.context(), sql)).await;
+    let outcome = connection.gateway.engine.execute(session, &connection.context(), sql).await;
     let code = outcome.as_ref().err().map_or(0, |error| error.code().number());
     tracing::debug!(req_id = request.req_id, user = &*session.user, code, "WebSocket statement");
     connection.register(session, outcome?).await.map(Reply::from)
@@ -37,7 +37,7 @@ pub(super) async fn execute(
 
 pub(super) async fn validate(connection: &Connection, session: &Session, request: &Request) -> Result<Reply> {
     let sql = request.binary_sql()?;
-    let checked = Box::pin(connection.gateway.engine.validate(session, &connection.context(), sql)).await;
+    let checked = connection.gateway.engine.validate(session, &connection.context(), sql).await;
     Ok(json!({ "result_code": checked.err().map_or(0, |error| error.code().number()) }).into())
 }
 

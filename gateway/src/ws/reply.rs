@@ -2,12 +2,12 @@
 
 use bytes::BufMut as _;
 use futures::future::BoxFuture;
+use gateway_http::describe;
 use model::{Code, DIALECT_VERSION, Error, Result};
 use serde_json::{Value, json};
 use yawc::Frame;
 
 use super::request::Request;
-use crate::http::describe;
 
 /// The action numbers of the binary replies that carry a status.
 pub(super) const FETCH_RAW_BLOCK: u64 = 7;

@@ -7,6 +7,7 @@ use arrow::record_batch::RecordBatch;
 use client::Column;
 use engine::{Engine, MESSAGE_BYTES, ResultReceiver, ResultSender, ResultStream, Session};
 use futures::TryStreamExt as _;
+use gateway_http::plain_arrays;
 use model::{Code, DataType, Error, Precision, Result};
 use parking_lot::Mutex;
 use query::plan::OutputColumn;
@@ -14,7 +15,6 @@ use serde_json::Value;
 
 use super::block;
 use super::request::protocol_error;
-use crate::batch::plain_arrays;
 
 const RESULTS_MAX: usize = 1_024;
 

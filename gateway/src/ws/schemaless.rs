@@ -34,7 +34,7 @@ pub(super) async fn insert(connection: &Connection, session: &Session, request: 
         table_name_key: args.table_name_key.filter(|key| !key.is_empty()),
         partial: false,
     };
-    let written = Box::pin(engine.write_schemaless(session, write)).await?.written;
+    let written = engine.write_schemaless(session, write).await?.written;
     Ok(json!({ "affected_rows": written, "total_rows": written }).into())
 }
 

@@ -1,6 +1,7 @@
 //! The login and the options of a `/ws` socket.
 
 use engine::{Credentials, Session};
+use gateway_http::parse_zone;
 use model::{Code, Error, Result, Zone};
 use serde::Deserialize;
 use serde_json::json;
@@ -8,7 +9,6 @@ use serde_json::json;
 use super::connection::Connection;
 use super::reply::Reply;
 use super::request::{Request, given, protocol_error};
-use crate::http::parse_zone;
 
 const OPTION_CLEAR_ALL: i32 = -1;
 const OPTION_CHARSET: i32 = 0;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Consumer, Message, Skipped};
-use engine::GroupPartition;
 use futures::future::{join_all, try_join};
 use model::{Code, Error, Result, TopicId};
+use services::GroupPartition;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
@@ -37,7 +37,7 @@ impl Driver {
 
     /// Joins the group, delivers until `stop` or an error, commits and leaves.
     pub async fn run(mut self, joined: oneshot::Sender<Result<()>>, mut stop: oneshot::Receiver<()>) {
-        let _tracked = self.shared.engine.mqtt_groups().track_member();
+        let _tracked = self.shared.mqtt.groups().track_member();
         let subscribed = self.subscribe().await;
         let is_member = subscribed.is_ok();
         if joined.send(subscribed).is_ok() && is_member {
@@ -91,7 +91,7 @@ impl Driver {
                 Err(error) if is_fenced(&error) => continue,
                 committed => committed?,
             }
-            self.shared.engine.mqtt_groups().forget_before(&self.partition(&message), message.begin());
+            self.shared.mqtt.groups().forget_before(&self.partition(&message), message.begin());
             self.shared.window.lock().push(message, progress);
             while !self.shared.window.lock().is_drained() {
                 self.shared.room.notified().await;
@@ -116,9 +116,9 @@ impl Driver {
 
     /// The next message, without the rows that former members have acknowledged.
     async fn poll(&self) -> Result<(Arc<Message>, Progress)> {
-        let Shared { engine, client, filter, topic, window, .. } = &*self.shared;
+        let Shared { mqtt, client, filter, topic, window, .. } = &*self.shared;
         let message = loop {
-            engine.mqtt_may_consume(client, filter)?;
+            mqtt.may_consume(client, filter)?;
             match self.consumer.poll(IDLE_INTERVAL).await? {
                 Some(message) => break message,
                 // No row depends on this commit, so a failure only leaves it to the next one.
@@ -126,7 +126,7 @@ impl Driver {
                 None => {}
             }
         };
-        let (groups, partition, vgroup) = (engine.mqtt_groups(), self.partition(&message), message.vgroup());
+        let (groups, partition, vgroup) = (mqtt.groups(), self.partition(&message), message.vgroup());
         if let Some(Skipped { from, to }) = message.skipped() {
             let group = self.group();
             tracing::warn!(group, topic, vgroup, from, to, "an MQTT group member passed a gap in the WAL");
@@ -167,7 +167,7 @@ impl Driver {
         // First, so that a failed commit repeats nothing on this node.
         for entry in self.shared.window.lock().entries() {
             let (partition, rows) = (self.partition(&entry.message), entry.progress.acknowledged_rows());
-            self.shared.engine.mqtt_groups().remember(&partition, rows);
+            self.shared.mqtt.groups().remember(&partition, rows);
         }
         self.drop_lost_vgroups();
         let commits = self.shared.window.lock().due_commits();
@@ -181,7 +181,7 @@ impl Driver {
         match committed {
             Ok(()) => {
                 window.committed(commit);
-                self.shared.engine.mqtt_groups().forget_before(&self.partition(message), *offset);
+                self.shared.mqtt.groups().forget_before(&self.partition(message), *offset);
             }
             Err(error) if is_fenced(&error) => window.retain(|entry| {
                 (entry.message.vgroup(), entry.message.epoch()) != (message.vgroup(), message.epoch())

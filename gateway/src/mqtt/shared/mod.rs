@@ -12,10 +12,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use client::{AutoOffsetReset, Consumer, ConsumerConfig};
-use engine::{Engine, MqttClient};
+use engine::Engine;
 use model::mqtt::{Filter, Message, Properties};
 use model::{Clock as _, Code, Error, Result};
 use parking_lot::Mutex;
+use services::{MqttClient, MqttState};
 use tokio::sync::{Notify, oneshot};
 
 use self::driver::Driver;
@@ -41,6 +42,7 @@ pub(super) struct Member {
 /// What a member and its driver share.
 struct Shared {
     engine: Arc<Engine>,
+    mqtt: Arc<MqttState>,
     client: MqttClient,
     filter: Filter,
     topic: String,
@@ -57,6 +59,7 @@ impl Member {
     /// Joins the group that `filter` names, and waits for an assignment.
     pub(super) async fn join(
         engine: &Arc<Engine>,
+        mqtt: &Arc<MqttState>,
         client: &MqttClient,
         client_id: &str,
         filter: &str,
@@ -64,10 +67,11 @@ impl Member {
     ) -> Result<Self> {
         let (group, topic) = parse(filter)?;
         let filter = filter.parse()?;
-        let service = engine.mqtt_subscriptions(client, &filter, group)?;
+        let service = mqtt.subscriptions(client, &filter, group)?;
         let consumer = Consumer::with_service(Arc::new(service), consumer_config(group, client_id))?;
         let shared = Arc::new(Shared {
             engine: Arc::clone(engine),
+            mqtt: Arc::clone(mqtt),
             client: client.clone(),
             filter,
             topic: topic.to_owned(),
@@ -85,7 +89,7 @@ impl Member {
 
     /// The next row, as a JSON object. With QoS 0 it counts as delivered. After an error the member delivers no more.
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Ticket, Arc<Message>)>> {
-        let Shared { engine, client, filter, topic, qos, window, room, .. } = &*self.shared;
+        let Shared { engine, mqtt, client, filter, topic, qos, window, room, .. } = &*self.shared;
         let mut window = window.lock();
         let was_drained = window.is_drained();
         let next = window.poll_row(cx);
@@ -93,7 +97,7 @@ impl Member {
             room.notify_one();
         }
         let (ticket, block, index) = std::task::ready!(next)?;
-        engine.mqtt_may_consume(client, filter)?;
+        mqtt.may_consume(client, filter)?;
         let message = Message {
             topic: topic.clone(),
             payload: row::to_json(&block, index)?,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use engine::AcknowledgedRows;
+use services::AcknowledgedRows;
 
 #[derive(Debug)]
 pub(super) struct Progress {

@@ -11,6 +11,7 @@ mod split;
 use std::sync::Arc;
 
 use client::{Consumer, ConsumerState};
+use gateway_http::Gateway;
 use model::{Error, Result};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -21,7 +22,6 @@ use super::login::Login;
 use super::reply::Reply;
 use super::request::{Request, protocol_error};
 use super::transport::{Lane, Protocol};
-use crate::state::Gateway;
 
 /// A socket for subscriptions.
 pub(super) struct TmqSocket {

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::RequestMemory;
+use gateway_http::Gateway;
 use model::{Code, Error, Result};
 use tokio::time::{Instant, sleep};
-
-use crate::state::Gateway;
 
 /// What a socket may buffer without a reservation, and so the largest message before login.
 pub(super) const UNRESERVED_BYTES: usize = 32 << 10;

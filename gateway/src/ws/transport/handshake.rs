@@ -7,13 +7,12 @@ use axum::extract::{Request, State};
 use axum::http::header::SEC_WEBSOCKET_EXTENSIONS;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use gateway_http::{Gateway, Params, Peer};
 use hyper_util::rt::TokioIo;
 use model::{Code, Error};
 use yawc::WebSocket;
 
 use super::{Protocol, socket};
-use crate::http::{self, Params, Peer};
-use crate::state::Gateway;
 use crate::ws::login::Login;
 
 /// The one reply that every connector accepts.
@@ -31,7 +30,7 @@ pub(in crate::ws) async fn upgrade<P: Protocol>(
         Err(cause) => {
             let error = Error::with(Code::BadRequest, format!("not a WebSocket handshake: {cause}"))
                 .hint("connect with a WebSocket client, or POST statements to /rest/sql");
-            return http::refusal(StatusCode::BAD_REQUEST, &error);
+            return gateway_http::refusal(StatusCode::BAD_REQUEST, &error);
         }
     };
     let extension = offers_deflate(request.headers()).then_some(DEFLATE);

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures::SinkExt as _;
+use gateway_http::{Gateway, describe};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use model::Error;
@@ -17,8 +18,6 @@ use yawc::{DeflatePool, Frame, OpCode, Options, Role, WebSocket, WebSocketError}
 
 use super::assembly::{Assembly, Message, UNRESERVED_BYTES, too_large};
 use super::fragmenter::{FRAGMENT_BYTES, Fragmenter};
-use crate::http::describe;
-use crate::state::Gateway;
 use crate::ws::login::Login;
 
 pub(super) type Stream = TokioIo<Upgraded>;

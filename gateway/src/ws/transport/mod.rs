@@ -9,13 +9,13 @@ mod socket;
 
 use std::sync::Arc;
 
+use gateway_http::Gateway;
 use model::Result;
 
 pub(super) use self::handshake::upgrade;
 use super::login::Login;
 use super::reply::Reply;
 use super::request::Request;
-use crate::state::Gateway;
 
 /// Requests in one lane run one at a time, in arrival order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

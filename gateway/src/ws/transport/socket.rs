@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use gateway_http::Gateway;
 use tokio::task::JoinError;
 use tokio::time::{Instant, interval_at, sleep, sleep_until, timeout};
 use yawc::Frame;
@@ -14,7 +15,6 @@ use super::Protocol;
 use super::assembly::Message;
 use super::link::{End, Link, Stream};
 use super::scheduler::Scheduler;
-use crate::state::Gateway;
 use crate::ws::login::Login;
 use crate::ws::reply::error_frame;
 use crate::ws::request::Request;

@@ -1,0 +1,57 @@
+//! The web console. Pages are rendered here, and the scripts in `assets/` refresh them and submit their forms.
+//!
+//! A page acts in its user's session, so the engine applies the same grants as for any client. The server adds the
+//! console to its HTTP port with [`mount`]. No other crate depends on this one.
+//!
+//! Each module imports only those after it:
+//!
+//! 1. `pages`: one module for each entry of the navigation, and the login.
+//! 2. `web`: the session cookie, the CSRF check, forms, assets and security headers.
+//! 3. `health`, `history`, `rows`: what pages read from the engine.
+//! 4. `ui`: markup, charts and graphs, as pure functions.
+
+mod health;
+mod history;
+mod pages;
+mod rows;
+mod ui;
+mod web;
+
+use gateway_http::{Gateway, Mount};
+use std::sync::Arc;
+
+use axum::middleware::map_response;
+use axum::response::Redirect;
+use axum::routing::get;
+use axum::{Extension, Router};
+use engine::Engine;
+
+use self::history::History;
+use self::ui::Section;
+
+/// The console's routes, and the task that samples `engine` for its charts.
+#[inline(never)]
+#[must_use]
+pub fn mount(engine: Arc<Engine>) -> Mount {
+    let history = Arc::new(History::default());
+    let routes = routes().layer(Extension(Arc::clone(&history)));
+    Mount { routes, background: Box::pin(async move { history.record(&engine).await }) }
+}
+
+fn routes() -> Router<Gateway> {
+    let home = get(async || Redirect::to(Section::Overview.path()));
+    Router::new()
+        .route("/", home.clone())
+        .route("/console", home)
+        .merge(web::assets::routes())
+        .merge(pages::routes())
+        .layer(map_response(web::secure))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -1,0 +1,197 @@
+//! An integration's page: its state and counters, above one of three tabs.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use maud::{Markup, html};
+use model::mqtt::MESSAGES_TOPIC;
+use model::{Code, Error, Result};
+use serde_json::Value;
+
+use super::form::{Sink, Source};
+use super::status::{self, State};
+use super::stored::Stored;
+use super::{CHECK, DELETE, DETAIL, EDIT, RESTART, SKIP, breadcrumb, configuration, dead_letters, events};
+use crate::History;
+use crate::rows::Row;
+use crate::ui::chart::{Chart, SERIES_MAX, Series};
+use crate::ui::{self, Action, Section, Tone, format};
+use crate::web::{CSRF_HEADER, Operator};
+
+const TABS: [(&str, &str); 3] =
+    [("overview", "Overview"), ("events", "Events"), ("dead-letters", "Dead letters")];
+
+pub(super) async fn page(
+    operator: Operator,
+    Extension(history): Extension<Arc<History>>,
+    headers: HeaderMap,
+) -> Response {
+    let content = Box::pin(content(&operator, &history, headers.contains_key(CSRF_HEADER))).await;
+    operator.page(Section::Integrations, operator.params.get("name").unwrap_or("Integration"), content)
+}
+
+async fn content(operator: &Operator, history: &History, is_refresh: bool) -> Result<Markup> {
+    let stored = Stored::read(operator, operator.params.required("name")?).await?;
+    let (all, id) = (operator.show("SHOW INTEGRATIONS").await?.rows, stored.id.to_string());
+    let row = all.iter().find(|row| row.text("id") == id);
+    let row = row.ok_or_else(|| Error::with(Code::IntegrationNotExist, &stored.name))?;
+    let (tab, body) = match operator.params.get("tab") {
+        Some(tab @ "events") => (tab, events::tab(operator, &stored).await),
+        Some(tab @ "dead-letters") => (tab, dead_letters::tab(operator, &stored, is_refresh).await),
+        _ => ("overview", overview(operator, history, &stored, row)),
+    };
+    Ok(html! {
+        (breadcrumb())
+        div #integration data-live {
+            div.heading { h1 { (stored.name) } (State::of(row).badge()) (buttons(operator, row)) }
+            (notices(row))
+            (counters(row))
+        }
+        nav.tabs aria-label="Details" {
+            @for (key, label) in TABS {
+                a href=(ui::href(DETAIL, &[("name", &stored.name), ("tab", key)]))
+                    aria-current=[(key == tab).then_some("page")] { (label) }
+            }
+        }
+        (body)
+    })
+}
+
+fn buttons(operator: &Operator, row: &Row) -> Markup {
+    let name = row.text("name");
+    let fields = [("name", name)];
+    let action = |label, path| Action { label, path, fields: &fields, confirm: None };
+    let question = format!(
+        "Delete the integration {name}? Its configuration and offsets are deleted, and waiting messages are not \
+         delivered. This cannot be undone."
+    );
+    html! {
+        div.actions {
+            @if operator.engine.require_create_integration(&operator.session).is_ok() {
+                a.button href=(ui::href(EDIT, &fields)) { "Edit" }
+                (action("Check connection", CHECK))
+            }
+            @if State::of(row) != State::Disabled { (action("Restart", RESTART)) }
+            (status::switch(row))
+            (Action { label: "Delete", path: DELETE, fields: &fields, confirm: Some(&question) })
+        }
+    }
+}
+
+fn notices(row: &Row) -> Markup {
+    let (state, reason, expiry) = (State::of(row), row.text("reason"), row.text("backlog_expires"));
+    html! {
+        div {
+            @if !reason.is_empty() {
+                (ui::notice(state.tone().min(Tone::Warning), html! {
+                    (reason)
+                    @if state == State::Failed {
+                        div.muted { "The executor tries again within 5 minutes. Restart tries at once." }
+                    }
+                }))
+            }
+            @if state == State::Disabled {
+                (ui::notice(Tone::Neutral, html! {
+                    "Disabled since " (format::short_time(row.text("disabled_since"))) "."
+                    @if !expiry.is_empty() { " Its offsets are kept until " (format::short_time(expiry)) "." }
+                }))
+            }
+        }
+    }
+}
+
+fn counters(row: &Row) -> Markup {
+    let since =
+        if row.count("processed").is_some() { "since its executor took it over" } else { "not running" };
+    let backlog = match (row.count("lag_versions"), status::lag_age(row)) {
+        (None, _) => status::UNKNOWN_LAG.to_owned(),
+        (_, Some(age)) => format!("WAL versions, the oldest {age} old"),
+        (_, None) => "WAL versions".to_owned(),
+    };
+    html! {
+        div.stats {
+            (ui::stat("Processed", status::counter(row, "processed"), since))
+            (ui::stat("Dead letters", status::counter(row, "errors"), since))
+            (ui::stat("Retries", status::counter(row, "retries"), since))
+            (ui::stat("Lag", status::lag(row), backlog))
+        }
+    }
+}
+
+fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) -> Markup {
+    let (source, group) = (Source::of(&stored.entity), stored.id.group());
+    let topics = if source.is_mqtt { vec![MESSAGES_TOPIC] } else { source.names.clone() };
+    let series = |topic: &&str| Series { name: (*topic).to_owned(), points: history.lag(topic, &group) };
+    let series: Vec<_> = topics.iter().take(SERIES_MAX).map(series).collect();
+    // The consumer group exists once the integration has run.
+    let has_group = matches!(State::of(row), State::Active | State::Degraded)
+        || series.iter().any(|series| !series.points.is_empty());
+    html! {
+        div #overview data-live {
+            div.columns {
+                section.card { h2 { "Details" } (details(operator, stored, row, has_group)) }
+                section.card {
+                    h2 { "Lag in WAL versions" }
+                    @if has_group { (Chart::new("Lag in WAL versions", &series, operator.zone)) } @else {
+                        (ui::empty("No samples", "The chart starts once the integration is active."))
+                    }
+                    @if topics.len() > SERIES_MAX { p.muted { "The chart shows the first " (SERIES_MAX) " topics." } }
+                }
+            }
+            section.card { h2 { "Configuration" } (configuration::render(stored)) }
+        }
+        (skip_form(&stored.name))
+    }
+}
+
+fn details(operator: &Operator, stored: &Stored, row: &Row, has_group: bool) -> Markup {
+    let source = Source::of(&stored.entity);
+    let (executors, group) = (row.text("executors"), stored.id.group());
+    let created_ms = stored.entity.get("createdTime").and_then(Value::as_i64);
+    html! {
+        dl.integration-details {
+            dt { "Type" } dd { (Sink::of(stored.sink).label) }
+            dt { @if source.is_mqtt { "MQTT filters" } @else { "Topics" } }
+            dd {
+                @for &name in &source.names {
+                    div {
+                        @if source.is_mqtt { code { (name) } } @else {
+                            a href=(ui::href("/console/topic", &[("name", name)])) { (name) }
+                            @if has_group {
+                                " · "
+                                a href=(ui::href("/console/group", &[("topic", name), ("name", &group)])) { "offsets" }
+                            }
+                        }
+                    }
+                }
+            }
+            dt { "Executor" } dd { @if executors.is_empty() { "none" } @else { (executors.replace(',', ", ")) } }
+            dt { "Owner" } dd { (row.text("owner")) }
+            dt { "Created" } dd { @if let Some(ms) = created_ms { (format::time(ms, operator.zone)) } }
+            dt { "Id" } dd { code { (row.text("id")) } }
+        }
+    }
+}
+
+fn skip_form(name: &str) -> Markup {
+    let question = format!(
+        "Skip waiting messages of the integration {name}? They are never delivered and do not become dead letters."
+    );
+    html! {
+        details.card {
+            summary { "Skip messages" }
+            form.stack.integration-skip method="post" action=(SKIP) data-confirm=(question) {
+                p.muted { "With unlimited retries, a message that the sink always refuses blocks its vgroup." }
+                input type="hidden" name="name" value=(name);
+                div.actions {
+                    label { "Vgroup" input name="vgroup" inputmode="numeric" placeholder="All"; }
+                    label { "Continue at version" input name="version" inputmode="numeric" placeholder="Latest"; }
+                    button.danger { "Skip" }
+                }
+                div data-output {}
+            }
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Renders the fields. `assets/integrations.js` acts on the `data-` attributes.
+
+use maud::{Markup, html};
+use model::integration::SinkType;
+use serde_json::Value;
+
+use super::super::NEW;
+use super::field::{Field, Group, Kind, MASK, Sink, Texts, multiline, single_line, text_of};
+use super::source::{FILTERS, SOURCE, Source, TOPICS};
+use crate::ui::{self, Section};
+
+/// A link to the empty form of each type.
+pub(in super::super) fn sink_links() -> Markup {
+    html! {
+        div.integration-types {
+            @for sink in SinkType::ALL {
+                a.card href=(ui::href(NEW, &[("type", sink.name())])) {
+                    strong { (Sink::of(sink).label) } " " span.muted { (Sink::of(sink).summary) }
+                }
+            }
+        }
+    }
+}
+
+/// The controls for `entity`, whose secrets must be masked. `topics` are suggested as sources.
+pub(in super::super) fn render(sink: &Sink, entity: &Value, topics: &[&str]) -> Markup {
+    let form = Controls { sink, entity, texts: sink.texts(entity) };
+    let (advanced, basic): (Vec<_>, Vec<_>) = sink.groups.iter().partition(|group| group.is_advanced);
+    html! {
+        section.card { h2 { "Name and source" } (general(entity, topics)) }
+        @for group in basic { section.card { h2 { (group.title) } (form.group(group)) } }
+        details.card.integration-advanced {
+            summary { strong { "Advanced" } span.muted { " Retries, dead letters, delivery and timeouts" } }
+            p.muted { "An empty field has the default that it shows, unless the executor's settings change that." }
+            @for group in advanced { section { h2 { (group.title) } (form.group(group)) } }
+        }
+    }
+}
+
+fn general(entity: &Value, topics: &[&str]) -> Markup {
+    let source = Source::of(entity);
+    html! {
+        div.integration-fields {
+            label { span { "Name" } input name="name" value=[entity.get("name").and_then(Value::as_str)] required; }
+            label {
+                "Source"
+                select name=(SOURCE) {
+                    option value=(TOPICS) { "Topics" }
+                    option value=(FILTERS) selected[source.is_mqtt] { "MQTT messages" }
+                }
+            }
+            @if entity.get("id").is_none() {
+                div.flag { label { input type="checkbox" name="enabled" value="true" checked; "Start at once" } }
+            }
+            (source_list(&source, TOPICS, ["Topics", "Topic", "topic"], html! {
+                @if topics.is_empty() {
+                    "You have no topics. " a href=(Section::Topics.path()) { "Create one" } ", or ask for SUBSCRIBE."
+                } @else { "Type to search your topics." }
+            }))
+            (source_list(&source, FILTERS, ["MQTT filters", "Filter", "filter"], html! {
+                "Such as plant/+/power or plant/#. They match messages that this server's listener receives."
+            }))
+            datalist id=(TOPICS) { @for topic in topics { option value=(topic) {} } }
+        }
+    }
+}
+
+fn source_list(source: &Source<'_>, key: &str, [title, label, noun]: [&str; 3], help: Markup) -> Markup {
+    let is_chosen = source.key() == key;
+    let row = |name: &str| {
+        html! {
+            div.row {
+                input name=(key) value=(single_line(name)) aria-label=(label) list=[(key == TOPICS).then_some(TOPICS)];
+                (remove_button(noun))
+            }
+        }
+    };
+    html! {
+        fieldset.wide data-path={ "configuration." (key) } data-when=(SOURCE) data-is=(key) hidden[!is_chosen] {
+            legend { (title) }
+            @if is_chosen && !source.names.is_empty() { @for name in &source.names { (row(name)) } } @else { (row("")) }
+            (list_end(noun, &row(""), &help))
+        }
+    }
+}
+
+fn remove_button(noun: &str) -> Markup {
+    html! { button.quiet type="button" data-remove aria-label={ "Remove this " (noun) } { "Remove" } }
+}
+
+fn list_end(noun: &str, blank_row: &Markup, help: &Markup) -> Markup {
+    html! {
+        template { (blank_row) }
+        div.actions { button type="button" data-add { "Add " (noun) } small.muted { (help) } }
+    }
+}
+
+struct Controls<'a> {
+    sink: &'a Sink,
+    entity: &'a Value,
+    texts: Texts,
+}
+
+impl Controls<'_> {
+    fn group(&self, group: &Group) -> Markup {
+        html! {
+            div.integration-fields {
+                @for field in group.fields() {
+                    div.wide[matches!(field.kind, Kind::LongText | Kind::Pem | Kind::Pairs(_))]
+                        .flag[field.kind == Kind::Flag]
+                        data-path=(field.name())
+                        data-when=[field.condition.map(|condition| condition.name)]
+                        data-is=[field.condition.map(|condition| condition.values.join(" "))]
+                        hidden[!field.applies(&self.texts)] { (self.field(field)) }
+                }
+            }
+        }
+    }
+
+    fn field(&self, field: &Field) -> Markup {
+        let (name, text) = (field.name(), field.text(self.entity));
+        let help_id = format!("{name}-help");
+        let help = match field.kind {
+            Kind::Choice(_) => field.help,
+            _ if text == MASK => "Stored and hidden. Type to replace it, or clear it to remove it.",
+            _ if text.contains(MASK) => "*** stands for a stored secret. Leave it to keep the secret.",
+            _ => field.help,
+        };
+        let control = match field.kind {
+            Kind::Pairs(noun) => return self.pairs(field, noun),
+            Kind::Flag => html! {
+                input type="checkbox" name=(name) value="true" checked[!text.is_empty()] aria-describedby=(help_id);
+            },
+            Kind::Choice(choices) => html! {
+                select name=(name) aria-describedby=(help_id) { (options(choices, &text)) }
+            },
+            // The HTML parser drops the first line break.
+            Kind::Pem => html! { textarea name=(name) rows="2" aria-describedby=(help_id) { "\n" (text) } },
+            Kind::Password => html! {
+                input type="password" name=(name) value=(text) autocomplete="new-password" aria-describedby=(help_id);
+            },
+            Kind::Text | Kind::LongText | Kind::Integer => html! {
+                input name=(name) value=(text) placeholder=(field.default) required[field.needs_value(self.entity)]
+                    inputmode=[(field.kind == Kind::Integer).then_some("numeric")] aria-describedby=(help_id);
+            },
+        };
+        html! {
+            label {
+                @if field.kind == Kind::Flag { (control) (field.label) } @else { span { (field.label) } (control) }
+            }
+            small.muted id=(help_id) { (help) }
+        }
+    }
+
+    /// A value is a `textarea`, because it can be a PEM text.
+    fn pairs(&self, field: &Field, noun: &str) -> Markup {
+        let list = field.name();
+        let row = |name: &str, value: &str| {
+            html! {
+                div.row {
+                    input name={ (list) ":name" } value=(single_line(name)) placeholder="Name"
+                        aria-label={ "Name of the " (noun) };
+                    textarea name={ (list) ":value" } rows="1" placeholder="Value"
+                        aria-label={ "Value of the " (noun) } { "\n" (multiline(value)) }
+                    (remove_button(noun))
+                }
+            }
+        };
+        html! {
+            fieldset {
+                legend { (field.label) }
+                @for (name, value) in self.sink.pairs(field, self.entity) { (row(name, &text_of(value))) }
+                (list_end(noun, &row("", ""), &html! { (field.help) }))
+            }
+        }
+    }
+}
+
+/// A stored value that is not among the choices becomes one, so that it can be kept.
+fn options(choices: &[(&str, &str)], text: &str) -> Markup {
+    html! {
+        @for (value, label) in choices { option value=(value) selected[*value == text] { (label) } }
+        @if !text.is_empty() && choices.iter().all(|(value, _)| *value != text) {
+            option value=(text) selected { @if text == MASK { "Stored and hidden" } @else { (text) } }
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! The pages and their actions.
+
+mod integrations;
+mod login;
+mod not_found;
+mod overview;
+mod query;
+mod rules;
+mod topics;
+
+use axum::Router;
+use gateway_http::Gateway;
+
+pub(super) fn routes() -> Router<Gateway> {
+    login::routes()
+        .merge(overview::routes())
+        .merge(query::routes())
+        .merge(topics::routes())
+        .merge(integrations::routes())
+        .merge(rules::routes())
+        .merge(not_found::routes())
+}

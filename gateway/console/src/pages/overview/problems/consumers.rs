@@ -1,0 +1,152 @@
+//! Problems of what reads the WAL: consumer groups, integrations, queues with their chains and alarms, and streams.
+
+use model::rules::{Alarm, Severity};
+use services::AlarmCount;
+
+use super::super::facts::{Facts, Queue, Task, counted};
+use super::super::groups;
+use super::Problem;
+use crate::health::{Group, Verdict};
+use crate::ui::{self, Tone, format};
+
+/// An integration or a queue is behind once a record has waited this long.
+const BACKLOG_AGE_MS: u64 = 60_000;
+/// SHOW QUEUES tells of a pause only in the text of `last_error`.
+const PAUSED: &str = "the queue is paused";
+
+pub(super) fn find(facts: &Facts) -> Vec<Problem> {
+    let groups = groups::worst_first(facts.groups.as_deref().unwrap_or_default());
+    let mut problems =
+        Vec::from_iter(groups.into_iter().filter_map(|(verdict, found)| group(verdict, found)));
+    problems.extend(facts.integrations.iter().filter_map(integration));
+    problems.extend(facts.chains.iter().filter_map(chain));
+    problems.extend(facts.queues.iter().filter_map(queue));
+    problems.extend(facts.streams.iter().filter_map(stream));
+    problems.extend(alarms(&facts.alarms));
+    problems
+}
+
+fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
+    let backlog = &group.backlog;
+    let (what, remedy) = match verdict {
+        Verdict::LostRecords => (
+            "has lost unread records",
+            "Start or add consumers, and raise WAL_RETENTION_PERIOD. The lost rows can still be queried.",
+        ),
+        Verdict::AtRisk => (
+            "is about to lose unread records",
+            "Raise WAL_RETENTION_PERIOD now, then start or add consumers.",
+        ),
+        Verdict::FallingBehind => {
+            ("is falling behind", "Speed up its consumers, or add members up to the number of vgroups.")
+        }
+        Verdict::Behind => ("is not catching up", "Check that its members poll, or add members."),
+        Verdict::NoMembers => {
+            ("has no members", "Start a consumer, or drop the group if it is no longer needed.")
+        }
+        Verdict::HadGap => {
+            ("has skipped records", "It reads again. Raise WAL_RETENTION_PERIOD to avoid another gap.")
+        }
+        Verdict::CatchingUp | Verdict::Unknown | Verdict::Active | Verdict::Idle => return None,
+    };
+    let mut parts = vec![format!("{} behind", counted(backlog.versions, "version"))];
+    parts.extend(backlog.oldest_ms.map(|ms| format!("the oldest written {} ago", format::duration(ms))));
+    parts.extend((backlog.skipped > 0).then(|| format!("{} lost", format::count(backlog.skipped))));
+    let retention_ms = backlog.retention_ms.filter(|_| verdict == Verdict::AtRisk);
+    parts.extend(retention_ms.map(|ms| format!("with a retention of {}", format::duration(ms))));
+    let title = format!("Group {} on topic {} {what}", backlog.group, backlog.topic);
+    Some(Problem::new(verdict.tone(), title, groups::href(group), remedy).detail(parts.join(", ") + "."))
+}
+
+fn waiting(oldest_ms: u64, reason: &str) -> String {
+    format!("A message has waited for {}. {reason}", format::duration(oldest_ms))
+}
+
+fn integration(task: &Task) -> Option<Problem> {
+    let problem = |tone, what: &str, remedy| {
+        let href = ui::href("/console/integration", &[("name", &task.name)]);
+        Problem::new(tone, format!("Integration {} {what}", task.name), href, remedy).detail(&task.reason)
+    };
+    let check = "Check its connection, and read its events and dead letters.";
+    Some(match task.state.as_str() {
+        "Disabled" => return None,
+        "Failed" => {
+            problem(Tone::Bad, "has failed", "Check its connection, and correct its settings or its sink.")
+        }
+        "Pending" if !task.reason.is_empty() => problem(
+            Tone::Warning,
+            "is not running",
+            "Check that SHOW EXECUTORS lists an executor for its type.",
+        ),
+        _ if task.is_degraded => problem(Tone::Warning, "has delivery errors", check),
+        _ if task.oldest_ms >= BACKLOG_AGE_MS => {
+            problem(Tone::Warning, "is behind", check).detail(waiting(task.oldest_ms, &task.reason))
+        }
+        _ => return None,
+    })
+}
+
+fn chain(task: &Task) -> Option<Problem> {
+    (task.state == "Failed").then(|| {
+        let href = ui::href("/console/chain", &[("name", &task.name)]);
+        let remedy = "Correct the node that the error names.";
+        Problem::new(Tone::Bad, format!("Rule chain {} has failed", task.name), href, remedy)
+            .detail(&task.reason)
+    })
+}
+
+/// The last error stays after the queue has recovered, so by itself it is no problem.
+fn queue(queue: &Queue) -> Option<Problem> {
+    let problem = |tone, what: &str, remedy| {
+        let href = ui::href("/console/queue", &[("name", &queue.name)]);
+        Problem::new(tone, format!("Queue {} {what}", queue.name), href, remedy).detail(&queue.last_error)
+    };
+    Some(if queue.last_error.contains(PAUSED) {
+        problem(
+            Tone::Bad,
+            "is paused",
+            "Enable the owner of its root chain, and grant SUBSCRIBE on its topics.",
+        )
+    } else if queue.stuck_partitions > 0 {
+        problem(Tone::Bad, "is stuck", "A message keeps failing. Correct the chain, or skip the message.")
+    } else if queue.oldest_ms >= BACKLOG_AGE_MS {
+        problem(Tone::Warning, "is behind", "Check its slowest node, and that an executor runs it.")
+            .detail(waiting(queue.oldest_ms, &queue.last_error))
+    } else if queue.failed > queue.successful {
+        problem(Tone::Warning, "fails most of its messages", "Read its events and dead letters.")
+    } else {
+        return None;
+    })
+}
+
+fn stream(task: &Task) -> Option<Problem> {
+    (task.state == "failed").then(|| {
+        let remedy = "Its target is out of date. Remove the cause; the stream retries by itself.";
+        Problem::new(Tone::Bad, format!("Stream {} has failed", task.name), "/console/streams", remedy)
+            .detail(&task.reason)
+    })
+}
+
+/// Acknowledged alarms are still listed, but only as a notice.
+fn alarms(counts: &[AlarmCount]) -> Option<Problem> {
+    let [new, acknowledged, ..] = Alarm::STATUSES;
+    let count = |status: &str, severity| -> u64 {
+        let matching = counts.iter().filter(|found| found.status == status && found.severity == severity);
+        matching.map(|found| found.count).sum()
+    };
+    let active =
+        Severity::ALL.map(|severity| (severity, count(new, severity) + count(acknowledged, severity)));
+    let total: u64 = active.iter().map(|(_, count)| count).sum();
+    let tone = match Severity::ALL.into_iter().find(|severity| count(new, *severity) > 0) {
+        Some(Severity::Critical) => Tone::Bad,
+        Some(_) => Tone::Warning,
+        None if total > 0 => Tone::Neutral,
+        None => return None,
+    };
+    let parts = active.iter().filter(|(_, count)| *count > 0);
+    let parts = parts
+        .map(|(severity, count)| format!("{} {}", format::count(*count), severity.name().to_lowercase()));
+    let remedy = "Acknowledge an alarm when someone handles it, and clear it when its cause is gone.";
+    let problem = Problem::new(tone, counted(total, "active alarm"), "/console/alarms", remedy);
+    Some(problem.detail(format!("By severity: {}.", Vec::from_iter(parts).join(", "))))
+}

@@ -1,0 +1,185 @@
+use engine::{ClusterOverview, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview};
+use model::rules::Severity;
+use model::{Code, DnodeId, Error, VgroupId};
+use routing::{DiskSpace, DnodeLoad, MemoryUse};
+use services::AlarmCount;
+
+use super::super::facts::{Queue, Task};
+use super::*;
+use crate::health::Group;
+
+const GIB: u64 = 1 << 30;
+
+/// Three nodes, and four vgroups of `power` that dnode 1 leads.
+fn healthy() -> Facts {
+    let dnodes = [1, 2, 3].map(DnodeId);
+    let node = |id| NodeOverview {
+        id,
+        endpoint: format!("n{id}:6030"),
+        started_ns: Some(0),
+        is_leaving: false,
+        load: Some(DnodeLoad {
+            dnode: id,
+            time_ns: 0,
+            disk: Some(DiskSpace { free_bytes: 50 * GIB, total_bytes: 100 * GIB }),
+            memory: MemoryUse { storage_bytes_max: GIB, query_bytes_max: GIB, ..MemoryUse::default() },
+            replicas: Vec::new(),
+        }),
+    };
+    let replica = |dnode| ReplicaOverview { dnode, status: "follower", note: None, lag: Some(40) };
+    let vgroup = |id| VgroupOverview {
+        id: VgroupId(id),
+        database: "power".to_owned(),
+        is_retired: false,
+        leader: Some(DnodeId(1)),
+        counts: Some(Default::default()),
+        write_error: None,
+        replicas: dnodes.map(replica).into(),
+    };
+    let (nodes, vgroups) = (dnodes.map(node).into(), (2..6).map(vgroup).collect());
+    let cluster = ClusterOverview { nodes, vgroups, databases: Vec::new(), mnode_leader: Some(DnodeId(1)) };
+    Facts { cluster, ..Facts::default() }
+}
+
+fn kill(facts: &mut Facts, index: usize) {
+    let node = &mut facts.cluster.nodes[index];
+    (node.started_ns, node.load) = (None, None);
+    for replica in facts.cluster.vgroups.iter_mut().map(|vgroup| &mut vgroup.replicas[index]) {
+        (replica.status, replica.lag) = ("offline", None);
+    }
+}
+
+fn listed(facts: &Facts) -> Vec<String> {
+    find(facts).iter().map(|problem| format!("{}: {}", problem.tone.class(), problem.title)).collect()
+}
+
+fn task(name: &str, state: &str) -> Task {
+    Task { name: name.to_owned(), state: state.to_owned(), ..Task::default() }
+}
+
+fn queue(name: &str, last_error: &str) -> Queue {
+    Queue { name: name.to_owned(), last_error: last_error.to_owned(), ..Queue::default() }
+}
+
+fn alarm(status: &str, severity: Severity) -> AlarmCount {
+    AlarmCount { status: status.to_owned(), severity, count: 2 }
+}
+
+#[test]
+fn deliberate_and_passing_states_are_no_problems() {
+    let facts = Facts {
+        integrations: vec![Task { oldest_ms: 999_000, ..task("off", "Disabled") }, task("new", "Pending")],
+        queues: vec![Queue { failed: 3, successful: 900, ..queue("Main", "an old error") }],
+        chains: vec![task("new", "Pending")],
+        streams: vec![task("stopped", "paused")],
+        alarms: vec![alarm("CLEARED_UNACK", Severity::Critical)],
+        ..healthy()
+    };
+    assert_eq!(listed(&facts), [""; 0]);
+}
+
+#[test]
+fn a_lost_node_is_one_problem_until_vgroups_lose_their_majority() {
+    let mut facts = healthy();
+    kill(&mut facts, 2);
+    assert_eq!(listed(&facts), ["bad: Dnode 3 is offline"]);
+    facts.cluster.vgroups[0].leader = None;
+    assert_eq!(listed(&facts)[1], "bad: Database power has vgroups without a leader");
+
+    kill(&mut facts, 1);
+    facts.cluster.mnode_leader = None;
+    facts.cluster.vgroups.iter_mut().for_each(|vgroup| vgroup.leader = None);
+    facts.unknown = ["queues", "alarms"].map(|source| (source, Error::of(Code::Unreachable))).into();
+    let expected = [
+        "bad: The mnode has no leader",
+        "bad: Dnode 2 is offline",
+        "bad: Dnode 3 is offline",
+        "bad: Database power has offline vgroups",
+        "warning: Could not check queues, alarms",
+    ];
+    assert_eq!(listed(&facts), expected);
+    assert!(find(&facts)[3].detail.starts_with("Vgroups 2, 3, 4, 5."));
+}
+
+#[test]
+fn faults_of_replicas_and_resources_are_listed_worst_first() {
+    let mut facts = healthy();
+    let ClusterOverview { nodes, vgroups, .. } = &mut facts.cluster;
+    nodes[0].load.as_mut().unwrap().memory.query_bytes = GIB;
+    nodes[1].load.as_mut().unwrap().disk.as_mut().unwrap().free_bytes = GIB;
+    vgroups[0].replicas[1].lag = Some(REPLICA_LAG_MAX + 1);
+    vgroups[1].write_error = Some("No disk space".to_owned());
+    for (vgroup, status) in vgroups[2..].iter_mut().zip(["restoring", "damaged"]) {
+        vgroup.replicas[2] =
+            ReplicaOverview { dnode: DnodeId(3), status, note: Some("why".to_owned()), lag: None };
+    }
+    let expected = [
+        "bad: Dnode 2 is low on disk space",
+        "bad: Database power has read-only vgroups",
+        "bad: Database power has damaged replicas",
+        "warning: Dnode 1 is short of memory",
+        "warning: Database power has lagging replicas",
+        "neutral: Database power has replicas that are being restored",
+    ];
+    assert_eq!(listed(&facts), expected);
+}
+
+#[test]
+fn a_disk_is_low_by_share_and_by_size() {
+    let tone = |free, total| disk_tone(DiskSpace { free_bytes: free * GIB, total_bytes: total * GIB });
+    let tones = [tone(1, 2), tone(100, 10_000), tone(9, 100), tone(1, 100), tone(0, 1)];
+    assert_eq!(tones, [Tone::Good, Tone::Good, Tone::Warning, Tone::Bad, Tone::Bad]);
+}
+
+#[test]
+fn failing_consumers_are_listed_with_links() {
+    let group = |name: &str, versions, skipped| Group {
+        backlog: GroupBacklog {
+            topic: "t".into(),
+            group: name.into(),
+            versions,
+            skipped,
+            ..Default::default()
+        },
+        ..Group::default()
+    };
+    let facts = Facts {
+        groups: Some(vec![
+            group("small", 1, 0),
+            group("large", 9, 0),
+            group("a&b", 0, 4),
+            group("idle", 0, 0),
+        ]),
+        integrations: vec![
+            Task { oldest_ms: 60_000, ..task("slow", "Active") },
+            Task { reason: "é".repeat(999), ..task("down", "Failed") },
+        ],
+        queues: vec![
+            queue("P", "error[0x0001]: the queue is paused: its owner is disabled"),
+            Queue { stuck_partitions: 1, ..queue("S", "") },
+            Queue { failed: 2, successful: 1, ..queue("F", "") },
+        ],
+        chains: vec![task("c", "Failed")],
+        streams: vec![task("s", "failed")],
+        alarms: vec![alarm("ACTIVE_ACK", Severity::Critical), alarm("ACTIVE_UNACK", Severity::Minor)],
+        ..healthy()
+    };
+    let expected = [
+        "bad: Group a&b on topic t has lost unread records",
+        "bad: Integration down has failed",
+        "bad: Rule chain c has failed",
+        "bad: Queue P is paused",
+        "bad: Queue S is stuck",
+        "bad: Stream s has failed",
+        "warning: Group large on topic t has no members",
+        "warning: Group small on topic t has no members",
+        "warning: Integration slow is behind",
+        "warning: Queue F fails most of its messages",
+        "warning: 4 active alarms",
+    ];
+    assert_eq!(listed(&facts), expected);
+    let problems = find(&facts);
+    assert_eq!(problems[0].href, "/console/group?topic=t&name=a%26b");
+    assert_eq!(problems[1].detail.chars().count(), DETAIL_CHARS_MAX + 1);
+    assert_eq!(problems[10].detail, "By severity: 2 critical, 2 minor.");
+}

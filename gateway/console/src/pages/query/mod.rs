@@ -1,0 +1,39 @@
+//! The Query page: the schema tree, the editor and the results.
+//!
+//! `run` executes a script once and keeps each result in `results`. `table`, `chart` and `download` read it from there.
+
+mod chart;
+mod consequence;
+mod download;
+mod editor;
+mod names;
+mod report;
+mod results;
+mod run;
+mod running;
+mod schema;
+mod script;
+mod table;
+
+use std::sync::Arc;
+
+use axum::routing::{get, post};
+use axum::{Extension, Router};
+use gateway_http::Gateway;
+
+use self::results::Results;
+use self::running::RunningScripts;
+use crate::ui::Section;
+
+pub(super) fn routes() -> Router<Gateway> {
+    Router::new()
+        .route(Section::Query.path(), get(editor::page))
+        .route(schema::PATH, get(schema::branch))
+        .route("/console/query/run", post(run::run))
+        .route("/console/query/cancel", post(run::cancel))
+        .route(table::PATH, get(table::page))
+        .route(chart::PATH, get(chart::draw))
+        .route(download::PATH, get(download::csv))
+        .layer(Extension(Arc::new(Results::default())))
+        .layer(Extension(Arc::new(RunningScripts::default())))
+}

@@ -1,0 +1,204 @@
+//! The schema tree. Each request returns the `li` elements of one branch, which `assets/query-tree.js` inserts.
+
+use std::time::Duration;
+
+use engine::{TablePage, TableSearch, TableSet, TableType};
+use maud::{Markup, html};
+use model::{Code, Error, Result, SqlDialect};
+use query::ast::{ObjectName, Statement};
+
+use super::names::qualified;
+use crate::history;
+use crate::rows::Row;
+use crate::ui::{self, Tone, format};
+use crate::web::{Operator, Reply, fragment};
+
+pub(super) const PATH: &str = "/console/query/schema";
+const SYSTEM_DATABASES: [&str; 2] = ["information_schema", "performance_schema"];
+const PAGE_NAMES: usize = 100;
+/// A search stops after this many databases with matches.
+const SEARCH_DATABASES_MAX: usize = 10;
+const SAMPLE_ROWS: usize = 1_000;
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The user's databases, and then those of the system.
+pub(super) fn database_names(operator: &Operator) -> Vec<String> {
+    let mut names = operator.engine.database_names(&operator.session);
+    names.sort_by_key(|name| is_system(name));
+    names.extend(SYSTEM_DATABASES.map(str::to_owned));
+    names
+}
+
+fn is_system(database: &str) -> bool {
+    SYSTEM_DATABASES.contains(&database) || history::is_internal(database)
+}
+
+pub(super) async fn branch(operator: Operator) -> Reply {
+    let items = tokio::time::timeout(TIMEOUT, Box::pin(items(&operator))).await.map_err(|_| {
+        Error::text(Code::Unreachable, "the tables could not be listed in time")
+            .hint("look for offline nodes on the Overview, and reload")
+    })?;
+    Ok(fragment(items?))
+}
+
+async fn items(operator: &Operator) -> Result<Markup> {
+    let [database, list, table, search, after] = ["database", "list", "table", "search", "after"]
+        .map(|name| operator.params.get(name).unwrap_or_default());
+    let set = match list {
+        "" if search.is_empty() => return Ok(databases(operator)),
+        "" => return matches(operator, search).await,
+        "columns" | "stable" => return columns(operator, database, table, list == "stable").await,
+        "catalog" => TableSet::Catalog,
+        "normal" => TableSet::Normal,
+        "children" => TableSet::ChildrenOf(table),
+        "all" => TableSet::All,
+        _ => {
+            return Err(Error::with(Code::InvalidParameters, format!("list={list}")).hint("reload the page"));
+        }
+    };
+    let search = TableSearch { database, set, contains: search, after, limit: PAGE_NAMES };
+    let page = operator.engine.search_tables(&operator.session, search).await?;
+    let is_empty = page.tables.is_empty() && page.missing_vgroups.is_empty() && after.is_empty();
+    Ok(html! {
+        (tables(&search, &page))
+        @match set {
+            // Normal tables are found by asking every vgroup, so they follow in a request of their own.
+            TableSet::Catalog if after.is_empty() => {
+                @let has_names = if is_empty { "" } else { "true" };
+                li.muted data-load=(link(database, "normal", &[("continued", has_names)])) { "Loading…" }
+            }
+            TableSet::Normal if is_empty && operator.params.get("continued").is_none() => {
+                li.muted { "No tables. Run CREATE STABLE or CREATE TABLE." }
+            }
+            TableSet::ChildrenOf(_) if is_empty => {
+                li.muted { "No child tables. INSERT INTO .. USING creates one." }
+            }
+            _ => {}
+        }
+    })
+}
+
+fn databases(operator: &Operator) -> Markup {
+    let names = database_names(operator);
+    html! {
+        @if names.iter().all(|name| is_system(name)) {
+            li.muted { "No databases. Run CREATE DATABASE, or ask root for READ on one." }
+        }
+        @for name in &names {
+            li.system[is_system(name)] {
+                div.node { (toggle(name, &link(name, "catalog", &[]))) (name_button(&[name])) }
+            }
+        }
+    }
+}
+
+/// The tables of all databases whose names contain `text`.
+async fn matches(operator: &Operator, text: &str) -> Result<Markup> {
+    let mut found = Vec::new();
+    for database in &database_names(operator) {
+        if found.len() == SEARCH_DATABASES_MAX {
+            found.push(html! { li.muted { "Further databases were not searched. Type more of the name." } });
+            break;
+        }
+        let search =
+            TableSearch { database, set: TableSet::All, contains: text, after: "", limit: PAGE_NAMES };
+        let page = operator.engine.search_tables(&operator.session, search).await?;
+        if !page.tables.is_empty() || !page.missing_vgroups.is_empty() {
+            found.push(
+                html! { li { div.node { (name_button(&[database])) } ul { (tables(&search, &page)) } } },
+            );
+        }
+    }
+    Ok(html! {
+        @for database in &found { (database) }
+        @if found.is_empty() { li.muted { "No table's name contains this text. Try a shorter one." } }
+    })
+}
+
+fn tables(search: &TableSearch<'_>, page: &TablePage) -> Markup {
+    let (list, parent) = match search.set {
+        TableSet::Catalog => ("catalog", ""),
+        TableSet::Normal => ("normal", ""),
+        TableSet::ChildrenOf(parent) => ("children", parent),
+        TableSet::All => ("all", ""),
+    };
+    let last = page.tables.keys().next_back().map_or("", String::as_str);
+    let next =
+        link(search.database, list, &[("table", parent), ("search", search.contains), ("after", last)]);
+    let missing = Vec::from_iter(page.missing_vgroups.iter().map(ToString::to_string)).join(", ");
+    html! {
+        @for (name, table_type) in &page.tables { (table(search.database, name, *table_type)) }
+        @if !missing.is_empty() {
+            li { (ui::notice(Tone::Warning, format!("Tables may be missing. No answer from vgroup {missing}."))) }
+        }
+        @if page.remaining > 0 {
+            li { button.more type="button" data-more=(next) { "Show more (" (format::count(page.remaining)) " left)" } }
+        }
+    }
+}
+
+fn table(database: &str, name: &str, table_type: TableType) -> Markup {
+    let (list, kind, items) = match table_type {
+        TableType::Stable => ("stable", "super table", "tbname, *"),
+        TableType::View => ("columns", "view", "*"),
+        TableType::Child | TableType::Normal => ("columns", "", "*"),
+    };
+    let sample = |dialect| {
+        format!("SELECT {items} FROM {} LIMIT {SAMPLE_ROWS};", qualified(&[database, name], dialect))
+    };
+    html! {
+        li { div.node {
+            (toggle(name, &link(database, list, &[("table", name)])))
+            (name_button(&[database, name]))
+            span.kind { (kind) }
+            button.sample type="button" aria-label={ "Query " (name) }
+                data-tdengine=(sample(SqlDialect::Tdengine)) data-standard=(sample(SqlDialect::Standard)) { "Query" }
+        } }
+    }
+}
+
+async fn columns(operator: &Operator, database: &str, table: &str, is_stable: bool) -> Result<Markup> {
+    let described = operator.rows(Statement::Describe(ObjectName::new(Some(database), table))).await?;
+    Ok(html! {
+        @for column in &described.rows {
+            li { div.node.column {
+                (name_button(&[column.text("field")]))
+                @if column.text("note") == "TAG" { (ui::badge(Tone::Neutral, "tag")) }
+                span.kind { (type_name(column)) }
+            } }
+        }
+        @if is_stable {
+            li { div.node {
+                button.toggle.group type="button" aria-expanded="false"
+                    data-branch=(link(database, "children", &[("table", table)])) { "Child tables" }
+            } }
+        }
+    })
+}
+
+/// The type in a row of DESCRIBE.
+fn type_name(column: &Row) -> String {
+    match (column.text("type"), column.count("length")) {
+        (name @ ("VARCHAR" | "NCHAR" | "VARBINARY" | "GEOMETRY"), Some(length)) => {
+            format!("{name}({length})")
+        }
+        (name, _) => name.to_owned(),
+    }
+}
+
+fn link(database: &str, list: &str, more: &[(&str, &str)]) -> String {
+    ui::href(PATH, &[&[("database", database), ("list", list)], more].concat())
+}
+
+fn toggle(name: &str, branch: &str) -> Markup {
+    html! { button.toggle type="button" aria-expanded="false" aria-label={ "Expand " (name) } data-branch=(branch) {} }
+}
+
+/// Shows the last of `parts`, and inserts all of them into the editor.
+fn name_button(parts: &[&str]) -> Markup {
+    let name = parts.last().copied().unwrap_or_default();
+    html! {
+        button.name type="button" title={ "Insert " (name) } data-tdengine=(qualified(parts, SqlDialect::Tdengine))
+            data-standard=(qualified(parts, SqlDialect::Standard)) { (name) }
+    }
+}

@@ -1,0 +1,213 @@
+//! Lists, acknowledges and clears alarms.
+
+use axum::response::Response;
+use futures::future::join_all;
+use maud::{Markup, html};
+use model::rules::{Alarm, Severity};
+use model::{Code, Error, Result, Zone};
+use query::ast::{RuleStatement, Statement};
+use serde_json::Value;
+use services::{AlarmCount, AlarmFilter, ListedAlarm};
+
+use super::catalog::{change, in_time};
+use super::layout::{Tab, query_href};
+use crate::ui::{self, Action, Pager, Tone, format};
+use crate::web::{Form, Operator, Reply, navigate};
+
+pub(super) const ACKNOWLEDGE: &str = "/console/alarms/acknowledge";
+pub(super) const ACKNOWLEDGE_PAGE: &str = "/console/alarms/acknowledge-page";
+pub(super) const CLEAR: &str = "/console/alarms/clear";
+
+/// The alarms that one request can acknowledge, which is a page of the list.
+const ACKNOWLEDGED_MAX: usize = 50;
+const ACTIVE: &[&str] = &["ACTIVE_UNACK", "ACTIVE_ACK"];
+/// The value, label and statuses of each choice of the filter. The first is the default.
+const STATUS_CHOICES: [(&str, &str, &[&str]); 5] = [
+    ("active", "Active", ACTIVE),
+    ("unacknowledged", "Active, not acknowledged", &["ACTIVE_UNACK"]),
+    ("acknowledged", "Active, acknowledged", &["ACTIVE_ACK"]),
+    ("cleared", "Cleared", &["CLEARED_UNACK", "CLEARED_ACK"]),
+    ("all", "All", &Alarm::STATUSES),
+];
+
+pub(super) async fn page(operator: Operator) -> Response {
+    let counts = in_time(operator.services.rules.count_alarms(&operator.session)).await;
+    let list = match &counts {
+        Ok(counts) => list(&operator, counts).await,
+        Err(error) => Err(error.clone()),
+    };
+    let content = html! {
+        div #alarm-counts .stats data-live {
+            @if let Ok(counts) = &counts { @for severity in Severity::ALL { (active_count(counts, severity)) } }
+        }
+        section.card {
+            div.heading { h2 { "Alarms" } (filter_form(&operator)) }
+            div #alarms data-live { (list.unwrap_or_else(|error| ui::error(&error))) }
+        }
+    };
+    Tab::Alarms.page(&operator, content)
+}
+
+fn total(counts: &[AlarmCount], filter: AlarmFilter<'_>) -> u64 {
+    counts.iter().filter(|count| filter.selects(count)).map(|count| count.count).sum()
+}
+
+fn active_count(counts: &[AlarmCount], severity: Severity) -> Markup {
+    let count = |statuses| format::count(total(counts, AlarmFilter { statuses, severity: Some(severity) }));
+    let link = ui::href(Tab::Alarms.path(), &[("severity", severity.name())]);
+    let detail = format!("active, {} not acknowledged", count(&["ACTIVE_UNACK"]));
+    ui::stat(label(severity).1, html! { a href=(link) { (count(ACTIVE)) } }, detail)
+}
+
+const fn label(severity: Severity) -> (Tone, &'static str) {
+    match severity {
+        Severity::Critical => (Tone::Bad, "Critical"),
+        Severity::Major => (Tone::Bad, "Major"),
+        Severity::Minor => (Tone::Warning, "Minor"),
+        Severity::Warning => (Tone::Warning, "Warning"),
+        Severity::Indeterminate => (Tone::Neutral, "Indeterminate"),
+    }
+}
+
+fn filter_form(operator: &Operator) -> Markup {
+    let (status, severity) =
+        (operator.params.get("status"), operator.params.get("severity").and_then(Severity::named));
+    html! {
+        form.actions method="get" {
+            select name="status" aria-label="Status" {
+                @for (value, text, _) in STATUS_CHOICES {
+                    option value=(value) selected[status == Some(value)] { (text) }
+                }
+            }
+            select name="severity" aria-label="Severity" {
+                option value="" { "Any severity" }
+                @for choice in Severity::ALL {
+                    option value=(choice.name()) selected[severity == Some(choice)] { (label(choice).1) }
+                }
+            }
+            button { "Filter" }
+        }
+    }
+}
+
+async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
+    let statuses =
+        operator.params.parse("status", "active, unacknowledged, acknowledged, cleared or all", |text| {
+            STATUS_CHOICES.into_iter().find(|choice| choice.0 == text).map(|choice| choice.2)
+        })?;
+    let expected = "CRITICAL, MAJOR, MINOR, WARNING or INDETERMINATE";
+    let severity = operator.params.parse("severity", expected, Severity::named)?;
+    let filter = AlarmFilter { statuses: statuses.unwrap_or(ACTIVE), severity };
+    let pager =
+        Pager::new(&operator.params, "page", usize::try_from(total(counts, filter)).unwrap_or(usize::MAX));
+    let alarms =
+        in_time(operator.services.rules.list_alarms(&operator.session, filter, pager.range())).await?;
+    if counts.is_empty() {
+        let next_step = html! {
+            "The alarm nodes of a " a href=(Tab::Chains.path()) { "rule chain" } " raise them. "
+            "You see those of the databases on which you have READ."
+        };
+        return Ok(ui::empty("No alarms", next_step));
+    }
+    if alarms.is_empty() {
+        let all = ui::href(Tab::Alarms.path(), &[("status", "all")]);
+        return Ok(ui::empty("No alarm matches the filter", html! { a href=(all) { "Show all alarms" } }));
+    }
+    let rows = html! { @for alarm in &alarms { (row(alarm, operator.zone)) } };
+    let headings = ["Severity", "Type", "Originator", "Status", "Started", "Updated", "#Actions"];
+    Ok(html! { (ui::table("Alarms", &headings, rows)) (pager.links()) (page_actions(&alarms)) })
+}
+
+fn page_actions(alarms: &[ListedAlarm]) -> Markup {
+    let open = alarms.iter().filter(|listed| listed.may_change && listed.alarm.ack_ms.is_none());
+    let ids = Vec::from_iter(open.take(ACKNOWLEDGED_MAX).map(|listed| listed.alarm.id.to_string()));
+    let fields = Vec::from_iter(ids.iter().map(|id| ("id", id.as_str())));
+    let question = format!("Acknowledge {} alarms of this page? This cannot be undone.", ids.len());
+    let acknowledge = Action {
+        label: "Acknowledge this page",
+        path: ACKNOWLEDGE_PAGE,
+        fields: &fields,
+        confirm: Some(&question),
+    };
+    html! {
+        div.actions.rules-footer data-key="page-actions" {
+            @if ids.len() > 1 { (acknowledge) }
+            a href=(query_href("SHOW ALARMS ACTIVE LIKE '%'")) { "Search by type or download with SQL" }
+        }
+    }
+}
+
+fn row(ListedAlarm { alarm, may_change }: &ListedAlarm, zone: Zone) -> Markup {
+    let ((tone, severity), id, originator) = (label(alarm.severity), alarm.id.to_string(), &alarm.originator);
+    let question =
+        format!("Clear the alarm {} of {}? It cannot become active again.", alarm.kind, originator.name);
+    let fields = [("id", id.as_str())];
+    let acknowledge = Action { label: "Acknowledge", path: ACKNOWLEDGE, fields: &fields, confirm: None };
+    let clear = Action { label: "Clear", path: CLEAR, fields: &fields, confirm: Some(&question) };
+    let is_active = alarm.clear_ms.is_none();
+    html! {
+        tr data-key=(id) {
+            td { (ui::badge(if is_active { tone } else { Tone::Neutral }, severity)) }
+            td.rules-text { details { summary { (alarm.kind) } (details(alarm, zone)) } }
+            td {
+                @if !originator.database.is_empty() { span.muted { (originator.database) "." } }
+                (originator.name)
+            }
+            td.nowrap {
+                @if is_active { "Active" } @else { "Cleared" }
+                @if alarm.ack_ms.is_some() { span.muted { ", acknowledged" } }
+            }
+            td.nowrap { (format::time(alarm.start_ms, zone)) }
+            td.nowrap { (format::time(alarm.end_ms, zone)) }
+            td.number {
+                @if *may_change {
+                    span data-key="acknowledge" { @if alarm.ack_ms.is_none() { (acknowledge) } } " "
+                    span data-key="clear" { @if is_active { (clear) } }
+                } @else {
+                    span.muted { "Needs WRITE" }
+                }
+            }
+        }
+    }
+}
+
+fn details(alarm: &Alarm, zone: Zone) -> Markup {
+    let json = serde_json::from_str::<Value>(&alarm.details);
+    html! {
+        dl.rules-facts {
+            dt { "Id" } dd.mono { (alarm.id.to_string()) }
+            @if !alarm.originator.stable.is_empty() { dt { "Super table" } dd { (alarm.originator.stable) } }
+            @if let Some(ms) = alarm.ack_ms { dt { "Acknowledged" } dd { (format::time(ms, zone)) } }
+            @if let Some(ms) = alarm.clear_ms { dt { "Cleared" } dd { (format::time(ms, zone)) } }
+        }
+        pre { (json.map_or_else(|_| alarm.details.clone(), |json| format!("{json:#}"))) }
+    }
+}
+
+pub(super) async fn acknowledge(operator: Operator, form: Form) -> Reply {
+    let statement = Statement::Rules(RuleStatement::AckAlarm(form.required("id")?.parse()?));
+    Ok(navigate(None, &change(&operator, statement, "The alarm is acknowledged.").await?))
+}
+
+pub(super) async fn acknowledge_page(operator: Operator, form: Form) -> Reply {
+    let mut statements = Vec::new();
+    for (_, id) in form.pairs().filter(|(name, _)| *name == "id").take(ACKNOWLEDGED_MAX + 1) {
+        statements.push(Statement::Rules(RuleStatement::AckAlarm(id.parse()?)));
+    }
+    let count = statements.len();
+    if !(1..=ACKNOWLEDGED_MAX).contains(&count) {
+        let text = format!("a request acknowledges 1 to {ACKNOWLEDGED_MAX} alarms");
+        return Err(Error::with(Code::InvalidParameters, text).into());
+    }
+    let outcomes = join_all(statements.into_iter().map(|statement| change(&operator, statement, ""))).await;
+    let done = outcomes.iter().flatten().count();
+    match outcomes.into_iter().find_map(Result::err) {
+        Some(error) => Err(error.about(format!("({done} of {count} alarms are acknowledged)")).into()),
+        None => Ok(navigate(None, &format!("Acknowledged {count} alarms."))),
+    }
+}
+
+pub(super) async fn clear(operator: Operator, form: Form) -> Reply {
+    let statement = Statement::Rules(RuleStatement::ClearAlarm(form.required("id")?.parse()?));
+    Ok(navigate(None, &change(&operator, statement, "The alarm is cleared.").await?))
+}

@@ -1,0 +1,128 @@
+//! The tabs, links and small parts that these pages share.
+
+use axum::response::Response;
+use maud::{Markup, html};
+
+use crate::ui::{self, Section, Tone, format};
+use crate::web::Operator;
+
+pub(super) const CHAIN: &str = "/console/chain";
+pub(super) const QUEUE: &str = "/console/queue";
+/// Stands for a number that is not known.
+pub(super) const UNKNOWN: &str = "–";
+/// The characters of a long text that a table shows before it is expanded.
+const SUMMARY_CHARS: usize = 90;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tab {
+    Chains,
+    Queues,
+    Alarms,
+    Streams,
+}
+
+impl Tab {
+    pub const fn path(self) -> &'static str {
+        match self {
+            Self::Chains => Section::Rules.path(),
+            Self::Queues => "/console/queues",
+            Self::Alarms => "/console/alarms",
+            Self::Streams => "/console/streams",
+        }
+    }
+
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Chains => "Chains",
+            Self::Queues => "Queues",
+            Self::Alarms => "Alarms",
+            Self::Streams => "Streams",
+        }
+    }
+
+    /// The page of this tab.
+    pub fn page(self, operator: &Operator, content: Markup) -> Response {
+        let content = html! {
+            h1 { "Rules and streams" }
+            nav.tabs aria-label="Rules and streams" {
+                @for tab in [Self::Chains, Self::Queues, Self::Alarms, Self::Streams] {
+                    a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
+                }
+            }
+            (content)
+        };
+        operator.page(Section::Rules, self.label(), Ok(content))
+    }
+
+    /// Leads from the page of one entry back to this tab.
+    pub fn breadcrumb(self, name: &str) -> Markup {
+        html! { nav.breadcrumb aria-label="Breadcrumb" { a href=(self.path()) { (self.label()) } " / " (name) } }
+    }
+}
+
+pub(super) fn chain_href(name: &str) -> String {
+    ui::href(CHAIN, &[("name", name)])
+}
+
+pub(super) fn queue_href(name: &str) -> String {
+    ui::href(QUEUE, &[("name", name)])
+}
+
+pub(super) fn topic_href(name: &str) -> String {
+    ui::href("/console/topic", &[("name", name)])
+}
+
+pub(super) fn query_href(sql: &str) -> String {
+    ui::href(Section::Query.path(), &[("sql", sql)])
+}
+
+/// A link for each name, separated by commas.
+pub(super) fn links<'a>(names: impl IntoIterator<Item = &'a str>, href: fn(&str) -> String) -> Markup {
+    html! {
+        @for (index, name) in names.into_iter().enumerate() {
+            @if index > 0 { ", " }
+            a href=(href(name)) { (name) }
+        }
+    }
+}
+
+pub(super) fn number(count: Option<u64>) -> String {
+    count.map_or_else(|| UNKNOWN.to_owned(), format::count)
+}
+
+/// A text that is expanded on demand if it is long.
+pub(super) fn expandable(text: &str) -> Markup {
+    html! {
+        @match text.char_indices().nth(SUMMARY_CHARS).and_then(|(end, _)| text.get(..end)) {
+            Some(start) => { details { summary { (start) "…" } pre { (text) } } }
+            None => { (text) }
+        }
+    }
+}
+
+/// The form for [`matches_filter`].
+pub(super) fn name_filter(operator: &Operator) -> Markup {
+    html! {
+        form.actions method="get" role="search" {
+            input type="search" name="filter" value=[operator.params.get("filter")]
+                aria-label="Filter by name" placeholder="Filter by name";
+            button { "Filter" }
+        }
+    }
+}
+
+pub(super) fn matches_filter(operator: &Operator, name: &str) -> bool {
+    operator.params.get("filter").is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
+}
+
+pub(super) fn no_match() -> Markup {
+    ui::empty("No name matches", "Change or empty the filter.")
+}
+
+/// Says how the user gets the privilege that chains and queues need.
+pub(super) fn needs_privilege(operator: &Operator, purpose: &str) -> Markup {
+    let text = html! {
+        "To " (purpose) ", ask root to run " code { "GRANT CREATE INTEGRATION TO " (operator.session.user) } "."
+    };
+    ui::notice(Tone::Neutral, text)
+}

@@ -1,0 +1,45 @@
+//! The pages of rule chains, queues, alarms and streams.
+
+mod alarms;
+mod catalog;
+mod chain;
+mod chains;
+mod document;
+mod editor;
+mod import;
+mod input;
+mod layout;
+mod queue;
+mod queues;
+mod skip;
+mod streams;
+
+use axum::Router;
+use axum::routing::{get, post};
+use gateway_http::Gateway;
+
+use self::layout::Tab;
+
+pub(super) fn routes() -> Router<Gateway> {
+    Router::new()
+        .route(Tab::Chains.path(), get(chains::page))
+        .route(import::PATH, post(import::import))
+        .route(layout::CHAIN, get(chain::page))
+        .route(chain::EXPORT, get(chain::export))
+        .route(chain::DELETE, post(chain::delete))
+        .route(editor::PATH, post(editor::save))
+        .route(input::SET_ROOT, post(input::set_root))
+        .route(input::BIND, post(input::bind))
+        .route(input::UNBIND, post(input::unbind))
+        .route(Tab::Queues.path(), get(queues::page))
+        .route(layout::QUEUE, get(queue::page))
+        .route(skip::PATH, post(skip::skip))
+        .route(Tab::Alarms.path(), get(alarms::page))
+        .route(alarms::ACKNOWLEDGE, post(alarms::acknowledge))
+        .route(alarms::ACKNOWLEDGE_PAGE, post(alarms::acknowledge_page))
+        .route(alarms::CLEAR, post(alarms::clear))
+        .route(Tab::Streams.path(), get(streams::page))
+        .route(streams::PAUSE, post(streams::pause))
+        .route(streams::RESUME, post(streams::resume))
+        .route(streams::DROP, post(streams::drop))
+}

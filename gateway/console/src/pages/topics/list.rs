@@ -1,0 +1,108 @@
+//! The lists of topics and of consumer groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::response::Response;
+use engine::TopicStatus;
+use maud::{Markup, html};
+
+use super::lag::Lag;
+use super::state::{self, Judged};
+use super::{definition, group_table, links};
+use crate::history::History;
+use crate::ui::{self, Pager, Section, Tone, empty, notice, table};
+use crate::web::Operator;
+
+const DEFINITION_CHARS_MAX: usize = 160;
+
+pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<History>>) -> Response {
+    let groups = state::list(&operator, None, &history).await;
+    let topics = operator.engine.topics(&operator.session);
+    let filter = operator.params.get("filter").unwrap_or_default();
+    let wanted = filter.trim().to_lowercase();
+    let matches = |name: &str| name.to_lowercase().contains(&wanted);
+    let shown_topics = topics.iter().filter(|of| matches(&of.info.name) || matches(&of.info.database_name));
+    let shown_topics = Vec::from_iter(shown_topics);
+    let topic_names = BTreeSet::from_iter(shown_topics.iter().map(|topic| &topic.info.name));
+    let is_shown = |of: &&Judged| matches(&of.group.name) || topic_names.contains(&of.group.topic);
+    let shown_groups = Vec::from_iter(groups.iter().flatten().filter(is_shown));
+    let content = html! {
+        div.heading {
+            h1 { "Topics" }
+            div.actions {
+                form.actions method="get" role="search" {
+                    input type="search" name="filter" value=(filter) aria-label="Filter by name"
+                        placeholder="Topic, database or group";
+                    button { "Filter" }
+                }
+                a.button.primary href=(links::CREATE) { "Create topic" }
+            }
+        }
+        section.card #topics data-live {
+            @if topics.is_empty() {
+                (empty("No topics", html! {
+                    "A topic delivers a database's writes to consumers. "
+                    a href=(links::CREATE) { "Create one" }
+                    ", or ask a topic's owner to grant you SUBSCRIBE."
+                }))
+            } @else if shown_topics.is_empty() {
+                (no_match("No topic matches the filter"))
+            } @else {
+                (topic_table(&operator, &shown_topics, groups.as_deref().ok()))
+            }
+        }
+        section.card #groups data-live {
+            h2 { "Consumer groups" }
+            @match &groups {
+                Err(error) => {
+                    (notice(Tone::Warning, "Consumer groups are unknown while the mnode does not answer."))
+                    (ui::error(error))
+                }
+                Ok(all) if all.is_empty() => {
+                    (empty("No consumer groups", html! {
+                        "A group appears when its first consumer subscribes:"
+                        pre { "tidemark subscribe TOPIC --group NAME" }
+                    }))
+                }
+                Ok(_) if shown_groups.is_empty() => { (no_match("No group matches the filter")) }
+                Ok(_) => { (group_table::render(shown_groups, true, &history, &operator.params)) }
+            }
+        }
+    };
+    operator.page(Section::Topics, "Topics", Ok(content))
+}
+
+fn no_match(title: &str) -> Markup {
+    empty(title, html! { a href=(Section::Topics.path()) { "Clear the filter" } })
+}
+
+/// `groups` is `None` if they are unknown.
+fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Judged]>) -> Markup {
+    let mut lags = BTreeMap::<&str, Vec<Lag>>::new();
+    for Judged { group, lag, .. } in groups.unwrap_or_default() {
+        lags.entry(&group.topic).or_default().push(*lag);
+    }
+    let mut topics = Vec::from_iter(topics.iter().map(|topic| {
+        let lags = lags.remove(topic.info.name.as_str()).unwrap_or_default();
+        (&topic.info, lags.len(), lags.into_iter().min_by_key(|lag| lag.rank()))
+    }));
+    // The names of internal topics start with an underscore.
+    topics.sort_by_key(|(topic, _, worst)| (worst.unwrap_or_default().rank(), topic.name.starts_with('_')));
+    let pager = Pager::new(&operator.params, "page", topics.len());
+    let rows = html! {
+        @for (topic, count, worst) in pager.select(&topics) {
+            tr data-key=(topic.name) {
+                td { a href=(links::topic(&topic.name)) { (topic.name) } }
+                td { (topic.database_name) }
+                td.nowrap { (definition::kind(&topic.kind, topic.meta)) }
+                td.definition { code { (definition::source(&topic.sql, DEFINITION_CHARS_MAX)) } }
+                td.number { @if groups.is_some() { (count) } @else { "unknown" } }
+                td.number { @if let Some(worst) = worst { (worst) } @else { span.muted { "–" } } }
+            }
+        }
+    };
+    let headings = ["Topic", "Database", "Kind", "Definition", "#Groups", "#Worst lag"];
+    html! { (table("Topics", &headings, rows)) (pager.links()) }
+}

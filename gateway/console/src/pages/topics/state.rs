@@ -1,0 +1,81 @@
+//! A group's state: the Overview's verdict, and what else is wrong with it.
+
+use std::collections::BTreeMap;
+
+use engine::{ConsumerState, GroupBacklog, GroupStatus, TopicStatus};
+use maud::{Markup, Render, html};
+use model::Result;
+
+use super::lag::{Lag, counted};
+use crate::health::{Group, Verdict};
+use crate::history::History;
+use crate::ui::{Tone, badge};
+use crate::web::Operator;
+
+/// A group and how it is doing. It renders as badges.
+pub(super) struct Judged {
+    pub group: GroupStatus,
+    pub lag: Lag,
+    /// The age of the oldest unread record, if there is one and it was looked up.
+    pub oldest_ms: Option<u64>,
+    pub verdict: Verdict,
+}
+
+/// The groups of `topic`, or of all topics that the user may see.
+pub(super) async fn list(operator: &Operator, topic: Option<&str>, history: &History) -> Result<Vec<Judged>> {
+    let Operator { engine, session, .. } = operator;
+    // Only the backlogs have ages, and they limit the reads of the WAL that these take.
+    let (groups, backlogs) =
+        tokio::join!(engine.consumer_groups(session, topic), engine.group_backlogs(Some(session)));
+    let (groups, backlogs) = (groups?, backlogs?);
+    let ages = BTreeMap::from_iter(backlogs.iter().map(|of| ((&*of.topic, &*of.group), of.oldest_ms)));
+    let judge = |group: GroupStatus| {
+        let topic = engine.topic(session, &group.topic).ok()?;
+        let oldest_ms = ages.get(&(&*group.topic, &*group.name)).copied().flatten();
+        Some(Judged::new(&topic, group, oldest_ms, history))
+    };
+    Ok(groups.into_iter().filter_map(judge).collect())
+}
+
+impl Judged {
+    /// `oldest_ms` is used if the group's vgroups have no ages.
+    pub fn new(topic: &TopicStatus, group: GroupStatus, oldest_ms: Option<u64>, history: &History) -> Self {
+        let lag = Lag::of(&group.vgroups);
+        let versions = lag.versions.unwrap_or(0);
+        let ages = group.vgroups.iter().filter_map(|part| part.progress.as_ref().ok()?.oldest_ms);
+        let oldest_ms = ages.max().or(oldest_ms).filter(|_| versions > 0);
+        let retention_s = u64::try_from(topic.database.options.wal.retention_period_s).ok();
+        let backlog = GroupBacklog {
+            topic: group.topic.clone(),
+            topic_id: topic.info.id,
+            group: group.name.clone(),
+            is_managed: group.manager.is_some(),
+            owners: group.members.iter().map(|member| member.id).collect(),
+            versions,
+            vgroups_unknown: lag.offline,
+            has_position: lag.versions.is_some(),
+            skipped: lag.lost,
+            oldest_ms,
+            retention_ms: retention_s.map(|s| s.saturating_mul(1_000)),
+        };
+        Self { verdict: Verdict::of(&Group::with_trend(backlog, history)), group, lag, oldest_ms }
+    }
+
+    /// Sorts the worst first, and internal groups last among equals.
+    pub fn rank(&self) -> impl Ord + use<> {
+        let tone = if self.lag.offline > 0 { Tone::Bad } else { self.verdict.tone().min(Tone::Neutral) };
+        (tone, self.lag.rank(), self.group.manager.is_some())
+    }
+}
+
+impl Render for Judged {
+    fn render(&self) -> Markup {
+        let Self { group, lag, verdict, .. } = self;
+        let is_rebalancing = group.members.iter().any(|member| member.state == ConsumerState::Rebalancing);
+        html! {
+            (verdict)
+            @if is_rebalancing { " " (badge(Tone::Warning, "Rebalancing")) }
+            @if lag.offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", counted(lag.offline, "vgroup")))) }
+        }
+    }
+}

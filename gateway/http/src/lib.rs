@@ -1,0 +1,37 @@
+//! What the routes of the HTTP port share: connections, limits, credentials and the origin check.
+//!
+//! This crate has no routes. The protocols in `gateway` and the pages in `console` both build on it, so neither of them
+//! depends on the other.
+//!
+//! Each module imports only those after it:
+//!
+//! 1. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
+//! 2. `socket`, `auth`, `params`, `response`, `batch`: the parts of a connection, a request and a result.
+//! 3. `state`: the settings and services that handlers get.
+
+mod auth;
+mod batch;
+mod body;
+mod origin;
+mod params;
+mod response;
+mod server;
+mod socket;
+mod state;
+
+pub use auth::{Authorization, AuthorizationError};
+pub use batch::plain_arrays;
+pub use body::read_body;
+pub use origin::check_origins;
+pub use params::{Params, parse_zone};
+pub use response::{describe, json, refusal, status_of};
+pub use server::{Peer, serve};
+pub use state::{Gateway, Mount, Settings};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -1,0 +1,53 @@
+//! JSON responses, and the HTTP form of errors.
+
+use axum::body::Body;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use model::{Code, Error, ErrorKind};
+
+/// A response whose body is JSON text.
+pub fn json(status: StatusCode, body: impl Into<Body>) -> Response {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json; charset=utf-8"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    if status == StatusCode::SERVICE_UNAVAILABLE {
+        headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    response
+}
+
+/// An error response for requests that reach no protocol.
+pub fn refusal(status: StatusCode, error: &Error) -> Response {
+    json(status, serde_json::json!({ "code": error.code().number(), "desc": describe(error) }).to_string())
+}
+
+/// The message, place and hint of an error, for protocols that carry its code in a separate field.
+pub fn describe(error: &Error) -> String {
+    let text = error.to_string();
+    text.split_once(": ").map_or(&*text, |(_code, rest)| rest).to_owned()
+}
+
+/// The status for an error. Agents drop a batch after a 4xx status and resend it after a 5xx, so every error that may
+/// pass is a 5xx.
+pub fn status_of(error: &Error) -> StatusCode {
+    match error.code() {
+        Code::AuthFailure | Code::UserDisabled => StatusCode::UNAUTHORIZED,
+        Code::RequestTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+        Code::RequestTimeout => StatusCode::REQUEST_TIMEOUT,
+        code if code.may_retry() => StatusCode::SERVICE_UNAVAILABLE,
+        code => match code.kind() {
+            ErrorKind::Denied => StatusCode::FORBIDDEN,
+            ErrorKind::NotFound => StatusCode::NOT_FOUND,
+            ErrorKind::Busy | ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            ErrorKind::Damaged | ErrorKind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            ErrorKind::Invalid
+            | ErrorKind::Exists
+            | ErrorKind::Limit
+            | ErrorKind::State
+            | ErrorKind::Unsupported => StatusCode::BAD_REQUEST,
+        },
+    }
+}
