@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use axum::response::Response;
 use maud::{Markup, html};
-use model::{Code, Error, Result};
+use model::rules::QueueSettings;
+use model::{Code, Error, Result, quote_name};
 use query::ast::ShowRules;
 use serde_json::Value;
 
@@ -74,11 +75,11 @@ async fn content(operator: &Operator) -> Result<Markup> {
             }
             div #queue-details data-live {
                 section.card {
-                    (heading("Newest errors", &format!("SHOW QUEUE `{}` EVENTS", queue.name)))
+                    (heading("Newest errors", &events_sql(&queue.name)))
                     (or_error(errors.map(|rows| error_table(&rows))))
                 }
                 section.card {
-                    (heading("Newest dead letters", &format!("SHOW DEAD LETTERS FROM QUEUE `{}`", queue.name)))
+                    (heading("Newest dead letters", &dead_letters_sql(&queue.name)))
                     (or_error(dead_letters.map(|rows| dead_letter_table(&rows))))
                 }
             }
@@ -90,6 +91,24 @@ async fn content(operator: &Operator) -> Result<Markup> {
 
 async fn rows_if(operator: &Operator, is_wanted: bool, what: ShowRules) -> Result<Vec<Row>> {
     Ok(if is_wanted { show(operator, what).await? } else { Rows::default() }.rows)
+}
+
+fn events_sql(queue: &str) -> String {
+    format!("SHOW QUEUE {} EVENTS", quote_name(queue))
+}
+
+fn dead_letters_sql(queue: &str) -> String {
+    format!("SHOW DEAD LETTERS FROM QUEUE {}", quote_name(queue))
+}
+
+/// An example of ALTER QUEUE. Running it as it is must not stop the queue.
+fn alter_sql(queue: &str, settings: &QueueSettings) -> String {
+    let example = if settings.is_disabled {
+        "'enabled' = true".to_owned()
+    } else {
+        format!("'packProcessingTimeout' = {}", settings.pack_timeout_ms)
+    };
+    format!("ALTER QUEUE {} SET ({example})", quote_name(queue))
 }
 
 fn heading(title: &str, sql: &str) -> Markup {
@@ -135,13 +154,7 @@ fn properties(catalog: &Catalog, status: &Status<'_>) -> Markup {
         ("Executors (partitions)", status.text("executors")),
         ("Slowest node", status.text("slowest_node")),
     ];
-    // Running the example as it is must not stop the queue.
-    let example = if settings.is_disabled {
-        "'enabled' = true".to_owned()
-    } else {
-        format!("'packProcessingTimeout' = {}", settings.pack_timeout_ms)
-    };
-    let sql = format!("ALTER QUEUE `{}` SET ({example})", status.queue.name);
+    let sql = alter_sql(&status.queue.name, settings);
     html! {
         dl.rules-facts {
             @for (name, value) in entries { @if !value.is_empty() { dt { (name) } dd { (value) } } }
@@ -234,4 +247,28 @@ fn dead_letter_table(dead_letters: &[Row]) -> Markup {
         &["Time", "Topic", "#Vgroup", "#Version", "#Attempts", "Error", "Message"],
         rows,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use query::ast::{RuleStatement, Show, Statement};
+
+    use super::*;
+
+    #[test]
+    fn suggested_statements_name_the_queue_exactly() {
+        for queue in ["Main", "a`b", "a` EVENTS; --"] {
+            let alter = alter_sql(queue, &QueueSettings::default());
+            for sql in [events_sql(queue), dead_letters_sql(queue), alter] {
+                let name = match query::parser::parse(&sql).unwrap() {
+                    Statement::Show(Show::Rules(
+                        ShowRules::Events { queue, .. } | ShowRules::DeadLetters { queue, .. },
+                    )) => queue,
+                    Statement::Rules(RuleStatement::AlterQueue { name, .. }) => name,
+                    _ => panic!("{sql}"),
+                };
+                assert_eq!(name, queue, "{sql}");
+            }
+        }
+    }
 }
