@@ -1,6 +1,6 @@
-//! Writes and consumes with the SDK of release 0.1 while a cluster splits a vgroup, moves another and loses a node.
+//! Writes and consumes with a released SDK while a cluster splits a vgroup, moves another and loses a node.
 //!
-//! `./run` builds this file inside that release's SDK crate.
+//! `./run` builds this file inside each release's SDK crate.
 #![allow(clippy::print_stdout, reason = "reports its result")]
 
 use std::collections::BTreeMap;

@@ -4,3 +4,4 @@ mod damaged_metadata;
 mod data_directory;
 mod fixture;
 mod sdk_0_1;
+mod sdk_b5403cca;
