@@ -6,25 +6,25 @@
 
 use std::time::Duration;
 
-use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig, Result};
+use client::{AutoOffsetReset, Connection, ConnectionSettings, ConsumerSettings, Result};
 use futures::StreamExt as _;
 
 #[tokio::main]
 #[allow(dead_code, reason = "the tests call `run`")]
 async fn main() -> Result<()> {
-    let mut options = ConnectOptions::default();
+    let mut settings = ConnectionSettings::default();
     if let Ok(host) = std::env::var("TIDEMARK_HOST") {
-        options.host = host;
+        settings.host = host;
     }
-    run(options).await
+    run(settings).await
 }
 
 /// The example.
 ///
 /// # Errors
 /// What the server says.
-pub async fn run(options: ConnectOptions) -> Result<()> {
-    let connection = Connection::connect(options).await?;
+pub async fn run(settings: ConnectionSettings) -> Result<()> {
+    let connection = Connection::open(settings).await?;
     connection.sql("DROP TOPIC IF EXISTS consumer_example").await?;
     connection.sql("DROP DATABASE IF EXISTS consumer_example").await?;
     connection.sql("CREATE DATABASE consumer_example VGROUPS 2").await?;
@@ -41,10 +41,10 @@ pub async fn run(options: ConnectOptions) -> Result<()> {
             .await?;
     }
 
-    let mut config = ConsumerConfig::new("readers");
-    config.auto_offset_reset = AutoOffsetReset::Earliest;
-    config.enable_auto_commit = false;
-    let consumer = connection.consumer(config)?;
+    let mut settings = ConsumerSettings::new("readers");
+    settings.auto_offset_reset = AutoOffsetReset::Earliest;
+    settings.enable_auto_commit = false;
+    let consumer = connection.consumer_with(settings)?;
     consumer.subscribe(["consumer_example"]).await?;
 
     // Poll, work, commit: what was not committed is delivered again after a crash.

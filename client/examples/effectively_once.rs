@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use client::{
-    AutoOffsetReset, Code, ConnectOptions, Connection, Consumer, ConsumerConfig, Error, Message, Result,
+    AutoOffsetReset, Code, Connection, ConnectionSettings, Consumer, ConsumerSettings, Error, Message, Result,
 };
 use rusqlite::{OptionalExtension as _, TransactionBehavior, params};
 
@@ -22,17 +22,16 @@ async fn main() -> Result<()> {
     let [host, topic, group, file] = &arguments[..] else {
         return Err(Error::with(Code::InvalidParameters, "HOST:PORT TOPIC GROUP FILE"));
     };
-    let connection =
-        Connection::connect(ConnectOptions { host: host.clone(), ..ConnectOptions::default() }).await?;
-    let mut config = ConsumerConfig::new(group.as_str());
+    let connection = Connection::open(ConnectionSettings::new(host)).await?;
+    let mut settings = ConsumerSettings::new(group.as_str());
     // A sink that knows of no offset begins at the beginning; what it knows, it seeks.
-    config.auto_offset_reset = AutoOffsetReset::Earliest;
-    config.enable_auto_commit = false;
+    settings.auto_offset_reset = AutoOffsetReset::Earliest;
+    settings.enable_auto_commit = false;
     // Small messages, so that there is much to interrupt.
-    config.min_poll_rows = 1;
-    config.session_timeout_ms = 6_000;
-    config.heartbeat_interval_ms = 1_000;
-    let consumer = connection.consumer(config)?;
+    settings.min_poll_rows = 1;
+    settings.session_timeout_ms = 6_000;
+    settings.heartbeat_interval_ms = 1_000;
+    let consumer = connection.consumer_with(settings)?;
     consumer.subscribe([topic.as_str()]).await?;
     copy(&consumer, topic, &mut Sink::open(file)?).await?;
     consumer.close().await

@@ -4,24 +4,24 @@
 //! [`run`] against an embedded server.
 #![allow(clippy::print_stdout, reason = "an example talks")]
 
-use client::{ConnectOptions, Connection, Result};
+use client::{Connection, ConnectionSettings, Result};
 
 #[tokio::main]
 #[allow(dead_code, reason = "the tests call `run`")]
 async fn main() -> Result<()> {
-    let mut options = ConnectOptions::default();
+    let mut settings = ConnectionSettings::default();
     if let Ok(host) = std::env::var("TIDEMARK_HOST") {
-        options.host = host;
+        settings.host = host;
     }
-    run(options).await
+    run(settings).await
 }
 
 /// The example.
 ///
 /// # Errors
 /// What the server says.
-pub async fn run(options: ConnectOptions) -> Result<()> {
-    let connection = Connection::connect(options).await?;
+pub async fn run(settings: ConnectionSettings) -> Result<()> {
+    let connection = Connection::open(settings).await?;
     connection.sql("DROP DATABASE IF EXISTS quickstart").await?;
     connection.sql("CREATE DATABASE quickstart VGROUPS 2").await?;
     connection.sql("USE quickstart").await?;

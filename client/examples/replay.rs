@@ -6,24 +6,24 @@
 
 use std::time::Duration;
 
-use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig, Result};
+use client::{AutoOffsetReset, Connection, ConnectionSettings, ConsumerSettings, Result};
 
 #[tokio::main]
 #[allow(dead_code, reason = "the tests call `run`")]
 async fn main() -> Result<()> {
-    let mut options = ConnectOptions::default();
+    let mut settings = ConnectionSettings::default();
     if let Ok(host) = std::env::var("TIDEMARK_HOST") {
-        options.host = host;
+        settings.host = host;
     }
-    run(options).await
+    run(settings).await
 }
 
 /// The example.
 ///
 /// # Errors
 /// What the server says.
-pub async fn run(options: ConnectOptions) -> Result<()> {
-    let connection = Connection::connect(options).await?;
+pub async fn run(settings: ConnectionSettings) -> Result<()> {
+    let connection = Connection::open(settings).await?;
     connection.sql("DROP TOPIC IF EXISTS replay_example").await?;
     connection.sql("DROP DATABASE IF EXISTS replay_example").await?;
     connection.sql("CREATE DATABASE replay_example VGROUPS 1").await?;
@@ -34,9 +34,9 @@ pub async fn run(options: ConnectOptions) -> Result<()> {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 
-    let mut config = ConsumerConfig::new("watchers").with("enable.replay", "true")?;
-    config.auto_offset_reset = AutoOffsetReset::Earliest;
-    let consumer = connection.consumer(config)?;
+    let mut settings = ConsumerSettings::new("watchers").with("enable.replay", "true")?;
+    settings.auto_offset_reset = AutoOffsetReset::Earliest;
+    let consumer = connection.consumer_with(settings)?;
     consumer.subscribe(["replay_example"]).await?;
     let mut arrived = Vec::new();
     while arrived.len() < 2 {

@@ -7,16 +7,16 @@
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Float32Array, Int32Array, TimestampMillisecondArray};
-use client::{ConnectOptions, Connection, Result, Value};
+use client::{Connection, ConnectionSettings, Result, Value};
 
 #[tokio::main]
 #[allow(dead_code, reason = "the tests call `run`")]
 async fn main() -> Result<()> {
-    let mut options = ConnectOptions::default();
+    let mut settings = ConnectionSettings::default();
     if let Ok(host) = std::env::var("TIDEMARK_HOST") {
-        options.host = host;
+        settings.host = host;
     }
-    run(options).await
+    run(settings).await
 }
 
 const START_MS: i64 = 1_700_000_000_000;
@@ -25,8 +25,8 @@ const START_MS: i64 = 1_700_000_000_000;
 ///
 /// # Errors
 /// What the server says.
-pub async fn run(options: ConnectOptions) -> Result<()> {
-    let connection = Connection::connect(options).await?;
+pub async fn run(settings: ConnectionSettings) -> Result<()> {
+    let connection = Connection::open(settings).await?;
     connection.sql("DROP DATABASE IF EXISTS writer_example").await?;
     connection.sql("CREATE DATABASE writer_example VGROUPS 2").await?;
     connection

@@ -1,6 +1,6 @@
 //! The SDK's examples do what they say.
 
-use client::ConnectOptions;
+use client::ConnectionSettings;
 
 use crate::support::Server;
 
@@ -17,18 +17,18 @@ mod replay;
 #[allow(dead_code)]
 mod writer;
 
-fn options(server: &Server) -> ConnectOptions {
-    ConnectOptions { host: server.address().to_owned(), ..ConnectOptions::default() }
+fn settings(server: &Server) -> ConnectionSettings {
+    ConnectionSettings::new(server.address())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_example_runs() {
     let server = Server::start();
-    quickstart::run(options(&server)).await.expect("quickstart");
+    quickstart::run(settings(&server)).await.expect("quickstart");
     let server = Server::start();
-    writer::run(options(&server)).await.expect("writer");
+    writer::run(settings(&server)).await.expect("writer");
     let server = Server::start();
-    consumer::run(options(&server)).await.expect("consumer");
+    consumer::run(settings(&server)).await.expect("consumer");
     let server = Server::start();
-    replay::run(options(&server)).await.expect("replay");
+    replay::run(settings(&server)).await.expect("replay");
 }
