@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use arrow_array::{ArrayRef, Int32Array};
 use client::{
-    AutoOffsetReset, Code, ConnectOptions, Connection, Consumer, ConsumerConfig, ConsumerState, TimeUnit,
-    Value,
+    AutoOffsetReset, Code, ConnectOptions, Connection, ConnectionSettings, Consumer, ConsumerConfig,
+    ConsumerSettings, ConsumerState, TimeUnit, Value,
 };
 use futures::stream::BoxStream;
 use futures::{SinkExt as _, StreamExt as _};
@@ -34,6 +34,7 @@ type Answers<T> = BoxStream<'static, Result<T, Status>>;
 const VGROUP: u32 = 2;
 const TOPIC: u64 = 7;
 const CLUSTER: u64 = 4711;
+const API_TOKEN: &str = "s3cret";
 
 /// What a server's disk would hold: survives a restart.
 #[derive(Default)]
@@ -86,8 +87,9 @@ impl Fake {
 impl Session for Fake {
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
         self.disk.lock().logins += 1;
-        match request.into_inner().password.as_str() {
-            "taosdata" => {
+        let request = request.into_inner();
+        match (request.user.as_str(), request.password.as_str()) {
+            ("root", "taosdata") | ("", API_TOKEN) => {
                 Ok(Response::new(v1::LoginResponse { token: self.token.clone(), ..Default::default() }))
             }
             _ => Err(refusal(Code::AuthFailure)),
@@ -439,6 +441,42 @@ async fn a_wrong_password_is_told_and_not_repeated() {
     let wrong = ConnectOptions { password: "x".into(), ..options(&run) };
     assert_eq!(Connection::connect(wrong).await.unwrap_err().code(), Code::AuthFailure);
     assert_eq!(disk.lock().logins, 1);
+}
+
+#[tokio::test]
+async fn assigning_the_user_keeps_the_token_in_use() {
+    let run = Run::start(&Arc::default(), ANY, "one").await;
+    let mut settings = ConnectionSettings::from(options(&run).with_token(API_TOKEN));
+    settings.user = "ann".into();
+    settings.password = "wrong".into();
+    let connection = Connection::open(settings).await.unwrap();
+    connection.ping().await.unwrap();
+    assert!(!format!("{connection:?}").contains(API_TOKEN));
+    Connection::connect(connection.options().clone()).await.expect("the token converts back");
+}
+
+#[tokio::test]
+async fn assigning_the_host_never_falls_back_to_plain_text() {
+    let disk = Arc::<Mutex<Disk>>::default();
+    let run = Run::start(&disk, ANY, "one").await;
+    let mut settings = ConnectionSettings::from(options(&run).with_tls());
+    settings.host = run.address.to_string();
+    assert!(Connection::open(settings.clone()).await.is_err(), "the server has no TLS");
+    assert_eq!(disk.lock().logins, 0);
+    settings.tls = false;
+    Connection::open(settings).await.unwrap();
+}
+
+#[tokio::test]
+async fn both_getters_of_a_consumer_show_snapshot_mode() {
+    let run = Run::start(&Arc::default(), ANY, "one").await;
+    let mut settings = ConsumerSettings::new("g");
+    settings.connect.host = run.address.to_string();
+    settings.snapshot = true;
+    settings.fetch_max_wait_ms = 200;
+    let consumer = Consumer::open(settings).await.unwrap();
+    assert_eq!((consumer.settings().snapshot, consumer.settings().fetch_max_wait_ms), (true, 200));
+    assert!(consumer.config().is_snapshot_enabled());
 }
 
 #[tokio::test]
