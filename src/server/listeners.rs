@@ -66,7 +66,9 @@ impl Listeners {
             grpc::serve(Arc::clone(&services), flight, peers, grpc_tls, accept::incoming(self.grpc.socket));
         let http = async move {
             if let Some(listener) = self.http {
-                gateway::serve(services, self.settings, http_tls, accept::incoming(listener.socket)).await;
+                let console = console::mount(Arc::clone(&services.engine));
+                gateway::serve(services, self.settings, console, http_tls, accept::incoming(listener.socket))
+                    .await;
             }
             Ok(())
         };

@@ -51,8 +51,7 @@ impl MqttListeners {
         let tls = tls.map(|(listener, acceptor)| (listener, Some(acceptor)));
         let listeners = Vec::from_iter(plain.map(|listener| (listener, None)).into_iter().chain(tls));
         let services = Arc::clone(services);
-        let server = (!listeners.is_empty())
-            .then(|| MqttServer::new(Arc::clone(&services), within_file_limit(settings)));
+        let server = (!listeners.is_empty()).then(|| MqttServer::new(&services, within_file_limit(settings)));
         async move {
             let Some(server) = server else { return };
             let serve = |(listener, tls): (Listener, _)| server.clone().serve(listener.socket, tls);
