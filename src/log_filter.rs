@@ -5,17 +5,28 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Crates that may be named without a level.
-const CRATES: [&str; 18] = [
+const CRATES: &[&str] = &[
     "tidemark",
     "client",
+    "console",
     "engine",
     "executor",
     "gateway",
+    "gateway_http",
+    "grpc",
+    "ingest",
+    "integrations",
     "mnode",
     "model",
+    "mqtt_state",
+    "node",
     "proto",
     "query",
     "raft",
+    "routing",
+    "rule_state",
+    "streams",
+    "system_logs",
     "vnode",
     "wal",
     "datafusion",
@@ -24,6 +35,28 @@ const CRATES: [&str; 18] = [
     "openraft",
     "tonic",
     "tower",
+];
+
+/// A module's path in a release, and the path that its code had next. A filter for the first also applies to the second.
+/// Earlier moves come first, because later ones apply to their results.
+const MOVES: &[(&str, &str)] = &[
+    ("tidemark::server::engine", "engine"),
+    ("tidemark::server::rpc", "grpc"),
+    ("engine::backup::running", "engine::backup"),
+    ("engine::cluster", "node::cluster"),
+    ("engine::integration", "integrations"),
+    ("engine::integration::events", "system_logs::events"),
+    ("engine::local", "node::local"),
+    ("engine::mqtt", "mqtt_state"),
+    ("engine::mqtt::relay", "routing::relay"),
+    ("engine::mqtt::store", "ingest"),
+    ("engine::rules", "rule_state"),
+    ("engine::rules::replicas", "system_logs::replicas"),
+    ("engine::statement::select", "engine::select"),
+    ("engine::streams", "streams"),
+    ("gateway::console", "console"),
+    ("gateway::http", "gateway_http"),
+    ("vnode::subscribe::findings", "vnode::subscribe::read_tracker"),
 ];
 
 /// Parses comma-separated `LEVEL` and `MODULE=LEVEL` directives. Without a bare level, other modules still log errors.
@@ -47,18 +80,30 @@ pub(crate) fn parse(setting: &str) -> Result<EnvFilter> {
             default = level(directive).ok_or_else(|| no_level(directive))?;
         }
     }
-    // Placed first, so that an explicit directive for `engine` overrides them.
-    let aliases: Vec<_> = directives.iter().filter_map(|directive| engine_alias(directive)).collect();
-    directives.splice(0..0, aliases);
+    for (old, new) in MOVES {
+        // Placed first, so that an explicit directive for the same module overrides them.
+        let aliases = aliases(&directives, old, new);
+        directives.splice(0..0, aliases);
+    }
     directives.push(default.to_string());
     EnvFilter::try_new(directives.join(",")).map_err(|e| invalid(e.to_string()))
 }
 
-/// Release 0.1 logged the engine under `tidemark::server::engine`. Filters that covered it there keep covering it.
-fn engine_alias(directive: &str) -> Option<String> {
-    let (module, level) = directive.split_at(directive.find('=').unwrap_or(directive.len()));
-    matches!(module, "tidemark" | "tidemark::server" | "tidemark::server::engine")
-        .then(|| format!("engine{level}"))
+/// The directives that select under `new` what `directives` select under `old`. Of two for one module, the later wins.
+fn aliases(directives: &[String], old: &str, new: &str) -> Vec<String> {
+    let mut directives: Vec<(&str, &str)> = directives
+        .iter()
+        .map(|directive| directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len())))
+        .filter(|(module, _)| !module.is_empty())
+        .collect();
+    directives.sort_by_key(|(module, _)| module.len());
+    // An alias of a parent of `old` could be more specific than a directive that uses the new name, and override it.
+    let names_new = directives.iter().any(|(module, _)| new.starts_with(module) && !old.starts_with(module));
+    let alias = |(module, rest): (&str, &str)| match module.strip_prefix(old) {
+        Some(child) => Some(format!("{new}{child}{rest}")),
+        None => (old.starts_with(module) && !names_new).then(|| format!("{new}{rest}")),
+    };
+    directives.into_iter().filter_map(alias).collect()
 }
 
 /// A level, also by the names that syslog and other loggers use.
@@ -74,16 +119,65 @@ fn level(word: &str) -> Option<LevelFilter> {
 
 #[cfg(test)]
 mod tests {
+    use tracing::Level;
+    use tracing_subscriber::filter::Targets;
+
     use super::*;
 
-    #[test]
-    fn filters_for_the_server_cover_the_engine() {
-        assert_eq!(parse("tidemark=info").unwrap().to_string(), "tidemark=info,engine=info,error");
-        assert_eq!(parse("engine=off,tidemark").unwrap().to_string(), "tidemark=trace,engine=off,error");
+    /// The most verbose level that `setting` enables for `target`.
+    fn level_of(setting: &str, target: &str) -> LevelFilter {
+        let targets: Targets = parse(setting).unwrap().to_string().parse().unwrap();
+        let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
+        LevelFilter::from(levels.into_iter().find(|level| targets.would_enable(target, level)))
     }
 
     #[test]
-    fn i07_only_off_silences_errors() {
+    fn released_filters_select_the_code_that_moved() {
+        for (setting, target, expected) in [
+            ("info,openraft=error", "node::cluster::peers", LevelFilter::INFO),
+            ("tidemark=info", "engine::session", LevelFilter::INFO),
+            ("tidemark=info", "node::local::vnodes", LevelFilter::INFO),
+            ("tidemark=info", "gateway_http::server", LevelFilter::ERROR),
+            ("engine", "streams::runner::run", LevelFilter::TRACE),
+            ("engine=debug", "routing::relay::inbox", LevelFilter::DEBUG),
+            ("engine=debug", "rule_state::held::table", LevelFilter::DEBUG),
+            ("engine=debug", "system_logs::replicas", LevelFilter::DEBUG),
+            ("engine::integration=debug", "integrations::cleanup", LevelFilter::DEBUG),
+            ("engine::integration=debug", "system_logs::events::writer", LevelFilter::DEBUG),
+            ("engine::cluster=debug", "node::cluster::peers", LevelFilter::DEBUG),
+            ("engine::cluster=debug", "node::local::node", LevelFilter::ERROR),
+            ("engine::cluster::peers=debug", "node::cluster::peers", LevelFilter::DEBUG),
+            ("engine::cluster::peers=debug", "node::cluster::host", LevelFilter::ERROR),
+            ("gateway=debug", "console::pages::query::download", LevelFilter::DEBUG),
+            ("info,gateway::http=off", "gateway_http::server", LevelFilter::OFF),
+        ] {
+            assert_eq!(level_of(setting, target), expected, "{setting} for {target}");
+        }
+    }
+
+    #[test]
+    fn the_more_specific_released_module_wins_in_any_order() {
+        for (setting, target) in [
+            ("engine::cluster=warn,engine=debug", "node::cluster::peers"),
+            ("engine=debug,engine::cluster=warn", "node::cluster::peers"),
+            ("engine::statement=warn,engine=debug", "engine::select"),
+            ("engine=warn,tidemark", "engine::session"),
+            ("engine=warn,tidemark", "node::cluster::peers"),
+        ] {
+            assert_eq!(level_of(setting, target), LevelFilter::WARN, "{setting} for {target}");
+        }
+    }
+
+    #[test]
+    fn a_current_module_name_overrides_a_released_parent() {
+        for setting in ["engine=debug,node=warn", "node::cluster=warn,engine=debug", "tidemark,node=warn"] {
+            assert_eq!(level_of(setting, "node::cluster::peers"), LevelFilter::WARN, "{setting}");
+            assert!(level_of(setting, "streams::runner") >= LevelFilter::DEBUG, "{setting}");
+        }
+    }
+
+    #[test]
+    fn only_off_silences_errors() {
         for (setting, meant) in [
             ("WARNING", "warn"),
             (" info , wal = Warning ", "wal=warn,info"),
@@ -97,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn i07_an_unknown_level_is_refused_by_name() {
+    fn an_unknown_level_is_refused_by_name() {
         for setting in ["loud", "info,loud", "wal=loud"] {
             assert!(parse(setting).unwrap_err().message().contains("`loud` is not a log level"));
         }
