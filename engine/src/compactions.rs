@@ -8,9 +8,8 @@ use std::sync::Arc;
 use model::{Code, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use query::source::TimeRange;
+use routing::VnodeClient;
 use vnode::store::CompactionProgress;
-
-use crate::routing::VnodeClient;
 
 /// The progress of a run in one vgroup.
 #[derive(Clone, Debug)]

@@ -1,16 +1,8 @@
-//! What an engine is built from.
+//! The limits of a node.
 
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use query::distributed::Dnodes;
 use query::engine::EngineSettings;
-use vnode::VnodeMemory;
-
-use crate::clock::SystemClock;
-use crate::mqtt::relay::MqttRelay;
-use crate::routing::{ClusterView, Leaders, MnodeClient, Snapshots, VnodeRouter};
 
 /// Resource limits of a node.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +21,14 @@ pub struct Limits {
     pub blocking_threads: usize,
     /// Limits and timers of integrations.
     pub integrations: IntegrationLimits,
+}
+
+impl Limits {
+    /// The share of the memory budget for memtables and caches.
+    #[must_use]
+    pub const fn storage_bytes(&self) -> usize {
+        self.memory_bytes.saturating_sub(self.queries.memory_bytes)
+    }
 }
 
 /// Limits and timers of integrations.
@@ -53,31 +53,4 @@ impl Default for IntegrationLimits {
             cleanup_ttl: Some(Duration::from_secs(7 * 86_400)),
         }
     }
-}
-
-/// The services that an engine calls.
-#[derive(Clone, Debug)]
-pub struct Components {
-    /// Reaches the metadata group.
-    pub mnode: Arc<dyn MnodeClient>,
-    /// Reaches the vgroups.
-    pub router: Arc<dyn VnodeRouter>,
-    /// Knows which nodes are online and which lead.
-    pub cluster: Arc<dyn ClusterView>,
-    /// Reaches the engine of the node that leads a vgroup.
-    pub leaders: Arc<dyn Leaders>,
-    /// Takes the snapshots of backups.
-    pub snapshots: Arc<dyn Snapshots>,
-    /// Reaches the query workers of other nodes. `None` without a cluster.
-    pub dnodes: Option<Arc<dyn Dnodes>>,
-    /// The source of `NOW`, timeouts and replay pacing.
-    pub clock: Arc<SystemClock>,
-    /// Memory use of this node's vnodes, for SHOW VARIABLES.
-    pub storage_memory: Arc<VnodeMemory>,
-    /// The directory of spill files.
-    pub spill_dir: PathBuf,
-    /// The address at which clients reach this node, for SHOW DNODES.
-    pub endpoint: String,
-    /// Reaches the MQTT listeners of other nodes.
-    pub mqtt_relay: Arc<MqttRelay>,
 }

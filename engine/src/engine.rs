@@ -1,31 +1,26 @@
 //! The state that all requests share.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use model::rules::ChainCompiler;
-use model::{Clock as _, Code, Error, Origin, Result, SqlDialect, Zone};
+use model::{Clock as _, Origin, Result, SqlDialect, Zone};
 use query::parser::ParseOptions;
+use routing::{
+    CatalogCache, ClusterView, Components, MemoryMeter, MemoryUse, MetadataChange, MnodeClient, SystemClock,
+    VnodeRouter,
+};
 use tokio::sync::watch;
 use vnode::VnodeMemory;
 
 use crate::auth::{Authenticator, Credentials};
-use crate::backup::Backups;
-use crate::clock::SystemClock;
 use crate::compactions::Compactions;
-use crate::config::{Components, Limits};
+use crate::config::Limits;
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
-use crate::integration::EventLog;
-use crate::mqtt::SharedStore;
-use crate::mqtt::groups::MqttGroups;
-use crate::mqtt::relay::MqttRelay;
+use crate::hooks::Hooks;
 use crate::request_memory::{RequestBudget, RequestMemory};
-use crate::routing::{
-    CatalogCache, ClusterView, MemoryMeter, MemoryUse, MetadataChange, MnodeClient, VnodeRouter,
-};
-use crate::rules::{RuleCalls, RuleState};
+use crate::running_backups::Backups;
 use crate::schemaless_state::SchemalessState;
 use crate::session::{Session, StatementContext};
 use crate::stream_registry::StreamRegistry;
@@ -49,13 +44,7 @@ pub struct Engine {
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
-    pub(crate) event_log: EventLog,
-    pub(crate) chain_compiler: OnceLock<Arc<dyn ChainCompiler>>,
-    pub(crate) mqtt_groups: Arc<MqttGroups>,
-    pub(crate) store: SharedStore,
-    pub(crate) rule_calls: RuleCalls,
-    pub(crate) rule_state: RuleState,
-    mqtt_relay: Arc<MqttRelay>,
+    pub(crate) hooks: Hooks,
     requests: RequestBudget,
     shutdown: watch::Sender<bool>,
 }
@@ -70,21 +59,20 @@ impl Engine {
             mnode,
             router,
             cluster,
-            leaders,
             snapshots,
             dnodes,
             clock,
             storage_memory,
             spill_dir,
             endpoint,
-            mqtt_relay,
+            ..
         } = components;
         let spill = query::memory::SpillSettings { dir: spill_dir, bytes_max: limits.query_spill_bytes };
         let mut queries = QueryRuntime::new(&limits.queries, spill, limits.blocking_threads)?;
         if let Some(dnodes) = dnodes {
             queries = queries.in_cluster(dnodes);
         }
-        let engine = Arc::new_cyclic(|engine| Self {
+        let engine = Arc::new(Self {
             endpoint,
             started_ns: clock.now_ns(),
             running_queries: Arc::new(RunningQueries::new(clock.now_ns())),
@@ -102,13 +90,7 @@ impl Engine {
             compactions: Compactions::default(),
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
-            event_log: EventLog::default(),
-            chain_compiler: OnceLock::new(),
-            mqtt_groups: Arc::default(),
-            store: SharedStore::default(),
-            rule_calls: RuleCalls::default(),
-            rule_state: RuleState::new(leaders, engine),
-            mqtt_relay,
+            hooks: Hooks::default(),
             shutdown: watch::Sender::new(false),
         });
         engine.cluster.set_memory_meter(Arc::<Self>::downgrade(&engine));
@@ -158,16 +140,15 @@ impl Engine {
         self.auth.session(token, peer)
     }
 
-    /// The session in which a stream acts for its owner. Open one for each piece of work, to notice a disabled user.
-    pub(crate) fn stream_session(&self, owner: &str, fence: vnode::Fence) -> Result<Session> {
-        let metadata = self.cache.metadata();
-        let user = metadata.user(owner).ok_or_else(|| Error::with(Code::UserNotExist, owner))?;
-        if !user.enable {
-            return Err(Error::with(Code::UserDisabled, owner));
-        }
-        let mut session = self.auth.owner_session(owner, user.credential_version);
-        session.fence = Some(fence);
-        Ok(session)
+    /// The session of an executor in this process. It acts as root, does not expire and is not listed in
+    /// SHOW CONNECTIONS. Only such a session may use an integration's consumer group.
+    pub fn executor_session(&self) -> Session {
+        self.auth.executor_session()
+    }
+
+    /// Lets other processes open an executor session by logging in as [`model::executor::EXECUTOR_USER`].
+    pub fn accept_executors(&self, password: &str) {
+        self.auth.accept_executors(password);
     }
 
     /// The context of a statement that starts now, in the TDengine dialect.
@@ -198,11 +179,6 @@ impl Engine {
         &self.cluster
     }
 
-    /// Reaches the MQTT listeners of other nodes.
-    pub fn mqtt_relay(&self) -> &Arc<MqttRelay> {
-        &self.mqtt_relay
-    }
-
     /// This node's current copy of the metadata.
     pub fn metadata(&self) -> Arc<mnode::Metadata> {
         self.cache.metadata()
@@ -229,7 +205,8 @@ impl Engine {
         let _ = self.shutdown.subscribe().wait_for(|begun| *begun).await;
     }
 
-    pub(crate) async fn change_metadata(&self, session: &Session, change: MetadataChange) -> Result<()> {
+    /// Has the mnode authorize and apply a change. It is in the catalog cache when this returns.
+    pub async fn change_metadata(&self, session: &Session, change: MetadataChange) -> Result<()> {
         self.mnode.execute(&session.user, session.origin, change).await
     }
 
@@ -246,7 +223,7 @@ impl MemoryMeter for Engine {
             storage.memtable_bytes() + storage.last_cache_bytes() + storage.page_cache_bytes();
         MemoryUse {
             storage_bytes: storage_bytes as u64,
-            storage_bytes_max: self.limits.memory_bytes.saturating_sub(query_bytes_max) as u64,
+            storage_bytes_max: self.limits.storage_bytes() as u64,
             query_bytes: self.queries.memory_used_bytes() as u64,
             query_bytes_max: query_bytes_max as u64,
         }

@@ -13,7 +13,8 @@ impl Engine {
         self.cache.metadata().privileges(&session.user).database(database).map(drop)
     }
 
-    pub(crate) fn require_read(&self, session: &Session, database: &str) -> Result<()> {
+    /// Fails unless the user has READ on `database`.
+    pub fn require_read(&self, session: &Session, database: &str) -> Result<()> {
         require(&self.cache.metadata(), &session.user, database, "READ", |access| access.read).map(drop)
     }
 
@@ -26,12 +27,13 @@ impl Engine {
         self.cache.catalog().database(database).cloned()
     }
 
-    pub(crate) fn require_write(&self, session: &Session, database: &str) -> Result<()> {
+    /// Fails unless the user has WRITE on `database`.
+    pub fn require_write(&self, session: &Session, database: &str) -> Result<()> {
         writable(&self.cache.metadata(), &session.user, database).map(drop)
     }
 
-    /// For schemas, which writers need too.
-    pub(crate) fn require_read_or_write(&self, session: &Session, database: &str) -> Result<()> {
+    /// Fails unless the user has READ or WRITE. It guards schemas, which writers need too.
+    pub fn require_read_or_write(&self, session: &Session, database: &str) -> Result<()> {
         require(&self.cache.metadata(), &session.user, database, "READ or WRITE", Access::any).map(drop)
     }
 
@@ -41,16 +43,24 @@ impl Engine {
         privileges.require_owner(&privileges.database(database)?.creator)
     }
 
+    /// Checks that the user may create integrations, change their configuration and check their connections.
+    ///
+    /// # Errors
+    /// If the user lacks CREATE INTEGRATION.
+    pub fn require_create_integration(&self, session: &Session) -> Result<()> {
+        if self.cache.metadata().privileges(&session.user).may_create_integrations() {
+            return Ok(());
+        }
+        let hint = format!("ask root to run GRANT CREATE INTEGRATION TO {}", session.user);
+        Err(Error::of(Code::NoPrivilege).hint(hint))
+    }
+
     pub(crate) fn visible_topic(&self, session: &Session, name: &str) -> Result<Arc<TopicInfo>> {
         self.cache.metadata().privileges(&session.user).topic(name).cloned()
     }
 
     /// The visible databases for which the user's access passes `filter`, in name order.
-    pub(crate) fn visible_databases(
-        &self,
-        session: &Session,
-        filter: fn(Access) -> bool,
-    ) -> Vec<Arc<Database>> {
+    pub fn visible_databases(&self, session: &Session, filter: fn(Access) -> bool) -> Vec<Arc<Database>> {
         let metadata = self.cache.metadata();
         let privileges = metadata.privileges(&session.user);
         let visible = metadata.catalog().databases().filter(|database| privileges.sees_database(database));
@@ -59,7 +69,7 @@ impl Engine {
 }
 
 /// The database called `name`, if `user` may write to it.
-pub(crate) fn writable<'a>(metadata: &'a Metadata, user: &str, name: &str) -> Result<&'a Database> {
+pub fn writable<'a>(metadata: &'a Metadata, user: &str, name: &str) -> Result<&'a Database> {
     require(metadata, user, name, "WRITE", |access| access.write)
 }
 

@@ -5,25 +5,35 @@ use std::sync::Arc;
 use futures::future::join_all;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId};
 use query::ast::ObjectName;
+use routing::VnodeClient;
+use routing::layout::vgroup_for;
 
 use crate::engine::Engine;
-use crate::routing::VnodeClient;
-use crate::routing::layout::vgroup_for;
 use crate::session::{Session, StatementContext};
 
 /// See [`Engine::route_part`].
-pub(crate) type Routed = Result<Arc<dyn VnodeClient>>;
+pub type Routed = Result<Arc<dyn VnodeClient>>;
 
 /// A child or normal table.
-pub(crate) struct FoundTable {
+pub struct FoundTable {
+    /// Its database.
     pub database: Arc<DatabaseInfo>,
+    /// The vgroup that holds it.
     pub vgroup: VgroupId,
+    /// Its definition.
     pub table: Arc<TableInfo>,
 }
 
 /// What a name refers to.
-pub(crate) enum Found {
-    Stable { database: Arc<DatabaseInfo>, stable: Arc<StableInfo> },
+pub enum Found {
+    /// A super table.
+    Stable {
+        /// Its database.
+        database: Arc<DatabaseInfo>,
+        /// Its definition.
+        stable: Arc<StableInfo>,
+    },
+    /// A child or normal table.
     Table(FoundTable),
 }
 
@@ -34,13 +44,13 @@ fn explain_missing_vgroup(error: Error) -> Error {
 
 impl Engine {
     /// The client for a vgroup taken from the catalog.
-    pub(crate) fn vnode(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+    pub fn vnode(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
         self.router.route(vgroup).map_err(explain_missing_vgroup)
     }
 
     /// Routes one part of a statement before any part is sent. The outer error refuses the whole statement. The inner
     /// one is for [`Self::await_new_layout`]: the vgroup has been split since `layout`.
-    pub(crate) fn route_part(&self, layout: &DatabaseInfo, vgroup: VgroupId) -> Result<Routed> {
+    pub fn route_part(&self, layout: &DatabaseInfo, vgroup: VgroupId) -> Result<Routed> {
         match self.vnode(vgroup) {
             Err(_) if self.cache.layout(layout.id).is_ok_and(|now| !now.vgroups.contains(&vgroup)) => {
                 Ok(Err(Error::of(Code::VgroupSplit)))
@@ -55,19 +65,12 @@ impl Engine {
     }
 
     /// The layout with which to retry a request that was routed by `used`, or `error` if no split explains it.
-    pub(crate) async fn await_new_layout(
-        &self,
-        used: &DatabaseInfo,
-        error: Error,
-    ) -> Result<Arc<DatabaseInfo>> {
+    pub async fn await_new_layout(&self, used: &DatabaseInfo, error: Error) -> Result<Arc<DatabaseInfo>> {
         self.cache.await_new_layout(used, error).await.map_err(explain_missing_vgroup)
     }
 
     /// Looks up child and normal tables with one request for each vgroup.
-    pub(crate) async fn lookup_tables(
-        &self,
-        names: &[(DatabaseId, &str)],
-    ) -> Result<Vec<Option<Arc<TableInfo>>>> {
+    pub async fn lookup_tables(&self, names: &[(DatabaseId, &str)]) -> Result<Vec<Option<Arc<TableInfo>>>> {
         'routing: loop {
             let catalog = self.cache.catalog();
             let layout = |id| {
@@ -94,7 +97,7 @@ impl Engine {
     }
 
     /// Looks up a table or super table. The caller checks privileges first.
-    pub(crate) async fn find(&self, database: &str, name: &str) -> Result<Option<Found>> {
+    pub async fn find(&self, database: &str, name: &str) -> Result<Option<Found>> {
         let catalog = self.cache.catalog();
         let entry = catalog.database(database)?;
         let mut database = Arc::clone(&entry.info);

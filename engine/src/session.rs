@@ -9,11 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::{Clock as _, Code, Error, Origin, Result, SqlDialect, Version, Zone};
 use query::ast::ObjectName;
+use routing::{CatalogCache, SystemClock};
 use tokio::sync::Notify;
 
-use crate::clock::SystemClock;
 use crate::connections::{Connection, Registration};
-use crate::routing::CatalogCache;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
 #[derive(Clone)]
@@ -184,7 +183,7 @@ impl StatementContext {
     }
 
     /// The database that `name` is qualified with, or else the current one.
-    pub(crate) fn database_of<'a>(&'a self, name: &'a ObjectName) -> Result<&'a str> {
+    pub fn database_of<'a>(&'a self, name: &'a ObjectName) -> Result<&'a str> {
         let database = name.database.as_deref().or(self.database.as_deref());
         database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified).or_at(name.at.0))
     }

@@ -5,7 +5,6 @@ use model::{Result, VgroupId};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
-use crate::integration::{Backlog, IntegrationStatistics};
 use crate::session::Session;
 use crate::system::{ClusterStatistics, STATUS_TIMEOUT};
 
@@ -27,10 +26,7 @@ pub struct Statistics {
     pub data_file_bytes: u64,
     /// One entry for each vgroup in which a group has a position.
     pub lags: Vec<ConsumerLag>,
-    /// The integrations' backlog and state.
-    pub integrations: IntegrationStatistics,
-    /// A queue's name and its backlog, for each vgroup that this node leads. Only super users get them.
-    pub queues: Vec<(String, VgroupId, Backlog)>,
+
     /// `None` without a cluster.
     pub cluster: Option<ClusterStatistics>,
 }
@@ -61,6 +57,17 @@ impl Engine {
         Ok(Statistics { cluster: Some(cluster), ..totals? })
     }
 
+    /// The available vgroups that this node leads, in id order.
+    pub fn led_vgroups(&self) -> Vec<VgroupId> {
+        let (metadata, this) = (self.cache.metadata(), self.cluster.id());
+        let hosted = metadata
+            .placements()
+            .filter(|(_, placement)| !placement.creating && placement.is_hosted_on(this));
+        let is_led =
+            |vgroup: &VgroupId| self.is_available(*vgroup) && self.cluster.leader(vgroup.0) == Some(this);
+        hosted.map(|(vgroup, _)| vgroup).filter(is_led).collect()
+    }
+
     async fn totals(&self, session: Option<&Session>) -> Result<Statistics> {
         let mut totals = Statistics::default();
         let (metadata, this) = (self.cache.metadata(), self.cluster.id());
@@ -86,10 +93,6 @@ impl Engine {
             totals.wal_bytes += status.counts.wal_bytes;
             totals.data_files += status.counts.files as u64;
             totals.data_file_bytes += status.counts.file_bytes;
-        }
-        totals.integrations = self.integration_statistics(&metadata, session, &led).await;
-        if session.is_none_or(|session| metadata.privileges(&session.user).is_super()) {
-            totals.queues = self.queue_statistics(&metadata.rules().queues, &led).await;
         }
         let user = session.map_or(ROOT, |session| &session.user);
         if !self.is_clustered() {

@@ -13,7 +13,7 @@ const PLACEHOLDER: &str = "v";
 
 impl Engine {
     /// Runs a query as the system. It reads `table` in place of the table in its text.
-    pub(crate) async fn select_as_system(
+    pub async fn select_as_system(
         &self,
         sql: &str,
         table: ObjectName,
@@ -23,7 +23,7 @@ impl Engine {
     }
 
     /// Like [`Self::select_as_system`]. It also reads `column` in place of `v` in the select list and the filter.
-    pub(crate) async fn select_column(
+    pub async fn select_column(
         &self,
         sql: &str,
         table: ObjectName,

@@ -6,26 +6,45 @@
 use std::sync::Arc;
 
 use mnode::{Database, Metadata};
-use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Zone};
+use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Value, Zone};
 
 use crate::engine::Engine;
 
 /// The definition of a super table in a nanosecond database.
-pub(crate) struct SystemStable<Name = &'static str> {
+pub struct SystemStable<Name = &'static str> {
+    /// Its database.
     pub database: Name,
+    /// Its name.
     pub name: &'static str,
+    /// The names and types of its columns, starting with the timestamp.
     pub columns: &'static [(&'static str, DataType)],
+    /// The name and type of its only tag.
     pub tag: (&'static str, DataType),
 }
 
 /// A super table that has passed the checks.
 #[derive(Clone)]
-pub(crate) struct CheckedStable {
+pub struct CheckedStable {
+    /// Its database.
     pub database: Arc<DatabaseInfo>,
+    /// Its definition.
     pub stable: Arc<StableInfo>,
 }
 
+/// Rows for one child table of a super table of the server. The writer assigns their timestamps.
+pub struct SystemRows {
+    /// The super table.
+    pub stable: CheckedStable,
+    /// The child table, which need not exist.
+    pub table: String,
+    /// The value of its tag.
+    pub tag: Value,
+    /// Each has the values of all columns but the timestamp.
+    pub rows: Vec<Vec<Value>>,
+}
+
 impl SystemStable<&str> {
+    /// The statement that creates it if it is missing.
     pub fn create_statement(&self) -> String {
         let declare = |(name, data_type): &(&str, DataType)| format!("`{name}` {data_type}");
         let columns = Vec::from_iter(self.columns.iter().map(declare)).join(", ");
@@ -51,7 +70,7 @@ impl SystemStable<&str> {
 
 impl Engine {
     /// Creates a super table of messages, and its database, which keeps them for a week. The caller holds the DDL turn.
-    pub(crate) async fn ensure_log_stable(
+    pub async fn ensure_log_stable(
         &self,
         stable: &SystemStable<&str>,
         vgroups: u32,
@@ -72,13 +91,14 @@ impl Engine {
     }
 
     /// Runs DDL as root.
-    pub(crate) async fn run_as_system(&self, sql: &str) -> Result<()> {
+    pub async fn run_as_system(&self, sql: &str) -> Result<()> {
         let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
         Box::pin(self.execute(&session, &cx, sql)).await.map(drop)
     }
 }
 
-pub(crate) fn changed_meanwhile(database: &str) -> Error {
+/// The error for a database that another client has changed while the server was creating it.
+pub fn changed_meanwhile(database: &str) -> Error {
     Error::with(Code::Conflict, format_args!("{database} was changed while the server set it up"))
 }
 

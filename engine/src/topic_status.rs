@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mnode::{SubscriptionRow, TopicInfo, TopicKind};
 use model::TopicId;
+use routing::{GroupPosition, GroupProgress};
 
 use crate::engine::Engine;
-use crate::routing::{GroupPosition, GroupProgress};
 
 /// The table that a topic reads, over all vgroups.
 #[derive(Debug, Default)]

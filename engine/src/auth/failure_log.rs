@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use model::{Clock as _, Result};
 use parking_lot::Mutex;
-
-use crate::clock::SystemClock;
+use routing::SystemClock;
 
 const COUNTER: &str = "tidemark_auth_failures_total";
 const LINES_PER_SECOND_MAX: u32 = 20;

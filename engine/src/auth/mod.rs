@@ -15,13 +15,12 @@ use model::executor::EXECUTOR_USER;
 use model::{Clock as _, Code, Error, Origin, Result};
 use parking_lot::RwLock;
 use ring::hmac;
+use routing::{CatalogCache, MnodeClient, SystemClock};
 
 use self::failure_log::FailureLog;
 use self::passwords::{Attempt, Passwords};
 use self::session_table::SessionTable;
-use crate::clock::SystemClock;
 use crate::connections::{Connection, Connections};
-use crate::routing::{CatalogCache, MnodeClient};
 use crate::session::{Proof, Session};
 
 /// How long a client waits for a refusal.

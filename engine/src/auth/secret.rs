@@ -9,7 +9,8 @@ const RANDOM_BYTES: usize = 32;
 pub(super) const SESSION_TOKEN_CHARS: usize = 2 * RANDOM_BYTES;
 const API_TOKEN_CHARS: usize = 63;
 
-pub(crate) fn random_bytes() -> [u8; RANDOM_BYTES] {
+/// Random bytes from the operating system.
+pub fn random_bytes() -> [u8; RANDOM_BYTES] {
     let mut bytes = [0; RANDOM_BYTES];
     OsRng.unwrap_err().fill(&mut bytes);
     bytes
@@ -19,7 +20,8 @@ pub(super) fn session_token() -> String {
     hex(&random_bytes())
 }
 
-pub(crate) fn api_token() -> String {
+/// A new API token, or the token of a device.
+pub fn api_token() -> String {
     Alphanumeric.sample_string(&mut OsRng.unwrap_err(), API_TOKEN_CHARS)
 }
 

@@ -4,12 +4,12 @@ use mnode::StableChange;
 use model::{Code, Error, Result};
 use query::ast::{self, AlterTable, ObjectName};
 use query::literal::{LiteralContext, parse_tag};
+use routing::MetadataChange;
 use vnode::{TableChange, TableDdl};
 
 use super::stables::column_spec;
 use crate::engine::Engine;
 use crate::resolve::{Found, FoundTable};
-use crate::routing::MetadataChange;
 use crate::session::{Session, StatementContext};
 
 impl Engine {

@@ -8,18 +8,14 @@ mod tokens;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
 use model::{Error, Result};
 use query::ast::{Right, Statement};
+use routing::MetadataChange;
 
 use crate::engine::Engine;
-use crate::routing::MetadataChange;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(crate) async fn define(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        statement: Statement,
-    ) -> Result<()> {
+    /// Runs a DDL statement, without the notes that [`Self::execute`] adds about affected topics and views.
+    pub async fn define(&self, session: &Session, cx: &StatementContext, statement: Statement) -> Result<()> {
         match statement {
             Statement::CreateStable { if_not_exists, name, columns, tags, options } => {
                 self.create_stable(session, cx, if_not_exists, name, (columns, tags), options).await
@@ -38,7 +34,7 @@ impl Engine {
             Statement::DropDatabase { ref name, .. } => {
                 // The mnode answers a user who may not drop it.
                 if self.require_owner(session, name).is_ok() {
-                    self.check_drop_of_rule_state(name, None).await?;
+                    self.hooks.check_drop(name, None).await?;
                 }
                 self.change_metadata(session, metadata_change(statement)?).await
             }
@@ -51,8 +47,10 @@ impl Engine {
                 let group = group.clone();
                 let outcome = self.change_metadata(session, metadata_change(statement)?).await;
                 // A drop that failed in another way may have removed the offsets of some vgroups.
-                if !outcome.as_ref().is_err_and(|error| error.code() == model::Code::NoPrivilege) {
-                    self.forget_mqtt_group(group);
+                if !outcome.as_ref().is_err_and(|error| error.code() == model::Code::NoPrivilege)
+                    && let Ok(hooks) = self.hooks.get()
+                {
+                    hooks.group_dropped(group);
                 }
                 outcome
             }

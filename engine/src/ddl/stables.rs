@@ -3,10 +3,10 @@
 use mnode::StableSpec;
 use model::{Code, Error, Result};
 use query::ast::{ColumnSpec, ObjectName, TableOptions};
+use routing::MetadataChange;
 
 use crate::engine::Engine;
 use crate::resolve::Found;
-use crate::routing::MetadataChange;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -48,7 +48,7 @@ impl Engine {
     ) -> Result<()> {
         let database = cx.database_of(name)?;
         self.require_write(session, database)?;
-        self.check_drop_of_rule_state(database, Some(name.name.as_str())).await?;
+        self.hooks.check_drop(database, Some(name.name.as_str())).await?;
         // IF EXISTS does not hide that the name is a view.
         let if_exists = if_exists && !self.is_view(database, &name.name);
         let change =

@@ -9,11 +9,11 @@ use model::{
 };
 use query::ast::{self, ColumnSpec, CreateChild, ObjectName, TableOptions};
 use query::literal::{LiteralContext, parse_tag};
+use routing::layout::vgroup_for;
 use vnode::{CreateTable, CreateTableKind, DropTable, TableDdl};
 
 use crate::engine::Engine;
 use crate::privileges::writable;
-use crate::routing::layout::vgroup_for;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -44,7 +44,7 @@ impl Engine {
     }
 
     /// Sends `ddl` to the vgroup of the table `name`.
-    pub(crate) async fn define_table(
+    pub async fn define_table(
         &self,
         session: &Session,
         mut database: Arc<DatabaseInfo>,
@@ -154,7 +154,7 @@ impl Engine {
                 true => return Err(Error::of(Code::DropStableInBatch)),
                 false => names.push((database.info.id, name.name.as_str())),
             }
-            self.check_drop_of_rule_state(&database.info.name, Some(name.name.as_str())).await?;
+            self.hooks.check_drop(&database.info.name, Some(name.name.as_str())).await?;
         }
         let found = self.lookup_tables(&names).await?;
         let mut drops = Vec::with_capacity(tables.len());
@@ -168,7 +168,9 @@ impl Engine {
         let outcome =
             self.define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables).await;
         // Also after an error, because some vgroups may have dropped their tables.
-        Box::pin(self.report_dropped_mqtt_tables(&Vec::from_iter(found.into_iter().flatten()))).await;
+        if let Ok(hooks) = self.hooks.get() {
+            hooks.tables_dropped(&Vec::from_iter(found.into_iter().flatten())).await;
+        }
         outcome
     }
 }

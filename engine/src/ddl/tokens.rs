@@ -3,11 +3,11 @@
 use mnode::{TokenOptions, TokenSpec};
 use model::{Code, Error, Result};
 use query::ast;
+use routing::MetadataChange;
 
 use crate::auth::secret;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::MetadataChange;
 use crate::session::Session;
 
 impl Engine {

@@ -49,7 +49,7 @@ impl ResultStream {
 
 impl Outcome {
     /// A result with the given text columns.
-    pub(crate) fn text<const N: usize>(columns: [(&str, Vec<String>); N]) -> Result<Self> {
+    pub fn text<const N: usize>(columns: [(&str, Vec<String>); N]) -> Result<Self> {
         Self::rows(columns.map(|(name, values)| {
             (name, DataType::Varchar(u16::MAX), Arc::new(StringArray::from(values)) as ArrayRef)
         }))

@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures::Stream;
 use model::{Clock as _, Code, Error, Result};
 use parking_lot::Mutex;
+use routing::SystemClock;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::mpsc::{self, Permit};
 
-use crate::clock::SystemClock;
 use crate::execution::result_memory::{MESSAGES_AHEAD, ResultMemory};
 
 #[derive(Debug)]

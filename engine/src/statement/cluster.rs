@@ -3,10 +3,10 @@
 use mnode::{ClusterChange, DnodeRef};
 use model::Result;
 use query::ast::{ClusterStatement, DnodeName, DropMode};
+use routing::MetadataChange;
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::MetadataChange;
 use crate::session::Session;
 
 impl Engine {

@@ -7,12 +7,12 @@ use model::{Code, DatabaseInfo, Error, Result, Retry, TableUid, VgroupId, Vgroup
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
 use query::source::{Relation, RelationKind, TableFilter, TableListRequest, TimeRange};
+use routing::layout::{successors, vgroup_for};
 use vnode::{DeleteRequest, DeleteTarget};
 
-use super::select::Purpose;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::layout::{successors, vgroup_for};
+use crate::select::Purpose;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -42,7 +42,7 @@ impl Engine {
 
     /// Deletes `range` from the named children of `stable`, with one record for each vgroup. Other names are ignored.
     /// Returns the number of rows.
-    pub(crate) async fn delete_from_children(
+    pub async fn delete_from_children(
         &self,
         session: &Session,
         layout: &Arc<DatabaseInfo>,

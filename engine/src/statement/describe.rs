@@ -8,10 +8,10 @@ use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text};
 use query::ast::ObjectName;
 use query::plan::OutputColumn;
 
-use super::listing::Listing;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::{Found, FoundTable};
+use crate::select::Listing;
 use crate::session::{Session, StatementContext};
 use crate::system::{Scope, is_system, keep_text};
 
@@ -185,7 +185,7 @@ fn describe_columns(columns: &[OutputColumn], note: &str) -> Result<Outcome> {
 }
 
 /// `text` as a string literal.
-pub(super) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 

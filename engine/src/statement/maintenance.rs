@@ -8,11 +8,11 @@ use model::{Clock as _, Code, DataType, DatabaseInfo, Error, Result, VgroupId};
 use query::ast::{self, TimeText};
 use query::literal::{LiteralContext, Raw};
 use query::source::TimeRange;
+use routing::{Maintenance, VnodeClient};
 
 use crate::compactions::Run;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::{Maintenance, VnodeClient};
 use crate::session::{Session, StatementContext};
 
 impl Engine {

@@ -5,29 +5,23 @@ mod delete;
 mod describe;
 mod impact;
 mod kill_query;
-mod listing;
 mod maintenance;
-mod select;
 mod show;
-mod show_integration;
-mod show_mqtt;
-mod show_rules;
 mod show_storage;
 mod topic;
 mod validate;
 mod view;
-mod view_expansion;
 mod view_impact;
 
 use model::Result;
 use query::ast::Statement;
 use query::parser;
+use routing::Maintenance;
 
-pub(crate) use select::Purpose;
-
+pub use self::describe::quoted;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::Maintenance;
+use crate::hooks::ServiceStatement;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -94,6 +88,7 @@ impl Engine {
         cx: &StatementContext,
         statement: Statement,
     ) -> Result<Outcome> {
+        let service = |statement| self.hooks.execute(session, cx, statement);
         match statement {
             Statement::Query(query) => self.select(session, cx, *query).await,
             Statement::Explain { analyze, query } => self.explain(session, cx, analyze, *query).await,
@@ -117,11 +112,11 @@ impl Engine {
             Statement::KillQuery(id) => self.kill_query(session, &id),
             Statement::Cluster(statement) => self.change_cluster(session, statement).await,
             Statement::Integration(statement) => {
-                Box::pin(self.integration_statement(session, statement)).await
+                service(ServiceStatement::Integration(statement.into())).await
             }
-            Statement::Mqtt(statement) => Box::pin(self.mqtt_statement(session, cx, *statement)).await,
-            Statement::Rules(statement) => Box::pin(self.rule_statement(session, statement)).await,
-            Statement::Stream(statement) => Box::pin(self.stream_statement(session, cx, *statement)).await,
+            Statement::Mqtt(statement) => service(ServiceStatement::Mqtt(statement)).await,
+            Statement::Rules(statement) => service(ServiceStatement::Rules(statement.into())).await,
+            Statement::Stream(statement) => service(ServiceStatement::Stream(statement)).await,
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
             // No cache can make a query see stale data, so there is nothing to reset.

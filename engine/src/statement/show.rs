@@ -3,10 +3,11 @@
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, Show, ShowTableKind};
 
-use super::listing::Listing;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
+use crate::hooks::ServiceStatement;
 use crate::resolve::Found;
+use crate::select::Listing;
 use crate::session::{Session, StatementContext};
 use crate::system;
 
@@ -16,6 +17,7 @@ impl Engine {
         let in_database = |table, named, what| {
             listed(named, what).map(|name| Listing::of(table).where_text("db_name", &name))
         };
+        let service = |statement| self.hooks.execute(session, cx, statement);
         let listing = match show {
             Show::SystemTable(table) => Listing::of(table),
             Show::Databases { user, system } => {
@@ -83,9 +85,9 @@ impl Engine {
                 Listing::of("ins_compact_details").where_id("compact_id", id).order_by(&["vgroup_id"])
             }
             Show::Transaction(id) => Listing::of("ins_transaction_details").where_id("transaction_id", id),
-            Show::Mqtt(show) => return Box::pin(self.show_mqtt(session, cx, show)).await,
-            Show::Integration(show) => return Box::pin(self.show_integration(session, cx, show)).await,
-            Show::Rules(show) => return Box::pin(self.show_rules(session, cx, show)).await,
+            Show::Mqtt(show) => return service(ServiceStatement::ShowMqtt(show)).await,
+            Show::Integration(show) => return service(ServiceStatement::ShowIntegration(show)).await,
+            Show::Rules(show) => return service(ServiceStatement::ShowRules(show)).await,
             Show::ClusterAlive => return self.show_cluster_alive(),
             Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
             Show::DiskInfo { database } => {

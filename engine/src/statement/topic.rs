@@ -10,11 +10,11 @@ use query::parser::{ParseOptions, SQL_BYTES_MAX_LIMIT, parse_with};
 use query::plan::{OutputColumn, relations_named};
 use query::source::RelationKind;
 use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
+use routing::MetadataChange;
 
-use super::select::Purpose;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::MetadataChange;
+use crate::select::Purpose;
 use crate::session::{Session, StatementContext};
 
 impl Engine {

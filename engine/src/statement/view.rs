@@ -5,14 +5,12 @@ use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Query};
 use query::parser::parse_query_in;
 use query::plan::{OutputColumn, check_view_columns, relations_named};
+use routing::MetadataChange;
 
 use super::describe::backticked;
-use super::listing::Listing;
-use super::select::Purpose;
-use super::view_expansion::{Expansion, hidden_source};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::MetadataChange;
+use crate::select::{Expansion, Listing, Purpose, hidden_source};
 use crate::session::{Session, StatementContext};
 use crate::system::sees_sources;
 

@@ -51,7 +51,7 @@ mod tests {
     use model::Clock as _;
 
     use super::*;
-    use crate::clock::SystemClock;
+    use routing::SystemClock;
 
     const SECOND: i64 = 1_000_000_000;
 

@@ -7,6 +7,7 @@ use proto::convert::precision_to_wire;
 use proto::status::to_detail;
 use proto::v1;
 use proto::v1::consume_response::Event;
+use routing::TopicReader;
 use tokio::sync::Semaphore;
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest, Tables};
 
@@ -16,7 +17,6 @@ use super::schemas::{Announced, SchemaNumbers};
 use super::split_order::{self, SplitOrder};
 use super::{outbox, wire};
 use crate::engine::Engine;
-use crate::routing::TopicReader;
 use crate::session::Session;
 
 /// The state that the readers of one stream share.

@@ -14,12 +14,12 @@ use mnode::{
     ReportedOffset, TopicAssignment,
 };
 use model::{Code, ConsumerId, Epoch, Error, Result, Version, VgroupId};
+use routing::{AssignmentStream, WatchMode};
 use tokio::time::timeout;
 use vnode::CommitRequest;
 
 use super::status::TopicStatus;
 use crate::engine::Engine;
-use crate::routing::{AssignmentStream, WatchMode};
 use crate::session::Session;
 
 const RESET_TIMEOUT: Duration = Duration::from_secs(20);

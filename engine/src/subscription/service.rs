@@ -10,12 +10,12 @@ use model::{Code, ConsumerId, Epoch, Error, Result, TopicId};
 use proto::subscription::SubscriptionService;
 use proto::v1;
 use proto::v1::consume_request::Action;
+use routing::WatchMode;
 
 use super::pace::Pace;
 use super::wire::{self, for_client};
 use super::{membership, offsets, stream};
 use crate::engine::Engine;
-use crate::routing::WatchMode;
 use crate::session::Session;
 
 /// The subscription service for one session. Pass it to `client::Consumer::with_service` to consume without a socket.

@@ -8,11 +8,11 @@ use futures::future::join_all;
 use mnode::{ConsumerRow, Metadata, SubscriptionRow, TopicInfo};
 use model::integration::{IntegrationId, StartOffset};
 use model::{Clock as _, Code, ConsumerId, DatabaseInfo, Error, Result, TopicId, Version, VgroupId};
+use routing::{GroupPosition, MNODE_GROUP, VnodeClient};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
-use crate::integration::ManagedGroup;
-use crate::routing::{GroupPosition, MNODE_GROUP, VnodeClient};
+use crate::managed_groups::ManagedGroup;
 use crate::session::Session;
 use crate::system::STATUS_TIMEOUT;
 use crate::topic_status::note;
@@ -186,10 +186,9 @@ impl Engine {
             });
             groups.push(GroupStatus { topic, name, manager, members, vgroups });
         }
-        let (progress, backlogs) = tokio::join!(
-            self.vgroup_progress(requests),
-            self.partition_backlogs(&managed, |vgroup| self.is_available(vgroup))
-        );
+        let is_available = |vgroup| self.is_available(vgroup);
+        let (progress, backlogs) =
+            tokio::join!(self.vgroup_progress(requests), self.partition_backlogs(&managed, &is_available));
         for (part, progress) in groups.iter_mut().flat_map(|group| &mut group.vgroups).zip(progress) {
             part.progress = progress;
         }

@@ -9,6 +9,7 @@ use model::{Code, ConsumerId, Error, TopicId, VgroupId};
 use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
+use routing::WatchMode;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
@@ -17,7 +18,6 @@ use super::reader::{self, StreamContext};
 use super::split_order::SplitOrder;
 use super::{membership, outbox, wire};
 use crate::engine::Engine;
-use crate::routing::WatchMode;
 use crate::session::Session;
 use crate::stream_registry::Registration;
 

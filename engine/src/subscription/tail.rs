@@ -1,10 +1,10 @@
 //! Reads a topic without a consumer group.
 
 use model::{Result, TopicId, Version, VgroupId};
+use routing::TopicReader;
 use vnode::subscribe::{Read, ReadOptions, SubscribeRequest};
 
 use crate::engine::Engine;
-use crate::routing::TopicReader;
 use crate::session::Session;
 
 /// Where a [`TopicTail`] starts.

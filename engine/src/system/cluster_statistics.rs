@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use model::VgroupId;
+use routing::MNODE_GROUP;
 
 use crate::engine::Engine;
-use crate::routing::MNODE_GROUP;
 
 /// Listed even with no replica, so that a series does not vanish at zero.
 const ROLES: [&str; 7] = ["leader", "follower", "candidate", "learner", "restoring", "damaged", "offline"];

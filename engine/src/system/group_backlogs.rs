@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mnode::{Metadata, ROOT, SubscriptionRow};
 use model::{Clock as _, Code, ConsumerId, Error, Result, TopicId};
+use routing::{GroupPosition, GroupProgress};
 use tokio::time::timeout;
 
 use super::STATUS_TIMEOUT;
 use crate::engine::Engine;
-use crate::routing::{GroupPosition, GroupProgress};
 use crate::session::Session;
 
 /// Finding the oldest unread record reads the WAL, so it is done only for this many partitions.

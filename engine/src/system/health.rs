@@ -5,22 +5,22 @@ use std::time::Duration;
 use futures::future::join_all;
 use mnode::Metadata;
 use model::{Code, DnodeId, Error, Result, VgroupId};
+use routing::{MNODE_GROUP, VnodeStatus};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
-use crate::routing::{MNODE_GROUP, VnodeStatus};
 
 /// How long a status query waits for another node.
-pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Engine {
     /// Whether this node belongs to a cluster, even if it is the only member.
-    pub(crate) fn is_clustered(&self) -> bool {
+    pub fn is_clustered(&self) -> bool {
         self.cache.metadata().cluster_id().is_some()
     }
 
     /// The status of each vgroup, from its leader.
-    pub(crate) async fn statuses(&self, vgroups: &[VgroupId]) -> Vec<Result<VnodeStatus>> {
+    pub async fn statuses(&self, vgroups: &[VgroupId]) -> Vec<Result<VnodeStatus>> {
         join_all(Vec::from_iter(vgroups.iter().map(|&vgroup| self.status(vgroup)))).await
     }
 

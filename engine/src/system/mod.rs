@@ -10,16 +10,12 @@ mod descriptions;
 mod empty;
 mod group_backlogs;
 mod health;
-mod integrations;
-mod mqtt;
 mod names;
 mod nodes;
 mod overview;
 mod queries;
-mod rules;
 mod scope;
 mod storage;
-mod streams;
 mod subscriptions;
 mod table;
 mod table_search;
@@ -37,24 +33,20 @@ use query::ast::ObjectName;
 use query::plan::no_table;
 use query::source::Relation;
 
+use crate::engine::Engine;
+use crate::session::Session;
 pub use cluster_statistics::ClusterStatistics;
 pub(crate) use databases::keep_text;
 pub use descriptions::{TableDescription, TableType};
 pub use group_backlogs::GroupBacklog;
-pub(crate) use health::STATUS_TIMEOUT;
-pub(crate) use integrations::{EXECUTORS, INTEGRATIONS};
-pub(crate) use mqtt::{MQTT, mqtt_devices, mqtt_grants, mqtt_mappings};
+pub use health::STATUS_TIMEOUT;
 pub(crate) use names::{database_of, is_system};
 pub use overview::{ClusterOverview, NodeOverview, ReplicaOverview, VgroupOverview};
-pub(crate) use rules::RULES;
 pub(crate) use scope::Scope;
+pub use table::{Cell, Kind, SystemTable};
 pub use table_search::{TablePage, TableSearch, TableSet};
 pub(crate) use tables::{lists_tables, system_table_names};
 pub(crate) use views::sees_sources;
-
-use self::table::SystemTable;
-use crate::engine::Engine;
-use crate::session::Session;
 
 impl Engine {
     /// A system table as a relation.
@@ -74,7 +66,7 @@ impl Engine {
             "ins_databases" => self.ins_databases(session).await,
             "ins_stables" => self.ins_stables(session),
             "ins_views" => self.ins_views(session),
-            "ins_streams" => self.ins_streams(session).await?,
+            "ins_streams" => return self.hooks.get()?.streams_table(session).await,
             "ins_tables" => self.ins_tables(session, scope).await?,
             "ins_tags" => self.ins_tags(session, scope).await?,
             "ins_columns" => self.ins_columns(session, scope).await?,

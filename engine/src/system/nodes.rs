@@ -2,10 +2,10 @@
 
 use mnode::{Access, Dnode, ROOT};
 use model::{Clock as _, DIALECT_VERSION};
+use routing::MNODE_GROUP;
 
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
-use crate::routing::MNODE_GROUP;
 use crate::session::Session;
 
 impl Engine {
@@ -100,13 +100,13 @@ impl Engine {
     }
 
     /// The REPLICA option for a database that the server creates for itself.
-    pub(crate) fn system_database_replicas(&self) -> u8 {
+    pub fn system_database_replicas(&self) -> u8 {
         let online = self.dnodes().iter().filter(|dnode| self.cluster.is_online(dnode.id)).count();
         if online >= 3 { 3 } else { 1 }
     }
 
     /// All dnodes in id order.
-    pub(crate) fn dnodes(&self) -> Vec<Dnode> {
+    pub fn dnodes(&self) -> Vec<Dnode> {
         if self.is_clustered() {
             return self.cache.metadata().dnodes().cloned().collect();
         }

@@ -2,12 +2,12 @@
 
 use mnode::Access;
 use model::{DatabaseId, DnodeId, VgroupId};
+use routing::{DnodeLoad, MNODE_GROUP};
 use vnode::VnodeCounts;
 
 use super::topology::Topology;
 use super::vgroups::Vgroup;
 use crate::engine::Engine;
-use crate::routing::{DnodeLoad, MNODE_GROUP};
 use crate::session::Session;
 
 /// What one user may know about the nodes and vgroups.

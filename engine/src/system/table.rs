@@ -16,10 +16,14 @@ use super::names::database_of;
 const BYTES_MAX: usize = 2_000_000_000;
 
 /// A cell of a system table.
-pub(super) enum Cell {
+pub enum Cell {
+    /// NULL in a column of any kind.
     Null,
+    /// A boolean.
     Bool(bool),
+    /// An integer. It is NULL if its column is too narrow.
     Int(i64),
+    /// A string.
     Text(String),
     /// Nanoseconds since the epoch.
     Time(i64),
@@ -58,18 +62,25 @@ int_cells!(u8, i16, u16, i32, u32, i64, u64, usize);
 
 /// Type of a system table's column.
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub enum Kind {
+    /// BOOL.
     Bool,
+    /// TINYINT.
     Tiny,
+    /// SMALLINT.
     Small,
+    /// INT.
     Int,
+    /// BIGINT.
     Big,
+    /// VARCHAR.
     Text,
+    /// TIMESTAMP in milliseconds.
     Time,
 }
 
 /// Columns and rows of a system table.
-pub(super) struct SystemTable {
+pub struct SystemTable {
     columns: &'static [(&'static str, Kind)],
     builders: Vec<Builder>,
     bytes: usize,
@@ -107,7 +118,7 @@ impl Builder {
     }
 
     /// A cell of another kind is NULL.
-    fn push(&mut self, cell: &Cell) {
+    pub fn push(&mut self, cell: &Cell) {
         match self {
             Self::Bool(values) => {
                 values.append_option(if let Cell::Bool(v) = cell { Some(*v) } else { None })
@@ -139,7 +150,8 @@ impl Builder {
 }
 
 impl SystemTable {
-    pub(super) fn new(columns: &'static [(&'static str, Kind)]) -> Self {
+    /// An empty table.
+    pub fn new(columns: &'static [(&'static str, Kind)]) -> Self {
         Self { columns, bytes: 0, builders: columns.iter().map(|(_, kind)| Builder::new(*kind)).collect() }
     }
 
@@ -180,7 +192,8 @@ impl SystemTable {
         RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).map_err(Error::internal)
     }
 
-    pub(super) fn relation(self, table: &str) -> Result<Relation> {
+    /// The rows as the system table `table`.
+    pub fn relation(self, table: &str) -> Result<Relation> {
         let database = database_of(table);
         let name = format!("{database}.{table}");
         let system = Arc::new(DatabaseInfo {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use mnode::Metadata;
 use model::{DnodeId, VgroupId};
 use raft::Role;
+use routing::{DnodeReport, ReplicaReport};
 
 use crate::engine::Engine;
-use crate::routing::{DnodeReport, ReplicaReport};
 
 pub(super) struct Topology {
     pub metadata: Arc<Metadata>,

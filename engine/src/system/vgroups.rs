@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use mnode::{Access, Metadata};
 use model::{Code, DatabaseInfo, DnodeId, Result, VgroupId};
+use routing::VnodeStatus;
 
 use super::table::{Cell, Kind, SystemTable};
 use super::topology::{Replica, Topology};
 use crate::engine::Engine;
-use crate::routing::VnodeStatus;
 use crate::session::Session;
 
 /// The columns of each replica in `ins_vgroups`. `ins_vnodes` has no such limit.

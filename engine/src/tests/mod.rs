@@ -1,12 +1,8 @@
 //! The engine without a socket, over vnode clients that behave like remote ones.
 
-mod alarms;
 mod consumer;
-mod integrations;
-mod mqtt_catalog;
 mod recording;
-mod routing;
-mod rule_calls;
+mod remote_vnodes;
 mod schemaless;
 mod sessions;
 mod split;
@@ -19,12 +15,13 @@ use std::time::Duration;
 
 use arrow::util::display::array_value_to_string;
 use model::{Origin, Result, Zone};
+use node::local::LocalNode;
+use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
-use recording::RecordingRouter;
+use routing::Components;
 
-use crate::local::LocalNode;
-use crate::local::data_dir::DataDir;
-use crate::{Components, Engine, IntegrationLimits, Limits, Outcome, Session};
+use self::recording::RecordingRouter;
+use crate::{Engine, IntegrationLimits, Limits, Outcome, Session};
 
 const PASSWORD: &str = "Secret_123";
 
@@ -53,7 +50,7 @@ impl Fixture {
             DataDir::open(dir.path()).unwrap(),
             Arc::new(wal::StdDisk),
             Arc::default(),
-            &limits,
+            limits.storage_bytes(),
         )
         .await
         .unwrap();
@@ -96,4 +93,9 @@ async fn log_in(engine: &Engine, user: &str, password: &str) -> Session {
 fn for_60_tables(head: &str, item: &str) -> String {
     let items: String = (0..60).map(|table| item.replace('#', &table.to_string())).collect();
     format!("{head} {}", items.trim_end_matches(','))
+}
+
+#[test]
+fn no_module_imports_a_higher_layer() {
+    assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
 }

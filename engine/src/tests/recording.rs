@@ -8,11 +8,10 @@ use futures::future::BoxFuture;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use query::source::{TableListRequest, TimeRange};
+use routing::*;
 use vnode::store::CompactionProgress;
 use vnode::subscribe::SubscribeRequest;
 use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, WriteRequest};
-
-use crate::routing::*;
 
 /// Runs once, after a request of the named method has been routed and before it arrives.
 type Interruption = (&'static str, BoxFuture<'static, ()>);

@@ -12,13 +12,13 @@ use model::{
 use proto::write::WriteBlock;
 use query::ast::ObjectName;
 use query::insert::{InsertPlan, VgroupWrite};
+use routing::PendingWrite;
+use routing::layout::{divide_block, divide_write, join_writes};
 use vnode::WriteRequest;
 
 use crate::engine::Engine;
 use crate::privileges::writable;
 use crate::resolve::{Found, FoundTable, Routed};
-use crate::routing::PendingWrite;
-use crate::routing::layout::{divide_block, divide_write, join_writes};
 use crate::session::Session;
 
 /// A write that is queued in its vgroups. [`StartedWrite::finish`] waits for it.
@@ -121,7 +121,7 @@ impl Engine {
 
     /// Queues a write that was routed by `layout`. If its vgroup has been split, it is queued in the children before
     /// this returns, so the caller's next write cannot overtake it.
-    pub(crate) async fn begin_part(
+    pub async fn begin_part(
         &self,
         layout: &DatabaseInfo,
         vnode: Routed,
@@ -162,12 +162,12 @@ impl Engine {
 
     /// Writes a plan made at `as_of_ns` and returns the number of rows. After a failure, `is_server_timed` tells
     /// whether a retry would get other timestamps.
-    pub(crate) async fn write_plan(
+    pub async fn write_plan(
         &self,
         session: &Session,
         plan: InsertPlan,
         as_of_ns: i64,
-        is_server_timed: impl FnOnce() -> bool,
+        is_server_timed: &(dyn Fn() -> bool + Sync),
     ) -> Result<u64> {
         let outcomes = self.begin_parts(session, plan.writes, as_of_ns).await?.outcomes().await;
         let retry =

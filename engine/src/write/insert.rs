@@ -18,12 +18,12 @@ use query::insert::{
     table_names,
 };
 use query::lexer::{Lexer, TokenKind, with_dialect_quotes};
+use routing::TableLookup;
+use routing::layout::vgroup_for;
 
 use super::select::InsertSelect;
 use crate::engine::Engine;
 use crate::privileges::writable;
-use crate::routing::TableLookup;
-use crate::routing::layout::vgroup_for;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -38,7 +38,7 @@ impl Engine {
         }
         let sql = with_dialect_quotes(sql, cx.dialect);
         let plan = self.bind_insert(session, cx, &sql, parse_insert).await?;
-        self.write_plan(session, plan, cx.now_ns, || mentions_clock(&sql)).await
+        self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(&sql)).await
     }
 
     /// Checks an INSERT without writing anything.

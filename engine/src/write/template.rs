@@ -37,7 +37,7 @@ impl Engine {
         let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
         let _memory = self.reserve_request(bytes).await?;
         let plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
-        self.write_plan(session, plan, cx.now_ns, || mentions_clock(template.sql())).await
+        self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(template.sql())).await
     }
 
     /// Validates all rows. The caller has reserved `bytes` for that.

@@ -10,7 +10,6 @@ mod syntax;
 
 use arrow::compute::concat_batches;
 use arrow::record_batch::RecordBatch;
-use futures::future::BoxFuture;
 use model::{Code, ColumnId, DataType, Error, Result, TableKind, Zone};
 use proto::size::batch_bytes;
 use query::ast::{ObjectName, Query, Statement};
@@ -19,6 +18,8 @@ use query::function::ColumnCast;
 use query::insert::{InsertCatalog, InsertContext, InsertTemplate, TargetKind};
 use query::parser;
 use query::plan::{OutputColumn, relations_named};
+use repeats::WrittenKeys;
+use spool::Spool;
 
 use super::insert::mentions_clock;
 use super::template::{LoadProgress, chunks, run_planning};
@@ -26,8 +27,6 @@ use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
-use repeats::WrittenKeys;
-use spool::Spool;
 pub(crate) use syntax::InsertSelect;
 
 /// Batches are joined until they reach one of these sizes. A smaller result is validated whole before it is written.
@@ -81,19 +80,7 @@ impl Engine {
     }
 
     /// Returns the number of rows. Chunks that were written before an error stay.
-    ///
-    /// The future's type is erased, or callers of [`Self::execute`] would exceed the compiler's recursion limit.
-    pub(super) fn insert_select<'a>(
-        &'a self,
-        session: &'a Session,
-        cx: &'a StatementContext,
-        sql: &'a str,
-        statement: &'a InsertSelect<'a>,
-    ) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(self.run_insert_select(session, cx, sql, statement))
-    }
-
-    async fn run_insert_select(
+    pub(super) async fn insert_select(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -102,7 +89,7 @@ impl Engine {
     ) -> Result<u64> {
         let BoundSelect { query, columns, target } = self.bind_insert_select(session, cx, statement).await?;
         let reads_target = self.reads_table(cx, &query, &statement.table).await?;
-        let run = Box::pin(self.execute_listed(session, cx, sql, Statement::Query(Box::new(query))));
+        let run = self.running_queries.register(session, cx, sql).run(self.select(session, cx, query));
         let Outcome::Rows(result) = run.await? else {
             return Err(Error::internal("the query of an INSERT has no result"));
         };
@@ -253,7 +240,7 @@ impl Load<'_> {
                 engine.plan_bound(session, cx, template, &[part], self.progress.rows, bytes).await?;
             run_planning(bytes, || self.keys.merge(&mut plan))?;
             let is_server_timed = || mentions_clock(template.sql());
-            self.progress.affected += engine.write_plan(session, plan, cx.now_ns, is_server_timed).await?;
+            self.progress.affected += engine.write_plan(session, plan, cx.now_ns, &is_server_timed).await?;
             self.progress.rows += rows;
         }
         Ok(())

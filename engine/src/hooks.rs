@@ -1,0 +1,88 @@
+//! How the engine reaches the services that run on it.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use futures::future::BoxFuture;
+use model::{Code, Error, Result, TableInfo};
+use query::ast::{
+    IntegrationStatement, MqttStatement, RuleStatement, ShowIntegration, ShowMqtt, ShowRules, StreamStatement,
+};
+use query::source::Relation;
+
+use crate::execution::outcome::Outcome;
+use crate::session::{Session, StatementContext};
+
+/// A statement that a service authorizes and executes.
+pub enum ServiceStatement {
+    /// Changes or checks an integration.
+    Integration(Box<IntegrationStatement>),
+    /// Shows integrations, their events or their executors.
+    ShowIntegration(ShowIntegration),
+    /// Changes a device, a mapping or a grant.
+    Mqtt(Box<MqttStatement>),
+    /// Shows devices, mappings or grants.
+    ShowMqtt(ShowMqtt),
+    /// Changes a queue, a rule chain or an alarm.
+    Rules(Box<RuleStatement>),
+    /// Shows queues, rule chains or alarms.
+    ShowRules(ShowRules),
+    /// Changes a stream.
+    Stream(Box<StreamStatement>),
+}
+
+/// The calls from the engine to its services.
+pub trait ServiceHooks: Send + Sync {
+    /// Runs a statement.
+    fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: ServiceStatement,
+    ) -> BoxFuture<'a, Result<Outcome>>;
+
+    /// The rows of `ins_streams` that the user may see.
+    fn streams_table<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Relation>>;
+
+    /// Fails if a service still needs `table`, or without one anything in `database`. The user may drop it.
+    fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>>;
+
+    /// Some or all of these child and normal tables have been dropped.
+    fn tables_dropped<'a>(&'a self, tables: &'a [Arc<TableInfo>]) -> BoxFuture<'a, ()>;
+
+    /// Some or all offsets of a consumer group have been dropped.
+    fn group_dropped(&self, group: String);
+}
+
+/// The registered hooks. The reference is weak, because the services own the engine.
+#[derive(Debug, Default)]
+pub(crate) struct Hooks(OnceLock<Weak<dyn ServiceHooks>>);
+
+impl Hooks {
+    pub fn set(&self, hooks: Weak<dyn ServiceHooks>) {
+        self.0.get_or_init(|| hooks);
+    }
+
+    /// Fails if the engine has no services, or they have been dropped.
+    pub fn get(&self) -> Result<Arc<dyn ServiceHooks>> {
+        let hooks =
+            self.0.get().ok_or_else(|| Error::not_supported("this statement without the services"))?;
+        hooks.upgrade().ok_or_else(|| Error::of(Code::ShuttingDown))
+    }
+
+    pub async fn execute(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: ServiceStatement,
+    ) -> Result<Outcome> {
+        self.get()?.execute(session, cx, statement).await
+    }
+
+    /// An engine without services has nothing to protect.
+    pub async fn check_drop(&self, database: &str, table: Option<&str>) -> Result<()> {
+        if self.0.get().is_none() {
+            return Ok(());
+        }
+        self.get()?.check_drop(database, table).await
+    }
+}

@@ -1,0 +1,73 @@
+//! The partitions of a managed group, and its positions in them.
+
+use model::integration::StartOffset;
+use model::{Code, Error, Result, TopicId, Version, VgroupId};
+
+use crate::engine::Engine;
+
+/// One vgroup of one topic.
+pub struct Partition<'a> {
+    /// The topic's name.
+    pub name: &'a str,
+    /// The topic's id.
+    pub topic: TopicId,
+    /// The vgroup.
+    pub vgroup: VgroupId,
+}
+
+impl Partition<'_> {
+    /// Whether `offset` belongs to this partition.
+    pub fn matches(&self, offset: &StartOffset) -> bool {
+        offset.topic == self.name && offset.vgroup == self.vgroup
+    }
+
+    /// An offset in this partition.
+    pub fn at(&self, version: Version) -> StartOffset {
+        StartOffset { topic: self.name.to_owned(), vgroup: self.vgroup, version: version.0 }
+    }
+
+    /// The next version that a group with these `start` offsets reads.
+    pub fn position(&self, start: &[StartOffset], committed: Option<Version>) -> Version {
+        let start = start.iter().find(|offset| self.matches(offset));
+        committed.max(start.map(|offset| Version(offset.version))).unwrap_or_default()
+    }
+}
+
+impl Engine {
+    /// The next version of each vgroup of `topics`.
+    pub async fn latest_offsets(&self, topics: &[String]) -> Result<Vec<StartOffset>> {
+        let partitions = self.partitions(topics)?;
+        let vgroups = partitions.iter().map(|partition| (partition.vgroup, ())).collect();
+        let ends = self.router.scatter(vgroups, |vnode, asked| async move {
+            vnode.log_end().await.map(|end| vec![end; asked.len()])
+        });
+        partitions.iter().zip(ends.await).map(|(partition, end)| Ok(partition.at(end?))).collect()
+    }
+
+    /// In the order of `topics`, and then of their vgroups' ids. Retired vgroups come after all live ones.
+    pub fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
+        let catalog = self.cache.catalog();
+        let mut partitions = Vec::new();
+        for name in topics {
+            let topic = catalog.topic(name)?.id;
+            partitions.extend(catalog.topic_vgroups(topic).into_iter().map(|vgroup| Partition {
+                name,
+                topic,
+                vgroup,
+            }));
+        }
+        let is_retired = |vgroup| catalog.database_of(vgroup).is_some_and(|db| db.info.is_retired(vgroup));
+        partitions.sort_by_cached_key(|partition| is_retired(partition.vgroup));
+        Ok(partitions)
+    }
+}
+
+/// The version that SKIP moves to: the given one, or else the `end` of the WAL.
+pub fn skip_target(vgroup: VgroupId, version: Option<Version>, end: Version) -> Result<Version> {
+    let target = version.unwrap_or(end);
+    if target > end {
+        let detail = format!("version={target} is past the end of the WAL: vgroup={vgroup} end={end}");
+        return Err(Error::with(Code::InvalidParameters, detail).hint("give a lower version, or LATEST"));
+    }
+    Ok(target)
+}

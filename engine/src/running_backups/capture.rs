@@ -1,0 +1,122 @@
+//! Takes snapshots of the mnode and of all vgroups that agree with each other.
+//!
+//! The mnode comes last. A vnode that is behind the catalog catches up when it is opened, but one that is ahead could not
+//! go back. So only a change of a database's vgroups needs another round.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use model::backup::{Group, Listing, MNODE_GROUP};
+use model::{Code, DatabaseInfo, Error, Result, VgroupId};
+use routing::{DATA_FORMAT, Snapshot, Snapshots, keep_minutes};
+
+/// Each takes a few fsyncs, and delays the flushes of its vgroup meanwhile.
+const CONCURRENT_SNAPSHOTS: usize = 8;
+const ROUNDS_MAX: usize = 50;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A vgroup, and whether it is retired. A snapshot from before a split does not serve for the retired vgroup.
+type Key = (VgroupId, bool);
+type Taken = BTreeMap<Key, Arc<dyn Snapshot>>;
+
+/// The snapshots of one backup.
+#[derive(Debug)]
+pub(crate) struct Capture {
+    pub listing: Listing,
+    /// For each of `listing.files`, its snapshot and its index there.
+    pub files: Vec<(Arc<dyn Snapshot>, usize)>,
+}
+
+/// `taken_ns` is the time before the call.
+pub(crate) async fn capture(snapshots: &Arc<dyn Snapshots>, taken_ns: i64) -> Result<Capture> {
+    let mut mnode = snapshots.take(MNODE_GROUP).await?;
+    let first_ids = Vec::from_iter(mnode.contents().catalog.databases.iter().map(|database| database.id));
+    // A database that appears later has no rows yet at `taken_ns`. It is left empty, so that DDL cannot delay the backup.
+    let missing = |mnode: &Arc<dyn Snapshot>, taken: &Taken| {
+        let databases = mnode.contents().catalog.databases.iter();
+        let wanted = databases
+            .filter(|database| first_ids.contains(&database.id) || !database.splits.slots.is_empty());
+        let keys = wanted.flat_map(|database| keys_of(database));
+        Vec::from_iter(keys.filter(|key| !taken.contains_key(key)))
+    };
+    let mut taken = Taken::new();
+    let mut keys = missing(&mnode, &taken);
+    for _ in 0..ROUNDS_MAX {
+        let failure = take_vgroups(snapshots, keys, &mut taken).await.err();
+        mnode = snapshots.take(MNODE_GROUP).await?;
+        keys = missing(&mnode, &taken);
+        match failure {
+            _ if keys.is_empty() => return Ok(assemble(mnode, &taken, taken_ns)),
+            // A vgroup that was dropped meanwhile is no longer among the keys.
+            Some((key, error)) if keys.contains(&key) && !is_caused_by_ddl(&error) => {
+                return Err(error.about(format_args!("(cannot back up vgroup {})", key.0)));
+            }
+            Some(_) => tokio::time::sleep(RETRY_PAUSE).await,
+            None => {}
+        }
+    }
+    Err(Error::with(Code::Conflict, "the vgroups kept changing during the backup")
+        .hint("try again once SHOW TRANSACTIONS is empty"))
+}
+
+fn keys_of(database: &DatabaseInfo) -> Vec<Key> {
+    database.log_vgroups().into_iter().map(|vgroup| (vgroup, database.is_retired(vgroup))).collect()
+}
+
+/// Stops at the first failure.
+async fn take_vgroups(
+    snapshots: &Arc<dyn Snapshots>,
+    keys: Vec<Key>,
+    taken: &mut Taken,
+) -> Result<(), (Key, Error)> {
+    let snapshots = Arc::clone(snapshots);
+    let take = move |key: Key| {
+        let snapshots = Arc::clone(&snapshots);
+        async move { (key, snapshots.take(key.0.0).await) }
+    };
+    let mut results = stream::iter(keys).map(take).buffer_unordered(CONCURRENT_SNAPSHOTS).boxed();
+    while let Some((key, result)) = results.next().await {
+        taken.insert(key, result.map_err(|error| (key, error))?);
+    }
+    Ok(())
+}
+
+fn is_caused_by_ddl(error: &Error) -> bool {
+    matches!(error.code(), Code::InvalidVgroup | Code::DatabaseDropping | Code::Conflict)
+}
+
+fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, taken_ns: i64) -> Capture {
+    let catalog = &mnode.contents().catalog;
+    let mut groups = vec![Group { created_ns: catalog.origin_ns, ..mnode.contents().group.clone() }];
+    let mut snapshots = vec![&mnode];
+    for database in &catalog.databases {
+        for key @ (vgroup, is_retired) in keys_of(database) {
+            let snapshot = taken.get(&key);
+            let contents = snapshot.map(|snapshot| snapshot.contents());
+            let empty = || Group { id: vgroup.0, checkpoint_ns: i64::MAX, ..Group::default() };
+            // Before a split, the parent holds the rows. If it is gone, the child has to answer for that time too.
+            let split_ns = database.parent_of(vgroup).and(contents).and_then(|found| found.log_started_ns);
+            groups.push(Group {
+                created_ns: split_ns.unwrap_or(database.create_time_ns),
+                is_retired,
+                keep_minutes: keep_minutes(database),
+                ..contents.map_or_else(empty, |contents| contents.group.clone())
+            });
+            snapshots.extend(snapshot);
+        }
+    }
+    let files = snapshots.iter().flat_map(|snapshot| {
+        (0..snapshot.contents().files.len()).map(move |index| (Arc::clone(snapshot), index))
+    });
+    let listing = Listing {
+        server: format!("{:016x}", catalog.origin_ns),
+        release: env!("CARGO_PKG_VERSION").to_owned(),
+        format: DATA_FORMAT,
+        taken_ns,
+        groups,
+        files: snapshots.iter().flat_map(|snapshot| snapshot.contents().files.clone()).collect(),
+    };
+    Capture { listing, files: files.collect() }
+}

@@ -1,0 +1,277 @@
+//! SELECT and EXPLAIN: resolves a query's tables and hands it to the query runtime.
+
+mod listing;
+mod view_expansion;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use model::{Code, Error, Precision, Result, TableKind, VgroupId};
+use query::ast::{ObjectName, Query};
+use query::distributed::is_transient;
+use query::engine::QueryRequest;
+use query::plan::{OutputColumn, Relations, no_table, relations_named};
+use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
+use routing::Location;
+use tokio::time::{Instant, sleep};
+
+pub use self::listing::Listing;
+pub(crate) use self::view_expansion::{Expansion, hidden_source};
+use crate::engine::Engine;
+use crate::execution::outcome::{Outcome, ResultStream};
+use crate::resolve::Found;
+use crate::session::{Session, StatementContext};
+use crate::system::{self, Scope};
+
+/// How long a query is retried after it first loses a leader or a node.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// Why a table is resolved, which decides the privilege that is needed. Only reads locate the vgroups and
+/// accept views.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// For a query.
+    Read,
+    /// For DELETE.
+    Delete,
+    /// For the definition of a topic.
+    Topic,
+}
+
+impl Engine {
+    /// Starts a query, without listing it in SHOW QUERIES.
+    pub async fn select(&self, session: &Session, cx: &StatementContext, query: Query) -> Result<Outcome> {
+        let start = |query: Query, relations: Relations| async move {
+            let lists_tables = relations_named(&query)
+                .iter()
+                .any(|name| relations.get(name).is_ok_and(|found| found.reads(&system::lists_tables)));
+            let note = if lists_tables { self.offline_note(session) } else { String::new() };
+            Ok(Outcome::Rows(ResultStream { note, ..self.select_from(session, cx, query, relations).await? }))
+        };
+        self.with_retries(session, cx, &query, start).await
+    }
+
+    /// Resolves a query's tables and calls `attempt`, again if a leader changes, a node is lost or a vgroup is split.
+    async fn with_retries<T, F: Future<Output = Result<T>>>(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: &Query,
+        attempt: impl Fn(Query, Relations) -> F,
+    ) -> Result<T> {
+        let (mut deadline, mut pause) = (None, RETRY_PAUSE_MIN);
+        loop {
+            // This waits for leaders by itself, so its errors are final.
+            let mut relations = self.relations(session, cx, query, Purpose::Read).await?;
+            relations.split_vnodes(self.queries.parallelism);
+            let error = match attempt(query.clone(), relations).await {
+                Err(error) if is_transient(&error) => error,
+                outcome => return outcome,
+            };
+            let now = Instant::now();
+            if now >= *deadline.get_or_insert(now + RETRY_TIMEOUT) {
+                return Err(error);
+            }
+            metrics::counter!("tidemark_query_retries_total").increment(1);
+            tracing::debug!(%error, "retrying a query");
+            sleep(pause).await;
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        }
+    }
+
+    /// Runs a query whose tables are already resolved.
+    pub(crate) async fn select_from(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: Query,
+        relations: Relations,
+    ) -> Result<ResultStream> {
+        let session = self.plan_session(session, cx);
+        self.queries.start(QueryRequest { query, relations, session }).await
+    }
+
+    pub(crate) async fn explain(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        analyze: bool,
+        query: Query,
+    ) -> Result<Outcome> {
+        let explain = |query, relations| {
+            let session = self.plan_session(session, cx);
+            self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session))
+        };
+        Outcome::text([("QUERY_PLAN", self.with_retries(session, cx, &query, explain).await?)])
+    }
+
+    /// The columns of a query's result, without running it.
+    pub(crate) async fn query_columns(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: Query,
+    ) -> Result<Vec<OutputColumn>> {
+        let relations = self.relations(session, cx, &query, Purpose::Read).await?;
+        self.planned_columns(session, cx, query, relations).await
+    }
+
+    /// As [`Self::query_columns`], for a query whose tables are already resolved.
+    pub(crate) async fn planned_columns(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: Query,
+        relations: Relations,
+    ) -> Result<Vec<OutputColumn>> {
+        let session = self.plan_session(session, cx);
+        self.queries
+            .complete(async move { Ok(query::plan::plan(&query, &relations, &session)?.columns().to_vec()) })
+            .await
+    }
+
+    /// The session as the planner sees it.
+    pub fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
+        let metadata = self.cache.metadata();
+        // A client can name any database, and must not learn even the precision of one that is hidden from it.
+        let privileges = metadata.privileges(&session.user);
+        let database = cx.database.as_deref().and_then(|name| privileges.database(name).ok());
+        query::plan::Session {
+            zone: cx.zone,
+            now_ns: cx.now_ns,
+            database: cx.database.clone(),
+            precision: database.map_or(Precision::Ms, |database| database.info.options.precision),
+            user: format!("{}@localhost", session.user),
+        }
+    }
+
+    /// Authorizes and resolves every table of a query.
+    pub async fn relations(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: &Query,
+        purpose: Purpose,
+    ) -> Result<Relations> {
+        self.expand_relations(session, cx, query, purpose, &mut Expansion::default()).await
+    }
+
+    /// As [`Self::relations`], for a query that may itself belong to a view.
+    pub(crate) async fn expand_relations(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: &Query,
+        purpose: Purpose,
+        expansion: &mut Expansion,
+    ) -> Result<Relations> {
+        let mut relations = Relations::new();
+        for name in relations_named(query) {
+            let database = cx.database_of(&name)?;
+            let relation = if system::is_system(database) {
+                self.system_relation(session, database, &name.name, Scope::of(query)).await?
+            } else if let Some(table) = self.stored_relation(session, database, &name, purpose).await? {
+                // A table that a write has created under the name of a view hides the view.
+                table
+            } else if purpose == Purpose::Read {
+                let references = query.tables().into_iter().filter(|other| **other == name).count();
+                match self.view_relation(session, cx, &name, references, expansion).await? {
+                    Some(view) => view,
+                    None => return Err(self.missing_relation(database, &name, purpose).await),
+                }
+            } else {
+                return Err(self.missing_relation(database, &name, purpose).await);
+            };
+            relations.insert(name, relation);
+        }
+        Ok(relations)
+    }
+
+    /// Authorizes and resolves one table, but no view. A system table may come without its rows.
+    pub(crate) async fn relation(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+        purpose: Purpose,
+    ) -> Result<Relation> {
+        let database = cx.database_of(name)?;
+        if system::is_system(database) {
+            return self.system_relation(session, database, &name.name, Scope::NOTHING).await;
+        }
+        match self.stored_relation(session, database, name, purpose).await? {
+            Some(relation) => Ok(relation),
+            None => Err(self.missing_relation(database, name, purpose).await),
+        }
+    }
+
+    async fn missing_relation(&self, database: &str, name: &ObjectName, purpose: Purpose) -> Error {
+        if purpose == Purpose::Topic && self.is_view(database, &name.name) {
+            return Error::with(Code::InvalidTopicQuery, format_args!("{name} is a view"))
+                .hint("create the topic on the table that the view reads")
+                .or_at(name.at.0);
+        }
+        self.suggest_table(database, name, no_table(Code::TableNotExist, name)).await
+    }
+
+    /// Authorizes access to `database` and looks up a super, child or normal table in it.
+    async fn stored_relation(
+        &self,
+        session: &Session,
+        database: &str,
+        name: &ObjectName,
+        purpose: Purpose,
+    ) -> Result<Option<Relation>> {
+        let authorized = match purpose {
+            Purpose::Read | Purpose::Topic => self.require_read(session, database),
+            Purpose::Delete => self.require_write(session, database),
+        };
+        authorized.map_err(|error| match error.code() {
+            Code::DatabaseNotExist => {
+                no_table(Code::DatabaseNotExist, name).hint(error.help()).or_at(name.at.0)
+            }
+            _ => error.or_at(name.at.0),
+        })?;
+        loop {
+            let Some(found) = self.find(database, &name.name).await? else { return Ok(None) };
+            let (relation, vgroups) = self.relation_of(found)?;
+            if purpose != Purpose::Read {
+                return Ok(Some(relation));
+            }
+            match try_join_all(vgroups.into_iter().map(|vgroup| self.scan_source(vgroup))).await {
+                Ok(vnodes) => return Ok(Some(Relation { vnodes, ..relation })),
+                Err(error) => self.await_new_layout(&relation.database, error).await?,
+            };
+        }
+    }
+
+    /// The relation without its vnodes, and the vgroups that hold its rows.
+    fn relation_of(&self, found: Found) -> Result<(Relation, Vec<VgroupId>)> {
+        let (kind, vgroups, database) = match found {
+            Found::Stable { database, stable } => {
+                (RelationKind::Stable(stable), database.vgroups.clone(), database)
+            }
+            Found::Table(found) => {
+                let table = Arc::clone(&found.table);
+                let kind = match found.table.kind {
+                    TableKind::Normal { .. } => RelationKind::Normal(table),
+                    TableKind::Child { stable, .. } => {
+                        RelationKind::Child { table, stable: self.stable_of(&found, stable)? }
+                    }
+                };
+                (kind, vec![found.vgroup], found.database)
+            }
+        };
+        Ok((Relation { database, kind, vnodes: Vec::new() }, vgroups))
+    }
+
+    async fn scan_source(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeSource>> {
+        Ok(match self.vnode(vgroup)?.locate().await? {
+            Location::Local(source) => source,
+            Location::Remote(dnode) => Arc::new(RemoteVnode { vgroup, dnode }),
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! What the crates under `services/` need of the engine, besides the requests that any client can make.
+//!
+//! Much of it skips authorization or acts as root, so a protocol adapter must not call it.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
+
+use model::{Clock as _, Code, Error, Result, Version};
+use routing::{CatalogCache, MnodeClient, VnodeRouter};
+use tokio::sync::OwnedMutexGuard;
+
+pub use crate::auth::secret::{api_token, random_bytes};
+use crate::config::Limits;
+use crate::engine::Engine;
+pub use crate::hooks::{ServiceHooks, ServiceStatement};
+pub use crate::managed_groups::{ManagedGroup, Partition, PartitionBacklog, by_vgroup, skip_target};
+pub use crate::privileges::writable;
+pub use crate::resolve::{Found, FoundTable, Routed};
+pub use crate::select::{Listing, Purpose};
+use crate::session::Session;
+pub use crate::statement::quoted;
+pub use crate::system::{Cell, Kind, STATUS_TIMEOUT, SystemTable};
+pub use crate::system_stable::{CheckedStable, SystemRows, SystemStable, changed_meanwhile};
+
+impl Engine {
+    /// Lets statements reach the services. Only the first call has an effect.
+    pub fn set_hooks(&self, hooks: Weak<dyn ServiceHooks>) {
+        self.hooks.set(hooks);
+    }
+
+    /// This node's copy of the metadata. A clone can wait for changes.
+    pub fn cache(&self) -> &CatalogCache {
+        &self.cache
+    }
+
+    /// Reaches the metadata group.
+    pub fn mnode(&self) -> &dyn MnodeClient {
+        &*self.mnode
+    }
+
+    /// Reaches the vgroups.
+    pub fn router(&self) -> &Arc<dyn VnodeRouter> {
+        &self.router
+    }
+
+    /// The limits of this node.
+    pub fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    /// The address at which clients reach this node.
+    pub fn endpoint(&self) -> &str {
+        &self.endpoint
+    }
+
+    /// When the engine was created.
+    pub fn started_ns(&self) -> i64 {
+        self.started_ns
+    }
+
+    /// The time in milliseconds since the epoch.
+    pub fn now_ms(&self) -> i64 {
+        self.clock.now_ns().div_euclid(1_000_000)
+    }
+
+    /// A session that acts for `user` while the user's credential has this version. SHOW CONNECTIONS omits it.
+    pub fn owner_session(&self, user: &str, credential_version: Version) -> Session {
+        self.auth.owner_session(user, credential_version)
+    }
+
+    /// The session in which a stream acts for its owner. Open one for each piece of work, to notice a disabled user.
+    pub fn stream_session(&self, owner: &str, fence: vnode::Fence) -> Result<Session> {
+        let metadata = self.cache.metadata();
+        let user = metadata.user(owner).ok_or_else(|| Error::with(Code::UserNotExist, owner))?;
+        if !user.enable {
+            return Err(Error::with(Code::UserDisabled, owner));
+        }
+        let mut session = self.auth.owner_session(owner, user.credential_version);
+        session.fence = Some(fence);
+        Ok(session)
+    }
+
+    /// Counts, logs and delays a login that the caller has refused. Returns `error`.
+    pub async fn refuse_login(&self, error: Error, peer: Option<SocketAddr>) -> Error {
+        self.auth.refuse(error, peer).await
+    }
+
+    /// Waits until no other writer on this node runs automatic DDL in `database`.
+    pub async fn ddl_turn(&self, database: &str) -> OwnedMutexGuard<()> {
+        self.schemaless.ddl_turn(database).await
+    }
+
+    /// Runs CPU-bound work off the I/O threads.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+        self.schemaless.compute(work).await
+    }
+
+    /// Runs `work` on the query threads, whose stacks are large enough for planning.
+    pub async fn on_query_thread<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Result<T> {
+        self.queries.complete(work).await
+    }
+}

@@ -1,0 +1,109 @@
+//! Collects the outcomes of messages that are submitted together.
+
+use std::ops::Range;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+/// One result for each submitted message, once all are durable or have failed. Dropping it cancels nothing.
+///
+/// [`Code::MqttPayload`], [`Code::MqttTooLarge`] and [`Code::MqttLimit`] are the message's fault. After any other
+/// error, the client may send the message again.
+#[derive(Debug)]
+pub struct Stored {
+    results: oneshot::Receiver<Vec<Result<()>>>,
+    count: usize,
+}
+
+impl Stored {
+    /// Waits for all messages.
+    ///
+    /// # Errors
+    /// That of the first message that has failed.
+    pub async fn all(self) -> Result<()> {
+        self.await.into_iter().collect()
+    }
+}
+
+impl Future for Stored {
+    type Output = Vec<Result<()>>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let count = self.count;
+        let abandoned = |_| vec![Err(Error::of(Code::ShuttingDown)); count];
+        Pin::new(&mut self.results).poll(cx).map(|results| results.unwrap_or_else(abandoned))
+    }
+}
+
+/// Completes its [`Stored`] when the last reference is dropped.
+pub struct Receipt {
+    results: Mutex<Vec<Result<()>>>,
+    sender: Option<oneshot::Sender<Vec<Result<()>>>>,
+}
+
+impl Receipt {
+    /// A receipt for `count` messages, and the future of their results.
+    pub fn new(count: usize) -> (Arc<Self>, Stored) {
+        let (sender, results) = oneshot::channel();
+        let receipt = Self { results: Mutex::new(vec![Ok(()); count]), sender: Some(sender) };
+        (Arc::new(receipt), Stored { results, count })
+    }
+
+    /// Keeps the first error of a message.
+    pub fn fail(&self, index: usize, error: Error) {
+        if let Some(result @ Ok(())) = self.results.lock().get_mut(index) {
+            *result = Err(error);
+        }
+    }
+
+    /// For a write that holds rows of the message at `index`.
+    pub fn ticket(self: &Arc<Self>, index: usize) -> Ticket {
+        self.shared_ticket(index..index + 1)
+    }
+
+    /// For a write that holds the rows of several messages.
+    pub fn shared_ticket(self: &Arc<Self>, indexes: Range<usize>) -> Ticket {
+        Ticket { receipt: Arc::clone(self), indexes, is_written: false }
+    }
+}
+
+impl Drop for Receipt {
+    fn drop(&mut self) {
+        if let Some(sender) = self.sender.take() {
+            // The connection may have closed.
+            let _ = sender.send(std::mem::take(self.results.get_mut()));
+        }
+    }
+}
+
+/// One write that messages wait for. They fail if this is dropped without an outcome.
+pub struct Ticket {
+    receipt: Arc<Receipt>,
+    indexes: Range<usize>,
+    is_written: bool,
+}
+
+impl Ticket {
+    pub(crate) fn finish(&mut self, outcome: Result<()>) {
+        match outcome {
+            Ok(()) => self.is_written = true,
+            Err(error) => self.fail(&error),
+        }
+    }
+
+    fn fail(&self, error: &Error) {
+        self.indexes.clone().for_each(|index| self.receipt.fail(index, error.clone()));
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        if !self.is_written {
+            self.fail(&Error::of(Code::ShuttingDown));
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Periodic cleanup: the backlog of integrations that stay disabled, and old dead letters.
+
+use mnode::IntegrationChange;
+use model::integration::Integration;
+
+use crate::service::Integrations;
+
+impl Integrations {
+    /// When a disabled integration's backlog becomes due for cleanup.
+    pub(crate) fn backlog_expires_ms(&self, integration: &Integration) -> Option<i64> {
+        let ttl_ms = i64::try_from(self.engine.limits().integrations.cleanup_ttl?.as_millis()).ok()?;
+        integration.disabled_ms.filter(|_| !integration.is_backlog_dropped)?.checked_add(ttl_ms)
+    }
+
+    /// Drops the backlog of integrations that have been disabled for too long, and deletes expired dead letters. A
+    /// failure is logged, and left for the next call.
+    pub async fn clean_up(&self) {
+        let session = self.engine.executor_session();
+        for integration in self.own_integrations(&session) {
+            if self
+                .backlog_expires_ms(&integration)
+                .is_none_or(|expires_ms| expires_ms >= self.engine.now_ms())
+            {
+                continue;
+            }
+            let (id, revision) = (integration.id, integration.revision);
+            let change = IntegrationChange::DropBacklog { id, revision };
+            match self.change_integration(&session, id, change, "BACKLOG_DROPPED").await {
+                Ok(()) => tracing::info!(integration = %id, "backlog of a disabled integration dropped"),
+                Err(error) => tracing::warn!(integration = %id, %error, "cannot drop an expired backlog"),
+            }
+        }
+        if let Err(error) = self.logs.expire_dead_letters().await {
+            tracing::warn!(%error, "cannot delete expired dead letters");
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The part of an integration that its user chooses.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use model::integration::{Integration, SecretJson, SinkType};
+use model::mqtt::{Filter, MESSAGES_TOPIC};
+use model::{Code, Error, Result, secrets};
+use query::ast::IntegrationSource;
+use serde_json::{Map, Value};
+
+const NAME_BYTES_MAX: usize = 255;
+/// The limit for topics, and for filters.
+const SOURCES_MAX: usize = 256;
+/// The limit for the configuration, for all filters together, and for `additionalInfo`.
+const JSON_BYTES_MAX: usize = 64 << 10;
+
+pub(crate) type Object = Map<String, Value>;
+
+/// It has no `Debug`, because it can hold passwords.
+pub(crate) struct Definition {
+    pub name: String,
+    pub sink: SinkType,
+    pub is_enabled: bool,
+    pub source: IntegrationSource,
+    pub configuration: Object,
+    pub additional_info: String,
+}
+
+impl Definition {
+    /// Its secrets are masked, as in a definition that a client has read.
+    pub fn of(integration: &Integration) -> Result<Self> {
+        let source = match integration.filters.as_slice() {
+            [] => IntegrationSource::Topics(integration.topics.clone()),
+            filters => IntegrationSource::Mqtt(filters.to_vec()),
+        };
+        Ok(Self {
+            name: integration.name.clone(),
+            sink: integration.sink,
+            is_enabled: integration.disabled_ms.is_none(),
+            source,
+            configuration: masked_configuration(integration)?,
+            additional_info: integration.additional_info.clone(),
+        })
+    }
+
+    /// The topics that its consumer group reads.
+    pub fn topics(&self) -> Vec<String> {
+        match &self.source {
+            IntegrationSource::Topics(topics) => topics.clone(),
+            IntegrationSource::Mqtt(_) => vec![MESSAGES_TOPIC.to_owned()],
+        }
+    }
+
+    /// Empty unless the source is MQTT.
+    pub fn filters(&self) -> &[Filter] {
+        match &self.source {
+            IntegrationSource::Topics(_) => &[],
+            IntegrationSource::Mqtt(filters) => filters,
+        }
+    }
+
+    /// Checks what needs neither the catalog nor an executor, and returns the configuration as it is stored.
+    pub fn validate(&self) -> Result<SecretJson> {
+        if self.name.is_empty() || self.name.len() > NAME_BYTES_MAX || self.name.contains(char::is_control) {
+            return Err(invalid(
+                "name",
+                format_args!("expected 1 to {NAME_BYTES_MAX} bytes without control characters"),
+            ));
+        }
+        match &self.source {
+            IntegrationSource::Topics(topics) => {
+                check_sources("configuration.topics", "topic", topics.iter().map(String::as_str))?;
+            }
+            IntegrationSource::Mqtt(filters) => {
+                check_sources("configuration.topicFilters", "filter", filters.iter().map(Filter::as_str))?;
+            }
+        }
+        self.starts_at_latest()?;
+        self.is_spread()?;
+        let text = serde_json::to_string(&self.configuration).map_err(Error::internal)?;
+        for (path, bytes) in [
+            ("configuration", text.len()),
+            ("configuration.topicFilters", self.filters().iter().map(|filter| filter.as_str().len()).sum()),
+            ("additionalInfo", self.additional_info.len()),
+        ] {
+            if bytes > JSON_BYTES_MAX {
+                return Err(invalid(
+                    path,
+                    format_args!("{bytes} bytes, at most {JSON_BYTES_MAX} are allowed"),
+                ));
+            }
+        }
+        Ok(SecretJson(text))
+    }
+
+    /// Whether `delivery.from` skips the rows that a new topic already has.
+    pub fn starts_at_latest(&self) -> Result<bool> {
+        match self.delivery("from") {
+            None => Ok(true),
+            Some(Value::String(from)) if from.eq_ignore_ascii_case("latest") => Ok(true),
+            Some(Value::String(from)) if from.eq_ignore_ascii_case("earliest") => Ok(false),
+            Some(_) => Err(invalid("delivery.from", "expected latest or earliest")),
+        }
+    }
+
+    pub fn is_spread(&self) -> Result<bool> {
+        let spread = self.delivery("spread").map_or(Some(false), Value::as_bool);
+        spread.ok_or_else(|| invalid("delivery.spread", "expected true or false"))
+    }
+
+    fn delivery(&self, key: &str) -> Option<&Value> {
+        self.configuration.get("delivery")?.get(key).filter(|value| !value.is_null())
+    }
+}
+
+fn check_sources<'a>(path: &str, kind: &str, names: impl ExactSizeIterator<Item = &'a str>) -> Result<()> {
+    if !(1..=SOURCES_MAX).contains(&names.len()) {
+        return Err(invalid(path, format_args!("expected 1 to {SOURCES_MAX} {kind}s")));
+    }
+    let mut seen = BTreeSet::new();
+    match names.into_iter().find(|name| !seen.insert(*name)) {
+        Some(name) => Err(invalid(path, format_args!("{kind}={name:.255} is listed twice"))),
+        None => Ok(()),
+    }
+}
+
+/// The stored configuration as users see it.
+pub(crate) fn masked_configuration(integration: &Integration) -> Result<Object> {
+    let mut configuration = configuration_of(integration)?;
+    secrets::mask(&mut configuration);
+    Ok(configuration)
+}
+
+/// The stored configuration, with its secrets.
+pub(crate) fn configuration_of(integration: &Integration) -> Result<Object> {
+    serde_json::from_str(&integration.configuration.0).map_err(|_| {
+        Error::internal(format_args!("the stored configuration is not a JSON object: id={}", integration.id))
+    })
+}
+
+/// An error about the member at a JSON path. `problem` must not quote the value, which may be a secret.
+pub(crate) fn invalid(path: &str, problem: impl fmt::Display) -> Error {
+    Error::with(Code::IntegrationConfig, format_args!("{path}: {problem}"))
+}

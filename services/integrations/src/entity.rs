@@ -1,0 +1,232 @@
+//! An integration as JSON, and the calls of the REST API that take or return it.
+
+use engine::Session;
+use model::integration::{Integration, IntegrationId, SecretJson};
+use model::mqtt::Filter;
+use model::{Code, Error, Result};
+use query::ast::IntegrationSource;
+use serde_json::Value;
+
+use crate::definition::{Definition, Object, invalid, masked_configuration};
+use crate::service::Integrations;
+use crate::status::Condition;
+
+/// Members that the server sets. They are ignored, so that a client can send back what it has read.
+const READ_ONLY: [&str; 7] =
+    ["createdTime", "disconnectedTime", "owner", "status", "state", "health", "warnings"];
+
+/// An integration as a client sent it.
+struct Entity {
+    id: Option<IntegrationId>,
+    definition: Definition,
+    warnings: Vec<String>,
+}
+
+impl Integrations {
+    /// Creates an integration, or replaces it if `entity` has an id. With `connect`, the sink must be reachable.
+    ///
+    /// # Errors
+    /// If it is invalid, not authorized, or no executor answers. Nothing is saved then.
+    pub async fn save_integration(&self, session: &Session, entity: Value, connect: bool) -> Result<Value> {
+        let (id, warnings) = self.save_entity(session, entity, connect).await?;
+        let saved = self.own_integration_by_id(session, id)?;
+        let mut entity = to_entity(&saved, &Condition::of(&saved, None))?;
+        if !warnings.is_empty() {
+            entity.insert("warnings".into(), warnings.into());
+        }
+        Ok(entity.into())
+    }
+
+    /// Validates `entity` and connects to its sink. Saves nothing, and returns the warnings.
+    ///
+    /// # Errors
+    /// As [`Self::save_integration`].
+    pub async fn check_integration(&self, session: &Session, entity: Value) -> Result<Vec<String>> {
+        session.check_open()?;
+        let Entity { id, mut definition, mut warnings } = Entity::parse(entity)?;
+        let stored = id.map(|id| self.own_integration_by_id(session, id)).transpose()?;
+        warnings.extend(self.check_connection(session, stored.as_deref(), &mut definition).await?);
+        Ok(warnings)
+    }
+
+    /// The integrations that the user may see, in order of creation and with secrets masked.
+    ///
+    /// # Errors
+    /// If the mnode has no leader.
+    pub async fn integrations(&self, session: &Session) -> Result<Vec<Value>> {
+        session.check_open()?;
+        let executors = self.engine.mnode().executors().await?;
+        let entity = |found: &Integration| to_entity(found, &Condition::of(found, Some(&executors)));
+        self.own_integrations(session).iter().map(|found| entity(found).map(Value::from)).collect()
+    }
+
+    pub(crate) async fn save_entity(
+        &self,
+        session: &Session,
+        entity: Value,
+        connect: bool,
+    ) -> Result<(IntegrationId, Vec<String>)> {
+        session.check_open()?;
+        let stored = id_of(&entity)?.map(|id| self.own_integration_by_id(session, id)).transpose()?;
+        if let (Some(stored), Some(sink)) = (&stored, entity.get("type").and_then(Value::as_str))
+            && !sink.eq_ignore_ascii_case(stored.sink.name())
+        {
+            return Err(Error::with(Code::IntegrationType, format_args!("type={}", stored.sink)));
+        }
+        let Entity { definition, mut warnings, .. } = Entity::parse(entity)?;
+        let (id, more) = match stored {
+            Some(stored) => {
+                (stored.id, self.update_integration(session, &stored, definition, connect).await?)
+            }
+            None => self.create_integration(session, definition, false, connect).await?,
+        };
+        warnings.extend(more);
+        Ok((id, warnings))
+    }
+}
+
+impl Entity {
+    fn parse(entity: Value) -> Result<Self> {
+        let id = id_of(&entity)?;
+        let Value::Object(mut members) = entity else {
+            return Err(invalid("integration", "expected an object"));
+        };
+        members.retain(|key, value| !value.is_null() && key != "id" && !READ_ONLY.contains(&key.as_str()));
+        let mut text = |key| match members.remove(key) {
+            Some(Value::String(text)) => Ok(text),
+            _ => Err(invalid(key, "a string is required")),
+        };
+        let (name, sink) = (text("name")?, text("type")?.parse()?);
+        let is_enabled = members.remove("enabled").map_or(Some(true), |enabled| enabled.as_bool());
+        let is_enabled = is_enabled.ok_or_else(|| invalid("enabled", "expected true or false"))?;
+        let Some(Value::Object(mut configuration)) = members.remove("configuration") else {
+            return Err(invalid("configuration", "an object is required"));
+        };
+        let source = take_source(&mut configuration)?;
+        let additional_info = match members.remove("additionalInfo") {
+            None => String::new(),
+            Some(info @ Value::Object(_)) => info.to_string(),
+            Some(_) => return Err(invalid("additionalInfo", "expected an object")),
+        };
+        let unknown = members.keys().take(16).map(|key| format!("unknown key {key:.64} is ignored"));
+        let definition = Definition { name, sink, is_enabled, source, configuration, additional_info };
+        Ok(Self { id, definition, warnings: unknown.collect() })
+    }
+}
+
+fn id_of(entity: &Value) -> Result<Option<IntegrationId>> {
+    let parse = |id: &Value| {
+        let id = id.as_str().and_then(|id| id.parse().ok());
+        id.ok_or_else(|| invalid("id", "expected a UUID").hint("leave the id out to create an integration"))
+    };
+    entity.get("id").filter(|id| !id.is_null()).map(parse).transpose()
+}
+
+fn take_source(configuration: &mut Object) -> Result<IntegrationSource> {
+    let mut take = |key: &str| {
+        let list =
+            serde_json::from_value::<Option<Vec<String>>>(configuration.remove(key).unwrap_or_default());
+        list.map(Option::unwrap_or_default)
+            .map_err(|_| invalid(&format!("configuration.{key}"), "expected an array of strings"))
+    };
+    let (topics, filters) = (take("topics")?, take("topicFilters")?);
+    if topics.is_empty() == filters.is_empty() {
+        return Err(invalid("configuration.topics", "exactly one of topics and topicFilters is required")
+            .hint("list Tidemark topics in topics, or MQTT filters in topicFilters"));
+    }
+    if filters.is_empty() {
+        return Ok(IntegrationSource::Topics(topics));
+    }
+    let filter = |(index, text): (usize, String)| {
+        Filter::try_from(text)
+            .map_err(|error| invalid(&format!("configuration.topicFilters[{index}]"), error.message()))
+    };
+    filters.into_iter().enumerate().map(filter).collect::<Result<_>>().map(IntegrationSource::Mqtt)
+}
+
+/// Parses the text of FROM JSON. The error gives only a position, because the text can hold passwords.
+pub(crate) fn parse_json(text: &SecretJson) -> Result<Value> {
+    serde_json::from_str(&text.0).map_err(|error| {
+        let detail = format!("malformed JSON: line={} column={}", error.line(), error.column());
+        Error::with(Code::IntegrationConfig, detail)
+            .hint("in an SQL string, double each backslash and single quote")
+    })
+}
+
+/// The JSON form, with secrets masked.
+pub(crate) fn to_entity(integration: &Integration, condition: &Condition<'_>) -> Result<Object> {
+    let mut configuration = masked_configuration(integration)?;
+    match integration.filters.as_slice() {
+        [] => configuration.insert("topics".into(), integration.topics.clone().into()),
+        filters => configuration.insert("topicFilters".into(), filters.iter().map(Filter::as_str).collect()),
+    };
+    let members = [
+        ("id", Some(integration.id.to_string().into())),
+        ("createdTime", Some(integration.created_ms.into())),
+        ("name", Some(integration.name.as_str().into())),
+        ("type", Some(integration.sink.name().into())),
+        ("owner", Some(integration.owner.as_str().into())),
+        ("enabled", Some(integration.disabled_ms.is_none().into())),
+        ("disconnectedTime", Some(integration.disabled_ms.unwrap_or(0).into())),
+        ("configuration", Some(configuration.into())),
+        ("additionalInfo", serde_json::from_str(&integration.additional_info).ok()),
+        ("status", condition.to_status()),
+        ("state", Some(condition.state().into())),
+        ("health", Some(condition.health().into())),
+    ];
+    Ok(members.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn parse_with(key: &str, value: Value) -> Result<Entity> {
+        let mut entity =
+            json!({"name": "hook", "type": "http", "configuration": {"topics": ["t"]}, "state": "Active"});
+        entity[key] = value;
+        Entity::parse(entity).and_then(|entity| entity.definition.validate().map(|_| entity))
+    }
+
+    #[test]
+    fn only_unknown_members_give_warnings() {
+        let entity = parse_with("enabeld", json!(false)).unwrap();
+        assert_eq!(entity.warnings, ["unknown key enabeld is ignored"]);
+        assert!(
+            entity.id.is_none() && entity.definition.is_enabled && entity.definition.configuration.is_empty()
+        );
+    }
+
+    #[test]
+    fn bad_members_are_refused_by_path() {
+        for (key, value, path) in [
+            ("id", json!(7), "id:"),
+            ("name", Value::Null, "name:"),
+            ("name", json!("n".repeat(256)), "name:"),
+            ("type", json!("FTP"), "type="),
+            ("enabled", json!("yes"), "enabled:"),
+            ("additionalInfo", json!([]), "additionalInfo:"),
+            ("configuration", json!({"topics": []}), "configuration.topics:"),
+            ("configuration", json!({"topics": ["t", "t"]}), "configuration.topics:"),
+            ("configuration", json!({"topicFilters": ["a", "a/#/b"]}), "configuration.topicFilters[1]:"),
+            ("configuration", json!({"topicFilters": ["a", "a"]}), "configuration.topicFilters:"),
+            ("configuration", json!({"topicFilters": "a"}), "configuration.topicFilters:"),
+            ("configuration", json!({"topics": ["t"], "topicFilters": ["a"]}), "exactly one"),
+            ("configuration", json!({"topics": ["t"], "delivery": {"spread": 1}}), "delivery.spread:"),
+            ("configuration", json!({"topics": ["t"], "delivery": {"from": "now"}}), "delivery.from:"),
+            (
+                "configuration",
+                json!({"topics": ["t"], "metadata": {"a": "b".repeat(64 << 10)}}),
+                "configuration:",
+            ),
+        ] {
+            let error = parse_with(key, value).err().unwrap();
+            assert!(
+                error.code() == Code::IntegrationConfig && error.message().contains(path),
+                "{path} {error}"
+            );
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! SHOW for integrations, their events and their executors.
+
+use engine::service::{Listing, quoted};
+use engine::{Outcome, Session, StatementContext};
+use model::integration::Integration;
+use model::{Result, quote_name};
+use query::ast::ShowIntegration;
+use serde_json::Value;
+use system_logs::{EventFilter, dead_letters_query, events_query};
+
+use crate::entity::to_entity;
+use crate::service::Integrations;
+use crate::settings::to_settings;
+use crate::status::Condition;
+use crate::tables::{EXECUTORS, INTEGRATIONS};
+
+impl Integrations {
+    /// Runs SHOW for integrations, their events or their executors.
+    pub async fn show(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        show: ShowIntegration,
+    ) -> Result<Outcome> {
+        let (query, count) = match show {
+            ShowIntegration::List { like } => {
+                let (listing, rows) = (Listing::of(INTEGRATIONS), self.integration_rows(session).await?);
+                return self
+                    .engine
+                    .list_from(session, cx, listing.like("name", like), rows)
+                    .await
+                    .map(Outcome::Rows);
+            }
+            ShowIntegration::Executors => {
+                let (listing, rows) = (Listing::of(EXECUTORS), self.executor_rows(session).await?);
+                return self
+                    .engine
+                    .list_from(session, cx, listing.order_by(&["service_id"]), rows)
+                    .await
+                    .map(Outcome::Rows);
+            }
+            ShowIntegration::Create(name) => {
+                let sql = create_sql(&*self.own_integration(session, &name)?)?;
+                return Outcome::text([("name", vec![name]), ("create_sql", vec![sql])]);
+            }
+            ShowIntegration::Json(name) => {
+                let integration = self.own_integration(session, &name)?;
+                let executors = self.engine.mnode().executors().await?;
+                let entity = to_entity(&integration, &Condition::of(&integration, Some(&executors)))?;
+                return Outcome::text([("json", vec![Value::from(entity).to_string()])]);
+            }
+            ShowIntegration::Events { name, kind, limit } => {
+                let filter = EventFilter { kind, ..EventFilter::default() };
+                (events_query(self.own_integration(session, &name)?.id, &filter)?, limit)
+            }
+            ShowIntegration::DeadLetters { name, limit } => {
+                (dead_letters_query(self.own_integration(session, &name)?.id)?, limit)
+            }
+        };
+        self.logs.show_events(cx, query, count).await
+    }
+}
+
+fn create_sql(integration: &Integration) -> Result<String> {
+    let topics = Vec::from_iter(integration.topics.iter().map(|topic| quote_name(topic))).join(", ");
+    let filters = Vec::from_iter(integration.filters.iter().map(|filter| quoted(filter.as_str()))).join(", ");
+    let source = if filters.is_empty() { format!("TOPIC {topics}") } else { format!("MQTT ({filters})") };
+    let (name, sink) = (quote_name(&integration.name), integration.sink);
+    let disabled = if integration.disabled_ms.is_some() { " DISABLED" } else { "" };
+    let setting = |(key, value): (String, Value)| {
+        let literal = match value {
+            Value::String(text) => quoted(&text),
+            Value::Bool(_) | Value::Number(_) => value.to_string(),
+            other => quoted(&other.to_string()),
+        };
+        format!("{} = {literal}", quoted(&key))
+    };
+    let settings = Vec::from_iter(to_settings(integration)?.into_iter().map(setting)).join(", ");
+    let with = if settings.is_empty() { settings } else { format!(" WITH ({settings})") };
+    Ok(format!("CREATE INTEGRATION {name} TYPE {sink} FROM {source}{disabled}{with}"))
+}

@@ -1,0 +1,33 @@
+//! The MQTT catalog: its statements, and the authentication and authorization of clients.
+
+mod access;
+mod login;
+mod show;
+mod statement;
+mod tables;
+
+use std::sync::Arc;
+
+use engine::Session;
+use mnode::MqttDevice;
+use ring::digest::{SHA256, digest};
+
+pub use self::login::MqttLogin;
+
+/// Who an MQTT connection belongs to.
+#[derive(Clone, Debug)]
+pub enum MqttClient {
+    /// A device, as it was defined when it logged in.
+    Device(Arc<MqttDevice>),
+    /// A user.
+    User(Session),
+    /// A client without credentials.
+    Anonymous,
+}
+
+/// The stored form of a device's token.
+fn token_hash(token: &str) -> [u8; 32] {
+    let mut hash = [0; 32];
+    hash.copy_from_slice(digest(&SHA256, token.as_bytes()).as_ref());
+    hash
+}

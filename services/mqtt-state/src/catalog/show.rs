@@ -1,0 +1,25 @@
+//! SHOW MQTT.
+
+use engine::service::Listing;
+use engine::{Outcome, Session, StatementContext};
+use model::Result;
+use query::ast::ShowMqtt;
+
+use super::tables::{MQTT, mqtt_devices, mqtt_grants, mqtt_mappings};
+use crate::service::MqttState;
+
+impl MqttState {
+    /// Runs SHOW MQTT.
+    pub async fn show(&self, session: &Session, cx: &StatementContext, show: ShowMqtt) -> Result<Outcome> {
+        self.require_mqtt_admin(session)?;
+        let (metadata, all) = (self.engine.metadata(), Listing::of(MQTT).order_by(&["name"]));
+        let (listing, rows) = match show {
+            ShowMqtt::Devices { like } => (all.like("name", like), mqtt_devices(metadata.mqtt())?),
+            ShowMqtt::Mappings => (all, mqtt_mappings(metadata.mqtt())?),
+            ShowMqtt::Grants => {
+                (all.order_by(&["name", "type", "privilege", "filter"]), mqtt_grants(metadata.mqtt())?)
+            }
+        };
+        self.engine.list_from(session, cx, listing, rows).await.map(Outcome::Rows)
+    }
+}

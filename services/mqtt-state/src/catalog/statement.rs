@@ -1,0 +1,206 @@
+//! The statements that change the MQTT catalog.
+
+use std::sync::Arc;
+
+use engine::service::api_token;
+use engine::{Outcome, Session, StatementContext};
+use mnode::{Database, MqttAccess, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttMapping};
+use model::template::{self, Piece};
+use model::{Code, Error, Result};
+use query::ast::{
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, ObjectName, PayloadFormat,
+    TagLiteral,
+};
+use query::literal::{LiteralContext, parse_tag};
+use routing::MetadataChange;
+
+use super::token_hash;
+use crate::device_api::is_device_api;
+use crate::service::MqttState;
+
+/// The server defines the tables of these databases.
+const SERVER_DATABASES: [&str; 2] = [model::mqtt::DATABASE, "_executor"];
+
+impl MqttState {
+    /// Runs a statement that changes a device, a mapping or a grant.
+    pub async fn execute(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: MqttStatement,
+    ) -> Result<Outcome> {
+        self.require_mqtt_admin(session)?;
+        let change = match statement {
+            MqttStatement::CreateDevice(create) => return self.create_device(session, cx, create).await,
+            MqttStatement::SetToken { name, token } => {
+                let token = given_or_generated(token);
+                let change = MqttChange::SetToken { name, token_hash: token_hash(&token) };
+                self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await?;
+                return Outcome::text([("token", vec![token])]);
+            }
+            MqttStatement::DropDevice { if_exists, name } => MqttChange::DropDevice { name, if_exists },
+            MqttStatement::CreateMapping(create) => self.mapping_change(cx, create)?,
+            MqttStatement::DropMapping { if_exists, name } => MqttChange::DropMapping { name, if_exists },
+            MqttStatement::Grant { give, publish, filter, kind, name } => {
+                let access = if publish { MqttAccess::Publish } else { MqttAccess::Subscribe };
+                let (grantee, grant) = (self.mqtt_grantee(kind, name)?, MqttGrant { access, filter });
+                if give {
+                    MqttChange::Grant { grantee, grant }
+                } else {
+                    MqttChange::Revoke { grantee, grant }
+                }
+            }
+        };
+        self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await.map(|()| Outcome::Done)
+    }
+
+    /// Only super users read or change the MQTT catalog.
+    pub(crate) fn require_mqtt_admin(&self, session: &Session) -> Result<()> {
+        match self.engine.metadata().privileges(&session.user).is_super() {
+            true => Ok(()),
+            false => Err(Error::of(Code::NoPrivilege).hint("only root can do this")),
+        }
+    }
+
+    /// Returns the token in one row, or no row if IF NOT EXISTS found the device with another token.
+    async fn create_device(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        create: CreateMqttDevice,
+    ) -> Result<Outcome> {
+        let CreateMqttDevice { if_not_exists, name, token, stable, tags } = create;
+        let database = self.mqtt_target(cx, &stable)?;
+        if name == stable.name || database.stables.contains_key(&name) {
+            return Err(Error::with(
+                Code::MqttDefinition,
+                format_args!("{name} is the name of a super table"),
+            )
+            .hint("a device writes to a child table of its own name: choose another name"));
+        }
+        check_roles(&database, &stable.name, &tags, &[])?;
+        if let Some(existing) = database.stables.get(&stable.name) {
+            let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
+            for (tag, text) in &tags {
+                let Some((_, defined)) = existing.schema.tag(tag) else { continue };
+                // The store widens text tags.
+                if !defined.data_type.is_string() {
+                    let literal = TagLiteral { text: text.clone(), quoted: true, hex: false };
+                    parse_tag(defined.data_type, &literal, tag, &literals)?;
+                }
+            }
+        }
+        let token = given_or_generated(token);
+        let device = MqttDevice {
+            name: name.clone(),
+            token_hash: token_hash(&token),
+            database: database.info.name.clone(),
+            stable: stable.name,
+            tags,
+            created_ms: 0,
+        };
+        let hash = device.token_hash;
+        self.engine
+            .change_metadata(
+                session,
+                MetadataChange::Mqtt(MqttChange::CreateDevice { device, if_not_exists }),
+            )
+            .await?;
+        let is_valid =
+            self.engine.metadata().mqtt().device(&name).is_some_and(|device| device.token_hash == hash);
+        Outcome::text([("token", Vec::from_iter(is_valid.then_some(token)))])
+    }
+
+    fn mapping_change(&self, cx: &StatementContext, create: CreateMqttMapping) -> Result<MqttChange> {
+        let CreateMqttMapping { if_not_exists, name, filter, stable, table, tags, columns, format } = create;
+        if is_device_api(filter.as_str()) || filter.as_str().starts_with('$') {
+            return Err(Error::with(Code::MqttDefinition, "the filter matches no free topic")
+                .hint("mappings do not apply to v1/devices/me/#, v2/# or topics that start with $"));
+        }
+        let database = self.mqtt_target(cx, &stable)?;
+        check_roles(&database, &stable.name, &tags, &columns)?;
+        let format = match format {
+            PayloadFormat::Json => MqttFormat::Json,
+            PayloadFormat::Text => MqttFormat::Text,
+            PayloadFormat::Csv => MqttFormat::Csv,
+        };
+        let (database, stable) = (database.info.name.clone(), stable.name);
+        let mapping =
+            MqttMapping { name, filter, database, stable, table, tags, columns, format, created_ms: 0 };
+        check_fields(&mapping).map(|()| MqttChange::CreateMapping { mapping, if_not_exists })
+    }
+
+    /// The database of the super table that a device or mapping writes to.
+    fn mqtt_target(&self, cx: &StatementContext, stable: &ObjectName) -> Result<Arc<Database>> {
+        let name = cx.database_of(stable)?;
+        if SERVER_DATABASES.contains(&name) || name.starts_with(model::rules::LOG_PREFIX) {
+            let error = Error::with(Code::MqttDefinition, format_args!("{name} is a system database"));
+            return Err(error.hint("write to a database of your own").or_at(stable.at.0));
+        }
+        self.engine.cache().catalog().database(name).cloned().map_err(|error| error.or_at(stable.at.0))
+    }
+
+    /// Without `kind`, the name must belong to either a device or a user.
+    fn mqtt_grantee(&self, kind: Option<GranteeKind>, name: String) -> Result<MqttGrantee> {
+        let metadata = self.engine.metadata();
+        match (kind, metadata.mqtt().device(&name).is_some(), metadata.user(&name).is_some()) {
+            (Some(GranteeKind::Device), ..) | (None, true, false) => Ok(MqttGrantee::Device(name)),
+            (Some(GranteeKind::User), ..) | (None, false, true) => Ok(MqttGrantee::User(name)),
+            (None, true, true) => {
+                Err(Error::text(Code::MqttDefinition, format!("{name} is both a device and a user"))
+                    .hint("write DEVICE or USER before the name"))
+            }
+            (None, false, false) => {
+                Err(Error::text(Code::MqttNotExist, format!("no MQTT device or user is called {name}"))
+                    .hint("SHOW MQTT DEVICES and SHOW USERS list them; quote a name to keep its case"))
+            }
+        }
+    }
+}
+
+fn given_or_generated(token: Option<DeviceToken>) -> String {
+    token.map_or_else(api_token, |token| token.0)
+}
+
+/// Checks that no tag is a column of the super table, and no column is a tag.
+fn check_roles(
+    database: &Database,
+    stable: &str,
+    tags: &[(String, String)],
+    columns: &[(String, String)],
+) -> Result<()> {
+    let refuse = |name: &str, role: &str| {
+        Err(Error::with(Code::MqttDefinition, format_args!("{name} is a {role} of the super table"))
+            .hint("DESCRIBE lists its columns and tags"))
+    };
+    let schema = database.stables.get(stable).map(|stable| &stable.schema);
+    // A super table that the store creates starts with the column `ts`.
+    let is_column = |name: &str| schema.map_or(name == "ts", |schema| schema.column(name).is_some());
+    if let Some((name, _)) = tags.iter().find(|(name, _)| is_column(name)) {
+        return refuse(name, "column");
+    }
+    match columns.iter().find(|(name, _)| schema.is_some_and(|schema| schema.tag(name).is_some())) {
+        Some((name, _)) => refuse(name, "tag"),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a mapping that reads a field which its format never has, or that could store no row.
+fn check_fields(mapping: &MqttMapping) -> Result<()> {
+    if mapping.columns.iter().all(|(name, _)| name == "ts") {
+        return Err(Error::with(Code::MqttDefinition, "COLUMNS has only ts").hint("add a column for a value"));
+    }
+    let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
+    for piece in templates.flat_map(|text| template::parse(text).unwrap_or_default()) {
+        let Piece::Field(path) = piece else { continue };
+        let hint = match mapping.format {
+            MqttFormat::Text if path != "*" => "with FORMAT TEXT, write $[*] for the payload",
+            MqttFormat::Csv if path != "*" && path.parse::<usize>().is_err() => {
+                "with FORMAT CSV, write $[0] for the first cell"
+            }
+            _ => continue,
+        };
+        return Err(Error::with(Code::MqttDefinition, format_args!("unknown field $[{path}]")).hint(hint));
+    }
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! Device attributes, which are the tags of the device's child table.
+
+use std::sync::Arc;
+
+use ingest::{Destination, Series, bad_payload, is_child_of, json, named_tags};
+use mnode::MqttDevice;
+use model::rules::{SERVER_PREFIX, SHARED_PREFIX, Scope, scope_of};
+use model::{Result, TableKind};
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+
+use super::{MqttStore, Store};
+
+/// Comma-separated names. A request without either asks for everything.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Request {
+    client_keys: Option<String>,
+    shared_keys: Option<String>,
+}
+
+impl MqttStore {
+    /// The reply to `v1/devices/me/attributes/request/ID`.
+    ///
+    /// # Errors
+    /// [`Code::MqttPayload`] for a malformed request, or the reason why the device's table cannot be looked up.
+    pub async fn attributes(&self, device: &MqttDevice, request: &[u8]) -> Result<Vec<u8>> {
+        let malformed = |_| bad_payload("expected an object with the strings clientKeys and sharedKeys");
+        let Request { client_keys, shared_keys } = match request {
+            [] => Request::default(),
+            _ => serde_json::from_value(json::parse(request)?).map_err(malformed)?,
+        };
+        let wants_all = client_keys.is_none() && shared_keys.is_none();
+        let is_wanted = |keys: &Option<String>, name: &str| {
+            wants_all || keys.iter().flat_map(|keys| keys.split(',')).any(|key| key.trim() == name)
+        };
+        let mut client = self.0.tags(&[device]).await?.pop().unwrap_or_default();
+        let mut shared = shared_scope(&client);
+        client.retain(|name, _| is_client_scope(name) && is_wanted(&client_keys, name));
+        shared.retain(|name, _| is_wanted(&shared_keys, name));
+        Ok(serde_json::json!({ "client": client, "shared": shared }).to_string().into_bytes())
+    }
+
+    /// For each device, its `shared_*` tags without the prefix. Makes one lookup for each vgroup.
+    ///
+    /// # Errors
+    /// The reason why the tables cannot be looked up.
+    pub async fn shared_attributes(&self, devices: &[Arc<MqttDevice>]) -> Result<Vec<Map<String, Json>>> {
+        let devices = Vec::from_iter(devices.iter().map(Arc::as_ref));
+        Ok(self.0.tags(&devices).await?.iter().map(shared_scope).collect())
+    }
+}
+
+impl Store {
+    /// Stores an object of client attributes.
+    pub(super) async fn set_attributes(&self, device: &MqttDevice, payload: &[u8]) -> Result<()> {
+        let document = json::parse(payload)?;
+        let (to, series) = (Destination::of_device(device, true), Series::of_device(device));
+        self.writer.set_tags(&to, series, client_attributes(&document)?, false).await.map(drop)
+    }
+
+    /// The tags of each device that are not NULL. Before its table exists, those are the tags of its definition.
+    async fn tags(&self, devices: &[&MqttDevice]) -> Result<Vec<Map<String, Json>>> {
+        let catalog = self.engine.cache().catalog();
+        let (mut stables, mut names) = (Vec::new(), Vec::new());
+        for device in devices {
+            let database = catalog.database(&device.database).ok();
+            let stable =
+                database.and_then(|database| Some((database, database.stables.get(&device.stable)?)));
+            names.extend(stable.map(|(database, _)| (database.info.id, device.name.as_str())));
+            stables.push(stable);
+        }
+        let mut tables = self.engine.lookup_tables(&names).await?.into_iter();
+        let mut all = Vec::with_capacity(devices.len());
+        for (device, stable) in devices.iter().zip(stables) {
+            let table =
+                stable.and_then(|(_, stable)| tables.next()?.filter(|table| is_child_of(table, stable.uid)));
+            let (Some((database, stable)), Some(TableKind::Child { tags, .. })) =
+                (stable, table.as_ref().map(|table| &table.kind))
+            else {
+                all.push(
+                    device.tags.iter().map(|(name, value)| (name.clone(), value.as_str().into())).collect(),
+                );
+                continue;
+            };
+            all.push(named_tags(stable, tags, database.info.options.precision)?);
+        }
+        Ok(all)
+    }
+}
+
+/// The members of what a device has published as its attributes.
+pub(super) fn client_attributes(document: &Json) -> Result<&Map<String, Json>> {
+    let members = json::object(document)?;
+    if !members.keys().all(|name| is_client_scope(name)) {
+        return Err(bad_payload(format_args!(
+            "a device cannot set attributes named {SHARED_PREFIX}* or {SERVER_PREFIX}*"
+        )));
+    }
+    Ok(members)
+}
+
+fn is_client_scope(name: &str) -> bool {
+    scope_of(name).0 == Scope::Client
+}
+
+fn shared_scope(tags: &Map<String, Json>) -> Map<String, Json> {
+    tags.iter()
+        .filter_map(|(name, value)| Some((name.strip_prefix(SHARED_PREFIX)?.to_owned(), value.clone())))
+        .collect()
+}

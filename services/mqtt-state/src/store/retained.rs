@@ -1,0 +1,193 @@
+//! Retained messages, in the super table `_mqtt.retained`.
+//!
+//! A topic's child table has one row, which each retained message overwrites. Clearing makes the row expire.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
+use arrow::record_batch::RecordBatch;
+use ingest::Bound;
+use model::mqtt::{DATABASE, Filter, Message};
+use model::{Clock as _, Code, Error, Result, TableUid, Value};
+use query::ast::ObjectName;
+use system_logs::mqtt::RETAINED;
+use tokio::sync::Mutex;
+
+use super::system::table_name;
+use super::{MqttStore, Store};
+
+/// The timestamp of every row: 2200-01-01, which KEEP does not reach.
+const ROW_TIME_NS: i64 = 7_258_118_400 * NS_PER_SECOND;
+const NS_PER_SECOND: i64 = 1_000_000_000;
+/// The most memory that the retained messages of one subscription may take.
+const RESULT_BYTES_MAX: usize = 64 << 20;
+/// How long a node in a cluster relies on its count, which misses the changes through other nodes.
+const RECOUNT_NS: i64 = 10 * NS_PER_SECOND;
+/// The same at the limit, where expired messages may have made room.
+const RECOUNT_AT_LIMIT_NS: i64 = NS_PER_SECOND;
+
+/// The topics that count against `retained_max`.
+#[derive(Default)]
+pub(super) struct RetainedTopics(Mutex<Count>);
+
+#[derive(Default)]
+struct Count {
+    stable: Option<TableUid>,
+    counted_ns: i64,
+    /// By table name: until when a recount keeps the entry without finding it, because its write may be in flight.
+    tables: HashMap<String, i64>,
+}
+
+impl MqttStore {
+    /// The unexpired retained messages of all nodes that match a filter, in topic order.
+    ///
+    /// # Errors
+    /// [`Code::MqttLimit`] if they take more than 64 MiB, or the reason why `_mqtt` cannot be read.
+    pub async fn retained(&self, filter: &Filter) -> Result<Vec<Arc<Message>>> {
+        match self.0.routes().retained.clone()? {
+            Some(_) => Box::pin(self.0.read_retained(filter)).await,
+            None => Ok(Vec::new()),
+        }
+    }
+}
+
+impl Store {
+    /// The row that keeps or clears a retained message. `None` if there is nothing to clear.
+    pub(super) async fn bind_retained(
+        &self,
+        message: &Message,
+        properties: Option<&str>,
+    ) -> Result<Option<Bound>> {
+        let is_cleared = message.payload.is_empty();
+        let retained = match self.routes().retained.clone()? {
+            Some(retained) => retained,
+            None if is_cleared => return Ok(None),
+            None => {
+                let _turn = self.engine.ddl_turn(DATABASE).await;
+                self.logs.ensure_mqtt_stable(&RETAINED).await?
+            }
+        };
+        let expires_ns = match message.properties.expiry_sec {
+            _ if is_cleared => 0,
+            Some(seconds) => message.received_ns.saturating_add(i64::from(seconds) * NS_PER_SECOND),
+            None => ROW_TIME_NS,
+        };
+        let extra = [message.received_ns, expires_ns].map(Value::Timestamp);
+        let bound = self.bind_system(retained, message, properties, Some(ROW_TIME_NS), extra);
+        let mut count = self.retained.0.lock().await;
+        if is_cleared {
+            count.tables.remove(&bound.child.name);
+        } else {
+            self.admit(&mut count, &bound, expires_ns).await?;
+        }
+        Ok(Some(bound))
+    }
+
+    async fn admit(&self, count: &mut Count, bound: &Bound, expires_ns: i64) -> Result<()> {
+        let (name, max, now_ns) = (&bound.child.name, self.settings.retained_max, bound.checked_ns);
+        if count.stable != Some(bound.stable.uid) {
+            *count = Count { stable: Some(bound.stable.uid), ..Count::default() };
+        }
+        if !count.tables.contains_key(name) {
+            let age_ns = now_ns.saturating_sub(count.counted_ns);
+            if count.counted_ns == 0
+                || (count.tables.len() >= max && age_ns > RECOUNT_AT_LIMIT_NS)
+                || (self.engine.is_clustered() && age_ns > RECOUNT_NS)
+            {
+                self.recount(count, now_ns).await?;
+            }
+            if count.tables.len() >= max && !count.tables.contains_key(name) {
+                return Err(Error::with(Code::MqttLimit, format_args!("retained_max={max}"))
+                    .hint("clear retained messages with an empty payload, or raise retained_max"));
+            }
+        }
+        count.tables.insert(name.clone(), expires_ns.min(now_ns.saturating_add(RECOUNT_NS)));
+        Ok(())
+    }
+
+    async fn recount(&self, count: &mut Count, now_ns: i64) -> Result<()> {
+        let mut tables = count.tables.clone();
+        tables.retain(|_, kept_until_ns| *kept_until_ns > now_ns);
+        let stable = ObjectName::new(Some(DATABASE), RETAINED.name);
+        let mut rows = self
+            .engine
+            .select_as_system("SELECT tbname FROM t WHERE expires > ?", stable, vec![Value::Int(now_ns)])
+            .await?;
+        while let Some(batch) = rows.next().await {
+            let names = column(&batch?, 0, &DataType::Utf8)?;
+            for name in names.as_string_opt::<i32>().into_iter().flatten().flatten() {
+                tables.entry(name.to_owned()).or_insert(0);
+            }
+        }
+        (count.tables, count.counted_ns) = (tables, self.engine.clock().now_ns());
+        Ok(())
+    }
+
+    async fn read_retained(&self, filter: &Filter) -> Result<Vec<Arc<Message>>> {
+        let mut sql =
+            "SELECT `topic`, `payload`, `qos`, client_id, `props`, received FROM t WHERE expires > ?"
+                .to_owned();
+        let mut values = vec![Value::Int(self.engine.clock().now_ns())];
+        let mut table = RETAINED.name.to_owned();
+        match filter.as_str().split_once(['+', '#']).map(|(prefix, _)| prefix.strip_suffix('/')) {
+            None => {
+                table = table_name(RETAINED.name, filter.as_str());
+                if self.engine.find(DATABASE, &table).await?.is_none() {
+                    return Ok(Vec::new());
+                }
+            }
+            Some(Some(parent)) => {
+                // `0` is the character after `/`.
+                sql.push_str(" AND `topic` >= ? AND `topic` < ?");
+                values.extend([parent.to_owned(), format!("{parent}0")].map(Value::Text));
+            }
+            Some(None) => {}
+        }
+        let mut rows =
+            self.engine.select_as_system(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
+        let (mut messages, mut bytes) = (Vec::new(), 0);
+        while let Some(batch) = rows.next().await {
+            bytes += decode(&batch?, filter, &mut messages)?;
+            if bytes > RESULT_BYTES_MAX {
+                let detail = format!("the retained messages of the filter exceed {RESULT_BYTES_MAX} bytes");
+                return Err(Error::with(Code::MqttLimit, detail).hint("subscribe with narrower filters"));
+            }
+        }
+        messages.sort_unstable_by(|a, b| a.topic.cmp(&b.topic));
+        Ok(messages)
+    }
+}
+
+/// Appends the messages that match the filter, and returns their size.
+fn decode(batch: &RecordBatch, filter: &Filter, messages: &mut Vec<Arc<Message>>) -> Result<usize> {
+    let texts = |index| column(batch, index, &DataType::Utf8).map(|array| array.as_string::<i32>().clone());
+    let integers = |index| -> Result<Int64Array> {
+        Ok(column(batch, index, &DataType::Int64)?.as_primitive::<Int64Type>().clone())
+    };
+    let (topics, payloads) = (texts(0)?, column(batch, 1, &DataType::Binary)?);
+    let (qos, clients, properties, received) = (integers(2)?, texts(3)?, texts(4)?, integers(5)?);
+    let mut bytes = 0;
+    for row in (0..batch.num_rows()).filter(|row| filter.matches(topics.value(*row))) {
+        let json = if properties.is_valid(row) { properties.value(row) } else { "{}" };
+        let message = Message {
+            topic: topics.value(row).to_owned(),
+            payload: payloads.as_binary::<i32>().value(row).to_vec(),
+            qos: u8::try_from(qos.value(row)).unwrap_or(0).min(2),
+            retain: true,
+            client_id: clients.value(row).into(),
+            received_ns: received.value(row),
+            properties: serde_json::from_str(json).unwrap_or_default(),
+        };
+        bytes += size_of::<Message>() + message.topic.len() + message.payload.len() + json.len();
+        messages.push(Arc::new(message));
+    }
+    Ok(bytes)
+}
+
+fn column(batch: &RecordBatch, index: usize, data_type: &DataType) -> Result<ArrayRef> {
+    let array = batch.columns().get(index).ok_or_else(|| Error::internal("a result lacks a column"))?;
+    cast(array, data_type).map_err(Error::internal)
+}

@@ -1,0 +1,104 @@
+//! Limits the child tables of `_mqtt`. There is one for each topic, and it takes memory until it is dropped.
+//!
+//! The node keeps an upper estimate: the vnodes' last count, plus every table that it has admitted since. Below the
+//! limit it admits a table without asking whether that exists.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ingest::{Bound, Reservation, Table};
+use model::mqtt::DATABASE;
+use model::{Clock as _, Code, DatabaseId, Error, Result, VgroupId};
+use tokio::sync::Mutex;
+
+use super::Store;
+
+/// How long a node in a cluster relies on its count, which misses the tables that other nodes create.
+const RECOUNT_NS: u64 = 10_000_000_000;
+/// The same at the limit, where dropped tables may have made room.
+const RECOUNT_AT_LIMIT_NS: u64 = 1_000_000_000;
+
+#[derive(Default)]
+pub(super) struct TopicLimit(Mutex<Count>);
+
+#[derive(Default)]
+struct Count {
+    database: Option<DatabaseId>,
+    counted_ns: i64,
+    counted: BTreeMap<VgroupId, usize>,
+    /// Admitted tables that `counted` may lack.
+    admitted: usize,
+    /// A clone counts a table that its vnode may not have yet.
+    reservations: Reservation,
+}
+
+impl Count {
+    fn estimate(&self) -> usize {
+        self.counted.values().sum::<usize>().saturating_add(self.admitted)
+    }
+}
+
+impl Store {
+    /// The table of the rows, after checking that its name is not another table's, or that `_mqtt` has room for it.
+    pub(super) async fn table(&self, bound: &Bound) -> Result<(Arc<Table>, Option<Reservation>)> {
+        if bound.database.name != DATABASE {
+            return Ok((self.writer.table(bound).await?, None));
+        }
+        // In `_mqtt`, names are hashes and timestamps do not run ahead.
+        let (table, mut reservation) = (self.writer.cached_table(&bound.database, &bound.child.name)?, None);
+        if !table.has_owner(bound.stable.uid) {
+            reservation = Box::pin(self.admit_topic(bound, &table)).await?;
+        }
+        Ok((table, reservation))
+    }
+
+    /// Admits a table of `_mqtt` that this node does not know, unless it is new and over the limit.
+    async fn admit_topic(&self, bound: &Bound, table: &Table) -> Result<Option<Reservation>> {
+        if let Ok(reservation) = self.reserve_topic(bound, table, false).await {
+            return Ok(reservation);
+        }
+        if self.writer.look_up(bound).await?.is_some() {
+            table.set_owner(bound.stable.uid);
+            return Ok(None);
+        }
+        self.reserve_topic(bound, table, true).await
+    }
+
+    /// Only a table that `is_new` is worth a recount at the limit.
+    async fn reserve_topic(&self, bound: &Bound, table: &Table, is_new: bool) -> Result<Option<Reservation>> {
+        let (mut count, max) = (self.topic_limit.0.lock().await, self.settings.topics_max);
+        if table.has_owner(bound.stable.uid) {
+            return Ok(None);
+        }
+        let age_ns = self.engine.clock().now_ns().abs_diff(count.counted_ns);
+        if count.database != Some(bound.database.id)
+            || (self.engine.is_clustered() && age_ns > RECOUNT_NS)
+            || (is_new && count.estimate() >= max && (count.admitted > 0 || age_ns > RECOUNT_AT_LIMIT_NS))
+        {
+            self.count_topics(&mut count, bound).await;
+        }
+        if count.estimate() >= max {
+            return Err(Error::with(Code::MqttLimit, format_args!("too many topics: topics_max={max}"))
+                .hint(
+                    "publish to an existing topic, drop unused child tables of _mqtt, or raise topics_max",
+                ));
+        }
+        count.admitted += 1;
+        table.set_owner(bound.stable.uid);
+        Ok(Some(count.reservations.clone()))
+    }
+
+    /// A vgroup that does not answer keeps its last count, so that it does not stop the writes to the others.
+    async fn count_topics(&self, count: &mut Count, bound: &Bound) {
+        // Read first, so that a table that is created meanwhile is counted twice rather than missed.
+        let in_flight = count.reservations.in_flight();
+        let vgroups = &bound.database.vgroups;
+        let statuses = self.engine.statuses(vgroups).await;
+        count.counted.retain(|vgroup, _| vgroups.contains(vgroup));
+        for (vgroup, status) in vgroups.iter().zip(statuses) {
+            count.counted.extend(status.ok().map(|status| (*vgroup, status.counts.tables)));
+        }
+        count.database = Some(bound.database.id);
+        (count.admitted, count.counted_ns) = (in_flight, self.engine.clock().now_ns());
+    }
+}

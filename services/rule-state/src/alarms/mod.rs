@@ -1,0 +1,159 @@
+//! Alarms: the calls of nodes, the statements, and the deletion of old ones.
+
+mod events;
+mod listing;
+mod row;
+mod table;
+
+use std::ops::RangeInclusive;
+
+use engine::{Outcome, Session};
+use mnode::Access;
+use model::rules::{ALARM_ACK, AlarmAction, Call, Reply, Request, Uuid};
+use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
+
+pub use self::listing::{AlarmCount, AlarmFilter, ListedAlarm};
+use self::row::{ALARMS, NAME_BYTES_MAX, NS_PER_MS};
+pub(crate) use self::table::Alarms;
+use self::table::{Answer, Mark, Operation};
+use crate::service::RuleState;
+
+const ALARM_CLEAR: &str = "ALARM_CLEAR";
+/// How long a cleared alarm is kept: 30 days.
+const RETENTION_NS: i64 = 30 * 86_400_000 * NS_PER_MS;
+/// The DELETE statements of one cleanup. The next one continues.
+const DELETES_MAX: usize = 1_000;
+
+impl RuleState {
+    /// Answers a [`Call::Alarm`] with the privileges of `owner`.
+    pub async fn alarm_call(&self, owner: &Session, request: &Request) -> Result<Reply> {
+        let Call::Alarm(call) = &request.call else { return Err(Error::internal("not an alarm call")) };
+        let (originator, mut database) = (&call.originator, 0);
+        if !originator.database.is_empty() {
+            match call.action {
+                AlarmAction::Current | AlarmAction::Get(_) => {
+                    self.engine.require_read_or_write(owner, &originator.database)?;
+                }
+                _ => self.engine.require_write(owner, &originator.database)?,
+            }
+            database = number_of(&self.engine.cache().catalog().database(&originator.database)?.info);
+        }
+        if matches!(call.action, AlarmAction::Raise { .. }) {
+            // A row that is too long would fail the write of its whole batch.
+            if originator.name.len().max(originator.stable.len()) > NAME_BYTES_MAX.into() {
+                return Err(Error::with(Code::RuleLimit, "the name of the alarm's originator is too long")
+                    .hint(format!("shorten it to {NAME_BYTES_MAX} bytes")));
+            }
+            self.ensure_state_table::<Alarms>().await?;
+        }
+        let answer = self.on_state_table::<Alarms>(&Operation::Call(database, call.clone())).await?;
+        let Some(Answer { state, .. }) = answer.flatten() else { return Ok(Reply::Alarm(None)) };
+        // A repeated call sends its event again, because the first one may have been interrupted before that.
+        let event = match call.action {
+            AlarmAction::Raise { .. } if state.is_new => Some("ENTITY_CREATED"),
+            AlarmAction::Raise { .. } => Some("ENTITY_UPDATED"),
+            AlarmAction::Clear { .. } => Some(ALARM_CLEAR),
+            AlarmAction::Current | AlarmAction::Get(_) => None,
+        };
+        if let Some(kind) = event.filter(|_| !call.is_quiet) {
+            self.send_alarm_event(kind, &state.alarm, request.executions).await;
+        }
+        Ok(Reply::Alarm(Some(Box::new(state))))
+    }
+
+    /// SHOW ALARMS: those of the databases that the user may read, newest first.
+    pub(crate) async fn show_alarms(
+        &self,
+        session: &Session,
+        is_cleared: Option<bool>,
+        like: Option<String>,
+        limit: Option<u64>,
+    ) -> Result<Outcome> {
+        self.ensure_state_table::<Alarms>().await?;
+        let (mut conditions, mut values) = (vec!["db_id >= 0".to_owned()], Vec::new());
+        if let Some(databases) = self.alarm_databases(session, |access| access.read) {
+            conditions.push(format!("db_id IN (-1{})", ", ?".repeat(databases.len())));
+            values.extend(databases.into_iter().map(Value::Int));
+        }
+        conditions.extend(is_cleared.map(|is| format!("clear_ts IS {}NULL", if is { "NOT " } else { "" })));
+        conditions.extend(like.as_ref().map(|_| "`type` LIKE ?".to_owned()));
+        values.extend(like.map(Value::Text));
+        let sql = format!(
+            "SELECT id, db_name, originator, `type`, severity, `status`, start_ts, end_ts, ack_ts, clear_ts, details \
+             FROM alarms WHERE {} ORDER BY row_key DESC{}",
+            conditions.join(" AND "),
+            limit.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default()
+        );
+        self.on_state_rows(&sql, values).await
+    }
+
+    /// ACK ALARM.
+    pub(crate) async fn ack_alarm(&self, session: &Session, id: Uuid) -> Result<Outcome> {
+        self.mark_alarm(session, id, Mark::Acknowledged).await
+    }
+
+    /// CLEAR ALARM.
+    pub(crate) async fn clear_alarm(&self, session: &Session, id: Uuid) -> Result<Outcome> {
+        self.mark_alarm(session, id, Mark::Cleared).await
+    }
+
+    async fn mark_alarm(&self, session: &Session, id: Uuid, mark: Mark) -> Result<Outcome> {
+        let databases = self.alarm_databases(session, |access| access.write);
+        let answer = self.on_state_table::<Alarms>(&Operation::Mark { id, mark, databases }).await?;
+        let Some(Answer { state, is_changed }) = answer.flatten() else {
+            return Err(Error::with(Code::AlarmNotExist, format_args!("id={id}"))
+                .hint("SHOW ALARMS lists them; changing one needs WRITE on its database"));
+        };
+        let (event, word) = match mark {
+            Mark::Acknowledged => (ALARM_ACK, "acknowledged"),
+            Mark::Cleared => (ALARM_CLEAR, "cleared"),
+        };
+        if !is_changed {
+            return Ok(Outcome::Noted(format!("the alarm is already {word}")));
+        }
+        self.send_alarm_event(event, &state.alarm, 0).await;
+        Ok(Outcome::Done)
+    }
+
+    /// The databases for which the user's access passes `filter`. `None` for a super user, who has all alarms.
+    fn alarm_databases(&self, session: &Session, filter: fn(Access) -> bool) -> Option<Vec<i64>> {
+        let is_super = self.engine.metadata().privileges(&session.user).is_super();
+        let databases = (!is_super).then(|| self.engine.visible_databases(session, filter))?;
+        Some(databases.iter().map(|database| number_of(&database.info)).collect())
+    }
+
+    /// Deletes the alarms that were cleared long ago, and those of dropped databases.
+    pub(crate) async fn expire_alarms(&self) -> Result<()> {
+        if ALARMS.find(&self.engine.metadata())?.is_none() {
+            return Ok(());
+        }
+        let cutoff_ns = self.engine.clock().now_ns().saturating_sub(RETENTION_NS);
+        let catalog = self.engine.cache().catalog();
+        let known = Vec::from_iter(catalog.databases().map(|database| number_of(&database.info)));
+        // A database with a higher id was created after `catalog` was read.
+        let newest = known.iter().copied().max().unwrap_or(0);
+        let (mut ranges, mut is_in_range) = (Vec::<RangeInclusive<i64>>::new(), false);
+        let sql = "SELECT row_key, clear_ts, db_id FROM alarms ORDER BY row_key";
+        self.read_state_rows(sql, Vec::new(), |mut cells| {
+            let (key, clear_ns, database) = (cells.integer().unwrap_or(0), cells.integer(), cells.integer());
+            let is_expired = clear_ns.is_some_and(|ns| ns < cutoff_ns)
+                || database.is_some_and(|id| (1..newest).contains(&id) && !known.contains(&id));
+            let extended = if is_expired && is_in_range { ranges.pop() } else { None };
+            is_in_range = is_expired && ranges.len() < DELETES_MAX;
+            if is_in_range {
+                ranges.push(extended.map_or(key, |range| *range.start())..=key);
+            }
+            Ok(())
+        })
+        .await?;
+        for range in ranges {
+            let ends = vec![Value::Int(*range.start()), Value::Int(*range.end())];
+            self.on_state_rows("DELETE FROM alarms WHERE row_key >= ? AND row_key <= ?", ends).await?;
+        }
+        Ok(())
+    }
+}
+
+fn number_of(database: &DatabaseInfo) -> i64 {
+    i64::from(database.id.0)
+}

@@ -1,0 +1,121 @@
+//! Telemetry, which is the columns of a table.
+
+use arrow::datatypes::DataType;
+use ingest::{Stored, Telemetry};
+use model::rules::{HistoryQuery, Originator, Point, history_sql};
+use model::{Code, Error, Precision, Result, Value};
+use proto::value::value_at;
+use query::ast::ObjectName;
+use text::json::Encoder;
+
+use super::{Lookup, Table, TableAccess};
+
+/// The most text that one call reads.
+const REPLY_BYTES_MAX: usize = 2 << 20;
+
+impl TableAccess<'_> {
+    pub async fn save_telemetry(
+        &mut self,
+        originator: &Originator,
+        telemetry: Telemetry<'_>,
+        mark: u32,
+    ) -> Result<Stored> {
+        let table = self.destination(originator).await?;
+        self.rules.writer.queue_telemetry(&table, telemetry, mark).await
+    }
+
+    /// Saves many messages in one write. `None` means that none is saved, and that they need to be saved one by one.
+    pub async fn save_all_telemetry(
+        &mut self,
+        originator: &Originator,
+        all: &[Telemetry<'_>],
+        mark: u32,
+    ) -> Option<Result<()>> {
+        let table = self.destination(originator).await.ok()?;
+        let written = self.rules.writer.queue_all_telemetry(&table, all, mark).await?.all().await;
+        // A refusal may concern only some of the messages.
+        Some(written).filter(|written| !written.as_ref().is_err_and(|error| !error.may_retry()))
+    }
+
+    /// Forgets what a write of rows can have changed.
+    pub fn rows_written(&mut self) {
+        self.latest.clear();
+        self.lookup = Lookup::Unknown;
+    }
+
+    /// The last value of each key that has one.
+    pub async fn latest(&mut self, originator: &Originator, keys: &[String]) -> Result<Vec<Point>> {
+        let Some(table) = self.find(&originator.database, &originator.name).await? else {
+            return Ok(Vec::new());
+        };
+        let mut points = Vec::new();
+        for key in keys {
+            if !self.latest.contains_key(key) {
+                let point = self.read(&table, key, "SELECT LAST(v), _rowts FROM t", Vec::new()).await?.pop();
+                self.latest.insert(key.clone(), point);
+            }
+            points.extend(self.latest.get(key).cloned().flatten());
+        }
+        check_size(&points).map(|()| points)
+    }
+
+    pub async fn history(&mut self, originator: &Originator, query: &HistoryQuery) -> Result<Vec<Point>> {
+        let Some(table) = self.find(&originator.database, &originator.name).await? else {
+            return Ok(Vec::new());
+        };
+        let precision = table.database.options.precision;
+        let ticks =
+            |ns| Value::Int(precision.ticks_from_ns(ns).clamp(-precision.max_ticks(), precision.max_ticks()));
+        let (sql, mut points) = (history_sql(query, "t", "v", "?", "?"), Vec::new());
+        for key in &query.keys {
+            points.extend(
+                self.read(&table, key, &sql, vec![ticks(query.start_ns), ticks(query.end_ns)]).await?,
+            );
+            check_size(&points)?;
+        }
+        if query.aggregation.is_some() {
+            points.iter_mut().for_each(|point| {
+                point.ts_ms = Precision::Ms.ticks_from_ns(query.start_ns.midpoint(query.end_ns))
+            });
+        }
+        Ok(points)
+    }
+
+    /// Runs a query of the column `key`, if the table has it. It selects a value, and then a time unless it aggregates.
+    async fn read(&self, table: &Table, key: &str, sql: &str, values: Vec<Value>) -> Result<Vec<Point>> {
+        let (mut points, precision) = (Vec::new(), table.database.options.precision);
+        if table.owner.schema.column(key).is_none() {
+            return Ok(points);
+        }
+        let _turn = self.rules.query_permits.acquire().await.map_err(Error::internal)?;
+        let name = ObjectName::new(Some(&table.database.name), &table.info.name);
+        let mut batches = self.rules.engine.select_column(sql, name, key, values).await?;
+        while let Some(batch) = batches.next().await.transpose()? {
+            let Some((values, times)) = batch.columns().split_first() else { continue };
+            for row in 0..batch.num_rows() {
+                let value = match (value_at(values, row), values.data_type()) {
+                    (Value::Text(digits), DataType::Decimal128(..)) => Some(digits),
+                    (value, _) => Encoder::ATTRIBUTES.to_tree(&value, precision).map(|json| json.to_string()),
+                };
+                let ts_ms = match times.first().map(|times| value_at(times, row)) {
+                    Some(Value::Timestamp(ticks)) => precision.convert(ticks, Precision::Ms),
+                    _ => 0,
+                };
+                points.extend(value.map(|value| Point { key: key.to_owned(), ts_ms, value }));
+            }
+            check_size(&points)?;
+        }
+        Ok(points)
+    }
+}
+
+fn check_size(points: &[Point]) -> Result<()> {
+    if points.iter().map(|point| point.key.len() + point.value.len()).sum::<usize>() <= REPLY_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Error::with(
+        Code::RuleLimit,
+        format_args!("the node reads too much telemetry: bytes_max={REPLY_BYTES_MAX}"),
+    )
+    .hint("read fewer keys, or lower the node's limit"))
+}

@@ -1,0 +1,47 @@
+//! Answers the calls about a state table while this node leads its vgroup.
+
+use std::fmt;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{Result, VgroupId};
+use routing::LeaderHandler;
+
+use crate::alarms::Alarms;
+use crate::held::HeldMessages;
+use crate::service::RuleState;
+use crate::state::{Kind, Writer, malformed};
+
+/// This node's writers of alarms and held messages. It answers calls until it is dropped.
+pub struct StateLeader {
+    rules: Arc<RuleState>,
+    alarms: Writer<Alarms>,
+    held: Writer<HeldMessages>,
+}
+
+impl StateLeader {
+    /// Makes itself the handler of this node's calls to vgroup leaders.
+    #[must_use]
+    pub fn register(rules: Arc<RuleState>) -> Arc<Self> {
+        let leader = Arc::new(Self { rules, alarms: Writer::new(), held: Writer::new() });
+        leader.rules.leaders.set_handler(Arc::<Self>::downgrade(&leader));
+        leader
+    }
+}
+
+#[async_trait]
+impl LeaderHandler for StateLeader {
+    async fn answer(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
+        match postcard::take_from_bytes(&request).map_err(malformed)? {
+            (Kind::Alarms, operation) => self.alarms.call(&self.rules, vgroup, operation).await,
+            (Kind::Held, operation) => self.held.call(&self.rules, vgroup, operation).await,
+        }
+    }
+}
+
+impl fmt::Debug for StateLeader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StateLeader").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,40 @@
+//! The server's side of the rule engine: the catalog of queues and chains, alarms, held messages, and the calls of
+//! nodes.
+//!
+//! It runs no chain. Executors do that, and only the [`model::rules::ChainCompiler`] understands a chain's nodes.
+//!
+//! A module imports only those that are listed after it:
+//!
+//! 1. `show`, `tables`, `catalog`, `calls`: SQL, the REST API and the calls of executors.
+//! 2. `leader`, `cleanup`, `drop_guard`: what concerns both state tables.
+//! 3. `alarms`, `held`, `data`: the two state tables, and the originators' tables.
+//! 4. `state`, `log`: the writer of a state table, and the writes to a queue.
+//! 5. `service`: the shared state.
+
+mod alarms;
+mod calls;
+mod catalog;
+mod cleanup;
+mod data;
+mod drop_guard;
+mod held;
+mod leader;
+mod log;
+mod service;
+mod show;
+mod state;
+mod tables;
+
+pub use alarms::{AlarmCount, AlarmFilter, ListedAlarm};
+pub use catalog::{ChainSnapshot, ImportOptions, ImportedChain, NodeEdit};
+pub use leader::StateLeader;
+pub use log::LogWrite;
+pub use service::RuleState;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

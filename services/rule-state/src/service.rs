@@ -1,0 +1,85 @@
+//! What the rule statements and the calls of nodes share on one node.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, OnceLock, Weak};
+
+use engine::Engine;
+use ingest::RowWriter;
+use model::Result;
+use model::rules::{ChainCompiler, Queued};
+use parking_lot::Mutex;
+use routing::Leaders;
+use routing::relay::MqttRelay;
+use system_logs::SystemLogs;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+/// The most queries that the calls on one node run at a time.
+const QUERIES_MAX: usize = 16;
+
+/// The rule service of one node. It starts no task before first use.
+pub struct RuleState {
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) logs: Arc<SystemLogs>,
+    pub(crate) writer: Arc<RowWriter>,
+    pub(crate) relay: Arc<MqttRelay>,
+    pub(crate) leaders: Arc<dyn Leaders>,
+    compiler: Arc<dyn ChainCompiler>,
+    /// For its tasks, which must not keep it alive.
+    pub(crate) this: Weak<Self>,
+    pub(crate) query_permits: Semaphore,
+    /// The names that have been logged as missing.
+    pub(crate) missing_queues: Mutex<BTreeSet<String>>,
+    pub(crate) alarm_events: Outbox,
+}
+
+/// The message about a change of an alarm, and a sender that is dropped once it is stored.
+pub(crate) type Event = (Queued, oneshot::Sender<()>);
+
+/// Stores the events of alarms in order. Its task starts at first use, and ends when this is dropped.
+#[derive(Default)]
+pub(crate) struct Outbox {
+    pub events: OnceLock<mpsc::Sender<Event>>,
+    pub sequence: AtomicU32,
+}
+
+impl RuleState {
+    /// Alarms and held messages also need a [`crate::StateLeader`].
+    pub fn new(
+        engine: Arc<Engine>,
+        logs: Arc<SystemLogs>,
+        writer: Arc<RowWriter>,
+        relay: Arc<MqttRelay>,
+        leaders: Arc<dyn Leaders>,
+        compiler: Arc<dyn ChainCompiler>,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            engine,
+            logs,
+            writer,
+            relay,
+            leaders,
+            compiler,
+            this: Weak::clone(this),
+            query_permits: Semaphore::new(QUERIES_MAX),
+            missing_queues: Mutex::default(),
+            alarm_events: Outbox::default(),
+        })
+    }
+
+    /// Runs `work` off the I/O threads.
+    pub(crate) async fn with_compiler<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn ChainCompiler) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let compiler = Arc::clone(&self.compiler);
+        self.engine.compute(move || work(&*compiler)).await?
+    }
+}
+
+impl fmt::Debug for RuleState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RuleState").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,48 @@
+//! Passes the engine's calls to the service that they concern.
+
+use std::sync::Arc;
+
+use engine::service::{ServiceHooks, ServiceStatement};
+use engine::{Outcome, Session, StatementContext};
+use futures::future::BoxFuture;
+use model::{Result, TableInfo};
+use query::source::Relation;
+
+use crate::services::Services;
+
+impl ServiceHooks for Services {
+    fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: ServiceStatement,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        match statement {
+            ServiceStatement::Integration(statement) => {
+                Box::pin(self.integrations.execute(session, *statement))
+            }
+            ServiceStatement::ShowIntegration(show) => Box::pin(self.integrations.show(session, cx, show)),
+            ServiceStatement::Mqtt(statement) => Box::pin(self.mqtt.execute(session, cx, *statement)),
+            ServiceStatement::ShowMqtt(show) => Box::pin(self.mqtt.show(session, cx, show)),
+            ServiceStatement::Rules(statement) => Box::pin(self.rules.execute(session, *statement)),
+            ServiceStatement::ShowRules(show) => Box::pin(self.rules.show(session, cx, show)),
+            ServiceStatement::Stream(statement) => Box::pin(self.streams.execute(session, cx, *statement)),
+        }
+    }
+
+    fn streams_table<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Relation>> {
+        Box::pin(self.streams.table(session))
+    }
+
+    fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.rules.check_drop(database, table))
+    }
+
+    fn tables_dropped<'a>(&'a self, tables: &'a [Arc<TableInfo>]) -> BoxFuture<'a, ()> {
+        Box::pin(self.logs.report_dropped_mqtt_tables(tables))
+    }
+
+    fn group_dropped(&self, group: String) {
+        self.mqtt.forget_group(group);
+    }
+}

@@ -1,0 +1,27 @@
+//! Builds an engine together with the services that run on it: MQTT, rule chains, integrations and streams.
+//!
+//! Each service is a crate of its own that holds the engine, and none depends on another. They share `ingest`, which
+//! writes their rows, and `system_logs`. This crate only connects them, and re-exports what a protocol adapter needs.
+
+mod hooks;
+mod services;
+mod statistics;
+
+pub use ingest::Stored;
+pub use integrations::{IntegrationStatistics, Integrations};
+pub use mnode::MqttDevice;
+pub use mqtt_state::{
+    AcknowledgedRows, FilterTrie, GroupPartition, MqttClient, MqttGroups, MqttLogin, MqttState, MqttStore,
+    MqttStoreSettings, is_device_api,
+};
+pub use rule_state::{
+    AlarmCount, AlarmFilter, ChainSnapshot, ImportOptions, ImportedChain, ListedAlarm, NodeEdit, RuleState,
+};
+pub use streams::StreamSupervisor;
+pub use system_logs::{EventFilter, EventPage};
+
+pub use self::services::{ServiceSettings, Services};
+pub use self::statistics::Statistics;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,93 @@
+//! Creates the engine and its services, and runs their periodic cleanup.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{Engine, Limits};
+use ingest::RowWriter;
+use integrations::Integrations;
+use model::rules::ChainCompiler;
+use model::{Clock as _, Result};
+use mqtt_state::{MqttState, MqttStoreSettings};
+use routing::{Components, MNODE_GROUP};
+use rule_state::{RuleState, StateLeader};
+use streams::Streams;
+use system_logs::SystemLogs;
+
+const CLEANUP_PERIOD_MIN: Duration = Duration::from_secs(1);
+
+/// What the services need besides the engine.
+#[derive(Clone, Debug)]
+pub struct ServiceSettings {
+    /// Reads and writes rule chain files.
+    pub chain_compiler: Arc<dyn ChainCompiler>,
+    /// How MQTT messages and the telemetry of rule chains become rows.
+    pub mqtt: MqttStoreSettings,
+}
+
+/// An engine and its services. The engine refuses the services' statements once this is dropped.
+#[derive(Debug)]
+pub struct Services {
+    /// Sessions, statements, writes and subscriptions.
+    pub engine: Arc<Engine>,
+    /// MQTT devices, grants and stored messages.
+    pub mqtt: Arc<MqttState>,
+    /// Queues, rule chains and alarms.
+    pub rules: Arc<RuleState>,
+    /// Integrations and their executors.
+    pub integrations: Arc<Integrations>,
+    pub(crate) streams: Streams,
+    pub(crate) logs: Arc<SystemLogs>,
+    _state_leader: Arc<StateLeader>,
+}
+
+impl Services {
+    /// Creates the engine and the services. The caller runs [`Self::clean_up`] and a [`crate::StreamSupervisor`].
+    ///
+    /// # Errors
+    /// As [`Engine::new`].
+    pub fn new(components: Components, limits: &Limits, settings: ServiceSettings) -> Result<Arc<Self>> {
+        let (relay, leaders) = (Arc::clone(&components.mqtt_relay), Arc::clone(&components.leaders));
+        let engine = Engine::new(components, limits)?;
+        let logs = Arc::new(SystemLogs::new(engine.clone()));
+        let writer = Arc::new(RowWriter::new(engine.clone(), settings.mqtt.ingest()));
+        let mqtt = MqttState::new(engine.clone(), logs.clone(), writer.clone(), relay.clone(), settings.mqtt);
+        let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone());
+        let rules =
+            RuleState::new(engine.clone(), logs.clone(), writer, relay, leaders, settings.chain_compiler);
+        let services = Arc::new(Self {
+            mqtt: Arc::new(mqtt),
+            integrations: Arc::new(integrations),
+            streams: Streams::new(engine.clone()),
+            _state_leader: StateLeader::register(rules.clone()),
+            rules,
+            logs,
+            engine,
+        });
+        services.engine.set_hooks(Arc::<Self>::downgrade(&services));
+        Ok(services)
+    }
+
+    /// Periodically drops expired backlogs, dead letters and alarms. Runs until shutdown, and acts only while this node
+    /// leads the mnode.
+    pub async fn clean_up(&self) {
+        let (engine, clock, cluster) = (&self.engine, self.engine.clock(), self.engine.cluster());
+        let period = engine.limits().integrations.cleanup_period.max(CLEANUP_PERIOD_MIN);
+        let period_ns = i64::try_from(period.as_nanos()).unwrap_or(i64::MAX);
+        let run = async {
+            let mut last_ns = engine.started_ns();
+            loop {
+                clock.sleep_until(last_ns.saturating_add(period_ns)).await;
+                last_ns = clock.now_ns();
+                if cluster.leader(MNODE_GROUP) == Some(cluster.id()) {
+                    self.integrations.clean_up().await;
+                    self.rules.clean_up().await;
+                }
+            }
+        };
+        tokio::select! {
+            () = run => {}
+            () = engine.shutting_down() => {}
+        }
+    }
+}

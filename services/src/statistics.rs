@@ -1,0 +1,34 @@
+//! The current state of the engine and its services, for monitoring.
+
+use engine::{Backlog, Session};
+use integrations::IntegrationStatistics;
+use model::{Result, VgroupId};
+
+use crate::services::Services;
+
+/// This node's share of the gauges. The sum over all nodes counts each vgroup once.
+#[derive(Debug, Default)]
+pub struct Statistics {
+    /// Storage, consumer groups and the cluster.
+    pub engine: engine::Statistics,
+    /// The integrations' backlog and state.
+    pub integrations: IntegrationStatistics,
+    /// A queue's name and its backlog, for each vgroup that this node leads. Only super users get them.
+    pub queues: Vec<(String, VgroupId, Backlog)>,
+}
+
+impl Services {
+    /// Collects the statistics. With a session, they are limited to what its user may see.
+    ///
+    /// # Errors
+    /// As [`engine::Engine::statistics`].
+    pub async fn statistics(&self, session: Option<&Session>) -> Result<Statistics> {
+        let led = self.engine.led_vgroups();
+        let (engine, integrations, queues) = tokio::join!(
+            self.engine.statistics(session),
+            self.integrations.statistics(session, &led),
+            self.rules.queue_statistics(session, &led)
+        );
+        Ok(Statistics { engine: engine?, integrations, queues })
+    }
+}

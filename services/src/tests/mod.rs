@@ -1,0 +1,125 @@
+//! The services on the engine of a single node, without a socket.
+
+mod alarms;
+mod integrations;
+mod mqtt_catalog;
+mod rule_calls;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::util::display::array_value_to_string;
+use engine::{Engine, IntegrationLimits, Limits, Outcome, Session};
+use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog};
+use model::{Error, Origin, Result, Zone};
+use node::local::LocalNode;
+use node::local::data_dir::DataDir;
+use query::engine::EngineSettings;
+
+use crate::{MqttStoreSettings, ServiceSettings, Services};
+
+const PASSWORD: &str = "Secret_123";
+
+/// Has the database `d` with three vgroups and the super table `s`, and the user `u` without privileges.
+struct Fixture {
+    engine: Arc<Engine>,
+    services: Arc<Services>,
+    root: Session,
+    _node: LocalNode,
+    _dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let limits = Limits {
+            memory_bytes: 256 << 20,
+            queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
+            query_spill_bytes: 1 << 30,
+            result_idle_timeout: Duration::from_secs(600),
+            session_idle_timeout: Duration::from_secs(3_600),
+            blocking_threads: 4,
+            integrations: IntegrationLimits::default(),
+        };
+        let node = LocalNode::open(
+            DataDir::open(dir.path()).unwrap(),
+            Arc::new(wal::StdDisk),
+            Arc::default(),
+            limits.storage_bytes(),
+        )
+        .await
+        .unwrap();
+        let settings =
+            ServiceSettings { chain_compiler: Arc::new(NoFiles), mqtt: MqttStoreSettings::default() };
+        let services = Services::new(node.components(String::new()), &limits, settings).unwrap();
+        let engine = Arc::clone(&services.engine);
+        let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
+        let fixture = Self { engine, services, root, _node: node, _dir: dir };
+        fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
+        fixture.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+        fixture.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
+        fixture
+    }
+
+    async fn sql(&self, sql: &str) -> Vec<String> {
+        self.try_sql(&self.root, sql).await.unwrap()
+    }
+
+    /// The first column of the result.
+    async fn try_sql(&self, session: &Session, sql: &str) -> Result<Vec<String>> {
+        self.column(session, sql, 0).await
+    }
+
+    async fn column(&self, session: &Session, sql: &str, index: usize) -> Result<Vec<String>> {
+        let cx = self.engine.context(Some("d".into()), Zone::UTC);
+        let mut values = Vec::new();
+        if let Outcome::Rows(rows) = Box::pin(self.engine.execute(session, &cx, sql)).await? {
+            for batch in rows.query.collect().await? {
+                values.extend(
+                    (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(index), row).unwrap()),
+                );
+            }
+        }
+        Ok(values)
+    }
+}
+
+async fn log_in(engine: &Engine, user: &str, password: &str) -> Session {
+    engine.session(&engine.log_in(user, password, Origin::Client, None).await.unwrap()).unwrap()
+}
+
+/// The tests use only the default chain, and never read or write its file.
+#[derive(Debug)]
+struct NoFiles;
+
+impl ChainCompiler for NoFiles {
+    fn import(&self, _: &str, _: &Import<'_>) -> Result<Imported, Vec<Error>> {
+        unreachable!()
+    }
+
+    fn export(&self, _: &Chain, _: &RuleCatalog) -> Result<String> {
+        unreachable!()
+    }
+
+    fn node_ids(&self, _: &Chain) -> Result<Vec<NodeId>> {
+        unreachable!()
+    }
+
+    fn test_script(&self, _: &str) -> Result<String> {
+        unreachable!()
+    }
+}
+
+#[tokio::test]
+async fn dropping_the_services_releases_them_and_fails_their_statements() {
+    let Fixture { engine, services, root, _node, _dir } = Fixture::new().await;
+    let cx = engine.context(None, Zone::UTC);
+    engine.execute(&root, &cx, "SHOW MQTT DEVICES").await.unwrap();
+
+    drop(services);
+    assert_eq!(Arc::strong_count(&engine), 1);
+    // The guard of the rule state must not be skipped either.
+    for sql in ["SHOW MQTT DEVICES", "DROP DATABASE d"] {
+        assert_eq!(engine.execute(&root, &cx, sql).await.unwrap_err().code(), model::Code::ShuttingDown);
+    }
+}

@@ -1,0 +1,286 @@
+//! Turns the changes of a stream's source into rows of its target.
+//!
+//! A stream keeps no aggregate state. It reruns its query over the windows that changed, compares the result with the
+//! target, and writes or deletes the difference. Repeating work is therefore harmless. So is reading rows whose change has
+//! not been noted yet, because that change causes another run.
+//!
+//! 1. `schedule` applies the trigger and the `watermark` to the `dirty` ranges, and groups those that are due as `piece`s.
+//!    `backfill` makes pieces of the stored history.
+//! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
+//! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
+//!    out windows of the `history`, and the `remainder` of a window whose first rows have expired.
+//!
+//! `ranges`, `dirty`, `piece`, `watermark`, `history`, `schedule`, `search`, `scope`, `gather` and `diff` do no I/O.
+
+mod backfill;
+mod boundaries;
+mod children;
+mod context;
+mod count;
+mod definition;
+mod diff;
+mod dirty;
+mod extent;
+mod gather;
+mod history;
+mod job;
+mod part;
+mod piece;
+mod ranges;
+mod remainder;
+mod schedule;
+mod scope;
+mod search;
+mod watermark;
+mod worker;
+mod write;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use backfill::Pass;
+use children::Children;
+use context::Context;
+use definition::{Definition, find_target};
+use engine::Engine;
+use futures::future::BoxFuture;
+use job::Report;
+use model::stream::{Stream, StreamProgress};
+use model::{Error, Result, VgroupId, Zone};
+use piece::Piece;
+use query::ast::CreateStream;
+use query::parser::parse_create_stream;
+use query::source::TimeRange;
+use query::stream::Partitioning;
+use ranges::range;
+use schedule::Schedule;
+use search::Search;
+use vnode::Fence;
+use vnode::changes::{Change, ChangeRecord};
+use worker::Worker;
+
+/// The backfill gets a step after this many others, so that it ends under a constant load.
+const STEPS_BETWEEN_BACKFILL: u32 = 8;
+
+/// The work that one running stream owes its target.
+#[derive(Debug)]
+pub(crate) struct Computation {
+    engine: Arc<Engine>,
+    stream: Stream,
+    create: Arc<CreateStream>,
+    zone: Zone,
+    fence: Fence,
+    definition: Arc<Definition>,
+    /// Whether a schema may have changed since `definition` was loaded.
+    needs_reload: bool,
+    /// Makes a step due even without results to update, so that the stream reports the loss.
+    is_source_dropped: bool,
+    worker: Worker,
+    /// Work that is due.
+    queue: VecDeque<Piece>,
+    /// Whether a target child may have lost its source table.
+    has_orphans: bool,
+    /// Whether a result was not stored since the target's schema last changed.
+    has_skipped: bool,
+    backfill: Option<Pass>,
+    steps_since_backfill: u32,
+}
+
+/// What [`Computation::step`] has done.
+#[derive(Debug)]
+pub(crate) struct Step {
+    /// The number of rows written to the target.
+    pub rows: u64,
+    /// Why a result was not stored. The stream goes on without it.
+    pub skipped: Option<Error>,
+}
+
+impl Computation {
+    /// Continues from the stream's checkpoint.
+    pub(crate) fn open<'a>(
+        engine: &'a Arc<Engine>,
+        stream: &'a Stream,
+        fence: Fence,
+    ) -> BoxFuture<'a, Result<Self>> {
+        Box::pin(async move {
+            let (create, zone) = (Arc::new(parse_create_stream(&stream.sql)?), stream.time_zone()?);
+            let session = engine.stream_session(&stream.owner, fence)?;
+            let cx = engine.context(stream.database.clone(), zone);
+            let definition = Arc::new(Definition::load(engine, &session, &cx, stream, &create).await?);
+            let plan = &definition.plan;
+            let mut schedule = Schedule::new(plan, &create, &stream.progress, cx.now_ns);
+            if let Some(backfill) = &stream.progress.backfill {
+                schedule.extend_to(backfill.since.unwrap_or(i64::MIN));
+            }
+            let search = Search::new(schedule::gap_ticks(plan));
+            Ok(Self {
+                engine: Arc::clone(engine),
+                stream: stream.clone(),
+                create,
+                zone,
+                fence,
+                definition,
+                needs_reload: false,
+                is_source_dropped: false,
+                worker: Worker { schedule, children: Children::default(), search },
+                queue: VecDeque::new(),
+                has_orphans: false,
+                has_skipped: false,
+                backfill: stream.progress.backfill.clone().map(Pass::at),
+                steps_since_backfill: 0,
+            })
+        })
+    }
+
+    /// Rows of a table that are at most this far apart may be noted as one range.
+    pub(crate) fn gap_ticks(&self) -> i64 {
+        schedule::gap_ticks(&self.definition.plan)
+    }
+
+    /// Notes a record of the source. Records come in the order of their receive times.
+    pub(crate) fn note(&mut self, record: &ChangeRecord, vgroup: VgroupId) {
+        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup);
+        for change in &record.changes {
+            match change {
+                Change::Rows { .. } => {}
+                Change::Deleted { table, time } => {
+                    self.worker.schedule.invalidate(
+                        &self.definition.plan,
+                        table.as_ref(),
+                        *time,
+                        record.received_ns,
+                    );
+                }
+                Change::Table { name, dropped } => self.note_table(name, *dropped, record.received_ns),
+                Change::Schema => self.needs_reload = true,
+            }
+        }
+    }
+
+    /// The table's rows are gone, or may belong to another partition.
+    fn note_table(&mut self, name: &Arc<str>, is_dropped: bool, received_ns: i64) {
+        let plan = &self.definition.plan;
+        if !is_dropped && !plan.reads_tags() {
+            return;
+        }
+        // If the source itself is gone, the reload fails and the results stay.
+        self.is_source_dropped |= is_dropped && **name == self.stream.source_table;
+        self.needs_reload |= self.is_source_dropped;
+        if plan.partitioning() == Partitioning::PerTable {
+            self.worker.children.forget(name);
+            self.has_orphans = true;
+            self.worker.schedule.invalidate(plan, Some(name), TimeRange::ALL, received_ns);
+        } else {
+            self.recompute_results();
+        }
+    }
+
+    /// Schedules a pass over the times that the target may have results for.
+    fn recompute_results(&mut self) {
+        if let Some(since) = self.worker.schedule.min_time() {
+            self.backfill = Some(Pass::after(self.backfill.take(), Some(since)));
+        }
+    }
+
+    /// Starts to recompute the target from all stored rows, because records were lost.
+    pub(crate) fn recompute(&mut self) {
+        self.needs_reload = true;
+        self.worker.schedule.include_history();
+        self.backfill = Some(Pass::after(self.backfill.take(), None));
+    }
+
+    /// When [`Self::step`] has work without further changes. It is 0 if there is work now.
+    pub(crate) fn next_due_ns(&self) -> Option<i64> {
+        if self.backfill.is_some() || !self.is_settled() {
+            Some(0)
+        } else {
+            self.worker.schedule.delayed_until_ns()
+        }
+    }
+
+    /// Whether every noted change is in the target, or is found again by [`Self::open`] after [`Self::save`].
+    pub(crate) fn is_settled(&self) -> bool {
+        self.queue.is_empty()
+            && !self.has_orphans
+            && !self.is_source_dropped
+            && !self.worker.schedule.has_due(&self.definition.plan)
+    }
+
+    /// Fills in everything but the offsets and the last error.
+    pub(crate) fn save(&self, progress: &mut StreamProgress) {
+        self.worker.schedule.save(progress);
+        progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());
+    }
+
+    /// Does a bounded amount of work. After an error, the next call repeats it.
+    pub(crate) fn step(&mut self, now_ns: i64) -> BoxFuture<'_, Result<Step>> {
+        Box::pin(async move {
+            let step = self.try_step(now_ns).await;
+            // The cause may be a schema change that has not been noted yet.
+            self.needs_reload |= step.is_err();
+            step
+        })
+    }
+
+    async fn try_step(&mut self, now_ns: i64) -> Result<Step> {
+        let engine = Arc::clone(&self.engine);
+        let session = engine.stream_session(&self.stream.owner, self.fence)?;
+        let statement = engine.context(self.stream.database.clone(), self.zone);
+        let (target_database, target) = find_target(&engine, &self.stream)?;
+        let is_target_altered = target.schema.version != self.definition.target_schema.version;
+        // The skipped results may fit now.
+        if is_target_altered && std::mem::take(&mut self.has_skipped) {
+            self.recompute_results();
+        }
+        if self.needs_reload || is_target_altered {
+            let definition =
+                Definition::load(&engine, &session, &statement, &self.stream, &self.create).await?;
+            self.definition = Arc::new(definition);
+            self.worker.children = Children::default();
+            self.needs_reload = false;
+            self.is_source_dropped = false;
+        }
+        let source_database =
+            Arc::clone(&engine.cache().catalog().database(&self.stream.source_database)?.info);
+        let storable = target_database.options.accepted_ticks(statement.now_ns);
+        let definition = Arc::clone(&self.definition);
+        let mut cx = Context {
+            engine: &engine,
+            session,
+            definition: &definition,
+            storable: range(*storable.start(), *storable.end()),
+            source_kept_from: *source_database.options.accepted_ticks(statement.now_ns).start(),
+            statement,
+            target_database,
+            target_uid: target.uid,
+            history_before: self.worker.schedule.min_time().unwrap_or(i64::MIN),
+            skipped: None,
+        };
+        let report = self.work(&mut cx, now_ns).await?;
+        if report.has_frozen_change {
+            cx.skip_expired_window();
+        }
+        self.has_skipped |= cx.skipped.is_some();
+        Ok(Step { rows: report.written_rows, skipped: cx.skipped })
+    }
+
+    async fn work(&mut self, cx: &mut Context<'_>, now_ns: i64) -> Result<Report> {
+        if self.has_orphans {
+            self.worker.children.empty_orphans(cx).await?;
+            self.has_orphans = false;
+            return Ok(Report::default());
+        }
+        if self.queue.is_empty() {
+            self.queue.extend(self.worker.schedule.take_due(cx.plan(), now_ns));
+        }
+        let is_backfill_due = self.queue.is_empty() || self.steps_since_backfill >= STEPS_BETWEEN_BACKFILL;
+        let Some(pass) = self.backfill.as_mut().filter(|_| is_backfill_due) else {
+            self.steps_since_backfill = self.steps_since_backfill.saturating_add(1);
+            return Box::pin(self.worker.advance(cx, &mut self.queue)).await;
+        };
+        self.steps_since_backfill = 0;
+        let report = Box::pin(pass.step(cx, &mut self.worker)).await?;
+        self.backfill.take_if(|pass| pass.is_finished());
+        Ok(report)
+    }
+}

@@ -1,0 +1,161 @@
+//! CREATE STREAM: checks the query and the target, creates a missing target, and stores the stream.
+
+use std::sync::Arc;
+
+use engine::service::{Found, Purpose};
+use engine::{Outcome, Session, StatementContext};
+use mnode::{ColumnSpec, StableSpec, StreamChange};
+use model::stream::{Backfill, Stream, StreamId, StreamProgress};
+use model::{Code, ColumnDef, Error, Result, TableSchema, TableUid};
+use query::ast::{CreateStream, ObjectName};
+use query::parser::parse_create_stream;
+use query::source::{Relation, RelationKind};
+use query::stream::{StreamPlan, analyze};
+use routing::MetadataChange;
+
+use crate::service::Streams;
+use crate::vgroups::source_log_ends;
+
+impl Streams {
+    pub(crate) async fn create_stream(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        create: Box<CreateStream>,
+    ) -> Result<Outcome> {
+        let create: Arc<CreateStream> = create.into();
+        if let Some(outcome) = self.check_stream_name(session, &create)? {
+            return Ok(outcome);
+        }
+        let target = &create.target;
+        let target_database = cx.database_of(target)?;
+        // A stream reads its target to find the rows that differ.
+        self.engine
+            .require_write(session, target_database)
+            .and_then(|()| self.engine.require_read(session, target_database))
+            .map_err(|error| error.or_at(target.at.0))?;
+        let (plan, source) = Box::pin(self.analyze_new_stream(session, cx, &create)).await?;
+        let (source_uid, source_parent) = match &source.kind {
+            RelationKind::Stable(stable) => (stable.uid, None),
+            RelationKind::Child { table, stable } => (table.uid, Some(stable.uid)),
+            RelationKind::Normal(table) => (table.uid, None),
+            RelationKind::System { .. } | RelationKind::View(_) => {
+                return Err(Error::with(Code::InvalidStreamQuery, "the source must be a table"));
+            }
+        };
+        // Before the target is created, so that an offline source vgroup leaves nothing behind.
+        let offsets = source_log_ends(&self.engine, &source.database.name).await?;
+        let target_uid = self.prepare_stream_target(session, target_database, target, plan).await;
+        let stream = Stream {
+            id: StreamId::default(),
+            name: create.name.clone(),
+            owner: session.user.to_string(),
+            sql: create.sql.clone(),
+            database: cx.database.clone(),
+            zone: query::zone_text(cx.zone),
+            source_database: source.database.name.clone(),
+            source_table: source.name().to_owned(),
+            source_uid,
+            source_parent,
+            source_columns: source.schema().map(|schema| create.source_columns(schema)).unwrap_or_default(),
+            target_database: target_database.to_owned(),
+            target_table: target.name.clone(),
+            target_uid: target_uid.map_err(|error| error.or_at(target.at.0))?,
+            created_ns: cx.now_ns,
+            paused: false,
+            epoch: 0,
+            progress: StreamProgress {
+                offsets,
+                backfill: create.fill_history.then(Backfill::default),
+                ..StreamProgress::default()
+            },
+        };
+        let change = StreamChange::Create { stream: Box::new(stream), if_not_exists: create.if_not_exists };
+        match self.engine.change_metadata(session, MetadataChange::Stream(change)).await {
+            Err(error) if matches!(error.code(), Code::StreamCycle | Code::StreamTargetInvalid) => {
+                Err(error.or_at(target.at.0))
+            }
+            result => result.map(|()| Outcome::Done),
+        }
+    }
+
+    /// Checks that the name is free and that there is room. `Some` is the outcome of IF NOT EXISTS.
+    fn check_stream_name(&self, session: &Session, create: &CreateStream) -> Result<Option<Outcome>> {
+        let metadata = self.engine.metadata();
+        let Some(known) = metadata.stream(&create.name) else {
+            return metadata.check_room_for_stream().map(|()| None);
+        };
+        if !metadata.privileges(&session.user).sees_stream(known) {
+            return Err(Error::with(Code::StreamExists, &create.name).hint("choose another name"));
+        }
+        if !create.if_not_exists {
+            return Err(Error::with(Code::StreamExists, &create.name));
+        }
+        let is_same = parse_create_stream(&known.sql).is_ok_and(|known| {
+            CreateStream { if_not_exists: true, sql: create.sql.clone(), ..known } == *create
+        });
+        let with = if is_same { "" } else { " with another definition" };
+        Ok(Some(Outcome::Noted(format!("stream {} exists{with}, nothing was changed", create.name))))
+    }
+
+    /// Authorizes and checks the query. Returns its plan and the table that it reads.
+    async fn analyze_new_stream(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        create: &Arc<CreateStream>,
+    ) -> Result<(StreamPlan, Relation)> {
+        let relations = self.engine.relations(session, cx, &create.query, Purpose::Read).await?;
+        let (create, session) = (Arc::clone(create), self.engine.plan_session(session, cx));
+        self.engine
+            .on_query_thread(async move {
+                let plan = analyze(&create, &relations, &session)?;
+                let source = relations.get(plan.source())?.clone();
+                Ok((plan, source))
+            })
+            .await
+    }
+
+    /// Creates the target if it is missing, and checks that the stream's results fit it.
+    async fn prepare_stream_target(
+        &self,
+        session: &Session,
+        database: &str,
+        target: &ObjectName,
+        plan: StreamPlan,
+    ) -> Result<TableUid> {
+        let precision = self.engine.readable_database(session, database)?.info.options.precision;
+        let mut found = self.engine.find(database, &target.name).await?;
+        if found.is_none() {
+            let schema = plan.target_schema()?;
+            // A stream that is refused must not leave a table behind.
+            plan.clone().fit(&schema, precision)?;
+            let spec = stable_spec(database, &target.name, &schema);
+            self.engine.change_metadata(session, MetadataChange::CreateStable(spec)).await?;
+            found = self.engine.find(database, &target.name).await?;
+        }
+        match found {
+            Some(Found::Stable { stable, .. }) => plan.fit(&stable.schema, precision).map(|_| stable.uid),
+            Some(Found::Table(_)) => {
+                Err(Error::with(Code::StreamTargetInvalid, format_args!("{target} is not a super table"))
+                    .hint("name a super table, or a new one for the stream to create"))
+            }
+            None => Err(Error::with(Code::StableNotExist, &target.name)),
+        }
+    }
+}
+
+fn stable_spec(database: &str, name: &str, schema: &TableSchema) -> StableSpec {
+    let spec = |column: &ColumnDef| ColumnSpec {
+        is_key: column.is_key,
+        ..ColumnSpec::new(column.name.clone(), column.data_type)
+    };
+    StableSpec {
+        database: database.to_owned(),
+        name: name.to_owned(),
+        if_not_exists: true,
+        columns: schema.columns.iter().map(spec).collect(),
+        tags: schema.tags.iter().map(spec).collect(),
+        comment: None,
+    }
+}

@@ -1,0 +1,29 @@
+//! Streams: continuous queries that keep a super table up to date.
+//!
+//! The mnode stores their definitions and progress. `query::stream` decides which windows a change affects.
+//!
+//! A module imports only those that are listed after it:
+//!
+//! 1. `statement`, `create`, `table`, `service`: the statements and `ins_streams`.
+//! 2. `runner`: reads the changes of each stream's source on the mnode's leader.
+//! 3. `compute`: turns those changes into rows of the target.
+//! 4. `vgroups`: requests to all vgroups of a source or target.
+
+mod compute;
+mod create;
+mod runner;
+mod service;
+mod statement;
+mod table;
+mod vgroups;
+
+pub use runner::StreamSupervisor;
+pub use service::Streams;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

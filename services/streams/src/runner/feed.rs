@@ -1,0 +1,121 @@
+//! Reads the changes of a stream's source from all its vgroups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::Engine;
+use futures::future::{BoxFuture, try_join_all};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use model::stream::Stream;
+use model::{Error, Result, Version, VgroupId};
+use routing::CatalogCache;
+use vnode::changes::{ChangeRecord, ChangesRequest};
+
+use super::merge::Merge;
+
+pub(super) struct Feed<'a> {
+    engine: &'a Engine,
+    cache: CatalogCache,
+    database: &'a str,
+    /// Its `from` is replaced for each read.
+    request: ChangesRequest,
+    merge: Merge,
+    /// Waits outlive [`Self::ready`], because cancelling a call to another node resets its HTTP/2 stream.
+    waits: FuturesUnordered<BoxFuture<'a, (VgroupId, Result<()>)>>,
+    awaited: BTreeSet<VgroupId>,
+}
+
+impl<'a> Feed<'a> {
+    pub(super) fn new(engine: &'a Engine, stream: &'a Stream, gap_ticks: i64) -> Self {
+        let (relation, child) = (stream.source_relation(), stream.source_child());
+        Self {
+            engine,
+            cache: engine.cache().clone(),
+            database: &stream.source_database,
+            request: ChangesRequest { relation, child, from: Version::ZERO, gap_ticks },
+            merge: Merge::new(&stream.progress.offsets),
+            waits: FuturesUnordered::new(),
+            awaited: BTreeSet::new(),
+        }
+    }
+
+    /// Reads once from each vgroup that has room in its buffer.
+    pub(super) async fn read(&mut self) -> Result<()> {
+        self.cache.take_change();
+        self.follow_layout()?;
+        let (engine, request) = (self.engine, self.request);
+        let reads = self.merge.begin_round().into_iter().map(|(vgroup, from)| async move {
+            let batch = engine.vnode(vgroup)?.read_changes(ChangesRequest { from, ..request }).await?;
+            Ok::<_, Error>((vgroup, batch))
+        });
+        for (vgroup, batch) in try_join_all(Vec::from_iter(reads)).await? {
+            self.merge.add(vgroup, batch);
+        }
+        self.follow_layout()
+    }
+
+    /// Moves on from the parents of splits whose records have all been returned.
+    pub(super) fn follow_layout(&mut self) -> Result<()> {
+        let catalog = self.cache.catalog();
+        self.merge.follow_layout(&catalog.database(self.database)?.info);
+        Ok(())
+    }
+
+    /// Waits until [`Self::read`] may find something new. Cancel safe.
+    pub(super) async fn ready(&mut self) -> Result<()> {
+        if !self.merge.is_caught_up() || self.merge.has_records() {
+            return Ok(());
+        }
+        let engine = self.engine;
+        for (vgroup, from) in self.merge.unsealed() {
+            if self.awaited.insert(vgroup) {
+                let wait = async move { engine.vnode(vgroup)?.await_changes(from).await };
+                self.waits.push(wait.map(move |result| (vgroup, result)).boxed());
+            }
+        }
+        tokio::select! {
+            biased;
+            Some(first) = self.waits.next() => self.finish_waits(first),
+            changed = self.cache.changed() => changed,
+        }
+    }
+
+    /// Also takes the other waits that have ended, since one read serves them all.
+    fn finish_waits(&mut self, first: (VgroupId, Result<()>)) -> Result<()> {
+        let mut ended = Some(first);
+        while let Some((vgroup, result)) = ended {
+            self.awaited.remove(&vgroup);
+            // The parent of a split is deleted once the stream has left it.
+            if self.merge.has_vgroup(vgroup) {
+                result?;
+            }
+            ended = self.waits.next().now_or_never().flatten();
+        }
+        Ok(())
+    }
+
+    /// The next record in order of receive time, unless another read is needed to tell.
+    pub(super) fn pop(&mut self) -> Option<(VgroupId, ChangeRecord)> {
+        self.merge.pop()
+    }
+
+    /// Whether records have been lost since the last call.
+    pub(super) fn take_loss(&mut self) -> bool {
+        self.merge.take_loss()
+    }
+
+    /// Whether the last read of each vgroup reached its end.
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.merge.is_caught_up()
+    }
+
+    /// Whether records have been read and not returned.
+    pub(super) fn has_records(&self) -> bool {
+        self.merge.has_records()
+    }
+
+    /// Where to resume so that no record is missed that [`Self::pop`] has not returned.
+    pub(super) fn offsets(&self) -> BTreeMap<VgroupId, Version> {
+        self.merge.offsets()
+    }
+}

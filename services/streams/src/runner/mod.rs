@@ -1,0 +1,15 @@
+//! Runs the streams on the mnode's leader. `docs/decisions/0024-streams.md` gives the reasons.
+//!
+//! `supervisor` keeps one task for each stream. In that task, `run` claims the stream and retries after errors, `worker`
+//! passes the source's changes to the computation, and `checkpoint` stores its progress. `feed` reads the vgroups, and
+//! `merge` orders their records.
+
+mod checkpoint;
+mod feed;
+mod merge;
+mod run;
+mod supervisor;
+
+mod worker;
+
+pub use supervisor::StreamSupervisor;

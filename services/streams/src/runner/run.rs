@@ -1,0 +1,135 @@
+//! The task of one stream: claims it, runs it, and starts again from its checkpoint after an error.
+
+use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::Engine;
+use futures::FutureExt as _;
+use model::stream::{Stream, StreamId};
+use model::{Clock as _, Code, Error, Result};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::checkpoint::{Checkpointer, Settled};
+use super::worker::Worker;
+use crate::vgroups::{fence_of, fence_target};
+
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// An attempt that lasts this long resets the backoff.
+const STABLE_AFTER: Duration = Duration::from_secs(15);
+
+/// Returns only after `stopping` is set.
+pub(super) async fn run(engine: Arc<Engine>, id: StreamId, mut stopping: watch::Receiver<bool>) {
+    let mut runner = Runner { engine, id, claimed: None, logged: None };
+    let mut backoff = BACKOFF_MIN;
+    loop {
+        let started = Instant::now();
+        let attempt = AssertUnwindSafe(Box::pin(runner.attempt(&mut stopping))).catch_unwind().await;
+        let Err(error) = attempt.unwrap_or_else(|_| Err(Error::internal("the stream's task panicked")))
+        else {
+            return;
+        };
+        if *stopping.borrow() {
+            tracing::debug!(stream = %id, %error, "stream stopped without a last checkpoint");
+            return;
+        }
+        runner.report(&error).await;
+        if started.elapsed() >= STABLE_AFTER {
+            backoff = BACKOFF_MIN;
+        }
+        if tokio::time::timeout(backoff, stopped(&mut stopping)).await.is_ok() {
+            return;
+        }
+        backoff = (backoff * 2).min(BACKOFF_MAX);
+    }
+}
+
+struct Runner {
+    engine: Arc<Engine>,
+    id: StreamId,
+    /// The stream with this node's epoch and the last stored checkpoint.
+    claimed: Option<Stream>,
+    /// The last error in the log, which retries do not repeat.
+    logged: Option<String>,
+}
+
+impl Runner {
+    /// Runs the stream from its checkpoint until it fails or the server stops.
+    async fn attempt(&mut self, stopping: &mut watch::Receiver<bool>) -> Result<()> {
+        let engine = &self.engine;
+        let stream = match &mut self.claimed {
+            Some(stream) => stream,
+            unclaimed @ None => {
+                let stream = engine.mnode().claim_stream(self.id).await?;
+                tracing::debug!(stream = stream.name, epoch = stream.epoch, "stream claimed");
+                unclaimed.insert(stream)
+            }
+        };
+        let (settled, updates) = watch::channel(Settled { progress: stream.progress.clone(), steps: 0 });
+        let work = Box::pin(work(engine, stream.clone(), &settled));
+        let mut checkpointer = Checkpointer::new(engine, stream, updates);
+        tokio::select! {
+            biased;
+            () = stopped(stopping) => {}
+            Err(error) = checkpointer.follow() => return Err(error),
+            Err(error) = work => return Err(error),
+        }
+        checkpointer.store().await
+    }
+
+    /// Stores `error` as the stream's last error, unless the stream is no longer this node's.
+    async fn report(&mut self, error: &Error) {
+        let Some(stream) = &mut self.claimed else {
+            tracing::debug!(stream = %self.id, %error, "cannot claim the stream");
+            return;
+        };
+        let text = error.to_string();
+        stream.progress.last_error = Some((self.engine.clock().now_ns(), text.clone()));
+        let stored =
+            self.engine.mnode().checkpoint_stream(stream.id, stream.epoch, stream.progress.clone()).await;
+        if stored.is_ok() {
+            metrics::counter!("tidemark_stream_errors_total").increment(1);
+            if self.logged.as_ref() != Some(&text) {
+                tracing::warn!(stream = stream.name, %error, "stream failed, will retry");
+                self.logged = Some(text);
+            }
+        }
+        // A fenced stream is claimed again. After other transient failures, a write or delete may still be on its way. A new epoch keeps it from overwriting
+        // later results.
+        if stored.is_err() || error.may_retry() {
+            self.claimed = None;
+        }
+    }
+}
+
+async fn work(engine: &Arc<Engine>, stream: Stream, settled: &watch::Sender<Settled>) -> Result<Infallible> {
+    fence_target(engine, &stream).await?;
+    let worker = Box::pin(Worker::open(engine, &stream, fence_of(&stream))).await?;
+    tokio::select! {
+        biased;
+        error = superseded(engine, &stream) => Err(error),
+        failed = Box::pin(worker.run(settled)) => failed,
+    }
+}
+
+/// Returns once the metadata shows a higher epoch, as after PAUSE and RESUME.
+async fn superseded(engine: &Engine, stream: &Stream) -> Error {
+    let mut cache = engine.cache().clone();
+    loop {
+        cache.take_change();
+        if cache.metadata().stream_by_id(stream.id).is_some_and(|current| current.epoch > stream.epoch) {
+            return Error::of(Code::StreamFenced);
+        }
+        if let Err(error) = cache.changed().await {
+            return error;
+        }
+    }
+}
+
+async fn stopped(stopping: &mut watch::Receiver<bool>) {
+    // Fails if the supervisor is gone, which stops the stream too.
+    let _ = stopping.wait_for(|is_stopping| *is_stopping).await;
+}

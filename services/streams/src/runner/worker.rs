@@ -1,0 +1,143 @@
+//! The loop of a running stream: read changes, compute, publish the progress, and wait.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::Engine;
+use futures::future::OptionFuture;
+use model::stream::{Stream, StreamProgress};
+use model::{Clock as _, Result};
+use tokio::sync::watch;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
+use vnode::Fence;
+
+use super::checkpoint::Settled;
+use super::feed::Feed;
+use crate::compute::Computation;
+
+/// The longest that a backlog is read before its results are computed.
+const READ_MAX: Duration = Duration::from_secs(1);
+/// The changes noted between two yields to other tasks.
+const CHANGES_PER_YIELD: usize = 4_096;
+/// A stream that keeps up rests this many times as long as it has worked. Changes accumulate meanwhile, so the share
+/// of time spent working stays bounded under any load, and a lone write is still processed at once.
+const REST_FACTOR: u32 = 2;
+const REST_MAX: Duration = Duration::from_secs(1);
+/// The least rest after changes that triggered nothing, such as rows of an open window. Larger reads cost less per row.
+const REST_WITHOUT_RESULTS: Duration = Duration::from_millis(50);
+
+pub(super) struct Worker<'a> {
+    engine: &'a Arc<Engine>,
+    name: &'a str,
+    feed: Feed<'a>,
+    computation: Computation,
+    steps: u64,
+    /// The last result that could not be stored. Nothing retries it, so it stays the last error of this attempt.
+    skipped: Option<(i64, String)>,
+}
+
+impl<'a> Worker<'a> {
+    pub(super) async fn open(engine: &'a Arc<Engine>, stream: &'a Stream, fence: Fence) -> Result<Self> {
+        let computation = Box::pin(Computation::open(engine, stream, fence)).await?;
+        let feed = Feed::new(engine, stream, computation.gap_ticks());
+        Ok(Self { engine, name: &stream.name, feed, computation, steps: 0, skipped: None })
+    }
+
+    pub(super) async fn run(mut self, settled: &watch::Sender<Settled>) -> Result<Infallible> {
+        loop {
+            let (started, steps_before) = (Instant::now(), self.steps);
+            let has_noted = self.read().await?;
+            self.compute().await?;
+            self.publish(settled);
+            let rest = (started.elapsed() * REST_FACTOR).min(REST_MAX);
+            match (has_noted, self.steps > steps_before) {
+                _ if !self.feed.is_caught_up() => {}
+                // A backfill has the node to itself while nobody writes.
+                (false, true) => {}
+                (true, false) => sleep(rest.max(REST_WITHOUT_RESULTS)).await,
+                _ => sleep(rest).await,
+            }
+            self.wait().await?;
+        }
+    }
+
+    /// Notes the changes written so far, or as many as it can in [`READ_MAX`]. Returns whether there were any.
+    async fn read(&mut self) -> Result<bool> {
+        let (started, mut has_noted, mut was_caught_up) = (Instant::now(), false, false);
+        loop {
+            self.feed.read().await?;
+            let mut unyielded = 0;
+            while let Some((vgroup, record)) = self.feed.pop() {
+                self.computation.note(&record, vgroup);
+                has_noted = true;
+                unyielded += record.changes.len();
+                if unyielded >= CHANGES_PER_YIELD {
+                    unyielded = 0;
+                    yield_now().await;
+                }
+            }
+            self.feed.follow_layout()?;
+            if self.feed.take_loss() {
+                tracing::warn!(
+                    stream = self.name,
+                    "source records were lost, recomputing the stream from storage"
+                );
+                metrics::counter!("tidemark_stream_recomputes_total").increment(1);
+                self.computation.recompute();
+            }
+            // The newest records are held back until the other vgroups have been read once more.
+            let is_done = self.feed.is_caught_up() && (was_caught_up || !self.feed.has_records());
+            if is_done || started.elapsed() >= READ_MAX {
+                return Ok(has_noted);
+            }
+            was_caught_up = self.feed.is_caught_up();
+            yield_now().await;
+        }
+    }
+
+    /// Takes one step if any work is due, and more until everything noted is in the target.
+    async fn compute(&mut self) -> Result<()> {
+        let mut is_due =
+            self.computation.next_due_ns().is_some_and(|due| due <= self.engine.clock().now_ns());
+        while std::mem::take(&mut is_due) || !self.computation.is_settled() {
+            let (started, now_ns) = (Instant::now(), self.engine.clock().now_ns());
+            self.steps += 1;
+            let step = Box::pin(self.computation.step(now_ns)).await?;
+            metrics::counter!("tidemark_stream_steps_total").increment(1);
+            metrics::counter!("tidemark_stream_written_rows_total").increment(step.rows);
+            metrics::histogram!("tidemark_stream_step_seconds").record(started.elapsed());
+            if let Some(error) = step.skipped {
+                if self.skipped.is_none() {
+                    tracing::warn!(stream = self.name, %error, "stream skipped a result that it cannot store");
+                }
+                self.skipped = Some((now_ns, error.to_string()));
+            }
+            yield_now().await;
+        }
+        Ok(())
+    }
+
+    fn publish(&self, settled: &watch::Sender<Settled>) {
+        let mut progress = StreamProgress {
+            offsets: self.feed.offsets(),
+            last_error: self.skipped.clone(),
+            ..settled.borrow().progress.clone()
+        };
+        self.computation.save(&mut progress);
+        if progress != settled.borrow().progress {
+            settled.send_replace(Settled { progress, steps: self.steps });
+        }
+    }
+
+    async fn wait(&mut self) -> Result<()> {
+        let clock = self.engine.clock();
+        let due = OptionFuture::from(self.computation.next_due_ns().map(|due| clock.sleep_until(due)));
+        tokio::select! {
+            biased;
+            Some(()) = due => Ok(()),
+            ready = self.feed.ready() => ready,
+        }
+    }
+}

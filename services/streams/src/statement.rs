@@ -1,0 +1,100 @@
+//! Dispatches the statements on streams, and executes DROP, PAUSE and RESUME STREAM.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::{Outcome, Session, StatementContext};
+use mnode::StreamChange;
+use model::stream::Stream;
+use model::{Code, Error, Result};
+use query::ast::StreamStatement;
+use routing::MetadataChange;
+
+use crate::service::Streams;
+use crate::vgroups::{fence_stream, source_log_ends};
+
+impl Streams {
+    /// Runs CREATE, DROP, PAUSE or RESUME STREAM.
+    pub async fn execute(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: StreamStatement,
+    ) -> Result<Outcome> {
+        match statement {
+            StreamStatement::Create(create) => Box::pin(self.create_stream(session, cx, create)).await,
+            StreamStatement::Drop { if_exists, name } => match self.own_stream(session, &name, if_exists)? {
+                Some(stream) => self.drop_stream(session, &stream).await,
+                None => Ok(Outcome::Done),
+            },
+            StreamStatement::Pause { if_exists, name } => match self.own_stream(session, &name, if_exists)? {
+                Some(stream) => self.pause_stream(session, &stream).await,
+                None => Ok(Outcome::Done),
+            },
+            StreamStatement::Resume { if_exists, ignore_untreated, name } => {
+                match self.own_stream(session, &name, if_exists)? {
+                    Some(stream) => self.resume_stream(session, &stream, ignore_untreated).await,
+                    None => Ok(Outcome::Done),
+                }
+            }
+        }
+    }
+
+    /// The stream called `name`, if the user may control it. One that the user may not see appears not to exist.
+    fn own_stream(&self, session: &Session, name: &str, if_exists: bool) -> Result<Option<Arc<Stream>>> {
+        let metadata = self.engine.metadata();
+        let privileges = metadata.privileges(&session.user);
+        let visible = || metadata.streams().filter(|stream| privileges.sees_stream(stream));
+        match visible().find(|stream| stream.name == name) {
+            Some(stream) => privileges.require_owner(&stream.owner).map(|()| Some(Arc::clone(stream))),
+            None if if_exists => Ok(None),
+            None => Err(Error::with(Code::StreamNotExist, name)
+                .hint_case(name, visible().map(|stream| stream.name.as_str()))),
+        }
+    }
+
+    async fn drop_stream(&self, session: &Session, stream: &Stream) -> Result<Outcome> {
+        self.engine
+            .change_metadata(session, MetadataChange::Stream(StreamChange::Drop { id: stream.id }))
+            .await?;
+        Ok(self.stop_stream_writes(&Stream { epoch: u64::MAX, ..stream.clone() }, "dropped").await)
+    }
+
+    async fn pause_stream(&self, session: &Session, stream: &Stream) -> Result<Outcome> {
+        self.engine
+            .change_metadata(session, MetadataChange::Stream(StreamChange::Pause { id: stream.id }))
+            .await?;
+        let paused = self.engine.metadata().stream_by_id(stream.id).cloned();
+        Ok(match paused {
+            Some(paused) => self.stop_stream_writes(&paused, "paused").await,
+            None => Outcome::Done,
+        })
+    }
+
+    /// Fences the target. The statement has already taken effect, so a failure is only a note.
+    async fn stop_stream_writes(&self, stream: &Stream, state: &str) -> Outcome {
+        match fence_stream(&self.engine, stream).await {
+            Ok(()) => Outcome::Done,
+            Err(error) => Outcome::Noted(format!(
+                "stream {} is {state}, but a write that it had begun may still reach the target: {}",
+                stream.name,
+                error.message()
+            )),
+        }
+    }
+
+    async fn resume_stream(
+        &self,
+        session: &Session,
+        stream: &Stream,
+        ignore_untreated: bool,
+    ) -> Result<Outcome> {
+        let skip_to = if ignore_untreated {
+            source_log_ends(&self.engine, &stream.source_database).await?
+        } else {
+            BTreeMap::new()
+        };
+        let change = StreamChange::Resume { id: stream.id, skip_to };
+        self.engine.change_metadata(session, MetadataChange::Stream(change)).await.map(|()| Outcome::Done)
+    }
+}

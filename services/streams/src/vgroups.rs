@@ -1,0 +1,66 @@
+//! Requests to all vgroups of a stream's source or target.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use engine::Engine;
+use futures::future::try_join_all;
+use model::stream::Stream;
+use model::{Code, Error, Result, Version, VgroupId};
+use vnode::Fence;
+
+pub(crate) const fn fence_of(stream: &Stream) -> Fence {
+    Fence { stream: stream.id.0, epoch: stream.epoch }
+}
+
+/// After this, no write or delete of an epoch below `stream.epoch` reaches the target.
+pub(crate) async fn fence_stream(engine: &Engine, stream: &Stream) -> Result<()> {
+    let unless_fenced = |error: Error| if error.code() == Code::StreamFenced { Ok(()) } else { Err(error) };
+    match fence_vgroups(engine, stream, unless_fenced).await {
+        Err(_) if engine.cache().catalog().database(&stream.target_database).is_err() => Ok(()),
+        fenced => fenced,
+    }
+}
+
+/// Like [`fence_stream`], but fails if the target has a higher epoch. It also makes the results durable.
+pub(crate) async fn fence_target(engine: &Engine, stream: &Stream) -> Result<()> {
+    fence_vgroups(engine, stream, Err).await
+}
+
+async fn fence_vgroups(engine: &Engine, stream: &Stream, on_error: fn(Error) -> Result<()>) -> Result<()> {
+    let fence = fence_of(stream);
+    let mut layout = Arc::clone(&engine.cache().catalog().database(&stream.target_database)?.info);
+    loop {
+        let vgroups = layout.vgroups.iter().copied();
+        let fenced =
+            vgroups.map(|vgroup| async move { engine.vnode(vgroup)?.fence(fence).await.or_else(on_error) });
+        match try_join_all(Vec::from_iter(fenced)).await {
+            Ok(_) => return Ok(()),
+            Err(error) => layout = engine.await_new_layout(&layout, error).await?,
+        }
+    }
+}
+
+/// The versions from the stream's checkpoint to the shown ends of its source. At least 1 while its target may be
+/// out of date for another reason.
+pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> {
+    let offsets = &stream.progress.offsets;
+    let layout = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
+    // The stream has yet to reach a live vgroup without an offset, and has finished a retired one.
+    let start =
+        |vgroup| offsets.get(&vgroup).copied().or((!layout.is_retired(vgroup)).then_some(Version::ZERO));
+    let starts = layout.log_vgroups().into_iter().filter_map(|vgroup| Some((vgroup, start(vgroup)?)));
+    let lags = starts.map(|(vgroup, from)| async move { engine.vnode(vgroup)?.change_lag(from).await });
+    let lags = Vec::from_iter(lags);
+    let lag = try_join_all(lags).await?.into_iter().fold(0, u64::saturating_add);
+    let has_layout = BTreeSet::from_iter(&layout.vgroups).into_iter().eq(offsets.keys());
+    Ok(lag.max(u64::from(stream.progress.backfill.is_some() || !has_layout)))
+}
+
+/// The offsets from which a stream reads only what is written to `database` after this call.
+pub(crate) async fn source_log_ends(engine: &Engine, database: &str) -> Result<BTreeMap<VgroupId, Version>> {
+    let layout = Arc::clone(&engine.cache().catalog().database(database)?.info);
+    let end = |vgroup| async move { Ok::<_, Error>((vgroup, engine.vnode(vgroup)?.log_end().await?)) };
+    let ends = Vec::from_iter(layout.vgroups.iter().copied().map(end));
+    Ok(try_join_all(ends).await?.into_iter().collect())
+}

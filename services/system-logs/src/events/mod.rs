@@ -1,0 +1,116 @@
+//! Events and dead letters. They are rows in the database `_executor`, which is created at first use.
+
+mod reader;
+mod writer;
+
+use std::sync::atomic::Ordering;
+
+use engine::service::SystemStable;
+use model::DataType::{BigInt, Bool, Timestamp, Varchar};
+use model::{Clock as _, Result, Zone};
+use query::parser::parse;
+
+pub use self::reader::{EventFilter, EventPage, dead_letters_query, events_query};
+use crate::service::SystemLogs;
+
+const DATABASE: &str = "_executor";
+const EVENTS: &str = "events";
+const DEAD_LETTERS: &str = "dead_letters";
+
+const SERVER_BYTES_MAX: u16 = 255;
+const EVENT_BYTES_MAX: u16 = 32;
+const TOPIC_BYTES_MAX: u16 = 192;
+/// With the longest message, this nearly fills a row.
+const ERROR_BYTES_MAX: u16 = 4_800;
+const MESSAGE_BYTES_MAX: u16 = 60_000;
+
+const STABLES: [SystemStable; 2] = [
+    SystemStable {
+        database: DATABASE,
+        name: EVENTS,
+        columns: &[
+            ("ts", Timestamp),
+            ("type", Varchar(8)),
+            ("server", Varchar(SERVER_BYTES_MAX)),
+            ("event", Varchar(EVENT_BYTES_MAX)),
+            ("success", Bool),
+            ("error", Varchar(ERROR_BYTES_MAX)),
+            ("method", Varchar(16)),
+            ("messages_processed", BigInt),
+            ("errors_occurred", BigInt),
+        ],
+        tag: ("integration", Varchar(36)),
+    },
+    SystemStable {
+        database: DATABASE,
+        name: DEAD_LETTERS,
+        columns: &[
+            ("ts", Timestamp),
+            ("topic", Varchar(TOPIC_BYTES_MAX)),
+            ("vgroup", BigInt),
+            ("version", BigInt),
+            ("attempts", BigInt),
+            ("error", Varchar(ERROR_BYTES_MAX)),
+            ("message", Varchar(MESSAGE_BYTES_MAX)),
+        ],
+        tag: ("integration", Varchar(36)),
+    },
+];
+
+/// The distance between two timestamps of one node. The remainder is its id, so that nodes do not overwrite each
+/// other's rows.
+const TIME_STEP_NS: i64 = 1_000;
+
+impl SystemLogs {
+    /// The current time, made unique.
+    pub fn next_event_time_ns(&self) -> i64 {
+        let last_step = &self.last_event_step;
+        last_step.fetch_max(self.engine.clock().now_ns() / TIME_STEP_NS, Ordering::Relaxed);
+        let step = last_step.fetch_add(1, Ordering::Relaxed);
+        step.saturating_mul(TIME_STEP_NS)
+            .saturating_add(i64::from(self.engine.cluster().id().0) % TIME_STEP_NS)
+    }
+
+    /// Creates the database and its super tables, unless they exist. Fails if one of them is not the server's.
+    pub async fn ensure_event_tables(&self) -> Result<()> {
+        if self.has_event_tables()? {
+            return Ok(());
+        }
+        let _creating = self.creating_event_tables.lock().await;
+        if self.has_event_tables()? {
+            return Ok(());
+        }
+        let replica = self.engine.system_database_replicas();
+        let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
+        let database = format!(
+            "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
+        );
+        for sql in [vec![database], STABLES.map(|stable| stable.create_statement()).into()].concat() {
+            Box::pin(self.engine.define(&session, &cx, parse(&sql)?)).await?;
+            // A user may have taken the name first.
+            self.has_event_tables()?;
+        }
+        Ok(())
+    }
+
+    /// Dead letters hold users' rows, so they are kept for less time than the database's KEEP.
+    pub async fn expire_dead_letters(&self) -> Result<()> {
+        if self.has_event_tables()? {
+            let (session, cx) =
+                (self.engine.executor_session(), self.engine.context(Some(DATABASE.into()), Zone::UTC));
+            Box::pin(self.engine.execute(
+                &session,
+                &cx,
+                &format!("DELETE FROM {DEAD_LETTERS} WHERE ts < NOW - 7d"),
+            ))
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the database or one of its super tables is not the server's.
+    fn has_event_tables(&self) -> Result<bool> {
+        let metadata = self.engine.metadata();
+        STABLES.iter().try_fold(true, |has_all, stable| Ok(stable.find(&metadata)?.is_some() && has_all))
+    }
+}
