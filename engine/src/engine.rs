@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Clock as _, Origin, Result, SqlDialect, Zone};
 use query::parser::ParseOptions;
 use routing::{
@@ -101,14 +102,15 @@ impl Engine {
     ///
     /// # Errors
     /// [`model::Code::AuthFailure`] or [`model::Code::UserDisabled`] after a delay, or [`model::Code::Overloaded`].
-    pub async fn log_in(
-        &self,
-        user: &str,
-        password: &str,
+    #[inline(never)]
+    pub fn log_in<'a>(
+        &'a self,
+        user: &'a str,
+        password: &'a str,
         origin: Origin,
         peer: Option<SocketAddr>,
-    ) -> Result<String> {
-        self.auth.log_in(user, password, origin, peer).await
+    ) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move { self.auth.log_in(user, password, origin, peer).await })
     }
 
     /// The session for a request or socket that carries its own credentials. Verified passwords are cached, and no
@@ -116,12 +118,13 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Self::log_in`].
-    pub async fn authenticate(
-        &self,
-        credentials: Credentials<'_>,
+    #[inline(never)]
+    pub fn authenticate<'a>(
+        &'a self,
+        credentials: Credentials<'a>,
         peer: Option<SocketAddr>,
-    ) -> Result<Session> {
-        self.auth.authenticate(credentials, peer).await
+    ) -> BoxFuture<'a, Result<Session>> {
+        Box::pin(async move { self.auth.authenticate(credentials, peer).await })
     }
 
     /// The session of a session token or an API token.
@@ -170,8 +173,9 @@ impl Engine {
     ///
     /// # Errors
     /// [`model::Code::RequestTooLarge`] if it can never fit, and [`model::Code::Overloaded`] if it does not fit now.
-    pub async fn reserve_request(&self, bytes: usize) -> Result<RequestMemory> {
-        self.requests.reserve(bytes).await
+    #[inline(never)]
+    pub fn reserve_request(&self, bytes: usize) -> BoxFuture<'_, Result<RequestMemory>> {
+        Box::pin(async move { self.requests.reserve(bytes).await })
     }
 
     /// Which nodes are online and which lead.
@@ -206,8 +210,13 @@ impl Engine {
     }
 
     /// Has the mnode authorize and apply a change. It is in the catalog cache when this returns.
-    pub async fn change_metadata(&self, session: &Session, change: MetadataChange) -> Result<()> {
-        self.mnode.execute(&session.user, session.origin, change).await
+    #[inline(never)]
+    pub fn change_metadata<'a>(
+        &'a self,
+        session: &'a Session,
+        change: MetadataChange,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.mnode.execute(&session.user, session.origin, change).await })
     }
 
     /// The current limit on a statement's length.

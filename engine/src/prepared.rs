@@ -1,5 +1,6 @@
 //! Prepared statements. They hold no plan and no privilege: each execution resolves and authorizes its names again.
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect, Zone};
 use query::ast::{ObjectName, Statement};
 use query::binding::{Binding, ParameterInfo, Role, check_count};
@@ -70,50 +71,52 @@ impl Engine {
     ///
     /// # Errors
     /// If the syntax is invalid, or an INSERT with parameters does not match a table that the user may write.
-    pub async fn prepare_statement(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        sql: &str,
-    ) -> Result<PreparedStatement> {
-        // INSERT .. VALUES has the dialect's grammar in both modes.
-        let has_values = parser::is_insert(sql) && InsertSelect::of(sql, cx.dialect).is_none();
-        let (text, grammar) = match has_values {
-            true => (with_dialect_quotes(sql, cx.dialect), SqlDialect::Tdengine),
-            false => (sql.into(), cx.dialect),
-        };
-        let count = parser::count_parameters_in(&text, self.sql_bytes_max(), grammar)?;
-        let mut parameters = vec![ParameterInfo::untyped(Role::Constant); count];
-        let body = if !parser::is_insert(sql) {
-            match self.parse_unbound(cx, sql, count)? {
-                Statement::Query(_)
-                | Statement::Explain { .. }
-                | Statement::Show(_)
-                | Statement::Describe(_) => Body::Read(sql.to_owned()),
-                _ => Body::Other(sql.to_owned()),
-            }
-        } else if count == 0 {
-            Body::Other(sql.to_owned())
-        } else if !has_values {
-            return Err(
-                Error::not_supported("parameters in INSERT .. SELECT").hint("write the values as literals")
-            );
-        } else {
-            let prepare = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
-                let template = InsertTemplate::parse(&text, context)?.with_current_columns(catalog)?;
-                Ok((template.describe(None, catalog)?, template))
+    #[inline(never)]
+    pub fn prepare_statement<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<PreparedStatement>> {
+        Box::pin(async move {
+            // INSERT .. VALUES has the dialect's grammar in both modes.
+            let has_values = parser::is_insert(sql) && InsertSelect::of(sql, cx.dialect).is_none();
+            let (text, grammar) = match has_values {
+                true => (with_dialect_quotes(sql, cx.dialect), SqlDialect::Tdengine),
+                false => (sql.into(), cx.dialect),
             };
-            let (described, template) =
-                self.with_insert_catalog(session, cx, prepare, |_| Vec::new()).await?;
-            parameters = described;
-            Body::Template(Box::new(template))
-        };
-        Ok(PreparedStatement {
-            body,
-            parameters,
-            database: cx.database.clone(),
-            zone: cx.zone,
-            dialect: cx.dialect,
+            let count = parser::count_parameters_in(&text, self.sql_bytes_max(), grammar)?;
+            let mut parameters = vec![ParameterInfo::untyped(Role::Constant); count];
+            let body = if !parser::is_insert(sql) {
+                match self.parse_unbound(cx, sql, count)? {
+                    Statement::Query(_)
+                    | Statement::Explain { .. }
+                    | Statement::Show(_)
+                    | Statement::Describe(_) => Body::Read(sql.to_owned()),
+                    _ => Body::Other(sql.to_owned()),
+                }
+            } else if count == 0 {
+                Body::Other(sql.to_owned())
+            } else if !has_values {
+                return Err(Error::not_supported("parameters in INSERT .. SELECT")
+                    .hint("write the values as literals"));
+            } else {
+                let prepare = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
+                    let template = InsertTemplate::parse(&text, context)?.with_current_columns(catalog)?;
+                    Ok((template.describe(None, catalog)?, template))
+                };
+                let (described, template) =
+                    self.with_insert_catalog(session, cx, prepare, |_| Vec::new()).await?;
+                parameters = described;
+                Body::Template(Box::new(template))
+            };
+            Ok(PreparedStatement {
+                body,
+                parameters,
+                database: cx.database.clone(),
+                zone: cx.zone,
+                dialect: cx.dialect,
+            })
         })
     }
 
@@ -128,16 +131,24 @@ impl Engine {
     ///
     /// # Errors
     /// If the statement does not match a table that the user may write.
-    pub async fn describe_parameters(
-        &self,
-        session: &Session,
-        statement: &PreparedStatement,
-        table: Option<&str>,
-    ) -> Result<Vec<ParameterInfo>> {
-        let Body::Template(template) = &statement.body else { return Ok(statement.parameters.clone()) };
-        let cx = statement.context(self);
-        self.with_insert_catalog(session, &cx, |_, catalog| template.describe(table, catalog), |_| Vec::new())
+    #[inline(never)]
+    pub fn describe_parameters<'a>(
+        &'a self,
+        session: &'a Session,
+        statement: &'a PreparedStatement,
+        table: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<ParameterInfo>>> {
+        Box::pin(async move {
+            let Body::Template(template) = &statement.body else { return Ok(statement.parameters.clone()) };
+            let cx = statement.context(self);
+            self.with_insert_catalog(
+                session,
+                &cx,
+                |_, catalog| template.describe(table, catalog),
+                |_| Vec::new(),
+            )
             .await
+        })
     }
 
     /// The columns of the result, assuming NULL for each parameter. Empty if the statement changes something, or cannot
@@ -145,27 +156,30 @@ impl Engine {
     ///
     /// # Errors
     /// If a query is invalid or not authorized.
-    pub async fn describe_result(
-        &self,
-        session: &Session,
-        statement: &PreparedStatement,
-    ) -> Result<Vec<OutputColumn>> {
-        let Body::Read(sql) = &statement.body else { return Ok(Vec::new()) };
-        let cx = statement.context(self);
-        let columns = match self.parse_unbound(&cx, sql, statement.parameters.len())? {
-            Statement::Query(query) => self.query_columns(session, &cx, *query).await,
-            mut other => {
-                if let Statement::Explain { analyze, .. } = &mut other {
-                    *analyze = false;
+    #[inline(never)]
+    pub fn describe_result<'a>(
+        &'a self,
+        session: &'a Session,
+        statement: &'a PreparedStatement,
+    ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(async move {
+            let Body::Read(sql) = &statement.body else { return Ok(Vec::new()) };
+            let cx = statement.context(self);
+            let columns = match self.parse_unbound(&cx, sql, statement.parameters.len())? {
+                Statement::Query(query) => self.query_columns(session, &cx, *query).await,
+                mut other => {
+                    if let Statement::Explain { analyze, .. } = &mut other {
+                        *analyze = false;
+                    }
+                    self.execute_parsed(session, &cx, other).await.map(|outcome| match outcome {
+                        Outcome::Rows(result) => result.query.columns,
+                        _ => Vec::new(),
+                    })
                 }
-                self.execute_parsed(session, &cx, other).await.map(|outcome| match outcome {
-                    Outcome::Rows(result) => result.query.columns,
-                    _ => Vec::new(),
-                })
-            }
-        };
-        // An error that does not come from the assumed values recurs at execution.
-        if statement.parameters.is_empty() { columns } else { Ok(columns.unwrap_or_default()) }
+            };
+            // An error that does not come from the assumed values recurs at execution.
+            if statement.parameters.is_empty() { columns } else { Ok(columns.unwrap_or_default()) }
+        })
     }
 
     /// Executes a statement. An INSERT validates all rows before it writes any, a DELETE runs once for each row, and a
@@ -173,63 +187,71 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Self::execute`], and if the values do not match the parameters.
-    pub async fn execute_prepared(
-        &self,
-        session: &Session,
-        statement: &PreparedStatement,
-        bindings: &[Binding],
-    ) -> Result<Outcome> {
-        let expected = statement.parameters.len();
-        if bindings.is_empty() {
-            check_count(expected, 0)?;
-        }
-        bindings.iter().try_for_each(|binding| check_count(expected, binding.arrays().len()))?;
-        let cx = statement.context(self);
-        match &statement.body {
-            Body::Template(template) => {
-                self.insert_bound(session, &cx, template, bindings, 0).await.map(Outcome::Affected)
+    #[inline(never)]
+    pub fn execute_prepared<'a>(
+        &'a self,
+        session: &'a Session,
+        statement: &'a PreparedStatement,
+        bindings: &'a [Binding],
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let expected = statement.parameters.len();
+            if bindings.is_empty() {
+                check_count(expected, 0)?;
             }
-            Body::Read(sql) | Body::Other(sql) if expected == 0 => self.execute(session, &cx, sql).await,
-            Body::Read(sql) => self.execute_row(session, &cx, sql, single_row(bindings)?).await,
-            Body::Other(_) => {
-                let mut progress = LoadProgress::default();
-                for binding in bindings {
-                    self.execute_many(session, statement, binding, &mut progress).await?;
+            bindings.iter().try_for_each(|binding| check_count(expected, binding.arrays().len()))?;
+            let cx = statement.context(self);
+            match &statement.body {
+                Body::Template(template) => {
+                    self.insert_bound(session, &cx, template, bindings, 0).await.map(Outcome::Affected)
                 }
-                Ok(Outcome::Affected(progress.affected))
+                Body::Read(sql) | Body::Other(sql) if expected == 0 => self.execute(session, &cx, sql).await,
+                Body::Read(sql) => self.execute_row(session, &cx, sql, single_row(bindings)?).await,
+                Body::Other(_) => {
+                    let mut progress = LoadProgress::default();
+                    for binding in bindings {
+                        self.execute_many(session, statement, binding, &mut progress).await?;
+                    }
+                    Ok(Outcome::Affected(progress.affected))
+                }
             }
-        }
+        })
     }
 
     /// Executes an INSERT or DELETE for any number of rows, in bounded memory.
     ///
     /// # Errors
     /// As [`Self::execute_prepared`]. `progress` then counts the rows that took effect before the error.
-    pub async fn execute_many(
-        &self,
-        session: &Session,
-        statement: &PreparedStatement,
-        binding: &Binding,
-        progress: &mut LoadProgress,
-    ) -> Result<()> {
-        check_count(statement.parameters.len(), binding.arrays().len())?;
-        let cx = statement.context(self);
-        match &statement.body {
-            Body::Template(template) => self.insert_chunks(session, &cx, template, binding, progress).await,
-            Body::Read(_) => Err(Error::with(Code::InvalidOperation, "the statement returns rows")
-                .hint("execute it as a query")),
-            Body::Other(sql) => {
-                for row in 0..binding.rows() {
-                    if let Outcome::Affected(count) =
-                        self.execute_row(session, &cx, sql, &binding.slice(row..row + 1)).await?
-                    {
-                        progress.affected += count;
-                    }
-                    progress.rows += 1;
+    #[inline(never)]
+    pub fn execute_many<'a>(
+        &'a self,
+        session: &'a Session,
+        statement: &'a PreparedStatement,
+        binding: &'a Binding,
+        progress: &'a mut LoadProgress,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            check_count(statement.parameters.len(), binding.arrays().len())?;
+            let cx = statement.context(self);
+            match &statement.body {
+                Body::Template(template) => {
+                    self.insert_chunks(session, &cx, template, binding, progress).await
                 }
-                Ok(())
+                Body::Read(_) => Err(Error::with(Code::InvalidOperation, "the statement returns rows")
+                    .hint("execute it as a query")),
+                Body::Other(sql) => {
+                    for row in 0..binding.rows() {
+                        if let Outcome::Affected(count) =
+                            self.execute_row(session, &cx, sql, &binding.slice(row..row + 1)).await?
+                        {
+                            progress.affected += count;
+                        }
+                        progress.rows += 1;
+                    }
+                    Ok(())
+                }
             }
-        }
+        })
     }
 
     async fn execute_row(
@@ -255,17 +277,20 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Self::execute_prepared`].
-    pub async fn insert_arrays(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn insert_arrays<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         table: ObjectName,
         columns: Option<Vec<String>>,
         rows: Binding,
-    ) -> Result<u64> {
-        let template =
-            InsertTemplate::for_table(table, columns, rows.arrays().len(), &self.insert_context(cx))?;
-        self.insert_bound(session, cx, &template, &[rows], 0).await
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let template =
+                InsertTemplate::for_table(table, columns, rows.arrays().len(), &self.insert_context(cx))?;
+            self.insert_bound(session, cx, &template, &[rows], 0).await
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId};
 use query::ast::ObjectName;
 use routing::VnodeClient;
@@ -65,64 +65,88 @@ impl Engine {
     }
 
     /// The layout with which to retry a request that was routed by `used`, or `error` if no split explains it.
-    pub async fn await_new_layout(&self, used: &DatabaseInfo, error: Error) -> Result<Arc<DatabaseInfo>> {
-        self.cache.await_new_layout(used, error).await.map_err(explain_missing_vgroup)
+    #[inline(never)]
+    pub fn await_new_layout<'a>(
+        &'a self,
+        used: &'a DatabaseInfo,
+        error: Error,
+    ) -> BoxFuture<'a, Result<Arc<DatabaseInfo>>> {
+        Box::pin(
+            async move { self.cache.await_new_layout(used, error).await.map_err(explain_missing_vgroup) },
+        )
     }
 
     /// Looks up child and normal tables with one request for each vgroup.
-    pub async fn lookup_tables(&self, names: &[(DatabaseId, &str)]) -> Result<Vec<Option<Arc<TableInfo>>>> {
-        'routing: loop {
-            let catalog = self.cache.catalog();
-            let layout = |id| {
-                let database = catalog.database_by_id(id).ok_or_else(|| Error::of(Code::DatabaseDropping));
-                database.map(|database| &*database.info)
-            };
-            let routed =
-                names.iter().map(|&(database, name)| Ok((vgroup_for(layout(database)?, name)?, name)));
-            let routed = routed.collect::<Result<Vec<_>>>()?;
-            let replies =
-                self.router.scatter(routed, |vnode, names| async move { vnode.lookup_tables(&names).await });
-            let mut tables = Vec::with_capacity(names.len());
-            for (reply, &(database, _)) in replies.await.into_iter().zip(names) {
-                match reply {
-                    Ok(table) => tables.push(table),
-                    Err(error) => {
-                        self.await_new_layout(layout(database)?, error).await?;
-                        continue 'routing;
+    #[inline(never)]
+    pub fn lookup_tables<'a>(
+        &'a self,
+        names: &'a [(DatabaseId, &str)],
+    ) -> BoxFuture<'a, Result<Vec<Option<Arc<TableInfo>>>>> {
+        Box::pin(async move {
+            'routing: loop {
+                let catalog = self.cache.catalog();
+                let layout = |id| {
+                    let database =
+                        catalog.database_by_id(id).ok_or_else(|| Error::of(Code::DatabaseDropping));
+                    database.map(|database| &*database.info)
+                };
+                let routed =
+                    names.iter().map(|&(database, name)| Ok((vgroup_for(layout(database)?, name)?, name)));
+                let routed = routed.collect::<Result<Vec<_>>>()?;
+                let replies = self
+                    .router
+                    .scatter(routed, |vnode, names| async move { vnode.lookup_tables(&names).await });
+                let mut tables = Vec::with_capacity(names.len());
+                for (reply, &(database, _)) in replies.await.into_iter().zip(names) {
+                    match reply {
+                        Ok(table) => tables.push(table),
+                        Err(error) => {
+                            self.await_new_layout(layout(database)?, error).await?;
+                            continue 'routing;
+                        }
                     }
                 }
+                return Ok(tables);
             }
-            return Ok(tables);
-        }
+        })
     }
 
     /// Looks up a table or super table. The caller checks privileges first.
-    pub async fn find(&self, database: &str, name: &str) -> Result<Option<Found>> {
-        let catalog = self.cache.catalog();
-        let entry = catalog.database(database)?;
-        let mut database = Arc::clone(&entry.info);
-        if let Some(stable) = entry.stables.get(name) {
-            return Ok(Some(Found::Stable { database, stable: Arc::clone(stable) }));
-        }
-        loop {
-            let vgroup = vgroup_for(&database, name)?;
-            match async { self.vnode(vgroup)?.lookup_tables(&[name]).await }.await {
-                Ok(mut tables) => {
-                    let table = tables.pop().flatten();
-                    return Ok(table.map(|table| Found::Table(FoundTable { database, vgroup, table })));
-                }
-                Err(error) => database = self.await_new_layout(&database, error).await?,
+    #[inline(never)]
+    pub fn find<'a>(&'a self, database: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Found>>> {
+        Box::pin(async move {
+            let catalog = self.cache.catalog();
+            let entry = catalog.database(database)?;
+            let mut database = Arc::clone(&entry.info);
+            if let Some(stable) = entry.stables.get(name) {
+                return Ok(Some(Found::Stable { database, stable: Arc::clone(stable) }));
             }
-        }
+            loop {
+                let vgroup = vgroup_for(&database, name)?;
+                match async { self.vnode(vgroup)?.lookup_tables(&[name]).await }.await {
+                    Ok(mut tables) => {
+                        let table = tables.pop().flatten();
+                        return Ok(table.map(|table| Found::Table(FoundTable { database, vgroup, table })));
+                    }
+                    Err(error) => database = self.await_new_layout(&database, error).await?,
+                }
+            }
+        })
     }
 
     /// As [`Self::find`], but a missing table is an error.
-    pub(crate) async fn require(&self, cx: &StatementContext, name: &ObjectName) -> Result<Found> {
-        let database = cx.database_of(name)?;
-        match self.find(database, &name.name).await? {
-            Some(found) => Ok(found),
-            None => Err(self.no_such_table(database, name).await),
-        }
+    pub(crate) fn require<'a>(
+        &'a self,
+        cx: &'a StatementContext,
+        name: &'a ObjectName,
+    ) -> BoxFuture<'a, Result<Found>> {
+        Box::pin(async move {
+            let database = cx.database_of(name)?;
+            match self.find(database, &name.name).await? {
+                Some(found) => Ok(found),
+                None => Err(self.no_such_table(database, name).await),
+            }
+        })
     }
 
     /// The super table `uid` of the child `found`. It can have been dropped since the child was looked up.
@@ -131,8 +155,14 @@ impl Engine {
         stable.ok_or_else(|| Error::with(Code::TableNotExist, &found.table.name))
     }
 
-    pub(crate) async fn no_such_table(&self, database: &str, name: &ObjectName) -> Error {
-        self.suggest_table(database, name, Error::with(Code::TableNotExist, &name.name)).await
+    pub(crate) fn no_such_table<'a>(
+        &'a self,
+        database: &'a str,
+        name: &'a ObjectName,
+    ) -> BoxFuture<'a, Error> {
+        Box::pin(async move {
+            self.suggest_table(database, name, Error::with(Code::TableNotExist, &name.name)).await
+        })
     }
 
     /// Whether the database has a view of this name. A table may hide it. The caller checks privileges first.
@@ -142,12 +172,19 @@ impl Engine {
 
     /// Adds the position of `name` to a "not found" error, and suggests a table or view whose name differs only in case.
     /// If `name` is a view, the error says that instead.
-    pub(crate) async fn suggest_table(&self, database: &str, name: &ObjectName, error: Error) -> Error {
-        if self.is_view(database, &name.name) {
-            return Error::with(Code::NotATable, &name.name).or_at(name.at.0);
-        }
-        let similar = self.similar_table_name(database, &name.name).await;
-        error.or_at(name.at.0).hint_case(&name.name, similar.as_deref())
+    pub(crate) fn suggest_table<'a>(
+        &'a self,
+        database: &'a str,
+        name: &'a ObjectName,
+        error: Error,
+    ) -> BoxFuture<'a, Error> {
+        Box::pin(async move {
+            if self.is_view(database, &name.name) {
+                return Error::with(Code::NotATable, &name.name).or_at(name.at.0);
+            }
+            let similar = self.similar_table_name(database, &name.name).await;
+            error.or_at(name.at.0).hint_case(&name.name, similar.as_deref())
+        })
     }
 
     async fn similar_table_name(&self, database: &str, name: &str) -> Option<String> {
@@ -163,30 +200,35 @@ impl Engine {
     }
 
     /// Names for tab completion that the user may see: all databases, and the tables, views and columns of `database`.
-    pub async fn completions(&self, session: &Session, database: &str) -> Vec<String> {
-        const NAMES_MAX: usize = 10_000;
-        let visible = self.visible_databases(session, |_| true);
-        let mut names: Vec<String> = visible.iter().map(|database| database.info.name.clone()).collect();
-        if let Some(current) = visible.iter().find(|visible| visible.info.name == database)
-            && self.require_read(session, database).is_ok()
-        {
-            names.extend(current.views.keys().cloned());
-            for stable in current.stables.values() {
-                names.push(stable.name.clone());
-                names.extend(stable.schema.columns.iter().chain(&stable.schema.tags).map(|c| c.name.clone()));
-            }
-            for vnode in self.online(&current.info.vgroups) {
-                match vnode.list_tables(TableUid::default(), NAMES_MAX).await {
-                    Ok(tables) => names.extend(tables.iter().map(|table| table.name.clone())),
-                    // Other vgroups may have no leader either, and each would take seconds to say so.
-                    Err(error) if error.code() == Code::NotLeader => break,
-                    Err(_) => {}
+    #[inline(never)]
+    pub fn completions<'a>(&'a self, session: &'a Session, database: &'a str) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(async move {
+            const NAMES_MAX: usize = 10_000;
+            let visible = self.visible_databases(session, |_| true);
+            let mut names: Vec<String> = visible.iter().map(|database| database.info.name.clone()).collect();
+            if let Some(current) = visible.iter().find(|visible| visible.info.name == database)
+                && self.require_read(session, database).is_ok()
+            {
+                names.extend(current.views.keys().cloned());
+                for stable in current.stables.values() {
+                    names.push(stable.name.clone());
+                    names.extend(
+                        stable.schema.columns.iter().chain(&stable.schema.tags).map(|c| c.name.clone()),
+                    );
+                }
+                for vnode in self.online(&current.info.vgroups) {
+                    match vnode.list_tables(TableUid::default(), NAMES_MAX).await {
+                        Ok(tables) => names.extend(tables.iter().map(|table| table.name.clone())),
+                        // Other vgroups may have no leader either, and each would take seconds to say so.
+                        Err(error) if error.code() == Code::NotLeader => break,
+                        Err(_) => {}
+                    }
                 }
             }
-        }
-        names.sort_unstable();
-        names.dedup();
-        names.truncate(NAMES_MAX);
-        names
+            names.sort_unstable();
+            names.dedup();
+            names.truncate(NAMES_MAX);
+            names
+        })
     }
 }

@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
+use futures::future::BoxFuture;
 use model::{Clock as _, Code, Error, Result, Version};
 use routing::{CatalogCache, MnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
@@ -81,13 +82,15 @@ impl Engine {
     }
 
     /// Counts, logs and delays a login that the caller has refused. Returns `error`.
-    pub async fn refuse_login(&self, error: Error, peer: Option<SocketAddr>) -> Error {
-        self.auth.refuse(error, peer).await
+    #[inline(never)]
+    pub fn refuse_login(&self, error: Error, peer: Option<SocketAddr>) -> BoxFuture<'_, Error> {
+        Box::pin(async move { self.auth.refuse(error, peer).await })
     }
 
     /// Waits until no other writer on this node runs automatic DDL in `database`.
-    pub async fn ddl_turn(&self, database: &str) -> OwnedMutexGuard<()> {
-        self.schemaless.ddl_turn(database).await
+    #[inline(never)]
+    pub fn ddl_turn<'a>(&'a self, database: &'a str) -> BoxFuture<'a, OwnedMutexGuard<()>> {
+        Box::pin(async move { self.schemaless.ddl_turn(database).await })
     }
 
     /// Runs CPU-bound work off the I/O threads.

@@ -1,5 +1,6 @@
 //! The current state of storage and consumer groups, for monitoring.
 
+use futures::future::BoxFuture;
 use mnode::ROOT;
 use model::{Result, VgroupId};
 use tokio::time::timeout;
@@ -49,12 +50,15 @@ impl Engine {
     ///
     /// # Errors
     /// If the mnode of a single node is unavailable. In a cluster, the lags are then left out.
-    pub async fn statistics(&self, session: Option<&Session>) -> Result<Statistics> {
-        if !self.is_clustered() {
-            return self.totals(session).await;
-        }
-        let (totals, cluster) = tokio::join!(self.totals(session), self.cluster_statistics());
-        Ok(Statistics { cluster: Some(cluster), ..totals? })
+    #[inline(never)]
+    pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Result<Statistics>> {
+        Box::pin(async move {
+            if !self.is_clustered() {
+                return self.totals(session).await;
+            }
+            let (totals, cluster) = tokio::join!(self.totals(session), self.cluster_statistics());
+            Ok(Statistics { cluster: Some(cluster), ..totals? })
+        })
     }
 
     /// The available vgroups that this node leads, in id order.

@@ -1,5 +1,6 @@
 //! Queries that the server runs for itself. Names and values are put into the syntax tree, never into the text.
 
+use futures::future::BoxFuture;
 use model::{Error, Result, Value, Zone};
 use query::ast::{Expr, ObjectName, SelectItem, SetExpr, Statement, TableRef};
 use query::engine::QueryStream;
@@ -13,39 +14,43 @@ const PLACEHOLDER: &str = "v";
 
 impl Engine {
     /// Runs a query as the system. It reads `table` in place of the table in its text.
-    pub async fn select_as_system(
-        &self,
-        sql: &str,
+    #[inline(never)]
+    pub fn select_as_system<'a>(
+        &'a self,
+        sql: &'a str,
         table: ObjectName,
         values: Vec<Value>,
-    ) -> Result<QueryStream> {
-        self.select_column(sql, table, PLACEHOLDER, values).await
+    ) -> BoxFuture<'a, Result<QueryStream>> {
+        Box::pin(async move { self.select_column(sql, table, PLACEHOLDER, values).await })
     }
 
     /// Like [`Self::select_as_system`]. It also reads `column` in place of `v` in the select list and the filter.
-    pub async fn select_column(
-        &self,
-        sql: &str,
+    #[inline(never)]
+    pub fn select_column<'a>(
+        &'a self,
+        sql: &'a str,
         table: ObjectName,
-        column: &str,
+        column: &'a str,
         values: Vec<Value>,
-    ) -> Result<QueryStream> {
-        let mut statement = parse_prepared(sql, Some(values.into_iter().map(Expr::Literal).collect()))?;
-        if let Statement::Query(query) = &mut statement
-            && let SetExpr::Select(select) = &mut query.body
-        {
-            select.from = Some(TableRef::Table { name: table, alias: None });
-            let items = select.items.iter_mut().filter_map(|item| match item {
-                SelectItem::Expr { expr, .. } => Some(expr),
-                _ => None,
-            });
-            items.chain(&mut select.filter).for_each(|expr| rename(expr, column));
-        }
-        let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
-        match Box::pin(self.execute_parsed(&session, &cx, statement)).await? {
-            Outcome::Rows(rows) => Ok(rows.query),
-            _ => Err(Error::internal("a query returned no result")),
-        }
+    ) -> BoxFuture<'a, Result<QueryStream>> {
+        Box::pin(async move {
+            let mut statement = parse_prepared(sql, Some(values.into_iter().map(Expr::Literal).collect()))?;
+            if let Statement::Query(query) = &mut statement
+                && let SetExpr::Select(select) = &mut query.body
+            {
+                select.from = Some(TableRef::Table { name: table, alias: None });
+                let items = select.items.iter_mut().filter_map(|item| match item {
+                    SelectItem::Expr { expr, .. } => Some(expr),
+                    _ => None,
+                });
+                items.chain(&mut select.filter).for_each(|expr| rename(expr, column));
+            }
+            let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+            match self.execute_parsed(&session, &cx, statement).await? {
+                Outcome::Rows(rows) => Ok(rows.query),
+                _ => Err(Error::internal("a query returned no result")),
+            }
+        })
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mnode::{Database, Metadata};
 use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Value, Zone};
 
@@ -70,30 +71,36 @@ impl SystemStable<&str> {
 
 impl Engine {
     /// Creates a super table of messages, and its database, which keeps them for a week. The caller holds the DDL turn.
-    pub async fn ensure_log_stable(
-        &self,
-        stable: &SystemStable<&str>,
+    #[inline(never)]
+    pub fn ensure_log_stable<'a>(
+        &'a self,
+        stable: &'a SystemStable<&str>,
         vgroups: u32,
-    ) -> Result<CheckedStable> {
-        let database = stable.database;
-        if self.cache.catalog().database(database).is_err() {
-            self.run_as_system(&format!(
-                "CREATE DATABASE IF NOT EXISTS {database} VGROUPS {vgroups} PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
-                 WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
-                self.system_database_replicas()
-            ))
-            .await?;
-        }
-        if stable.find(&self.metadata())?.is_none() {
-            self.run_as_system(&stable.create_statement()).await?;
-        }
-        stable.find(&self.metadata())?.ok_or_else(|| changed_meanwhile(database))
+    ) -> BoxFuture<'a, Result<CheckedStable>> {
+        Box::pin(async move {
+            let database = stable.database;
+            if self.cache.catalog().database(database).is_err() {
+                self.run_as_system(&format!(
+                    "CREATE DATABASE IF NOT EXISTS {database} VGROUPS {vgroups} PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
+                     WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
+                    self.system_database_replicas()
+                ))
+                .await?;
+            }
+            if stable.find(&self.metadata())?.is_none() {
+                self.run_as_system(&stable.create_statement()).await?;
+            }
+            stable.find(&self.metadata())?.ok_or_else(|| changed_meanwhile(database))
+        })
     }
 
     /// Runs DDL as root.
-    pub async fn run_as_system(&self, sql: &str) -> Result<()> {
-        let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
-        Box::pin(self.execute(&session, &cx, sql)).await.map(drop)
+    #[inline(never)]
+    pub fn run_as_system<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+            self.execute(&session, &cx, sql).await.map(drop)
+        })
     }
 }
 

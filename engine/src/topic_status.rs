@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::BoxFuture;
 use mnode::{SubscriptionRow, TopicInfo, TopicKind};
 use model::TopicId;
 use routing::{GroupPosition, GroupProgress};
@@ -42,53 +43,65 @@ pub(crate) fn note(topic: &TopicInfo, source: &SourceStatus) -> Option<String> {
 
 impl Engine {
     /// The status of each topic's table. Topics that no longer exist are left out.
-    pub(crate) async fn source_statuses(&self, topics: Vec<TopicId>) -> BTreeMap<TopicId, SourceStatus> {
-        let catalog = self.cache.catalog();
-        let mut parts = Vec::new();
-        for topic in topics {
-            // Live vgroups only: a retired one keeps the tables that it had at the split.
-            let database =
-                catalog.topic_by_id(topic).and_then(|topic| catalog.database_by_id(topic.database));
-            parts.extend(
-                database.iter().flat_map(|database| &database.info.vgroups).map(|&vgroup| (vgroup, topic)),
-            );
-        }
-        let sources = self
-            .router
-            .scatter(parts.clone(), |vnode, topics| async move { vnode.topic_sources(&topics).await })
-            .await;
-        let mut statuses: BTreeMap<TopicId, SourceStatus> = BTreeMap::new();
-        for ((_, topic), source) in parts.into_iter().zip(sources) {
-            let status = statuses.entry(topic).or_default();
-            match source {
-                Ok(source) => {
-                    status.vgroups_with_table += usize::from(source.has_table);
-                    status.dropped_columns.extend(source.dropped_columns);
-                }
-                Err(_) => status.vgroups_offline += 1,
+    pub(crate) fn source_statuses(
+        &self,
+        topics: Vec<TopicId>,
+    ) -> BoxFuture<'_, BTreeMap<TopicId, SourceStatus>> {
+        Box::pin(async move {
+            let catalog = self.cache.catalog();
+            let mut parts = Vec::new();
+            for topic in topics {
+                // Live vgroups only: a retired one keeps the tables that it had at the split.
+                let database =
+                    catalog.topic_by_id(topic).and_then(|topic| catalog.database_by_id(topic.database));
+                parts.extend(
+                    database
+                        .iter()
+                        .flat_map(|database| &database.info.vgroups)
+                        .map(|&vgroup| (vgroup, topic)),
+                );
             }
-        }
-        statuses
+            let sources = self
+                .router
+                .scatter(parts.clone(), |vnode, topics| async move { vnode.topic_sources(&topics).await })
+                .await;
+            let mut statuses: BTreeMap<TopicId, SourceStatus> = BTreeMap::new();
+            for ((_, topic), source) in parts.into_iter().zip(sources) {
+                let status = statuses.entry(topic).or_default();
+                match source {
+                    Ok(source) => {
+                        status.vgroups_with_table += usize::from(source.has_table);
+                        status.dropped_columns.extend(source.dropped_columns);
+                    }
+                    Err(_) => status.vgroups_offline += 1,
+                }
+            }
+            statuses
+        })
     }
 
     /// Pairs each row with the group's progress, or with `None` if its vgroup is offline.
-    pub(crate) async fn with_progress(
+    pub(crate) fn with_progress(
         &self,
         rows: Vec<SubscriptionRow>,
-    ) -> Vec<(SubscriptionRow, Option<GroupProgress>)> {
-        let groups = Vec::from_iter(rows.iter().map(|row| {
-            (
-                row.vgroup,
-                GroupPosition {
-                    topic: row.topic_id,
-                    group: row.group.clone(),
-                    position: row.position(),
-                    wants_oldest: false,
-                },
-            )
-        }));
-        let progress =
-            self.router.scatter(groups, |vnode, groups| async move { vnode.progress(groups).await }).await;
-        rows.into_iter().zip(progress.into_iter().map(Result::ok)).collect()
+    ) -> BoxFuture<'_, Vec<(SubscriptionRow, Option<GroupProgress>)>> {
+        Box::pin(async move {
+            let groups = Vec::from_iter(rows.iter().map(|row| {
+                (
+                    row.vgroup,
+                    GroupPosition {
+                        topic: row.topic_id,
+                        group: row.group.clone(),
+                        position: row.position(),
+                        wants_oldest: false,
+                    },
+                )
+            }));
+            let progress = self
+                .router
+                .scatter(groups, |vnode, groups| async move { vnode.progress(groups).await })
+                .await;
+            rows.into_iter().zip(progress.into_iter().map(Result::ok)).collect()
+        })
     }
 }

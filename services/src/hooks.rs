@@ -18,28 +18,26 @@ impl ServiceHooks for Services {
         statement: ServiceStatement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         match statement {
-            ServiceStatement::Integration(statement) => {
-                Box::pin(self.integrations.execute(session, *statement))
-            }
-            ServiceStatement::ShowIntegration(show) => Box::pin(self.integrations.show(session, cx, show)),
-            ServiceStatement::Mqtt(statement) => Box::pin(self.mqtt.execute(session, cx, *statement)),
-            ServiceStatement::ShowMqtt(show) => Box::pin(self.mqtt.show(session, cx, show)),
-            ServiceStatement::Rules(statement) => Box::pin(self.rules.execute(session, *statement)),
-            ServiceStatement::ShowRules(show) => Box::pin(self.rules.show(session, cx, show)),
-            ServiceStatement::Stream(statement) => Box::pin(self.streams.execute(session, cx, *statement)),
+            ServiceStatement::Integration(statement) => self.integrations.execute(session, *statement),
+            ServiceStatement::ShowIntegration(show) => self.integrations.show(session, cx, show),
+            ServiceStatement::Mqtt(statement) => self.mqtt.execute(session, cx, *statement),
+            ServiceStatement::ShowMqtt(show) => self.mqtt.show(session, cx, show),
+            ServiceStatement::Rules(statement) => self.rules.execute(session, *statement),
+            ServiceStatement::ShowRules(show) => self.rules.show(session, cx, show),
+            ServiceStatement::Stream(statement) => self.streams.execute(session, cx, *statement),
         }
     }
 
     fn streams_table<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Relation>> {
-        Box::pin(self.streams.table(session))
+        self.streams.table(session)
     }
 
     fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.rules.check_drop(database, table))
+        self.rules.check_drop(database, table)
     }
 
     fn tables_dropped<'a>(&'a self, tables: &'a [Arc<TableInfo>]) -> BoxFuture<'a, ()> {
-        Box::pin(self.logs.report_dropped_mqtt_tables(tables))
+        self.logs.report_dropped_mqtt_tables(tables)
     }
 
     fn group_dropped(&self, group: String) {

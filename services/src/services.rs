@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{Engine, Limits};
+use futures::future::BoxFuture;
 use ingest::RowWriter;
 use integrations::Integrations;
 use model::rules::ChainCompiler;
@@ -70,24 +71,27 @@ impl Services {
 
     /// Periodically drops expired backlogs, dead letters and alarms. Runs until shutdown, and acts only while this node
     /// leads the mnode.
-    pub async fn clean_up(&self) {
-        let (engine, clock, cluster) = (&self.engine, self.engine.clock(), self.engine.cluster());
-        let period = engine.limits().integrations.cleanup_period.max(CLEANUP_PERIOD_MIN);
-        let period_ns = i64::try_from(period.as_nanos()).unwrap_or(i64::MAX);
-        let run = async {
-            let mut last_ns = engine.started_ns();
-            loop {
-                clock.sleep_until(last_ns.saturating_add(period_ns)).await;
-                last_ns = clock.now_ns();
-                if cluster.leader(MNODE_GROUP) == Some(cluster.id()) {
-                    self.integrations.clean_up().await;
-                    self.rules.clean_up().await;
+    #[inline(never)]
+    pub fn clean_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let (engine, clock, cluster) = (&self.engine, self.engine.clock(), self.engine.cluster());
+            let period = engine.limits().integrations.cleanup_period.max(CLEANUP_PERIOD_MIN);
+            let period_ns = i64::try_from(period.as_nanos()).unwrap_or(i64::MAX);
+            let run = async {
+                let mut last_ns = engine.started_ns();
+                loop {
+                    clock.sleep_until(last_ns.saturating_add(period_ns)).await;
+                    last_ns = clock.now_ns();
+                    if cluster.leader(MNODE_GROUP) == Some(cluster.id()) {
+                        self.integrations.clean_up().await;
+                        self.rules.clean_up().await;
+                    }
                 }
+            };
+            tokio::select! {
+                () = run => {}
+                () = engine.shutting_down() => {}
             }
-        };
-        tokio::select! {
-            () = run => {}
-            () = engine.shutting_down() => {}
-        }
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! The current state of the engine and its services, for monitoring.
 
 use engine::{Backlog, Session};
+use futures::future::BoxFuture;
 use integrations::IntegrationStatistics;
 use model::{Result, VgroupId};
 
@@ -22,13 +23,16 @@ impl Services {
     ///
     /// # Errors
     /// As [`engine::Engine::statistics`].
-    pub async fn statistics(&self, session: Option<&Session>) -> Result<Statistics> {
-        let led = self.engine.led_vgroups();
-        let (engine, integrations, queues) = tokio::join!(
-            self.engine.statistics(session),
-            self.integrations.statistics(session, &led),
-            self.rules.queue_statistics(session, &led)
-        );
-        Ok(Statistics { engine: engine?, integrations, queues })
+    #[inline(never)]
+    pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Result<Statistics>> {
+        Box::pin(async move {
+            let led = self.engine.led_vgroups();
+            let (engine, integrations, queues) = tokio::join!(
+                self.engine.statistics(session),
+                self.integrations.statistics(session, &led),
+                self.rules.queue_statistics(session, &led)
+            );
+            Ok(Statistics { engine: engine?, integrations, queues })
+        })
     }
 }

@@ -5,6 +5,7 @@ mod definition;
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
+use futures::future::BoxFuture;
 use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid};
 use query::ast::{DropTable, ObjectName, Statement};
 use query::binding::Binding;
@@ -54,77 +55,91 @@ impl Engine {
     ///
     /// # Errors
     /// No table is dropped or created if `first` cannot be stored.
-    pub async fn begin_ingest(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn begin_ingest<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         request: IngestRequest,
-        first: &RecordBatch,
-    ) -> Result<Ingest> {
-        let IngestRequest { table, creates, if_exists, mut tags } = request;
-        let database =
-            Arc::clone(&writable(&self.cache.metadata(), &session.user, cx.database_of(&table)?)?.info);
-        let existing = self.describe_table(session, &database.name, &table.name).await?;
-        let names = column_names(first, existing.as_ref());
-        let template = InsertTemplate::for_table(
-            table.clone(),
-            Some(names.clone()),
-            names.len(),
-            &self.insert_context(cx),
-        )?;
-        match (&existing, if_exists) {
-            (None, _) if creates => {}
-            (None, _) => return Err(self.no_such_table(&database.name, &table).await),
-            (Some(_), IfExists::Append) => return Ok(Ingest { template, created: None }),
-            (Some(_), IfExists::Fail) => {
-                return Err(Error::with(Code::TableExists, &table.name).hint("append to it, or replace it"));
+        first: &'a RecordBatch,
+    ) -> BoxFuture<'a, Result<Ingest>> {
+        Box::pin(async move {
+            let IngestRequest { table, creates, if_exists, mut tags } = request;
+            let database =
+                Arc::clone(&writable(&self.cache.metadata(), &session.user, cx.database_of(&table)?)?.info);
+            let existing = self.describe_table(session, &database.name, &table.name).await?;
+            let names = column_names(first, existing.as_ref());
+            let template = InsertTemplate::for_table(
+                table.clone(),
+                Some(names.clone()),
+                names.len(),
+                &self.insert_context(cx),
+            )?;
+            match (&existing, if_exists) {
+                (None, _) if creates => {}
+                (None, _) => return Err(self.no_such_table(&database.name, &table).await),
+                (Some(_), IfExists::Append) => return Ok(Ingest { template, created: None }),
+                (Some(_), IfExists::Fail) => {
+                    return Err(
+                        Error::with(Code::TableExists, &table.name).hint("append to it, or replace it")
+                    );
+                }
+                (Some(old), IfExists::Replace) if old.table_type == TableType::Child => {
+                    return Err(
+                        Error::not_supported("replacing a child table").hint("DELETE its rows, then append")
+                    );
+                }
+                (Some(old), IfExists::Replace) if tags.is_empty() => {
+                    tags.extend(old.schema.tags.iter().map(|tag| tag.name.clone()))
+                }
+                (Some(_), IfExists::Replace) => {}
             }
-            (Some(old), IfExists::Replace) if old.table_type == TableType::Child => {
-                return Err(
-                    Error::not_supported("replacing a child table").hint("DELETE its rows, then append")
-                );
+            let key = existing.as_ref().and_then(|old| old.schema.key()).map(|key| key.name.as_str());
+            let definition = Definition::infer(table.clone(), &names, first.columns(), &tags, key)?;
+            // Concurrent loads may all find the table missing.
+            let create = definition.create_statement(if_exists == IfExists::Append)?;
+            self.dry_run(cx, &template, PlannedTable::new(database, definition.schema()), first).await?;
+            if existing.is_some() {
+                self.execute_parsed(
+                    session,
+                    cx,
+                    Statement::DropTables(vec![DropTable { if_exists: true, name: table }]),
+                )
+                .await?;
             }
-            (Some(old), IfExists::Replace) if tags.is_empty() => {
-                tags.extend(old.schema.tags.iter().map(|tag| tag.name.clone()))
-            }
-            (Some(_), IfExists::Replace) => {}
-        }
-        let key = existing.as_ref().and_then(|old| old.schema.key()).map(|key| key.name.as_str());
-        let definition = Definition::infer(table.clone(), &names, first.columns(), &tags, key)?;
-        // Concurrent loads may all find the table missing.
-        let create = definition.create_statement(if_exists == IfExists::Append)?;
-        self.dry_run(cx, &template, PlannedTable::new(database, definition.schema()), first).await?;
-        if existing.is_some() {
-            self.execute_parsed(
-                session,
-                cx,
-                Statement::DropTables(vec![DropTable { if_exists: true, name: table }]),
-            )
-            .await?;
-        }
-        self.execute_parsed(session, cx, create).await?;
-        Ok(Ingest { template, created: Some(definition) })
+            self.execute_parsed(session, cx, create).await?;
+            Ok(Ingest { template, created: Some(definition) })
+        })
     }
 
     /// Writes a batch. A table that this load created is widened for longer strings.
     ///
     /// # Errors
     /// As [`Self::execute_many`].
-    pub async fn ingest(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        ingest: &mut Ingest,
-        batch: &RecordBatch,
-        progress: &mut LoadProgress,
-    ) -> Result<()> {
-        if let Some(definition) = &mut ingest.created {
-            for alter in definition.widen(batch.columns()) {
-                self.execute_parsed(session, cx, alter).await?;
+    #[inline(never)]
+    pub fn ingest<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        ingest: &'a mut Ingest,
+        batch: &'a RecordBatch,
+        progress: &'a mut LoadProgress,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if let Some(definition) = &mut ingest.created {
+                for alter in definition.widen(batch.columns()) {
+                    self.execute_parsed(session, cx, alter).await?;
+                }
             }
-        }
-        self.insert_chunks(session, cx, &ingest.template, &Binding::new(batch.columns().to_vec())?, progress)
+            self.insert_chunks(
+                session,
+                cx,
+                &ingest.template,
+                &Binding::new(batch.columns().to_vec())?,
+                progress,
+            )
             .await
+        })
     }
 
     async fn dry_run(

@@ -1,5 +1,6 @@
 //! ALTER TABLE and ALTER STABLE.
 
+use futures::future::BoxFuture;
 use mnode::StableChange;
 use model::{Code, Error, Result};
 use query::ast::{self, AlterTable, ObjectName};
@@ -13,32 +14,35 @@ use crate::resolve::{Found, FoundTable};
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(super) async fn alter_table(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn alter_table<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         must_be_stable: bool,
-        name: &ObjectName,
+        name: &'a ObjectName,
         change: AlterTable,
-    ) -> Result<()> {
-        let database = cx.database_of(name)?;
-        self.require_write(session, database)?;
-        match self.find(database, &name.name).await? {
-            Some(Found::Stable { .. }) => {
-                let (database, name, change) =
-                    (database.to_owned(), name.name.clone(), stable_change(change)?);
-                self.change_metadata(session, MetadataChange::AlterStable { database, name, change }).await
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let database = cx.database_of(name)?;
+            self.require_write(session, database)?;
+            match self.find(database, &name.name).await? {
+                Some(Found::Stable { .. }) => {
+                    let (database, name, change) =
+                        (database.to_owned(), name.name.clone(), stable_change(change)?);
+                    self.change_metadata(session, MetadataChange::AlterStable { database, name, change })
+                        .await
+                }
+                _ if must_be_stable => Err(self
+                    .suggest_table(database, name, Error::with(Code::StableNotExist, &name.name))
+                    .await),
+                None => Err(self.no_such_table(database, name).await),
+                Some(Found::Table(found)) => {
+                    let change = self.table_change(cx, &found, change)?;
+                    let ddl = TableDdl::Alter { name: name.name.clone(), change };
+                    self.define_table(session, found.database, &name.name, ddl).await
+                }
             }
-            _ if must_be_stable => {
-                Err(self.suggest_table(database, name, Error::with(Code::StableNotExist, &name.name)).await)
-            }
-            None => Err(self.no_such_table(database, name).await),
-            Some(Found::Table(found)) => {
-                let change = self.table_change(cx, &found, change)?;
-                let ddl = TableDdl::Alter { name: name.name.clone(), change };
-                self.define_table(session, found.database, &name.name, ddl).await
-            }
-        }
+        })
     }
 
     fn table_change(

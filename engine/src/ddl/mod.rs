@@ -5,6 +5,7 @@ mod stables;
 mod tables;
 mod tokens;
 
+use futures::future::BoxFuture;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
 use model::{Error, Result};
 use query::ast::{Right, Statement};
@@ -15,47 +16,55 @@ use crate::session::{Session, StatementContext};
 
 impl Engine {
     /// Runs a DDL statement, without the notes that [`Self::execute`] adds about affected topics and views.
-    pub async fn define(&self, session: &Session, cx: &StatementContext, statement: Statement) -> Result<()> {
-        match statement {
-            Statement::CreateStable { if_not_exists, name, columns, tags, options } => {
-                self.create_stable(session, cx, if_not_exists, name, (columns, tags), options).await
-            }
-            Statement::CreateTable { if_not_exists, name, columns, options } => {
-                self.create_normal(session, cx, if_not_exists, &name, columns, options).await
-            }
-            Statement::CreateChildren(children) => self.create_children(session, cx, children).await,
-            Statement::AlterTable { stable, name, change } => {
-                self.alter_table(session, cx, stable, &name, change).await
-            }
-            Statement::DropTables(tables) => self.drop_tables(session, cx, tables).await,
-            Statement::DropStable { if_exists, name } => {
-                self.drop_stable(session, cx, &name, if_exists).await
-            }
-            Statement::DropDatabase { ref name, .. } => {
-                // The mnode answers a user who may not drop it.
-                if self.require_owner(session, name).is_ok() {
-                    self.hooks.check_drop(name, None).await?;
+    #[inline(never)]
+    pub fn define<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: Statement,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            match statement {
+                Statement::CreateStable { if_not_exists, name, columns, tags, options } => {
+                    self.create_stable(session, cx, if_not_exists, name, (columns, tags), options).await
                 }
-                self.change_metadata(session, metadata_change(statement)?).await
-            }
-            Statement::AlterToken { name, options } => self.alter_token(session, name, options).await,
-            Statement::AlterUserPassword { ref name, .. } => {
-                tokens::check_credential_change(session, name)?;
-                self.change_metadata(session, metadata_change(statement)?).await
-            }
-            Statement::DropConsumerGroup { ref group, .. } => {
-                let group = group.clone();
-                let outcome = self.change_metadata(session, metadata_change(statement)?).await;
-                // A drop that failed in another way may have removed the offsets of some vgroups.
-                if !outcome.as_ref().is_err_and(|error| error.code() == model::Code::NoPrivilege)
-                    && let Ok(hooks) = self.hooks.get()
-                {
-                    hooks.group_dropped(group);
+                Statement::CreateTable { if_not_exists, name, columns, options } => {
+                    self.create_normal(session, cx, if_not_exists, &name, columns, options).await
                 }
-                outcome
+                Statement::CreateChildren(children) => self.create_children(session, cx, children).await,
+                Statement::AlterTable { stable, name, change } => {
+                    self.alter_table(session, cx, stable, &name, change).await
+                }
+                Statement::DropTables(tables) => self.drop_tables(session, cx, tables).await,
+                Statement::DropStable { if_exists, name } => {
+                    self.drop_stable(session, cx, &name, if_exists).await
+                }
+                Statement::DropDatabase { ref name, .. } => {
+                    // The mnode answers a user who may not drop it.
+                    if self.require_owner(session, name).is_ok() {
+                        self.hooks.check_drop(name, None).await?;
+                    }
+                    self.change_metadata(session, metadata_change(statement)?).await
+                }
+                Statement::AlterToken { name, options } => self.alter_token(session, name, options).await,
+                Statement::AlterUserPassword { ref name, .. } => {
+                    tokens::check_credential_change(session, name)?;
+                    self.change_metadata(session, metadata_change(statement)?).await
+                }
+                Statement::DropConsumerGroup { ref group, .. } => {
+                    let group = group.clone();
+                    let outcome = self.change_metadata(session, metadata_change(statement)?).await;
+                    // A drop that failed in another way may have removed the offsets of some vgroups.
+                    if !outcome.as_ref().is_err_and(|error| error.code() == model::Code::NoPrivilege)
+                        && let Ok(hooks) = self.hooks.get()
+                    {
+                        hooks.group_dropped(group);
+                    }
+                    outcome
+                }
+                _ => self.change_metadata(session, metadata_change(statement)?).await,
             }
-            _ => self.change_metadata(session, metadata_change(statement)?).await,
-        }
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::{
     Code, DatabaseId, DatabaseInfo, Error, Result, Retry, StableInfo, Value, VgroupId, VgroupOutcomes,
 };
@@ -17,90 +17,98 @@ use crate::privileges::writable;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(super) async fn create_normal(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn create_normal<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         if_not_exists: bool,
-        name: &ObjectName,
+        name: &'a ObjectName,
         columns: Vec<ColumnSpec>,
         options: TableOptions,
-    ) -> Result<()> {
-        let metadata = self.cache.metadata();
-        let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
-        if database.stables.contains_key(&name.name) {
-            return Err(Error::with(Code::TableExists, &name.name));
-        }
-        database.check_no_view(&name.name)?;
-        let table = CreateTable {
-            name: name.name.clone(),
-            if_not_exists,
-            kind: CreateTableKind::Normal(ast::first_schema(columns, Vec::new())),
-            ttl_days: options.ttl_days.unwrap_or(0),
-            comment: options.comment,
-        };
-        self.define_table(session, Arc::clone(&database.info), &name.name, TableDdl::Create(vec![table]))
-            .await
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let metadata = self.cache.metadata();
+            let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
+            if database.stables.contains_key(&name.name) {
+                return Err(Error::with(Code::TableExists, &name.name));
+            }
+            database.check_no_view(&name.name)?;
+            let table = CreateTable {
+                name: name.name.clone(),
+                if_not_exists,
+                kind: CreateTableKind::Normal(ast::first_schema(columns, Vec::new())),
+                ttl_days: options.ttl_days.unwrap_or(0),
+                comment: options.comment,
+            };
+            self.define_table(session, Arc::clone(&database.info), &name.name, TableDdl::Create(vec![table]))
+                .await
+        })
     }
 
     /// Sends `ddl` to the vgroup of the table `name`.
-    pub async fn define_table(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn define_table<'a>(
+        &'a self,
+        session: &'a Session,
         mut database: Arc<DatabaseInfo>,
-        name: &str,
+        name: &'a str,
         ddl: TableDdl,
-    ) -> Result<()> {
-        loop {
-            let vgroup = vgroup_for(&database, name)?;
-            match async { self.vnode(vgroup)?.define(ddl.clone(), session.origin).await }.await {
-                Ok(()) => return Ok(()),
-                Err(error) => database = self.await_new_layout(&database, error).await?,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            loop {
+                let vgroup = vgroup_for(&database, name)?;
+                match async { self.vnode(vgroup)?.define(ddl.clone(), session.origin).await }.await {
+                    Ok(()) => return Ok(()),
+                    Err(error) => database = self.await_new_layout(&database, error).await?,
+                }
             }
-        }
+        })
     }
 
     /// Creates child tables with one WAL record for each vgroup.
-    pub(super) async fn create_children(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn create_children<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         children: Vec<CreateChild>,
-    ) -> Result<()> {
-        let metadata = self.cache.metadata();
-        let mut tables = Vec::with_capacity(children.len());
-        for child in children {
-            let database_name = cx.database_of(&child.name)?;
-            let database = writable(&metadata, &session.user, database_name)?;
-            if child.stable.database.as_deref().is_some_and(|name| name != database_name) {
-                return Err(Error::of(Code::OtherDatabase));
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let metadata = self.cache.metadata();
+            let mut tables = Vec::with_capacity(children.len());
+            for child in children {
+                let database_name = cx.database_of(&child.name)?;
+                let database = writable(&metadata, &session.user, database_name)?;
+                if child.stable.database.as_deref().is_some_and(|name| name != database_name) {
+                    return Err(Error::of(Code::OtherDatabase));
+                }
+                let Some(stable) = database.stables.get(&child.stable.name) else {
+                    return Err(self.no_such_table(database_name, &child.stable).await);
+                };
+                if database.stables.contains_key(&child.name.name) {
+                    return Err(Error::with(Code::TableExists, &child.name.name));
+                }
+                database.check_no_view(&child.name.name)?;
+                let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
+                let tags = child_tags(stable, child.tag_names.as_deref(), &child.values, &literals)?;
+                let table = CreateTable {
+                    name: child.name.name,
+                    if_not_exists: child.if_not_exists,
+                    kind: CreateTableKind::Child { stable: stable.uid, tags },
+                    ttl_days: child.options.ttl_days.unwrap_or(0),
+                    comment: child.options.comment,
+                };
+                tables.push((database.info.id, table));
             }
-            let Some(stable) = database.stables.get(&child.stable.name) else {
-                return Err(self.no_such_table(database_name, &child.stable).await);
-            };
-            if database.stables.contains_key(&child.name.name) {
-                return Err(Error::with(Code::TableExists, &child.name.name));
+            // Checked first, so that a duplicate name does not leave the statement applied in some vgroups only.
+            let must_be_new = tables.iter().filter(|(_, table)| !table.if_not_exists);
+            let must_be_new =
+                Vec::from_iter(must_be_new.map(|(database, table)| (*database, table.name.as_str())));
+            if let Some(existing) = self.lookup_tables(&must_be_new).await?.into_iter().flatten().next() {
+                return Err(Error::with(Code::TableExists, &existing.name));
             }
-            database.check_no_view(&child.name.name)?;
-            let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
-            let tags = child_tags(stable, child.tag_names.as_deref(), &child.values, &literals)?;
-            let table = CreateTable {
-                name: child.name.name,
-                if_not_exists: child.if_not_exists,
-                kind: CreateTableKind::Child { stable: stable.uid, tags },
-                ttl_days: child.options.ttl_days.unwrap_or(0),
-                comment: child.options.comment,
-            };
-            tables.push((database.info.id, table));
-        }
-        // Checked first, so that a duplicate name does not leave the statement applied in some vgroups only.
-        let must_be_new = tables.iter().filter(|(_, table)| !table.if_not_exists);
-        let must_be_new =
-            Vec::from_iter(must_be_new.map(|(database, table)| (*database, table.name.as_str())));
-        if let Some(existing) = self.lookup_tables(&must_be_new).await?.into_iter().flatten().next() {
-            return Err(Error::with(Code::TableExists, &existing.name));
-        }
-        self.define_parts(session, tables, |table| &table.name, TableDdl::Create, Retry::CreateTables).await
+            self.define_parts(session, tables, |table| &table.name, TableDdl::Create, Retry::CreateTables)
+                .await
+        })
     }
 
     /// Runs each vgroup's part of a statement to completion, even if another part fails. The part of a vgroup that has
@@ -139,39 +147,44 @@ impl Engine {
         outcomes.finish(retry).map(drop)
     }
 
-    pub(super) async fn drop_tables(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn drop_tables<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         tables: Vec<ast::DropTable>,
-    ) -> Result<()> {
-        let metadata = self.cache.metadata();
-        let mut names = Vec::with_capacity(tables.len());
-        for ast::DropTable { name, if_exists } in &tables {
-            let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
-            match database.stables.contains_key(&name.name) {
-                true if tables.len() == 1 => return self.drop_stable(session, cx, name, *if_exists).await,
-                true => return Err(Error::of(Code::DropStableInBatch)),
-                false => names.push((database.info.id, name.name.as_str())),
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let metadata = self.cache.metadata();
+            let mut names = Vec::with_capacity(tables.len());
+            for ast::DropTable { name, if_exists } in &tables {
+                let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
+                match database.stables.contains_key(&name.name) {
+                    true if tables.len() == 1 => {
+                        return self.drop_stable(session, cx, name, *if_exists).await;
+                    }
+                    true => return Err(Error::of(Code::DropStableInBatch)),
+                    false => names.push((database.info.id, name.name.as_str())),
+                }
+                self.hooks.check_drop(&database.info.name, Some(name.name.as_str())).await?;
             }
-            self.hooks.check_drop(&database.info.name, Some(name.name.as_str())).await?;
-        }
-        let found = self.lookup_tables(&names).await?;
-        let mut drops = Vec::with_capacity(tables.len());
-        for ((table, (database, name)), found) in tables.iter().zip(names).zip(&found) {
-            if found.is_some() {
-                drops.push((database, DropTable { name: name.to_owned(), if_exists: table.if_exists }));
-            } else if !table.if_exists || self.is_view(cx.database_of(&table.name)?, name) {
-                return Err(self.no_such_table(cx.database_of(&table.name)?, &table.name).await);
+            let found = self.lookup_tables(&names).await?;
+            let mut drops = Vec::with_capacity(tables.len());
+            for ((table, (database, name)), found) in tables.iter().zip(names).zip(&found) {
+                if found.is_some() {
+                    drops.push((database, DropTable { name: name.to_owned(), if_exists: table.if_exists }));
+                } else if !table.if_exists || self.is_view(cx.database_of(&table.name)?, name) {
+                    return Err(self.no_such_table(cx.database_of(&table.name)?, &table.name).await);
+                }
             }
-        }
-        let outcome =
-            self.define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables).await;
-        // Also after an error, because some vgroups may have dropped their tables.
-        if let Ok(hooks) = self.hooks.get() {
-            hooks.tables_dropped(&Vec::from_iter(found.into_iter().flatten())).await;
-        }
-        outcome
+            let outcome = self
+                .define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables)
+                .await;
+            // Also after an error, because some vgroups may have dropped their tables.
+            if let Ok(hooks) = self.hooks.get() {
+                hooks.tables_dropped(&Vec::from_iter(found.into_iter().flatten())).await;
+            }
+            outcome
+        })
     }
 }
 

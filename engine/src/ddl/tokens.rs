@@ -1,5 +1,6 @@
 //! CREATE TOKEN and ALTER TOKEN.
 
+use futures::future::BoxFuture;
 use mnode::{TokenOptions, TokenSpec};
 use model::{Code, Error, Result};
 use query::ast;
@@ -12,33 +13,38 @@ use crate::session::Session;
 
 impl Engine {
     /// Returns the secret in one row, or no row if IF NOT EXISTS found the token.
-    pub(crate) async fn create_token(
-        &self,
-        session: &Session,
+    pub(crate) fn create_token<'a>(
+        &'a self,
+        session: &'a Session,
         if_not_exists: bool,
         name: String,
         user: String,
         options: ast::TokenOptions,
-    ) -> Result<Outcome> {
-        check_credential_change(session, &user)?;
-        let secret = secret::api_token();
-        let hash = secret::hash(&secret);
-        let spec = TokenSpec { name, if_not_exists, user, hash: hash.clone(), options: convert(options) };
-        self.change_metadata(session, MetadataChange::CreateToken(spec)).await?;
-        let created = self.cache.metadata().token_by_hash(&hash).map(|_| secret);
-        Outcome::text([("token", created.into_iter().collect())])
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            check_credential_change(session, &user)?;
+            let secret = secret::api_token();
+            let hash = secret::hash(&secret);
+            let spec = TokenSpec { name, if_not_exists, user, hash: hash.clone(), options: convert(options) };
+            self.change_metadata(session, MetadataChange::CreateToken(spec)).await?;
+            let created = self.cache.metadata().token_by_hash(&hash).map(|_| secret);
+            Outcome::text([("token", created.into_iter().collect())])
+        })
     }
 
-    pub(super) async fn alter_token(
-        &self,
-        session: &Session,
+    pub(super) fn alter_token<'a>(
+        &'a self,
+        session: &'a Session,
         name: String,
         options: ast::TokenOptions,
-    ) -> Result<()> {
-        if let Some(token) = self.cache.metadata().tokens().find(|token| token.name == name) {
-            check_credential_change(session, &token.user)?;
-        }
-        self.change_metadata(session, MetadataChange::AlterToken { name, options: convert(options) }).await
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if let Some(token) = self.cache.metadata().tokens().find(|token| token.name == name) {
+                check_credential_change(session, &token.user)?;
+            }
+            self.change_metadata(session, MetadataChange::AlterToken { name, options: convert(options) })
+                .await
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::BoxFuture;
 use model::integration::StartOffset;
 use model::{Clock as _, Code, Error, Result, Version, VgroupId};
 use routing::{GroupPosition, GroupProgress};
@@ -54,49 +55,52 @@ pub struct PartitionBacklog {
 
 impl Engine {
     /// For each group, its partitions in the wanted vgroups.
-    pub async fn partition_backlogs(
-        &self,
-        managed: &[ManagedGroup<'_>],
-        is_wanted: &(dyn Fn(VgroupId) -> bool + Sync),
-    ) -> Vec<Vec<PartitionBacklog>> {
-        let (mut partitions, mut groups) = (Vec::new(), Vec::new());
-        for (index, reader) in managed.iter().enumerate() {
-            for partition in self.partitions(&reader.topics).unwrap_or_default() {
-                if is_wanted(partition.vgroup) {
-                    let (topic, group) = (partition.topic, reader.name.clone());
-                    groups.push((
-                        partition.vgroup,
-                        GroupPosition { topic, group, position: None, wants_oldest: false },
-                    ));
-                    partitions.push((index, reader.start, partition, Version::default()));
+    #[inline(never)]
+    pub fn partition_backlogs<'a>(
+        &'a self,
+        managed: &'a [ManagedGroup<'_>],
+        is_wanted: &'a (dyn Fn(VgroupId) -> bool + Sync),
+    ) -> BoxFuture<'a, Vec<Vec<PartitionBacklog>>> {
+        Box::pin(async move {
+            let (mut partitions, mut groups) = (Vec::new(), Vec::new());
+            for (index, reader) in managed.iter().enumerate() {
+                for partition in self.partitions(&reader.topics).unwrap_or_default() {
+                    if is_wanted(partition.vgroup) {
+                        let (topic, group) = (partition.topic, reader.name.clone());
+                        groups.push((
+                            partition.vgroup,
+                            GroupPosition { topic, group, position: None, wants_oldest: false },
+                        ));
+                        partitions.push((index, reader.start, partition, Version::default()));
+                    }
                 }
             }
-        }
-        let committed = self.group_progress(groups.clone()).await;
-        for (((_, group), (_, start, partition, position)), progress) in
-            groups.iter_mut().zip(&mut partitions).zip(committed)
-        {
-            *position = partition.position(start, progress.ok().and_then(|known| known.committed));
-            group.position = Some(*position);
-            group.wants_oldest = true;
-        }
-        let progress = self.group_progress(groups).await;
-        let now_ns = self.clock.now_ns();
-        let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
-        for ((index, _, partition, position), progress) in partitions.into_iter().zip(progress) {
-            let backlog = progress.ok().and_then(|known| {
-                let age_ns = now_ns.saturating_sub(known.oldest_ns.unwrap_or(now_ns));
-                Some(Backlog {
-                    versions: known.lag?,
-                    oldest_ms: u64::try_from(age_ns / 1_000_000).unwrap_or(0),
-                })
-            });
-            if let Some(parts) = backlogs.get_mut(index) {
-                let (topic, vgroup) = (partition.name.to_owned(), partition.vgroup);
-                parts.push(PartitionBacklog { topic, vgroup, position, backlog });
+            let committed = self.group_progress(groups.clone()).await;
+            for (((_, group), (_, start, partition, position)), progress) in
+                groups.iter_mut().zip(&mut partitions).zip(committed)
+            {
+                *position = partition.position(start, progress.ok().and_then(|known| known.committed));
+                group.position = Some(*position);
+                group.wants_oldest = true;
             }
-        }
-        backlogs
+            let progress = self.group_progress(groups).await;
+            let now_ns = self.clock.now_ns();
+            let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
+            for ((index, _, partition, position), progress) in partitions.into_iter().zip(progress) {
+                let backlog = progress.ok().and_then(|known| {
+                    let age_ns = now_ns.saturating_sub(known.oldest_ns.unwrap_or(now_ns));
+                    Some(Backlog {
+                        versions: known.lag?,
+                        oldest_ms: u64::try_from(age_ns / 1_000_000).unwrap_or(0),
+                    })
+                });
+                if let Some(parts) = backlogs.get_mut(index) {
+                    let (topic, vgroup) = (partition.name.to_owned(), partition.vgroup);
+                    parts.push(PartitionBacklog { topic, vgroup, position, backlog });
+                }
+            }
+            backlogs
+        })
     }
 
     async fn group_progress(&self, groups: Vec<(VgroupId, GroupPosition)>) -> Vec<Result<GroupProgress>> {

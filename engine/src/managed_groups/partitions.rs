@@ -1,5 +1,6 @@
 //! The partitions of a managed group, and its positions in them.
 
+use futures::future::BoxFuture;
 use model::integration::StartOffset;
 use model::{Code, Error, Result, TopicId, Version, VgroupId};
 
@@ -35,13 +36,16 @@ impl Partition<'_> {
 
 impl Engine {
     /// The next version of each vgroup of `topics`.
-    pub async fn latest_offsets(&self, topics: &[String]) -> Result<Vec<StartOffset>> {
-        let partitions = self.partitions(topics)?;
-        let vgroups = partitions.iter().map(|partition| (partition.vgroup, ())).collect();
-        let ends = self.router.scatter(vgroups, |vnode, asked| async move {
-            vnode.log_end().await.map(|end| vec![end; asked.len()])
-        });
-        partitions.iter().zip(ends.await).map(|(partition, end)| Ok(partition.at(end?))).collect()
+    #[inline(never)]
+    pub fn latest_offsets<'a>(&'a self, topics: &'a [String]) -> BoxFuture<'a, Result<Vec<StartOffset>>> {
+        Box::pin(async move {
+            let partitions = self.partitions(topics)?;
+            let vgroups = partitions.iter().map(|partition| (partition.vgroup, ())).collect();
+            let ends = self.router.scatter(vgroups, |vnode, asked| async move {
+                vnode.log_end().await.map(|end| vec![end; asked.len()])
+            });
+            partitions.iter().zip(ends.await).map(|(partition, end)| Ok(partition.at(end?))).collect()
+        })
     }
 
     /// In the order of `topics`, and then of their vgroups' ids. Retired vgroups come after all live ones.

@@ -1,5 +1,6 @@
 //! Builds the queries behind SHOW as syntax trees, so that names and patterns never become SQL text.
 
+use futures::future::BoxFuture;
 use model::{Result, Value};
 use query::ast::{At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, TableRef};
 use query::plan::Relations;
@@ -99,16 +100,19 @@ impl Listing {
 
 impl Engine {
     /// Runs a listing on `relation` instead of the table that it names.
-    pub async fn list_from(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn list_from<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         listing: Listing,
         relation: Relation,
-    ) -> Result<ResultStream> {
-        let mut relations = Relations::new();
-        relations.insert(listing.table.clone(), relation);
-        self.select_from(session, cx, listing.into_query(), relations).await
+    ) -> BoxFuture<'a, Result<ResultStream>> {
+        Box::pin(async move {
+            let mut relations = Relations::new();
+            relations.insert(listing.table.clone(), relation);
+            self.select_from(session, cx, listing.into_query(), relations).await
+        })
     }
 }
 

@@ -6,7 +6,7 @@ mod view_expansion;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use model::{Code, Error, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
@@ -43,15 +43,26 @@ pub enum Purpose {
 
 impl Engine {
     /// Starts a query, without listing it in SHOW QUERIES.
-    pub async fn select(&self, session: &Session, cx: &StatementContext, query: Query) -> Result<Outcome> {
-        let start = |query: Query, relations: Relations| async move {
-            let lists_tables = relations_named(&query)
-                .iter()
-                .any(|name| relations.get(name).is_ok_and(|found| found.reads(&system::lists_tables)));
-            let note = if lists_tables { self.offline_note(session) } else { String::new() };
-            Ok(Outcome::Rows(ResultStream { note, ..self.select_from(session, cx, query, relations).await? }))
-        };
-        self.with_retries(session, cx, &query, start).await
+    #[inline(never)]
+    pub fn select<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        query: Query,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let start = |query: Query, relations: Relations| async move {
+                let lists_tables = relations_named(&query)
+                    .iter()
+                    .any(|name| relations.get(name).is_ok_and(|found| found.reads(&system::lists_tables)));
+                let note = if lists_tables { self.offline_note(session) } else { String::new() };
+                Ok(Outcome::Rows(ResultStream {
+                    note,
+                    ..self.select_from(session, cx, query, relations).await?
+                }))
+            };
+            self.with_retries(session, cx, &query, start).await
+        })
     }
 
     /// Resolves a query's tables and calls `attempt`, again if a leader changes, a node is lost or a vgroup is split.
@@ -83,54 +94,64 @@ impl Engine {
     }
 
     /// Runs a query whose tables are already resolved.
-    pub(crate) async fn select_from(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(crate) fn select_from<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         query: Query,
         relations: Relations,
-    ) -> Result<ResultStream> {
-        let session = self.plan_session(session, cx);
-        self.queries.start(QueryRequest { query, relations, session }).await
+    ) -> BoxFuture<'a, Result<ResultStream>> {
+        Box::pin(async move {
+            let session = self.plan_session(session, cx);
+            self.queries.start(QueryRequest { query, relations, session }).await
+        })
     }
 
-    pub(crate) async fn explain(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(crate) fn explain<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         analyze: bool,
         query: Query,
-    ) -> Result<Outcome> {
-        let explain = |query, relations| {
-            let session = self.plan_session(session, cx);
-            self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session))
-        };
-        Outcome::text([("QUERY_PLAN", self.with_retries(session, cx, &query, explain).await?)])
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let explain = |query, relations| {
+                let session = self.plan_session(session, cx);
+                self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session))
+            };
+            Outcome::text([("QUERY_PLAN", self.with_retries(session, cx, &query, explain).await?)])
+        })
     }
 
     /// The columns of a query's result, without running it.
-    pub(crate) async fn query_columns(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(crate) fn query_columns<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         query: Query,
-    ) -> Result<Vec<OutputColumn>> {
-        let relations = self.relations(session, cx, &query, Purpose::Read).await?;
-        self.planned_columns(session, cx, query, relations).await
+    ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(async move {
+            let relations = self.relations(session, cx, &query, Purpose::Read).await?;
+            self.planned_columns(session, cx, query, relations).await
+        })
     }
 
     /// As [`Self::query_columns`], for a query whose tables are already resolved.
-    pub(crate) async fn planned_columns(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(crate) fn planned_columns<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         query: Query,
         relations: Relations,
-    ) -> Result<Vec<OutputColumn>> {
-        let session = self.plan_session(session, cx);
-        self.queries
-            .complete(async move { Ok(query::plan::plan(&query, &relations, &session)?.columns().to_vec()) })
-            .await
+    ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(async move {
+            let session = self.plan_session(session, cx);
+            self.queries
+                .complete(
+                    async move { Ok(query::plan::plan(&query, &relations, &session)?.columns().to_vec()) },
+                )
+                .await
+        })
     }
 
     /// The session as the planner sees it.
@@ -149,63 +170,70 @@ impl Engine {
     }
 
     /// Authorizes and resolves every table of a query.
-    pub async fn relations(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        query: &Query,
+    #[inline(never)]
+    pub fn relations<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        query: &'a Query,
         purpose: Purpose,
-    ) -> Result<Relations> {
-        self.expand_relations(session, cx, query, purpose, &mut Expansion::default()).await
+    ) -> BoxFuture<'a, Result<Relations>> {
+        Box::pin(async move {
+            self.expand_relations(session, cx, query, purpose, &mut Expansion::default()).await
+        })
     }
 
     /// As [`Self::relations`], for a query that may itself belong to a view.
-    pub(crate) async fn expand_relations(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        query: &Query,
+    pub(crate) fn expand_relations<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        query: &'a Query,
         purpose: Purpose,
-        expansion: &mut Expansion,
-    ) -> Result<Relations> {
-        let mut relations = Relations::new();
-        for name in relations_named(query) {
-            let database = cx.database_of(&name)?;
-            let relation = if system::is_system(database) {
-                self.system_relation(session, database, &name.name, Scope::of(query)).await?
-            } else if let Some(table) = self.stored_relation(session, database, &name, purpose).await? {
-                // A table that a write has created under the name of a view hides the view.
-                table
-            } else if purpose == Purpose::Read {
-                let references = query.tables().into_iter().filter(|other| **other == name).count();
-                match self.view_relation(session, cx, &name, references, expansion).await? {
-                    Some(view) => view,
-                    None => return Err(self.missing_relation(database, &name, purpose).await),
-                }
-            } else {
-                return Err(self.missing_relation(database, &name, purpose).await);
-            };
-            relations.insert(name, relation);
-        }
-        Ok(relations)
+        expansion: &'a mut Expansion,
+    ) -> BoxFuture<'a, Result<Relations>> {
+        Box::pin(async move {
+            let mut relations = Relations::new();
+            for name in relations_named(query) {
+                let database = cx.database_of(&name)?;
+                let relation = if system::is_system(database) {
+                    self.system_relation(session, database, &name.name, Scope::of(query)).await?
+                } else if let Some(table) = self.stored_relation(session, database, &name, purpose).await? {
+                    // A table that a write has created under the name of a view hides the view.
+                    table
+                } else if purpose == Purpose::Read {
+                    let references = query.tables().into_iter().filter(|other| **other == name).count();
+                    match self.view_relation(session, cx, &name, references, expansion).await? {
+                        Some(view) => view,
+                        None => return Err(self.missing_relation(database, &name, purpose).await),
+                    }
+                } else {
+                    return Err(self.missing_relation(database, &name, purpose).await);
+                };
+                relations.insert(name, relation);
+            }
+            Ok(relations)
+        })
     }
 
     /// Authorizes and resolves one table, but no view. A system table may come without its rows.
-    pub(crate) async fn relation(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        name: &ObjectName,
+    pub(crate) fn relation<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        name: &'a ObjectName,
         purpose: Purpose,
-    ) -> Result<Relation> {
-        let database = cx.database_of(name)?;
-        if system::is_system(database) {
-            return self.system_relation(session, database, &name.name, Scope::NOTHING).await;
-        }
-        match self.stored_relation(session, database, name, purpose).await? {
-            Some(relation) => Ok(relation),
-            None => Err(self.missing_relation(database, name, purpose).await),
-        }
+    ) -> BoxFuture<'a, Result<Relation>> {
+        Box::pin(async move {
+            let database = cx.database_of(name)?;
+            if system::is_system(database) {
+                return self.system_relation(session, database, &name.name, Scope::NOTHING).await;
+            }
+            match self.stored_relation(session, database, name, purpose).await? {
+                Some(relation) => Ok(relation),
+                None => Err(self.missing_relation(database, name, purpose).await),
+            }
+        })
     }
 
     async fn missing_relation(&self, database: &str, name: &ObjectName, purpose: Purpose) -> Error {

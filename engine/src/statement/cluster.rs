@@ -1,5 +1,6 @@
 //! Statements on dnodes, mnodes and the placement of vgroups. The mnode authorizes and runs them.
 
+use futures::future::BoxFuture;
 use mnode::{ClusterChange, DnodeRef};
 use model::Result;
 use query::ast::{ClusterStatement, DnodeName, DropMode};
@@ -10,14 +11,16 @@ use crate::execution::outcome::Outcome;
 use crate::session::Session;
 
 impl Engine {
-    pub(super) async fn change_cluster(
-        &self,
-        session: &Session,
+    pub(super) fn change_cluster<'a>(
+        &'a self,
+        session: &'a Session,
         statement: ClusterStatement,
-    ) -> Result<Outcome> {
-        self.change_metadata(session, MetadataChange::Cluster(change(statement)))
-            .await
-            .map(|()| Outcome::Done)
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.change_metadata(session, MetadataChange::Cluster(change(statement)))
+                .await
+                .map(|()| Outcome::Done)
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Code, DatabaseInfo, Error, Result, Retry, TableUid, VgroupId, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
@@ -16,54 +17,59 @@ use crate::select::Purpose;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(crate) async fn delete(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        table: &ObjectName,
-        filter: Option<&Expr>,
-    ) -> Result<Outcome> {
-        let database = cx.database_of(table)?;
-        self.require_write(session, database)?;
-        let relation = self.relation(session, cx, table, Purpose::Delete).await?;
-        let plan = plan_delete(filter, &relation, &self.plan_session(session, cx))?;
-        if plan.range.is_empty() {
-            return Ok(Outcome::Affected(0));
-        }
-        let Relation { mut database, kind, .. } = relation;
-        let parts = loop {
-            match self.delete_parts(&database, &kind, plan.children.as_ref()).await {
-                Ok(parts) => break parts,
-                Err(error) => database = self.await_new_layout(&database, error).await?,
+    pub(crate) fn delete<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        table: &'a ObjectName,
+        filter: Option<&'a Expr>,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let database = cx.database_of(table)?;
+            self.require_write(session, database)?;
+            let relation = self.relation(session, cx, table, Purpose::Delete).await?;
+            let plan = plan_delete(filter, &relation, &self.plan_session(session, cx))?;
+            if plan.range.is_empty() {
+                return Ok(Outcome::Affected(0));
             }
-        };
-        self.send_deletes(session, parts, plan.range).await.map(Outcome::Affected)
+            let Relation { mut database, kind, .. } = relation;
+            let parts = loop {
+                match self.delete_parts(&database, &kind, plan.children.as_ref()).await {
+                    Ok(parts) => break parts,
+                    Err(error) => database = self.await_new_layout(&database, error).await?,
+                }
+            };
+            self.send_deletes(session, parts, plan.range).await.map(Outcome::Affected)
+        })
     }
 
     /// Deletes `range` from the named children of `stable`, with one record for each vgroup. Other names are ignored.
     /// Returns the number of rows.
-    pub async fn delete_from_children(
-        &self,
-        session: &Session,
-        layout: &Arc<DatabaseInfo>,
+    #[inline(never)]
+    pub fn delete_from_children<'a>(
+        &'a self,
+        session: &'a Session,
+        layout: &'a Arc<DatabaseInfo>,
         stable: TableUid,
-        names: &[&str],
+        names: &'a [&str],
         range: TimeRange,
-    ) -> Result<u64> {
-        self.require_write(session, &layout.name)?;
-        let names = Vec::from_iter(names.iter().map(|&name| (layout.id, name)));
-        let mut by_vgroup: BTreeMap<VgroupId, Vec<TableUid>> = BTreeMap::new();
-        let tables = self.lookup_tables(&names).await?;
-        let layout = self.cache.layout(layout.id)?;
-        for table in tables.iter().flatten() {
-            by_vgroup.entry(vgroup_for(&layout, &table.name)?).or_default().push(table.uid);
-        }
-        let parts = by_vgroup.into_iter().map(|(vgroup, tables)| Part {
-            layout: Arc::clone(&layout),
-            vgroup,
-            target: DeleteTarget::Children { stable, tables },
-        });
-        self.send_deletes(session, parts.collect(), range).await
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            self.require_write(session, &layout.name)?;
+            let names = Vec::from_iter(names.iter().map(|&name| (layout.id, name)));
+            let mut by_vgroup: BTreeMap<VgroupId, Vec<TableUid>> = BTreeMap::new();
+            let tables = self.lookup_tables(&names).await?;
+            let layout = self.cache.layout(layout.id)?;
+            for table in tables.iter().flatten() {
+                by_vgroup.entry(vgroup_for(&layout, &table.name)?).or_default().push(table.uid);
+            }
+            let parts = by_vgroup.into_iter().map(|(vgroup, tables)| Part {
+                layout: Arc::clone(&layout),
+                vgroup,
+                target: DeleteTarget::Children { stable, tables },
+            });
+            self.send_deletes(session, parts.collect(), range).await
+        })
     }
 
     async fn send_deletes(

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, StringArray};
+use futures::future::BoxFuture;
 use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text};
 use query::ast::ObjectName;
 use query::plan::OutputColumn;
@@ -16,50 +17,52 @@ use crate::session::{Session, StatementContext};
 use crate::system::{Scope, is_system, keep_text};
 
 impl Engine {
-    pub(super) async fn describe(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        name: &ObjectName,
-    ) -> Result<Outcome> {
-        let database = cx.database_of(name)?;
-        if is_system(database) {
-            return self.describe_system_table(session, cx, name).await;
-        }
-        self.require_read_or_write(session, database)?;
-        if self.is_view(database, &name.name) && self.find(database, &name.name).await?.is_none() {
-            return describe_columns(&Box::pin(self.view_columns(session, cx, name)).await?, "VIEW COL");
-        }
-        let schema = match self.require(cx, name).await? {
-            Found::Stable { stable, .. } => Arc::clone(&stable.schema),
-            Found::Table(found) => match &found.table.kind {
-                TableKind::Normal { schema } => Arc::clone(schema),
-                TableKind::Child { stable, .. } => Arc::clone(&self.stable_of(&found, *stable)?.schema),
-            },
-        };
-        let rows: Vec<(&ColumnDef, &str)> = schema
-            .columns
-            .iter()
-            .map(|c| (c, note(c)))
-            .chain(schema.tags.iter().map(|t| (t, "TAG")))
-            .collect();
-        let text = |f: fn(&ColumnDef) -> &str| -> ArrayRef {
-            Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))
-        };
-        let lengths = Int32Array::from_iter_values(
-            rows.iter().map(|(c, _)| c.data_type.described_length().cast_signed()),
-        );
-        let types = StringArray::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_name()));
-        let word = DataType::Varchar(64);
-        Outcome::rows([
-            ("field", word, text(|c| &c.name)),
-            ("type", word, Arc::new(types)),
-            ("length", DataType::Int, Arc::new(lengths)),
-            ("note", word, Arc::new(StringArray::from_iter_values(rows.iter().map(|(_, note)| *note)))),
-            ("encode", word, text(|c| c.encoding.map_or("disabled", model::Encoding::as_str))),
-            ("compress", word, text(|c| c.compression.map_or("disabled", model::Compression::as_str))),
-            ("level", word, text(|c| c.level.map_or("disabled", model::Level::as_str))),
-        ])
+    pub(super) fn describe<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        name: &'a ObjectName,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let database = cx.database_of(name)?;
+            if is_system(database) {
+                return self.describe_system_table(session, cx, name).await;
+            }
+            self.require_read_or_write(session, database)?;
+            if self.is_view(database, &name.name) && self.find(database, &name.name).await?.is_none() {
+                return describe_columns(&self.view_columns(session, cx, name).await?, "VIEW COL");
+            }
+            let schema = match self.require(cx, name).await? {
+                Found::Stable { stable, .. } => Arc::clone(&stable.schema),
+                Found::Table(found) => match &found.table.kind {
+                    TableKind::Normal { schema } => Arc::clone(schema),
+                    TableKind::Child { stable, .. } => Arc::clone(&self.stable_of(&found, *stable)?.schema),
+                },
+            };
+            let rows: Vec<(&ColumnDef, &str)> = schema
+                .columns
+                .iter()
+                .map(|c| (c, note(c)))
+                .chain(schema.tags.iter().map(|t| (t, "TAG")))
+                .collect();
+            let text = |f: fn(&ColumnDef) -> &str| -> ArrayRef {
+                Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))
+            };
+            let lengths = Int32Array::from_iter_values(
+                rows.iter().map(|(c, _)| c.data_type.described_length().cast_signed()),
+            );
+            let types = StringArray::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_name()));
+            let word = DataType::Varchar(64);
+            Outcome::rows([
+                ("field", word, text(|c| &c.name)),
+                ("type", word, Arc::new(types)),
+                ("length", DataType::Int, Arc::new(lengths)),
+                ("note", word, Arc::new(StringArray::from_iter_values(rows.iter().map(|(_, note)| *note)))),
+                ("encode", word, text(|c| c.encoding.map_or("disabled", model::Encoding::as_str))),
+                ("compress", word, text(|c| c.compression.map_or("disabled", model::Compression::as_str))),
+                ("level", word, text(|c| c.level.map_or("disabled", model::Level::as_str))),
+            ])
+        })
     }
 
     async fn describe_system_table(
@@ -120,24 +123,26 @@ impl Engine {
         Outcome::text([("Database", vec![info.name.clone()]), ("Create Database", vec![sql])])
     }
 
-    pub(super) async fn show_create_table(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        name: &ObjectName,
-    ) -> Result<Outcome> {
-        self.require_read(session, cx.database_of(name)?)?;
-        let sql = match self.require(cx, name).await? {
-            Found::Stable { stable, .. } => format!(
-                "CREATE STABLE {} ({}) TAGS ({}){}",
-                backticked(&stable.name),
-                definitions(&stable.schema.columns),
-                definitions(&stable.schema.tags),
-                comment(stable.comment.as_deref()),
-            ),
-            Found::Table(found) => self.create_table_text(&found)?,
-        };
-        Outcome::text([("Table", vec![name.name.clone()]), ("Create Table", vec![sql])])
+    pub(super) fn show_create_table<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        name: &'a ObjectName,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.require_read(session, cx.database_of(name)?)?;
+            let sql = match self.require(cx, name).await? {
+                Found::Stable { stable, .. } => format!(
+                    "CREATE STABLE {} ({}) TAGS ({}){}",
+                    backticked(&stable.name),
+                    definitions(&stable.schema.columns),
+                    definitions(&stable.schema.tags),
+                    comment(stable.comment.as_deref()),
+                ),
+                Found::Table(found) => self.create_table_text(&found)?,
+            };
+            Outcome::text([("Table", vec![name.name.clone()]), ("Create Table", vec![sql])])
+        })
     }
 
     fn create_table_text(&self, found: &FoundTable) -> Result<String> {

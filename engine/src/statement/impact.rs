@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mnode::{ConsumerRow, ROOT, TopicInfo};
 use model::{DatabaseInfo, Result, TopicId};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
@@ -48,82 +49,87 @@ struct Note {
 
 impl Engine {
     /// `None` for statements that cannot harm a topic or group. Notes are advisory, so a failed lookup only omits them.
-    pub(super) async fn watch_impact(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        statement: &Statement,
-    ) -> Option<Watch> {
-        Some(match statement {
-            Statement::DropTables(tables) => {
-                let names = tables.iter().map(|table| &table.name).collect();
-                self.watch_sources(cx, names).await
-            }
-            Statement::DropStable { name, .. }
-            | Statement::AlterTable {
-                name,
-                change: AlterTable::DropColumn(_) | AlterTable::DropTag(_),
-                ..
-            } => self.watch_sources(cx, vec![name]).await,
-            Statement::ReloadTopic(reload) => {
-                Watch::Columns(Arc::clone(self.cache.catalog().topic(&reload.name).ok()?))
-            }
-            Statement::DropTopic { name, .. } => {
-                self.visible_topic(session, name).ok()?;
-                Watch::Removal(self.groups_of(name).await, self.members(|row| row.topic == *name).await)
-            }
-            Statement::DropConsumerGroup { topic, group, .. } => {
-                self.visible_topic(session, topic).ok()?;
-                Watch::Removal(
-                    BTreeSet::new(),
-                    self.members(|row| row.topic == *topic && row.group == *group).await,
-                )
-            }
-            Statement::Grant { give: false, right: Right::Subscribe(_), user }
-            | Statement::AlterUserEnable { name: user, enable: false }
-            | Statement::DropUser { name: user, .. } => {
-                let mut consumers = self.members(|row| row.user == *user).await;
-                consumers.retain(|row| self.may_consume(row));
-                Watch::Privilege(consumers)
-            }
-            Statement::AlterUserPassword { name, .. } => {
-                Watch::Password(self.members(|row| row.user == *name).await)
-            }
-            Statement::AlterDatabase { name, .. } | Statement::TrimDatabaseWal(name) => {
-                let database = Arc::clone(&self.cache.catalog().database(name).ok()?.info);
-                let backlogs = self.backlogs(&database).await;
-                Watch::Retention(database, backlogs)
-            }
-            _ => return None,
+    pub(super) fn watch_impact<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: &'a Statement,
+    ) -> BoxFuture<'a, Option<Watch>> {
+        Box::pin(async move {
+            Some(match statement {
+                Statement::DropTables(tables) => {
+                    let names = tables.iter().map(|table| &table.name).collect();
+                    self.watch_sources(cx, names).await
+                }
+                Statement::DropStable { name, .. }
+                | Statement::AlterTable {
+                    name,
+                    change: AlterTable::DropColumn(_) | AlterTable::DropTag(_),
+                    ..
+                } => self.watch_sources(cx, vec![name]).await,
+                Statement::ReloadTopic(reload) => {
+                    Watch::Columns(Arc::clone(self.cache.catalog().topic(&reload.name).ok()?))
+                }
+                Statement::DropTopic { name, .. } => {
+                    self.visible_topic(session, name).ok()?;
+                    Watch::Removal(self.groups_of(name).await, self.members(|row| row.topic == *name).await)
+                }
+                Statement::DropConsumerGroup { topic, group, .. } => {
+                    self.visible_topic(session, topic).ok()?;
+                    Watch::Removal(
+                        BTreeSet::new(),
+                        self.members(|row| row.topic == *topic && row.group == *group).await,
+                    )
+                }
+                Statement::Grant { give: false, right: Right::Subscribe(_), user }
+                | Statement::AlterUserEnable { name: user, enable: false }
+                | Statement::DropUser { name: user, .. } => {
+                    let mut consumers = self.members(|row| row.user == *user).await;
+                    consumers.retain(|row| self.may_consume(row));
+                    Watch::Privilege(consumers)
+                }
+                Statement::AlterUserPassword { name, .. } => {
+                    Watch::Password(self.members(|row| row.user == *name).await)
+                }
+                Statement::AlterDatabase { name, .. } | Statement::TrimDatabaseWal(name) => {
+                    let database = Arc::clone(&self.cache.catalog().database(name).ok()?.info);
+                    let backlogs = self.backlogs(&database).await;
+                    Watch::Retention(database, backlogs)
+                }
+                _ => return None,
+            })
         })
     }
 
     /// Adds the notes to the statement's outcome, or to its error if it was applied in part.
-    pub(super) async fn report_impact(
-        &self,
-        session: &Session,
+    pub(super) fn report_impact<'a>(
+        &'a self,
+        session: &'a Session,
         watch: Watch,
         outcome: Result<Outcome>,
-    ) -> Result<Outcome> {
-        if outcome.is_err() && !matches!(watch, Watch::Sources(_) | Watch::Retention(..)) {
-            return outcome;
-        }
-        let catalog = self.cache.catalog();
-        // A topic that is gone was dropped by this user.
-        let is_seen = |note: &Note| {
-            catalog.topic(&note.topic).is_err() || self.visible_topic(session, &note.topic).is_ok()
-        };
-        let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(watch).await.into_iter().partition(is_seen);
-        let mut lines: Vec<_> =
-            seen.iter().map(|note| format!("topic {}: {}", note.topic, note.text)).collect();
-        let hidden = BTreeSet::from_iter(hidden.iter().map(|note| &note.topic)).len();
-        if hidden > 0 {
-            lines.push(format!("affected topics not visible to you: {hidden}; tell their owners or root"));
-        }
-        match outcome {
-            Ok(_) if !lines.is_empty() => Ok(Outcome::Noted(lines.join("\n"))),
-            outcome => outcome.map_err(|error| error.naming(lines.iter().map(String::as_str))),
-        }
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            if outcome.is_err() && !matches!(watch, Watch::Sources(_) | Watch::Retention(..)) {
+                return outcome;
+            }
+            let catalog = self.cache.catalog();
+            // A topic that is gone was dropped by this user.
+            let is_seen = |note: &Note| {
+                catalog.topic(&note.topic).is_err() || self.visible_topic(session, &note.topic).is_ok()
+            };
+            let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(watch).await.into_iter().partition(is_seen);
+            let mut lines: Vec<_> =
+                seen.iter().map(|note| format!("topic {}: {}", note.topic, note.text)).collect();
+            let hidden = BTreeSet::from_iter(hidden.iter().map(|note| &note.topic)).len();
+            if hidden > 0 {
+                lines
+                    .push(format!("affected topics not visible to you: {hidden}; tell their owners or root"));
+            }
+            match outcome {
+                Ok(_) if !lines.is_empty() => Ok(Outcome::Noted(lines.join("\n"))),
+                outcome => outcome.map_err(|error| error.naming(lines.iter().map(String::as_str))),
+            }
+        })
     }
 
     async fn notes(&self, watch: Watch) -> Vec<Note> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Int32Array, StringArray};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::{Clock as _, Code, DataType, DatabaseInfo, Error, Result, VgroupId};
 use query::ast::{self, TimeText};
 use query::literal::{LiteralContext, Raw};
@@ -17,33 +17,40 @@ use crate::session::{Session, StatementContext};
 
 impl Engine {
     /// Runs `task` on every vgroup of a database. One that fails does not stop the others, and is named in the error.
-    pub(super) async fn maintain(&self, session: &Session, name: &str, task: Maintenance) -> Result<Outcome> {
-        match task {
-            Maintenance::Flush | Maintenance::Trim => self.require_write(session, name)?,
-            // Consumers may lose messages, so this takes the same privilege as shortening WAL_RETENTION_PERIOD.
-            Maintenance::TrimWal => self.require_owner(session, name)?,
-        }
-        let info = Arc::clone(&self.cache.catalog().database(name)?.info);
-        // A retired vgroup has no rows to flush, but its WAL expires like any other.
-        let vgroups = if task == Maintenance::Flush { info.vgroups.clone() } else { info.log_vgroups() };
-        // The tasks run one at a time, but the waits for missing leaders must not add up.
-        let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
-        let mut failed = Vec::new();
-        for (&vgroup, vnode) in vgroups.iter().zip(vnodes) {
-            let done = match vnode {
-                Ok(vnode) => vnode.maintain(task).await,
-                Err(error) => Err(error),
-            };
-            let is_forgotten =
-                || self.cache.layout(info.id).is_ok_and(|now| !now.log_vgroups().contains(&vgroup));
-            failed.extend(done.err().filter(|_| !is_forgotten()).map(|error| (vgroup, error)));
-        }
-        let names: Vec<String> = failed.iter().map(|(vgroup, _)| vgroup.to_string()).collect();
-        let Some((_, error)) = failed.into_iter().next() else { return Ok(Outcome::Done) };
-        let (names, done) = (names.join(","), vgroups.len() - names.len());
-        let text = format!("skipped vgroups={names} (completed: {done}): {}", error.message());
-        let hint = error.help().to_owned();
-        Err(Error::text(error.code(), text).hint(hint).caused_by(error))
+    pub(super) fn maintain<'a>(
+        &'a self,
+        session: &'a Session,
+        name: &'a str,
+        task: Maintenance,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            match task {
+                Maintenance::Flush | Maintenance::Trim => self.require_write(session, name)?,
+                // Consumers may lose messages, so this takes the same privilege as shortening WAL_RETENTION_PERIOD.
+                Maintenance::TrimWal => self.require_owner(session, name)?,
+            }
+            let info = Arc::clone(&self.cache.catalog().database(name)?.info);
+            // A retired vgroup has no rows to flush, but its WAL expires like any other.
+            let vgroups = if task == Maintenance::Flush { info.vgroups.clone() } else { info.log_vgroups() };
+            // The tasks run one at a time, but the waits for missing leaders must not add up.
+            let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
+            let mut failed = Vec::new();
+            for (&vgroup, vnode) in vgroups.iter().zip(vnodes) {
+                let done = match vnode {
+                    Ok(vnode) => vnode.maintain(task).await,
+                    Err(error) => Err(error),
+                };
+                let is_forgotten =
+                    || self.cache.layout(info.id).is_ok_and(|now| !now.log_vgroups().contains(&vgroup));
+                failed.extend(done.err().filter(|_| !is_forgotten()).map(|error| (vgroup, error)));
+            }
+            let names: Vec<String> = failed.iter().map(|(vgroup, _)| vgroup.to_string()).collect();
+            let Some((_, error)) = failed.into_iter().next() else { return Ok(Outcome::Done) };
+            let (names, done) = (names.join(","), vgroups.len() - names.len());
+            let text = format!("skipped vgroups={names} (completed: {done}): {}", error.message());
+            let hint = error.help().to_owned();
+            Err(Error::text(error.code(), text).hint(hint).caused_by(error))
+        })
     }
 
     async fn vnode_with_leader(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {

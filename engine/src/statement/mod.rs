@@ -13,6 +13,7 @@ mod validate;
 mod view;
 mod view_impact;
 
+use futures::future::BoxFuture;
 use model::Result;
 use query::ast::Statement;
 use query::parser;
@@ -29,13 +30,21 @@ impl Engine {
     ///
     /// # Errors
     /// A statement that is invalid or not authorized changes nothing. If only some vgroups fail, the error names them.
-    pub async fn execute(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<Outcome> {
-        session.check_open()?;
-        if parser::is_insert(sql) {
-            return self.insert(session, cx, sql).await.map(Outcome::Affected);
-        }
-        let statement = parser::parse_with(sql, &self.parse_options(cx))?;
-        self.execute_listed(session, cx, sql, statement).await
+    #[inline(never)]
+    pub fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            session.check_open()?;
+            if parser::is_insert(sql) {
+                return self.insert(session, cx, sql).await.map(Outcome::Affected);
+            }
+            let statement = parser::parse_with(sql, &self.parse_options(cx))?;
+            self.execute_listed(session, cx, sql, statement).await
+        })
     }
 
     /// Runs a statement that `sql` spells or describes. A query is listed by SHOW QUERIES and can be killed. Other
@@ -43,85 +52,95 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Self::execute`].
-    pub async fn execute_listed(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        sql: &str,
+    #[inline(never)]
+    pub fn execute_listed<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
         statement: Statement,
-    ) -> Result<Outcome> {
-        let is_query = matches!(statement, Statement::Query(_) | Statement::Explain { .. });
-        let execution = Box::pin(self.execute_parsed(session, cx, statement));
-        if !is_query {
-            return execution.await;
-        }
-        self.running_queries.register(session, cx, sql).run(execution).await
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let is_query = matches!(statement, Statement::Query(_) | Statement::Explain { .. });
+            let execution = self.execute_parsed(session, cx, statement);
+            if !is_query {
+                return execution.await;
+            }
+            self.running_queries.register(session, cx, sql).run(execution).await
+        })
     }
 
     /// Runs a statement that is given as a syntax tree.
     ///
     /// # Errors
     /// As [`Self::execute`].
-    pub async fn execute_parsed(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn execute_parsed<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         statement: Statement,
-    ) -> Result<Outcome> {
-        // A query changes nothing, and can be cancelled once it is handed to the query threads.
-        if !matches!(statement, Statement::Query(_)) {
-            // A cancellation point: the client may have left while a long statement was parsed.
-            tokio::task::yield_now().await;
-        }
-        let watch = self.watch_impact(session, cx, &statement).await;
-        let views = self.dependent_views(session, cx, &statement);
-        let mut outcome = self.dispatch(session, cx, statement).await;
-        if let Some(watch) = watch {
-            outcome = self.report_impact(session, watch, outcome).await;
-        }
-        outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            // A query changes nothing, and can be cancelled once it is handed to the query threads.
+            if !matches!(statement, Statement::Query(_)) {
+                // A cancellation point: the client may have left while a long statement was parsed.
+                tokio::task::yield_now().await;
+            }
+            let watch = self.watch_impact(session, cx, &statement).await;
+            let views = self.dependent_views(session, cx, &statement);
+            let mut outcome = self.dispatch(session, cx, statement).await;
+            if let Some(watch) = watch {
+                outcome = self.report_impact(session, watch, outcome).await;
+            }
+            outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
+        })
     }
 
-    async fn dispatch(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    fn dispatch<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         statement: Statement,
-    ) -> Result<Outcome> {
-        let service = |statement| self.hooks.execute(session, cx, statement);
-        match statement {
-            Statement::Query(query) => self.select(session, cx, *query).await,
-            Statement::Explain { analyze, query } => self.explain(session, cx, analyze, *query).await,
-            Statement::Show(show) => self.show(session, cx, show).await,
-            Statement::Describe(name) => self.describe(session, cx, &name).await,
-            Statement::Delete { table, filter } => self.delete(session, cx, &table, filter.as_ref()).await,
-            Statement::CreateView { or_replace, name, query, text } => {
-                Box::pin(self.create_view(session, cx, or_replace, name, *query, text)).await
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let service = |statement| self.hooks.execute(session, cx, statement);
+            match statement {
+                Statement::Query(query) => self.select(session, cx, *query).await,
+                Statement::Explain { analyze, query } => self.explain(session, cx, analyze, *query).await,
+                Statement::Show(show) => self.show(session, cx, show).await,
+                Statement::Describe(name) => self.describe(session, cx, &name).await,
+                Statement::Delete { table, filter } => {
+                    self.delete(session, cx, &table, filter.as_ref()).await
+                }
+                Statement::CreateView { or_replace, name, query, text } => {
+                    self.create_view(session, cx, or_replace, name, *query, text).await
+                }
+                Statement::DropView { if_exists, name } => self.drop_view(session, cx, name, if_exists).await,
+                Statement::CreateTopic(topic) => self.create_topic(session, cx, topic).await,
+                Statement::ReloadTopic(topic) => self.reload_topic(session, cx, topic).await,
+                Statement::CreateToken { if_not_exists, name, user, options } => {
+                    self.create_token(session, if_not_exists, name, user, options).await
+                }
+                Statement::FlushDatabase(name) => self.maintain(session, &name, Maintenance::Flush).await,
+                Statement::TrimDatabase(name) => self.maintain(session, &name, Maintenance::Trim).await,
+                Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
+                Statement::Compact(compact) => self.compact(session, cx, &compact),
+                Statement::KillCompact(id) => self.kill_compact(session, id),
+                Statement::KillQuery(id) => self.kill_query(session, &id),
+                Statement::Cluster(statement) => self.change_cluster(session, statement).await,
+                Statement::Integration(statement) => {
+                    service(ServiceStatement::Integration(statement.into())).await
+                }
+                Statement::Mqtt(statement) => service(ServiceStatement::Mqtt(statement)).await,
+                Statement::Rules(statement) => service(ServiceStatement::Rules(statement.into())).await,
+                Statement::Stream(statement) => service(ServiceStatement::Stream(statement)).await,
+                Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
+                Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
+                // No cache can make a query see stale data, so there is nothing to reset.
+                Statement::ResetQueryCache => Ok(Outcome::Done),
+                ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),
             }
-            Statement::DropView { if_exists, name } => self.drop_view(session, cx, name, if_exists).await,
-            Statement::CreateTopic(topic) => self.create_topic(session, cx, topic).await,
-            Statement::ReloadTopic(topic) => self.reload_topic(session, cx, topic).await,
-            Statement::CreateToken { if_not_exists, name, user, options } => {
-                self.create_token(session, if_not_exists, name, user, options).await
-            }
-            Statement::FlushDatabase(name) => self.maintain(session, &name, Maintenance::Flush).await,
-            Statement::TrimDatabase(name) => self.maintain(session, &name, Maintenance::Trim).await,
-            Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
-            Statement::Compact(compact) => self.compact(session, cx, &compact),
-            Statement::KillCompact(id) => self.kill_compact(session, id),
-            Statement::KillQuery(id) => self.kill_query(session, &id),
-            Statement::Cluster(statement) => self.change_cluster(session, statement).await,
-            Statement::Integration(statement) => {
-                service(ServiceStatement::Integration(statement.into())).await
-            }
-            Statement::Mqtt(statement) => service(ServiceStatement::Mqtt(statement)).await,
-            Statement::Rules(statement) => service(ServiceStatement::Rules(statement.into())).await,
-            Statement::Stream(statement) => service(ServiceStatement::Stream(statement)).await,
-            Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
-            Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
-            // No cache can make a query see stale data, so there is nothing to reset.
-            Statement::ResetQueryCache => Ok(Outcome::Done),
-            ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),
-        }
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! SHOW. Most forms are a query on a system table.
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, Show, ShowTableKind};
 
@@ -12,102 +13,113 @@ use crate::session::{Session, StatementContext};
 use crate::system;
 
 impl Engine {
-    pub(super) async fn show(&self, session: &Session, cx: &StatementContext, show: Show) -> Result<Outcome> {
-        let listed = |named, what| self.listed_database(session, cx, named, what);
-        let in_database = |table, named, what| {
-            listed(named, what).map(|name| Listing::of(table).where_text("db_name", &name))
-        };
-        let service = |statement| self.hooks.execute(session, cx, statement);
-        let listing = match show {
-            Show::SystemTable(table) => Listing::of(table),
-            Show::Databases { user, system } => {
-                let all = Listing::of("ins_databases").columns(&["name"]);
-                // Only system databases have no vgroups.
-                if user == system { all } else { all.where_null("vgroups", system) }
-            }
-            Show::Stables { database, like } => in_database("ins_stables", database, "STABLES")?
-                .names("stable_name")
-                .like("stable_name", like),
-            Show::Tables { kind, database, like } => {
-                let database = listed(database, "TABLES")?;
-                let listing = tables(&database, kind).like("table_name", like);
-                if system::is_system(&database) {
-                    let names = system::system_table_names(&database)?;
-                    return self.list_from(session, cx, listing, names).await.map(Outcome::Rows);
+    pub(super) fn show<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        show: Show,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let listed = |named, what| self.listed_database(session, cx, named, what);
+            let in_database = |table, named, what| {
+                listed(named, what).map(|name| Listing::of(table).where_text("db_name", &name))
+            };
+            let service = |statement| self.hooks.execute(session, cx, statement);
+            let listing = match show {
+                Show::SystemTable(table) => Listing::of(table),
+                Show::Databases { user, system } => {
+                    let all = Listing::of("ins_databases").columns(&["name"]);
+                    // Only system databases have no vgroups.
+                    if user == system { all } else { all.where_null("vgroups", system) }
                 }
-                listing
-            }
-            Show::Tags(name) => self.tags(session, cx, &name).await?,
-            Show::TableTags { tags, stable } => self.table_tags(session, cx, tags, stable).await?,
-            Show::Indexes(table) => {
-                let database = Some(cx.database_of(&table)?.to_owned());
-                in_database("ins_indexes", database, "INDEXES")?.where_text("table_name", &table.name)
-            }
-            Show::Views { database, like } => {
-                in_database("ins_views", database, "VIEWS")?.like("view_name", like).order_by(&["view_name"])
-            }
-            Show::Tsmas { database } => in_database("ins_tsmas", database, "TSMAS")?,
-            Show::Vgroups { database } => {
-                in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
-            }
-            Show::Vnodes { dnode } => {
-                if !self.dnodes().iter().any(|known| u64::from(known.id.0) == dnode) {
-                    return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
+                Show::Stables { database, like } => in_database("ins_stables", database, "STABLES")?
+                    .names("stable_name")
+                    .like("stable_name", like),
+                Show::Tables { kind, database, like } => {
+                    let database = listed(database, "TABLES")?;
+                    let listing = tables(&database, kind).like("table_name", like);
+                    if system::is_system(&database) {
+                        let names = system::system_table_names(&database)?;
+                        return self.list_from(session, cx, listing, names).await.map(Outcome::Rows);
+                    }
+                    listing
                 }
-                Listing::of("ins_vnodes").where_id("dnode_id", dnode)
-            }
-            Show::Functions => Listing::of("ins_functions").names("name"),
-            Show::Streams { database } => {
-                let columns = &["stream_name", "status", "message", "lag", "last_error"];
-                let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
-                match database {
-                    Some(name) => all.where_text("db_name", &name),
-                    None => all,
+                Show::Tags(name) => self.tags(session, cx, &name).await?,
+                Show::TableTags { tags, stable } => self.table_tags(session, cx, tags, stable).await?,
+                Show::Indexes(table) => {
+                    let database = Some(cx.database_of(&table)?.to_owned());
+                    in_database("ins_indexes", database, "INDEXES")?.where_text("table_name", &table.name)
                 }
-            }
-            Show::Topics => Listing::of("ins_topics").names("topic_name"),
-            Show::Consumers => Listing::of("perf_consumers"),
-            Show::Subscriptions => {
-                Listing::of("ins_subscriptions").order_by(&["topic_name", "consumer_group", "vgroup_id"])
-            }
-            Show::Users => Listing::of("ins_users").order_by(&["name"]),
-            Show::Tokens => Listing::of("ins_tokens").order_by(&["name"]),
-            Show::UserPrivileges => {
-                Listing::of("ins_user_privileges").order_by(&["user_name", "db_name", "privilege"])
-            }
-            Show::Variables { like } => Listing::of("ins_variables").like("name", like).order_by(&["name"]),
-            Show::DnodeVariables { dnode, like } => Listing::of("ins_dnode_variables")
-                .where_id("dnode_id", dnode)
-                .like("name", like)
-                .order_by(&["name"]),
-            Show::Compacts => Listing::of("ins_compacts").order_by(&["compact_id"]),
-            Show::Compact(id) => {
-                Listing::of("ins_compact_details").where_id("compact_id", id).order_by(&["vgroup_id"])
-            }
-            Show::Transaction(id) => Listing::of("ins_transaction_details").where_id("transaction_id", id),
-            Show::Mqtt(show) => return service(ServiceStatement::ShowMqtt(show)).await,
-            Show::Integration(show) => return service(ServiceStatement::ShowIntegration(show)).await,
-            Show::Rules(show) => return service(ServiceStatement::ShowRules(show)).await,
-            Show::ClusterAlive => return self.show_cluster_alive(),
-            Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
-            Show::DiskInfo { database } => {
-                return self.show_disk_info(session, &listed(database, "DISK_INFO")?).await;
-            }
-            Show::TableDistributed(name) => return self.show_distribution(session, cx, &name).await,
-            Show::CreateDatabase(name) => return self.show_create_database(session, &name),
-            Show::CreateTable(name) | Show::CreateStable(name) => {
-                return self.show_create_table(session, cx, &name).await;
-            }
-            Show::CreateView(name) => return self.show_create_view(session, cx, &name),
-            Show::CreateTopic(name) => {
-                let topic = self.visible_topic(session, &name)?;
-                return Outcome::text([
-                    ("topic_name", vec![topic.name.clone()]),
-                    ("create_sql", vec![topic.sql.clone()]),
-                ]);
-            }
-        };
-        self.select(session, cx, listing.into_query()).await
+                Show::Views { database, like } => in_database("ins_views", database, "VIEWS")?
+                    .like("view_name", like)
+                    .order_by(&["view_name"]),
+                Show::Tsmas { database } => in_database("ins_tsmas", database, "TSMAS")?,
+                Show::Vgroups { database } => {
+                    in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
+                }
+                Show::Vnodes { dnode } => {
+                    if !self.dnodes().iter().any(|known| u64::from(known.id.0) == dnode) {
+                        return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
+                    }
+                    Listing::of("ins_vnodes").where_id("dnode_id", dnode)
+                }
+                Show::Functions => Listing::of("ins_functions").names("name"),
+                Show::Streams { database } => {
+                    let columns = &["stream_name", "status", "message", "lag", "last_error"];
+                    let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
+                    match database {
+                        Some(name) => all.where_text("db_name", &name),
+                        None => all,
+                    }
+                }
+                Show::Topics => Listing::of("ins_topics").names("topic_name"),
+                Show::Consumers => Listing::of("perf_consumers"),
+                Show::Subscriptions => {
+                    Listing::of("ins_subscriptions").order_by(&["topic_name", "consumer_group", "vgroup_id"])
+                }
+                Show::Users => Listing::of("ins_users").order_by(&["name"]),
+                Show::Tokens => Listing::of("ins_tokens").order_by(&["name"]),
+                Show::UserPrivileges => {
+                    Listing::of("ins_user_privileges").order_by(&["user_name", "db_name", "privilege"])
+                }
+                Show::Variables { like } => {
+                    Listing::of("ins_variables").like("name", like).order_by(&["name"])
+                }
+                Show::DnodeVariables { dnode, like } => Listing::of("ins_dnode_variables")
+                    .where_id("dnode_id", dnode)
+                    .like("name", like)
+                    .order_by(&["name"]),
+                Show::Compacts => Listing::of("ins_compacts").order_by(&["compact_id"]),
+                Show::Compact(id) => {
+                    Listing::of("ins_compact_details").where_id("compact_id", id).order_by(&["vgroup_id"])
+                }
+                Show::Transaction(id) => {
+                    Listing::of("ins_transaction_details").where_id("transaction_id", id)
+                }
+                Show::Mqtt(show) => return service(ServiceStatement::ShowMqtt(show)).await,
+                Show::Integration(show) => return service(ServiceStatement::ShowIntegration(show)).await,
+                Show::Rules(show) => return service(ServiceStatement::ShowRules(show)).await,
+                Show::ClusterAlive => return self.show_cluster_alive(),
+                Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
+                Show::DiskInfo { database } => {
+                    return self.show_disk_info(session, &listed(database, "DISK_INFO")?).await;
+                }
+                Show::TableDistributed(name) => return self.show_distribution(session, cx, &name).await,
+                Show::CreateDatabase(name) => return self.show_create_database(session, &name),
+                Show::CreateTable(name) | Show::CreateStable(name) => {
+                    return self.show_create_table(session, cx, &name).await;
+                }
+                Show::CreateView(name) => return self.show_create_view(session, cx, &name),
+                Show::CreateTopic(name) => {
+                    let topic = self.visible_topic(session, &name)?;
+                    return Outcome::text([
+                        ("topic_name", vec![topic.name.clone()]),
+                        ("create_sql", vec![topic.sql.clone()]),
+                    ]);
+                }
+            };
+            self.select(session, cx, listing.into_query()).await
+        })
     }
 
     /// The database that SHOW names, or else the current one, if the user may see it.

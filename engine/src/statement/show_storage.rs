@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::Int32Array;
+use futures::future::BoxFuture;
 use model::{DataType, Error, Result, TableKind, VgroupId};
 use query::ast::ObjectName;
 
@@ -57,49 +58,60 @@ impl Engine {
     }
 
     /// The size before compression is not tracked, so there is no ratio.
-    pub(super) async fn show_disk_info(&self, session: &Session, database: &str) -> Result<Outcome> {
-        self.require_read_or_write(session, database)?;
-        let mut bytes = 0;
-        for status in self.statuses(&self.cache.catalog().database(database)?.info.log_vgroups()).await {
-            let counts = status?.counts;
-            bytes += counts.wal_bytes + counts.file_bytes;
-        }
-        let lines =
-            vec!["Compress_ratio=[NULL]".to_owned(), format!("Disk_occupied=[{}k]", bytes.div_ceil(1_024))];
-        Outcome::text([("_db_usage", lines)])
+    pub(super) fn show_disk_info<'a>(
+        &'a self,
+        session: &'a Session,
+        database: &'a str,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.require_read_or_write(session, database)?;
+            let mut bytes = 0;
+            for status in self.statuses(&self.cache.catalog().database(database)?.info.log_vgroups()).await {
+                let counts = status?.counts;
+                bytes += counts.wal_bytes + counts.file_bytes;
+            }
+            let lines = vec![
+                "Compress_ratio=[NULL]".to_owned(),
+                format!("Disk_occupied=[{}k]", bytes.div_ceil(1_024)),
+            ];
+            Outcome::text([("_db_usage", lines)])
+        })
     }
 
-    pub(super) async fn show_distribution(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        name: &ObjectName,
-    ) -> Result<Outcome> {
-        self.require_read(session, cx.database_of(name)?)?;
-        let (owner, vgroups) = match self.require(cx, name).await? {
-            Found::Stable { database, stable } => (stable.uid, database.vgroups.clone()),
-            Found::Table(found) if matches!(found.table.kind, TableKind::Normal { .. }) => {
-                (found.table.uid, vec![found.vgroup])
+    pub(super) fn show_distribution<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        name: &'a ObjectName,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.require_read(session, cx.database_of(name)?)?;
+            let (owner, vgroups) = match self.require(cx, name).await? {
+                Found::Stable { database, stable } => (stable.uid, database.vgroups.clone()),
+                Found::Table(found) if matches!(found.table.kind, TableKind::Normal { .. }) => {
+                    (found.table.uid, vec![found.vgroup])
+                }
+                Found::Table(_) => {
+                    return Err(Error::not_supported("SHOW TABLE DISTRIBUTED of a child table")
+                        .hint("name its super table: child tables share their data files")
+                        .or_at(name.at.0));
+                }
+            };
+            let (mut files, mut bytes, mut rows) = (0_u64, 0, 0);
+            for &vgroup in &vgroups {
+                for file in self.vnode(vgroup)?.data_files().await?.iter().filter(|file| file.owner == owner)
+                {
+                    files += 1;
+                    bytes += file.bytes;
+                    rows += file.rows;
+                }
             }
-            Found::Table(_) => {
-                return Err(Error::not_supported("SHOW TABLE DISTRIBUTED of a child table")
-                    .hint("name its super table: child tables share their data files")
-                    .or_at(name.at.0));
-            }
-        };
-        let (mut files, mut bytes, mut rows) = (0_u64, 0, 0);
-        for &vgroup in &vgroups {
-            for file in self.vnode(vgroup)?.data_files().await?.iter().filter(|file| file.owner == owner) {
-                files += 1;
-                bytes += file.bytes;
-                rows += file.rows;
-            }
-        }
-        let lines = vec![
-            format!("Total_Size=[{:.2} KB]", bytes as f64 / 1_024.0),
-            format!("Total_Rows=[{rows}]"),
-            format!("Total_Files=[{files}] Total_Vgroups=[{}]", vgroups.len()),
-        ];
-        Outcome::text([("_block_dist", lines)])
+            let lines = vec![
+                format!("Total_Size=[{:.2} KB]", bytes as f64 / 1_024.0),
+                format!("Total_Rows=[{rows}]"),
+                format!("Total_Files=[{files}] Total_Vgroups=[{}]", vgroups.len()),
+            ];
+            Outcome::text([("_block_dist", lines)])
+        })
     }
 }

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use futures::future::BoxFuture;
 use mnode::{ReloadSpec, TopicKind, TopicSpec};
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{self, CreateTopic, ObjectName, Query, ReloadTopic, Statement, TopicSource};
@@ -18,83 +19,87 @@ use crate::select::Purpose;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(super) async fn create_topic(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn create_topic<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         topic: CreateTopic,
-    ) -> Result<Outcome> {
-        if let Ok(known) = self.visible_topic(session, &topic.name) {
-            // A name conflict with a visible topic takes precedence over all other errors.
-            return if topic.if_not_exists {
-                let is_same = is_defined_by(&known.sql, &known.definition, &topic);
-                let with = if is_same { "" } else { " with another definition" };
-                Ok(Outcome::Noted(format!("topic {} exists{with}, nothing was changed", topic.name)))
-            } else {
-                Err(Error::with(Code::TopicExists, &topic.name))
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            if let Ok(known) = self.visible_topic(session, &topic.name) {
+                // A name conflict with a visible topic takes precedence over all other errors.
+                return if topic.if_not_exists {
+                    let is_same = is_defined_by(&known.sql, &known.definition, &topic);
+                    let with = if is_same { "" } else { " with another definition" };
+                    Ok(Outcome::Noted(format!("topic {} exists{with}, nothing was changed", topic.name)))
+                } else {
+                    Err(Error::with(Code::TopicExists, &topic.name))
+                };
+            }
+            let (database, kind, schema_json, definition) = match &topic.source {
+                TopicSource::Database(name) => {
+                    self.require_read(session, name)?;
+                    (name.clone(), TopicKind::Database, None, String::new())
+                }
+                TopicSource::Stable { name, filter } => {
+                    let relation = self.relation(session, cx, name, Purpose::Topic).await;
+                    let relation = relation.map_err(|error| missing_stable(error, cx, name))?;
+                    let compiled = ChildFilter::create_in(
+                        cx.dialect,
+                        filter.as_ref(),
+                        &topic.sql,
+                        &relation,
+                        &self.plan_session(session, cx),
+                    )?;
+                    let definition = to_text(compiled.definition())?;
+                    (relation.database.name.clone(), TopicKind::Stable(name.name.clone()), None, definition)
+                }
+                TopicSource::Query(query) => {
+                    let of = self.compile_query(session, cx, query, &topic.sql).await?;
+                    let kind = TopicKind::Query { of_stable: of.of_stable };
+                    (of.database, kind, Some(of.schema_json), of.definition)
+                }
             };
-        }
-        let (database, kind, schema_json, definition) = match &topic.source {
-            TopicSource::Database(name) => {
-                self.require_read(session, name)?;
-                (name.clone(), TopicKind::Database, None, String::new())
-            }
-            TopicSource::Stable { name, filter } => {
-                let relation = self.relation(session, cx, name, Purpose::Topic).await;
-                let relation = relation.map_err(|error| missing_stable(error, cx, name))?;
-                let compiled = ChildFilter::create_in(
-                    cx.dialect,
-                    filter.as_ref(),
-                    &topic.sql,
-                    &relation,
-                    &self.plan_session(session, cx),
-                )?;
-                let definition = to_text(compiled.definition())?;
-                (relation.database.name.clone(), TopicKind::Stable(name.name.clone()), None, definition)
-            }
-            TopicSource::Query(query) => {
-                let of = self.compile_query(session, cx, query, &topic.sql).await?;
-                let kind = TopicKind::Query { of_stable: of.of_stable };
-                (of.database, kind, Some(of.schema_json), of.definition)
-            }
-        };
-        let spec = TopicSpec {
-            name: topic.name,
-            if_not_exists: topic.if_not_exists,
-            database,
-            kind,
-            meta: topic_meta(topic.meta),
-            sql: topic.sql,
-            schema_json,
-            definition,
-        };
-        self.change_metadata(session, MetadataChange::CreateTopic(spec)).await?;
-        Ok(Outcome::Done)
+            let spec = TopicSpec {
+                name: topic.name,
+                if_not_exists: topic.if_not_exists,
+                database,
+                kind,
+                meta: topic_meta(topic.meta),
+                sql: topic.sql,
+                schema_json,
+                definition,
+            };
+            self.change_metadata(session, MetadataChange::CreateTopic(spec)).await?;
+            Ok(Outcome::Done)
+        })
     }
 
     /// Replaces a topic's query. Its groups and offsets are kept.
-    pub(super) async fn reload_topic(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn reload_topic<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         topic: ReloadTopic,
-    ) -> Result<Outcome> {
-        let ReloadTopic { if_exists, name, query, sql } = topic;
-        if let Err(error) = self.visible_topic(session, &name) {
-            return if if_exists { Ok(Outcome::Done) } else { Err(error) };
-        }
-        let of = self.compile_query(session, cx, &query, &sql).await?;
-        let spec = ReloadSpec {
-            name,
-            if_exists,
-            database: of.database,
-            of_stable: of.of_stable,
-            sql,
-            schema_json: Some(of.schema_json),
-            definition: of.definition,
-        };
-        self.change_metadata(session, MetadataChange::ReloadTopic(spec)).await?;
-        Ok(Outcome::Done)
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let ReloadTopic { if_exists, name, query, sql } = topic;
+            if let Err(error) = self.visible_topic(session, &name) {
+                return if if_exists { Ok(Outcome::Done) } else { Err(error) };
+            }
+            let of = self.compile_query(session, cx, &query, &sql).await?;
+            let spec = ReloadSpec {
+                name,
+                if_exists,
+                database: of.database,
+                of_stable: of.of_stable,
+                sql,
+                schema_json: Some(of.schema_json),
+                definition: of.definition,
+            };
+            self.change_metadata(session, MetadataChange::ReloadTopic(spec)).await?;
+            Ok(Outcome::Done)
+        })
     }
 
     async fn compile_query(

@@ -1,5 +1,6 @@
 //! Checks statements without running them.
 
+use futures::future::BoxFuture;
 use model::Result;
 use query::ast::Statement;
 use query::parser;
@@ -13,14 +14,22 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Self::execute`].
-    pub async fn validate(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<()> {
-        if parser::is_insert(sql) {
-            return self.validate_insert(session, cx, sql).await;
-        }
-        match parser::parse_with(sql, &self.parse_options(cx))? {
-            Statement::Query(query) => self.explain(session, cx, false, *query).await.map(drop),
-            _ => Ok(()),
-        }
+    #[inline(never)]
+    pub fn validate<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if parser::is_insert(sql) {
+                return self.validate_insert(session, cx, sql).await;
+            }
+            match parser::parse_with(sql, &self.parse_options(cx))? {
+                Statement::Query(query) => self.explain(session, cx, false, *query).await.map(drop),
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Checks that the session may make `database` its current one.

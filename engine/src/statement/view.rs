@@ -1,5 +1,6 @@
 //! CREATE VIEW, DROP VIEW, SHOW CREATE VIEW and DESCRIBE of a view.
 
+use futures::future::BoxFuture;
 use mnode::{ViewDefinition, ViewSource, ViewSpec};
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Query};
@@ -16,61 +17,69 @@ use crate::system::sees_sources;
 
 impl Engine {
     /// Plans `query` as a check, and stores its text `sql`.
-    pub(super) async fn create_view(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn create_view<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         or_replace: bool,
         name: ObjectName,
         query: Query,
         sql: String,
-    ) -> Result<Outcome> {
-        let database = cx.database_of(&name)?.to_owned();
-        self.require_write(session, &database)?;
-        if self.find(&database, &name.name).await?.is_some() {
-            return Err(Error::with(Code::ViewNameConflict, &name.name).or_at(name.at.0));
-        }
-        if !or_replace && self.is_view(&database, &name.name) {
-            return Err(Error::with(Code::ViewExists, &name.name).or_at(name.at.0));
-        }
-        let dialect = if query.standard().is_some() { SqlDialect::Standard } else { SqlDialect::Tdengine };
-        // The text has no values for the parameters of a prepared statement.
-        parse_query_in(&sql, dialect).map_err(|error| {
-            Error::with(Code::InvalidView, error.message()).hint("a view cannot have parameters")
-        })?;
-        let source = |table: ObjectName| ViewSource {
-            database: table.database.unwrap_or_else(|| database.clone()),
-            name: table.name,
-        };
-        let sources = relations_named(&query).into_iter().map(source).collect();
-        let inner = StatementContext { database: Some(database.clone()), ..cx.clone() };
-        // The new view is part of the expansion, so that it cannot close a cycle or be too large to read.
-        let mut expansion = Expansion::default();
-        expansion.enter(&format!("{database}.{}", name.name), &sql, 1)?;
-        let relations = self.expand_relations(session, &inner, &query, Purpose::Read, &mut expansion).await?;
-        let columns = self.planned_columns(session, &inner, query, relations).await?;
-        check_view_columns(columns.iter().map(|column| column.name.as_str()))?;
-        let definition = ViewDefinition { sql, dialect, sources };
-        let spec = ViewSpec { database, name: name.name, or_replace, definition };
-        self.change_metadata(session, MetadataChange::CreateView(spec)).await?;
-        Ok(Outcome::Done)
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let database = cx.database_of(&name)?.to_owned();
+            self.require_write(session, &database)?;
+            if self.find(&database, &name.name).await?.is_some() {
+                return Err(Error::with(Code::ViewNameConflict, &name.name).or_at(name.at.0));
+            }
+            if !or_replace && self.is_view(&database, &name.name) {
+                return Err(Error::with(Code::ViewExists, &name.name).or_at(name.at.0));
+            }
+            let dialect =
+                if query.standard().is_some() { SqlDialect::Standard } else { SqlDialect::Tdengine };
+            // The text has no values for the parameters of a prepared statement.
+            parse_query_in(&sql, dialect).map_err(|error| {
+                Error::with(Code::InvalidView, error.message()).hint("a view cannot have parameters")
+            })?;
+            let source = |table: ObjectName| ViewSource {
+                database: table.database.unwrap_or_else(|| database.clone()),
+                name: table.name,
+            };
+            let sources = relations_named(&query).into_iter().map(source).collect();
+            let inner = StatementContext { database: Some(database.clone()), ..cx.clone() };
+            // The new view is part of the expansion, so that it cannot close a cycle or be too large to read.
+            let mut expansion = Expansion::default();
+            expansion.enter(&format!("{database}.{}", name.name), &sql, 1)?;
+            let relations =
+                self.expand_relations(session, &inner, &query, Purpose::Read, &mut expansion).await?;
+            let columns = self.planned_columns(session, &inner, query, relations).await?;
+            check_view_columns(columns.iter().map(|column| column.name.as_str()))?;
+            let definition = ViewDefinition { sql, dialect, sources };
+            let spec = ViewSpec { database, name: name.name, or_replace, definition };
+            self.change_metadata(session, MetadataChange::CreateView(spec)).await?;
+            Ok(Outcome::Done)
+        })
     }
 
-    pub(super) async fn drop_view(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    pub(super) fn drop_view<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         name: ObjectName,
         if_exists: bool,
-    ) -> Result<Outcome> {
-        let database = cx.database_of(&name)?.to_owned();
-        match self.require_write(session, &database) {
-            Err(error) if if_exists && error.code() == Code::DatabaseNotExist => return Ok(Outcome::Done),
-            authorized => authorized?,
-        }
-        let change = MetadataChange::DropView { database, name: name.name, if_exists };
-        self.change_metadata(session, change).await.map_err(|error| error.or_at(name.at.0))?;
-        Ok(Outcome::Done)
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let database = cx.database_of(&name)?.to_owned();
+            match self.require_write(session, &database) {
+                Err(error) if if_exists && error.code() == Code::DatabaseNotExist => {
+                    return Ok(Outcome::Done);
+                }
+                authorized => authorized?,
+            }
+            let change = MetadataChange::DropView { database, name: name.name, if_exists };
+            self.change_metadata(session, change).await.map_err(|error| error.or_at(name.at.0))?;
+            Ok(Outcome::Done)
+        })
     }
 
     pub(super) fn show_create_view(
@@ -102,12 +111,15 @@ impl Engine {
     ///
     /// # Errors
     /// As that query, for example if a table that the view reads has been dropped.
-    pub async fn view_columns(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        name: &ObjectName,
-    ) -> Result<Vec<OutputColumn>> {
-        self.query_columns(session, cx, Listing::new(name.clone()).into_query()).await
+    #[inline(never)]
+    pub fn view_columns<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        name: &'a ObjectName,
+    ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(
+            async move { self.query_columns(session, cx, Listing::new(name.clone()).into_query()).await },
+        )
     }
 }

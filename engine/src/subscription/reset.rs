@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use mnode::{
     ConsumerParameters, ConsumerRow, ConsumerSpec, ConsumerState, Heartbeat, Place, PlaceReport,
     ReportedOffset, TopicAssignment,
@@ -58,26 +58,29 @@ impl Engine {
     /// # Errors
     /// [`Code::GroupInUse`], [`Code::GroupNotExist`], [`Code::ManagedGroup`], [`Code::OffsetOutOfRange`], missing privileges
     /// and offline vgroups change nothing. If some of the commits fail, the error names their vgroups.
-    pub async fn reset_offsets(
-        self: &Arc<Self>,
-        session: &Session,
-        topic: &str,
-        group: &str,
+    #[inline(never)]
+    pub fn reset_offsets<'a>(
+        self: &'a Arc<Self>,
+        session: &'a Session,
+        topic: &'a str,
+        group: &'a str,
         target: ResetTarget,
-    ) -> Result<Vec<ResetOffset>> {
-        let mut id = [0; 8];
-        rand::fill(&mut id);
-        let reset = Reset {
-            engine: Arc::clone(self),
-            session: session.clone(),
-            topic: self.topic(session, topic)?,
-            group: group.to_owned(),
-            target,
-            consumer: ConsumerId((u64::from_le_bytes(id) >> 1).max(1)),
-        };
-        reset.check().await?;
-        // In a task, so that the member also leaves when the caller is cancelled.
-        tokio::spawn(reset.run()).await.map_err(Error::internal)?
+    ) -> BoxFuture<'a, Result<Vec<ResetOffset>>> {
+        Box::pin(async move {
+            let mut id = [0; 8];
+            rand::fill(&mut id);
+            let reset = Reset {
+                engine: Arc::clone(self),
+                session: session.clone(),
+                topic: self.topic(session, topic)?,
+                group: group.to_owned(),
+                target,
+                consumer: ConsumerId((u64::from_le_bytes(id) >> 1).max(1)),
+            };
+            reset.check().await?;
+            // In a task, so that the member also leaves when the caller is cancelled.
+            tokio::spawn(reset.run()).await.map_err(Error::internal)?
+        })
     }
 }
 

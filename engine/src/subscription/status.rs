@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use mnode::{ConsumerRow, Metadata, SubscriptionRow, TopicInfo};
 use model::integration::{IntegrationId, StartOffset};
 use model::{Clock as _, Code, ConsumerId, DatabaseInfo, Error, Result, TopicId, Version, VgroupId};
@@ -104,9 +104,12 @@ impl Engine {
     }
 
     /// A warning if the topic's table or columns were dropped. `None` also if the vgroups do not answer in time.
-    pub async fn topic_warning(&self, topic: &TopicStatus) -> Option<String> {
-        let sources = timeout(STATUS_TIMEOUT, self.source_statuses(vec![topic.info.id])).await.ok()?;
-        note(&topic.info, sources.get(&topic.info.id)?)
+    #[inline(never)]
+    pub fn topic_warning<'a>(&'a self, topic: &'a TopicStatus) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let sources = timeout(STATUS_TIMEOUT, self.source_statuses(vec![topic.info.id])).await.ok()?;
+            note(&topic.info, sources.get(&topic.info.id)?)
+        })
     }
 
     /// The integrations and queues that read a topic. While there are any, it cannot be dropped.
@@ -124,26 +127,41 @@ impl Engine {
     ///
     /// # Errors
     /// If the mnode does not answer.
-    pub async fn consumer_groups(&self, session: &Session, topic: Option<&str>) -> Result<Vec<GroupStatus>> {
-        self.groups(session, |of, _| topic.is_none_or(|topic| topic == of), false).await
+    #[inline(never)]
+    pub fn consumer_groups<'a>(
+        &'a self,
+        session: &'a Session,
+        topic: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<GroupStatus>>> {
+        Box::pin(
+            async move { self.groups(session, |of, _| topic.is_none_or(|topic| topic == of), false).await },
+        )
     }
 
     /// One group, with the retained versions and the age of the oldest unread record of each vgroup.
     ///
     /// # Errors
     /// If the topic or the group does not exist, the user may not see the topic, or the mnode does not answer.
-    pub async fn consumer_group(&self, session: &Session, topic: &str, name: &str) -> Result<GroupStatus> {
-        let id = self.visible_topic(session, topic)?.id;
-        let found = self.groups(session, |of, group| of == topic && group == name, true).await?.pop();
-        let mut group = found.ok_or_else(|| {
-            Error::text(
-                Code::GroupNotExist,
-                format!("consumer group does not exist: group={name} topic={topic}"),
-            )
-        })?;
-        let add_log = |part| self.add_log(id, name, part);
-        join_all(Vec::from_iter(group.vgroups.iter_mut().map(add_log))).await;
-        Ok(group)
+    #[inline(never)]
+    pub fn consumer_group<'a>(
+        &'a self,
+        session: &'a Session,
+        topic: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<GroupStatus>> {
+        Box::pin(async move {
+            let id = self.visible_topic(session, topic)?.id;
+            let found = self.groups(session, |of, group| of == topic && group == name, true).await?.pop();
+            let mut group = found.ok_or_else(|| {
+                Error::text(
+                    Code::GroupNotExist,
+                    format!("consumer group does not exist: group={name} topic={topic}"),
+                )
+            })?;
+            let add_log = |part| self.add_log(id, name, part);
+            join_all(Vec::from_iter(group.vgroups.iter_mut().map(add_log))).await;
+            Ok(group)
+        })
     }
 
     async fn add_log(&self, topic: TopicId, group: &str, part: &mut GroupVgroup) {

@@ -1,5 +1,6 @@
 //! Reads a topic without a consumer group.
 
+use futures::future::BoxFuture;
 use model::{Result, TopicId, Version, VgroupId};
 use routing::TopicReader;
 use vnode::subscribe::{Read, ReadOptions, SubscribeRequest};
@@ -28,8 +29,9 @@ impl TopicTail {
     ///
     /// # Errors
     /// If the topic was dropped, the vgroup has no leader or its WAL cannot be read.
-    pub async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        self.reader.read(deadline_ns).await
+    #[inline(never)]
+    pub fn read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
+        Box::pin(async move { self.reader.read(deadline_ns).await })
     }
 }
 
@@ -38,23 +40,28 @@ impl Engine {
     ///
     /// # Errors
     /// If the user lacks SUBSCRIBE, or the vgroup is offline or not part of the topic.
-    pub async fn tail_topic(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn tail_topic<'a>(
+        &'a self,
+        session: &'a Session,
         topic: TopicId,
         vgroup: VgroupId,
         start: TailStart,
-    ) -> Result<TopicTail> {
-        session.check_open()?;
-        self.cache.metadata().privileges(&session.user).check_offsets(topic, vgroup)?;
-        let vnode = self.available_vnode(vgroup)?;
-        let (position, is_trimmed) = match start {
-            TailStart::Version(version) => (version, false),
-            TailStart::Time(time_ns) => vnode.since(time_ns).await.map(|at| (at.version, at.is_trimmed))?,
-        };
-        // One record for each batch, so that its rows come with their own version and time.
-        let options = ReadOptions { min_poll_rows: 1, ..ReadOptions::default() };
-        let reader = vnode.subscribe(SubscribeRequest::groupless(topic, position, options)).await?;
-        Ok(TopicTail { reader, is_trimmed })
+    ) -> BoxFuture<'a, Result<TopicTail>> {
+        Box::pin(async move {
+            session.check_open()?;
+            self.cache.metadata().privileges(&session.user).check_offsets(topic, vgroup)?;
+            let vnode = self.available_vnode(vgroup)?;
+            let (position, is_trimmed) = match start {
+                TailStart::Version(version) => (version, false),
+                TailStart::Time(time_ns) => {
+                    vnode.since(time_ns).await.map(|at| (at.version, at.is_trimmed))?
+                }
+            };
+            // One record for each batch, so that its rows come with their own version and time.
+            let options = ReadOptions { min_poll_rows: 1, ..ReadOptions::default() };
+            let reader = vnode.subscribe(SubscribeRequest::groupless(topic, position, options)).await?;
+            Ok(TopicTail { reader, is_trimmed })
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::BoxFuture;
 use model::VgroupId;
 use routing::MNODE_GROUP;
 
@@ -27,24 +28,28 @@ pub struct ClusterStatistics {
 
 impl Engine {
     /// Asks the reachable nodes for their positions, because a replica that is behind does not know by how much.
-    pub(crate) async fn cluster_statistics(&self) -> ClusterStatistics {
-        let (topology, this) = (self.topology().await, self.cluster.id());
-        let (online, offline): (Vec<_>, Vec<_>) =
-            topology.metadata.dnodes().partition(|dnode| self.cluster.is_online(dnode.id));
-        let mut replicas = BTreeMap::from(ROLES.map(|role| (role, 0)));
-        for (vgroup, _) in
-            topology.metadata.placements().filter(|(_, placement)| placement.is_hosted_on(this))
-        {
-            *replicas.entry(topology.replica(vgroup.0, this).status).or_default() += 1;
-        }
-        let own = topology.report(this).into_iter().flat_map(|report| &report.replicas);
-        let open = own.filter(|replica| replica.role.is_some());
-        ClusterStatistics {
-            dnodes_online: online.len() as u64,
-            dnodes_offline: offline.len() as u64,
-            leads_mnode: self.cluster.leader(MNODE_GROUP) == Some(this),
-            replicas,
-            replication_lags: open.map(|replica| (VgroupId(replica.group), topology.lag(replica))).collect(),
-        }
+    pub(crate) fn cluster_statistics(&self) -> BoxFuture<'_, ClusterStatistics> {
+        Box::pin(async move {
+            let (topology, this) = (self.topology().await, self.cluster.id());
+            let (online, offline): (Vec<_>, Vec<_>) =
+                topology.metadata.dnodes().partition(|dnode| self.cluster.is_online(dnode.id));
+            let mut replicas = BTreeMap::from(ROLES.map(|role| (role, 0)));
+            for (vgroup, _) in
+                topology.metadata.placements().filter(|(_, placement)| placement.is_hosted_on(this))
+            {
+                *replicas.entry(topology.replica(vgroup.0, this).status).or_default() += 1;
+            }
+            let own = topology.report(this).into_iter().flat_map(|report| &report.replicas);
+            let open = own.filter(|replica| replica.role.is_some());
+            ClusterStatistics {
+                dnodes_online: online.len() as u64,
+                dnodes_offline: offline.len() as u64,
+                leads_mnode: self.cluster.leader(MNODE_GROUP) == Some(this),
+                replicas,
+                replication_lags: open
+                    .map(|replica| (VgroupId(replica.group), topology.lag(replica)))
+                    .collect(),
+            }
+        })
     }
 }

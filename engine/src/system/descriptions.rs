@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mnode::{Access, Database};
 use model::{DatabaseInfo, Result, StableInfo, TableInfo, TableKind, TableSchema};
 
@@ -73,56 +74,62 @@ impl Engine {
     ///
     /// # Errors
     /// If a vgroup fails. Those known to be offline are left out.
-    pub async fn describe_tables(
-        &self,
-        session: &Session,
-        database: &str,
-        filter: impl Fn(&str) -> bool,
-    ) -> Result<Vec<TableDescription>> {
-        let mut databases = self.visible_databases(session, Access::any);
-        databases.retain(|visible| visible.info.name == database);
-        let mut tables = Vec::new();
-        for database in &databases {
-            let stables = database.stables.values().filter(|stable| filter(&stable.name));
-            tables.extend(stables.map(|stable| TableDescription::of_stable(database, stable)));
-        }
-        self.each_table(&databases, Scope::default(), |database, _, table| {
-            if filter(&table.name) {
-                tables.extend(TableDescription::of_table(database, table));
+    #[inline(never)]
+    pub fn describe_tables<'a>(
+        &'a self,
+        session: &'a Session,
+        database: &'a str,
+        filter: &'a (dyn Fn(&str) -> bool + Sync),
+    ) -> BoxFuture<'a, Result<Vec<TableDescription>>> {
+        Box::pin(async move {
+            let mut databases = self.visible_databases(session, Access::any);
+            databases.retain(|visible| visible.info.name == database);
+            let mut tables = Vec::new();
+            for database in &databases {
+                let stables = database.stables.values().filter(|stable| filter(&stable.name));
+                tables.extend(stables.map(|stable| TableDescription::of_stable(database, stable)));
             }
-            Ok(())
+            self.each_table(&databases, Scope::default(), |database, _, table| {
+                if filter(&table.name) {
+                    tables.extend(TableDescription::of_table(database, table));
+                }
+                Ok(())
+            })
+            .await?;
+            let no_columns = Arc::new(TableSchema::new(Vec::new(), Vec::new()));
+            for database in &databases {
+                let views = database.views.keys().filter(|name| filter(name));
+                tables.extend(
+                    views.map(|name| TableDescription::new(database, name, TableType::View, &no_columns)),
+                );
+            }
+            // The sort is stable, so a table hides a view of the same name.
+            tables.sort_by(|a, b| a.name.cmp(&b.name));
+            tables.dedup_by(|later, first| later.table_type == TableType::View && later.name == first.name);
+            Ok(tables)
         })
-        .await?;
-        let no_columns = Arc::new(TableSchema::new(Vec::new(), Vec::new()));
-        for database in &databases {
-            let views = database.views.keys().filter(|name| filter(name));
-            tables.extend(
-                views.map(|name| TableDescription::new(database, name, TableType::View, &no_columns)),
-            );
-        }
-        // The sort is stable, so a table hides a view of the same name.
-        tables.sort_by(|a, b| a.name.cmp(&b.name));
-        tables.dedup_by(|later, first| later.table_type == TableType::View && later.name == first.name);
-        Ok(tables)
     }
 
     /// The table with exactly this name.
     ///
     /// # Errors
     /// If the user may neither read nor write the database.
-    pub async fn describe_table(
-        &self,
-        session: &Session,
-        database: &str,
-        name: &str,
-    ) -> Result<Option<TableDescription>> {
-        self.require_read_or_write(session, database)?;
-        let found = self.find(database, name).await?;
-        let catalog = self.cache.catalog();
-        let database = catalog.database(database)?;
-        Ok(found.and_then(|found| match found {
-            Found::Stable { stable, .. } => Some(TableDescription::of_stable(database, &stable)),
-            Found::Table(found) => TableDescription::of_table(database, &found.table),
-        }))
+    #[inline(never)]
+    pub fn describe_table<'a>(
+        &'a self,
+        session: &'a Session,
+        database: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<TableDescription>>> {
+        Box::pin(async move {
+            self.require_read_or_write(session, database)?;
+            let found = self.find(database, name).await?;
+            let catalog = self.cache.catalog();
+            let database = catalog.database(database)?;
+            Ok(found.and_then(|found| match found {
+                Found::Stable { stable, .. } => Some(TableDescription::of_stable(database, &stable)),
+                Found::Table(found) => TableDescription::of_table(database, &found.table),
+            }))
+        })
     }
 }

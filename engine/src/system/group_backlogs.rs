@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::BoxFuture;
 use mnode::{Metadata, ROOT, SubscriptionRow};
 use model::{Clock as _, Code, ConsumerId, Error, Result, TopicId};
 use routing::{GroupPosition, GroupProgress};
@@ -48,40 +49,46 @@ impl Engine {
     ///
     /// # Errors
     /// If the mnode does not answer within two seconds.
-    pub async fn group_backlogs(&self, session: Option<&Session>) -> Result<Vec<GroupBacklog>> {
-        let metadata = self.cache.metadata();
-        if metadata.catalog().topics().next().is_none() {
-            return Ok(Vec::new());
-        }
-        let unavailable = || Error::text(Code::Unreachable, "the mnode has no leader that answers");
-        if !self.is_mnode_available() {
-            return Err(unavailable());
-        }
-        let rows = self.mnode.subscriptions(session.map_or(ROOT, |session| &session.user));
-        let rows = timeout(STATUS_TIMEOUT, rows).await.map_err(|_| unavailable())??;
-        let progress = self.progress_in_time(Vec::from_iter(&rows), false).await;
-        let mut groups = BTreeMap::new();
-        let mut behind = Vec::new();
-        for (row, progress) in rows.iter().zip(progress) {
-            groups
-                .entry((&row.topic, &row.group))
-                .or_insert_with(|| empty(row, &metadata))
-                .add(row, progress);
-            let lag = progress.and_then(|known| known.lag).filter(|&lag| lag > 0 && session.is_some());
-            behind.extend(lag.map(|lag| (lag, row)));
-        }
-        behind.sort_by_key(|(lag, _)| Reverse(*lag));
-        let behind = Vec::from_iter(behind.into_iter().take(AGES_MAX).map(|(_, row)| row));
-        let progress = self.progress_in_time(behind.clone(), true).await;
-        let now_ns = self.clock.now_ns();
-        for (row, progress) in behind.into_iter().zip(progress) {
-            let age_ns = progress.and_then(|known| known.oldest_ns).map(|ns| now_ns.saturating_sub(ns));
-            if let Some(group) = groups.get_mut(&(&row.topic, &row.group)) {
-                let age_ms = age_ns.map(|ns| u64::try_from(ns / 1_000_000).unwrap_or(0));
-                group.oldest_ms = group.oldest_ms.max(age_ms);
+    #[inline(never)]
+    pub fn group_backlogs<'a>(
+        &'a self,
+        session: Option<&'a Session>,
+    ) -> BoxFuture<'a, Result<Vec<GroupBacklog>>> {
+        Box::pin(async move {
+            let metadata = self.cache.metadata();
+            if metadata.catalog().topics().next().is_none() {
+                return Ok(Vec::new());
             }
-        }
-        Ok(groups.into_values().collect())
+            let unavailable = || Error::text(Code::Unreachable, "the mnode has no leader that answers");
+            if !self.is_mnode_available() {
+                return Err(unavailable());
+            }
+            let rows = self.mnode.subscriptions(session.map_or(ROOT, |session| &session.user));
+            let rows = timeout(STATUS_TIMEOUT, rows).await.map_err(|_| unavailable())??;
+            let progress = self.progress_in_time(Vec::from_iter(&rows), false).await;
+            let mut groups = BTreeMap::new();
+            let mut behind = Vec::new();
+            for (row, progress) in rows.iter().zip(progress) {
+                groups
+                    .entry((&row.topic, &row.group))
+                    .or_insert_with(|| empty(row, &metadata))
+                    .add(row, progress);
+                let lag = progress.and_then(|known| known.lag).filter(|&lag| lag > 0 && session.is_some());
+                behind.extend(lag.map(|lag| (lag, row)));
+            }
+            behind.sort_by_key(|(lag, _)| Reverse(*lag));
+            let behind = Vec::from_iter(behind.into_iter().take(AGES_MAX).map(|(_, row)| row));
+            let progress = self.progress_in_time(behind.clone(), true).await;
+            let now_ns = self.clock.now_ns();
+            for (row, progress) in behind.into_iter().zip(progress) {
+                let age_ns = progress.and_then(|known| known.oldest_ns).map(|ns| now_ns.saturating_sub(ns));
+                if let Some(group) = groups.get_mut(&(&row.topic, &row.group)) {
+                    let age_ms = age_ns.map(|ns| u64::try_from(ns / 1_000_000).unwrap_or(0));
+                    group.oldest_ms = group.oldest_ms.max(age_ms);
+                }
+            }
+            Ok(groups.into_values().collect())
+        })
     }
 
     /// `None` for a vgroup that is offline or does not answer in time.

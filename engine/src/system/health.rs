@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use mnode::Metadata;
 use model::{Code, DnodeId, Error, Result, VgroupId};
 use routing::{MNODE_GROUP, VnodeStatus};
@@ -20,8 +20,11 @@ impl Engine {
     }
 
     /// The status of each vgroup, from its leader.
-    pub async fn statuses(&self, vgroups: &[VgroupId]) -> Vec<Result<VnodeStatus>> {
-        join_all(Vec::from_iter(vgroups.iter().map(|&vgroup| self.status(vgroup)))).await
+    #[inline(never)]
+    pub fn statuses<'a>(&'a self, vgroups: &'a [VgroupId]) -> BoxFuture<'a, Vec<Result<VnodeStatus>>> {
+        Box::pin(
+            async move { join_all(Vec::from_iter(vgroups.iter().map(|&vgroup| self.status(vgroup)))).await },
+        )
     }
 
     async fn status(&self, vgroup: VgroupId) -> Result<VnodeStatus> {

@@ -1,5 +1,6 @@
 //! The nodes and vgroups as typed values, for the console.
 
+use futures::future::BoxFuture;
 use mnode::Access;
 use model::{DatabaseId, DnodeId, VgroupId};
 use routing::{DnodeLoad, MNODE_GROUP};
@@ -72,24 +73,30 @@ pub struct ReplicaOverview {
 
 impl Engine {
     /// Asks all nodes and the leaders of the user's vgroups. Waits at most two seconds for one that is down.
-    pub async fn cluster_overview(&self, session: &Session) -> ClusterOverview {
-        let (topology, vgroups, loads) =
-            tokio::join!(self.topology(), self.visible_vgroups(session), self.cluster.loads());
-        let is_super = topology.metadata.privileges(&session.user).is_super();
-        let nodes = self.dnodes().into_iter().map(|dnode| NodeOverview {
-            id: dnode.id,
-            endpoint: dnode.endpoint,
-            started_ns: topology.report(dnode.id).map(|report| report.started_ns),
-            is_leaving: dnode.leaving,
-            load: loads.iter().find(|load| is_super && load.dnode == dnode.id).cloned(),
-        });
-        let databases = self.visible_databases(session, Access::any);
-        ClusterOverview {
-            nodes: nodes.collect(),
-            vgroups: vgroups.iter().map(|vgroup| self.vgroup_overview(vgroup, &topology, &loads)).collect(),
-            databases: databases.iter().map(|found| (found.info.id, found.info.name.clone())).collect(),
-            mnode_leader: self.cluster.leader(MNODE_GROUP).filter(|_| self.is_mnode_available()),
-        }
+    #[inline(never)]
+    pub fn cluster_overview<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, ClusterOverview> {
+        Box::pin(async move {
+            let (topology, vgroups, loads) =
+                tokio::join!(self.topology(), self.visible_vgroups(session), self.cluster.loads());
+            let is_super = topology.metadata.privileges(&session.user).is_super();
+            let nodes = self.dnodes().into_iter().map(|dnode| NodeOverview {
+                id: dnode.id,
+                endpoint: dnode.endpoint,
+                started_ns: topology.report(dnode.id).map(|report| report.started_ns),
+                is_leaving: dnode.leaving,
+                load: loads.iter().find(|load| is_super && load.dnode == dnode.id).cloned(),
+            });
+            let databases = self.visible_databases(session, Access::any);
+            ClusterOverview {
+                nodes: nodes.collect(),
+                vgroups: vgroups
+                    .iter()
+                    .map(|vgroup| self.vgroup_overview(vgroup, &topology, &loads))
+                    .collect(),
+                databases: databases.iter().map(|found| (found.info.id, found.info.name.clone())).collect(),
+                mnode_leader: self.cluster.leader(MNODE_GROUP).filter(|_| self.is_mnode_available()),
+            }
+        })
     }
 
     fn vgroup_overview(&self, vgroup: &Vgroup, topology: &Topology, loads: &[DnodeLoad]) -> VgroupOverview {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use mnode::Database;
 use model::{Code, Error, Result, TableKind, TableUid, VgroupId};
@@ -80,35 +81,45 @@ impl Engine {
     ///
     /// # Errors
     /// If the user may neither read nor write the database, or the super table does not exist.
-    pub async fn search_tables(&self, session: &Session, search: TableSearch<'_>) -> Result<TablePage> {
-        let mut page = TablePage::default();
-        if is_system(search.database) {
-            if matches!(search.set, TableSet::Normal | TableSet::All) {
-                for name in table_names(search.database) {
-                    page.offer(&search, name, TableType::Normal);
+    #[inline(never)]
+    pub fn search_tables<'a>(
+        &'a self,
+        session: &'a Session,
+        search: TableSearch<'a>,
+    ) -> BoxFuture<'a, Result<TablePage>> {
+        Box::pin(async move {
+            let mut page = TablePage::default();
+            if is_system(search.database) {
+                if matches!(search.set, TableSet::Normal | TableSet::All) {
+                    for name in table_names(search.database) {
+                        page.offer(&search, name, TableType::Normal);
+                    }
                 }
+                return Ok(page);
             }
-            return Ok(page);
-        }
-        self.require_read_or_write(session, search.database)?;
-        let database = self.cache.catalog().database(search.database).cloned()?;
-        if matches!(search.set, TableSet::Catalog | TableSet::All) {
-            database.views.keys().for_each(|name| page.offer(&search, name, TableType::View));
-            database.stables.values().for_each(|stable| page.offer(&search, &stable.name, TableType::Stable));
-        }
-        let parent = match search.set {
-            TableSet::Catalog => return Ok(page),
-            TableSet::ChildrenOf(name) => Some(stable_uid(&database, name)?),
-            TableSet::Normal | TableSet::All => None,
-        };
-        let searches = database.info.vgroups.iter().map(|&id| self.search_vgroup(id, &search, parent));
-        let mut parts = stream::iter(Vec::from_iter(searches)).buffered(VGROUPS_AT_ONCE);
-        while let Some(part) = parts.next().await {
-            part.tables.iter().for_each(|(name, table_type)| page.offer(&search, name, *table_type));
-            page.remaining += part.remaining;
-            page.missing_vgroups.extend(part.missing_vgroups);
-        }
-        Ok(page)
+            self.require_read_or_write(session, search.database)?;
+            let database = self.cache.catalog().database(search.database).cloned()?;
+            if matches!(search.set, TableSet::Catalog | TableSet::All) {
+                database.views.keys().for_each(|name| page.offer(&search, name, TableType::View));
+                database
+                    .stables
+                    .values()
+                    .for_each(|stable| page.offer(&search, &stable.name, TableType::Stable));
+            }
+            let parent = match search.set {
+                TableSet::Catalog => return Ok(page),
+                TableSet::ChildrenOf(name) => Some(stable_uid(&database, name)?),
+                TableSet::Normal | TableSet::All => None,
+            };
+            let searches = database.info.vgroups.iter().map(|&id| self.search_vgroup(id, &search, parent));
+            let mut parts = stream::iter(Vec::from_iter(searches)).buffered(VGROUPS_AT_ONCE);
+            while let Some(part) = parts.next().await {
+                part.tables.iter().for_each(|(name, table_type)| page.offer(&search, name, *table_type));
+                page.remaining += part.remaining;
+                page.missing_vgroups.extend(part.missing_vgroups);
+            }
+            Ok(page)
+        })
     }
 
     async fn search_vgroup(

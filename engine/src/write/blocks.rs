@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mnode::Catalog;
 use model::{
     Clock as _, Code, DatabaseInfo, Error, Result, Retry, TableKind, TableSchema, TableUid, VgroupId,
@@ -33,8 +34,9 @@ impl StartedWrite {
     ///
     /// # Errors
     /// The first failure, which says so if other vgroups were written.
-    pub async fn finish(self) -> Result<u64> {
-        self.outcomes().await.finish(Retry::Rows)
+    #[inline(never)]
+    pub fn finish(self) -> BoxFuture<'static, Result<u64>> {
+        Box::pin(async move { self.outcomes().await.finish(Retry::Rows) })
     }
 
     async fn outcomes(mut self) -> VgroupOutcomes {
@@ -69,28 +71,35 @@ impl Engine {
     /// # Errors
     /// If the user lacks WRITE or a vgroup is offline; nothing is written then. [`StartedWrite::finish`] reports
     /// rejected rows.
-    pub async fn start_write(
-        &self,
-        session: &Session,
-        database: &str,
+    #[inline(never)]
+    pub fn start_write<'a>(
+        &'a self,
+        session: &'a Session,
+        database: &'a str,
         blocks: Vec<(VgroupId, WriteBlock)>,
-    ) -> Result<StartedWrite> {
-        let metadata = self.cache.metadata();
-        let info = &writable(&metadata, &session.user, database)?.info;
-        let mut by_vgroup: BTreeMap<VgroupId, Vec<WriteBlock>> = BTreeMap::new();
-        for (vgroup, block) in blocks {
-            if info.vgroups.contains(&vgroup) {
-                by_vgroup.entry(vgroup).or_default().push(block);
-            } else if may_be_split(metadata.catalog(), info, vgroup) {
-                divide_block(info, &block, &mut by_vgroup)?;
-            } else {
-                return Err(Error::with(Code::InvalidVgroup, format!("vgroup={vgroup} database={database}"))
+    ) -> BoxFuture<'a, Result<StartedWrite>> {
+        Box::pin(async move {
+            let metadata = self.cache.metadata();
+            let info = &writable(&metadata, &session.user, database)?.info;
+            let mut by_vgroup: BTreeMap<VgroupId, Vec<WriteBlock>> = BTreeMap::new();
+            for (vgroup, block) in blocks {
+                if info.vgroups.contains(&vgroup) {
+                    by_vgroup.entry(vgroup).or_default().push(block);
+                } else if may_be_split(metadata.catalog(), info, vgroup) {
+                    divide_block(info, &block, &mut by_vgroup)?;
+                } else {
+                    return Err(Error::with(
+                        Code::InvalidVgroup,
+                        format!("vgroup={vgroup} database={database}"),
+                    )
                     .hint("the database may have been recreated: create a new writer"));
+                }
             }
-        }
-        let parts = by_vgroup.into_iter();
-        let parts = parts.map(|(vgroup, blocks)| VgroupWrite { database: Arc::clone(info), vgroup, blocks });
-        self.begin_parts(session, parts.collect(), self.clock.now_ns()).await
+            let parts = by_vgroup.into_iter();
+            let parts =
+                parts.map(|(vgroup, blocks)| VgroupWrite { database: Arc::clone(info), vgroup, blocks });
+            self.begin_parts(session, parts.collect(), self.clock.now_ns()).await
+        })
     }
 
     /// Routes all parts before it queues the first. Every vgroup checks timestamps against the same `as_of_ns`.
@@ -121,59 +130,73 @@ impl Engine {
 
     /// Queues a write that was routed by `layout`. If its vgroup has been split, it is queued in the children before
     /// this returns, so the caller's next write cannot overtake it.
-    pub async fn begin_part(
-        &self,
-        layout: &DatabaseInfo,
+    #[inline(never)]
+    pub fn begin_part<'a>(
+        &'a self,
+        layout: &'a DatabaseInfo,
         vnode: Routed,
         request: Arc<WriteRequest>,
-    ) -> Result<PendingWrite> {
-        let layout = match async { vnode?.begin_write(Arc::clone(&request)).await }.await {
-            Ok(pending) => return Ok(pending),
-            Err(error) => self.await_new_layout(layout, error).await?,
-        };
-        let mut pending = Vec::new();
-        for (vgroup, part) in divide_write(&layout, &request)? {
-            let begun = Box::pin(self.begin_part(&layout, self.vnode(vgroup), part)).await;
-            pending.push(begun.unwrap_or_else(|error| Box::pin(std::future::ready(Err(error)))));
-        }
-        Ok(join_writes(pending))
+    ) -> BoxFuture<'a, Result<PendingWrite>> {
+        Box::pin(async move {
+            let layout = match async { vnode?.begin_write(Arc::clone(&request)).await }.await {
+                Ok(pending) => return Ok(pending),
+                Err(error) => self.await_new_layout(layout, error).await?,
+            };
+            let mut pending = Vec::new();
+            for (vgroup, part) in divide_write(&layout, &request)? {
+                let begun = self.begin_part(&layout, self.vnode(vgroup), part).await;
+                pending.push(begun.unwrap_or_else(|error| Box::pin(std::future::ready(Err(error)))));
+            }
+            Ok(join_writes(pending))
+        })
     }
 
     /// Describes `database.table` to a columnar writer.
     ///
     /// # Errors
     /// [`Code::TableNotExist`], also for a child table: its rows are written through the super table.
-    pub async fn write_target(&self, session: &Session, database: &str, table: &str) -> Result<WriteTarget> {
-        self.require_write(session, database)?;
-        match self.find(database, table).await? {
-            Some(Found::Stable { database, stable }) => {
-                Ok(WriteTarget { database, stable: Some(stable.uid), schema: Arc::clone(&stable.schema) })
-            }
-            Some(Found::Table(FoundTable { database, table, .. })) => match &table.kind {
-                TableKind::Normal { schema } => {
-                    Ok(WriteTarget { database, stable: None, schema: Arc::clone(schema) })
+    #[inline(never)]
+    pub fn write_target<'a>(
+        &'a self,
+        session: &'a Session,
+        database: &'a str,
+        table: &'a str,
+    ) -> BoxFuture<'a, Result<WriteTarget>> {
+        Box::pin(async move {
+            self.require_write(session, database)?;
+            match self.find(database, table).await? {
+                Some(Found::Stable { database, stable }) => {
+                    Ok(WriteTarget { database, stable: Some(stable.uid), schema: Arc::clone(&stable.schema) })
                 }
-                TableKind::Child { .. } => Err(Error::with(Code::TableNotExist, &table.name)
-                    .hint("write to its super table, naming the child")),
-            },
-            None => Err(self.no_such_table(database, &ObjectName::new(Some(database), table)).await),
-        }
+                Some(Found::Table(FoundTable { database, table, .. })) => match &table.kind {
+                    TableKind::Normal { schema } => {
+                        Ok(WriteTarget { database, stable: None, schema: Arc::clone(schema) })
+                    }
+                    TableKind::Child { .. } => Err(Error::with(Code::TableNotExist, &table.name)
+                        .hint("write to its super table, naming the child")),
+                },
+                None => Err(self.no_such_table(database, &ObjectName::new(Some(database), table)).await),
+            }
+        })
     }
 
     /// Writes a plan made at `as_of_ns` and returns the number of rows. After a failure, `is_server_timed` tells
     /// whether a retry would get other timestamps.
-    pub async fn write_plan(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn write_plan<'a>(
+        &'a self,
+        session: &'a Session,
         plan: InsertPlan,
         as_of_ns: i64,
-        is_server_timed: &(dyn Fn() -> bool + Sync),
-    ) -> Result<u64> {
-        let outcomes = self.begin_parts(session, plan.writes, as_of_ns).await?.outcomes().await;
-        let retry =
-            if outcomes.has_failed() && is_server_timed() { Retry::ServerTimedRows } else { Retry::Rows };
-        outcomes.finish(retry)?;
-        Ok(plan.affected)
+        is_server_timed: &'a (dyn Fn() -> bool + Sync),
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let outcomes = self.begin_parts(session, plan.writes, as_of_ns).await?.outcomes().await;
+            let retry =
+                if outcomes.has_failed() && is_server_timed() { Retry::ServerTimedRows } else { Retry::Rows };
+            outcomes.finish(retry)?;
+            Ok(plan.affected)
+        })
     }
 }
 

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mnode::{Database, Metadata};
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid};
 use query::ast::ObjectName;
@@ -32,46 +33,58 @@ impl Engine {
     /// The whole statement is validated first, so a bad value anywhere writes nothing. There is no transaction across
     /// vgroups: an overload, a full disk or concurrent DDL can still fail one vgroup's part. The result of
     /// a query is validated and written in chunks.
-    pub(crate) async fn insert(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<u64> {
-        if let Some(statement) = InsertSelect::of(sql, cx.dialect) {
-            return self.insert_select(session, cx, sql, &statement).await;
-        }
-        let sql = with_dialect_quotes(sql, cx.dialect);
-        let plan = self.bind_insert(session, cx, &sql, parse_insert).await?;
-        self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(&sql)).await
+    pub(crate) fn insert<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            if let Some(statement) = InsertSelect::of(sql, cx.dialect) {
+                return self.insert_select(session, cx, sql, &statement).await;
+            }
+            let sql = with_dialect_quotes(sql, cx.dialect);
+            let plan = self.bind_insert(session, cx, &sql, parse_insert).await?;
+            self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(&sql)).await
+        })
     }
 
     /// Checks an INSERT without writing anything.
-    pub(crate) async fn validate_insert(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        sql: &str,
-    ) -> Result<()> {
-        match InsertSelect::of(sql, cx.dialect) {
-            Some(statement) => Box::pin(self.bind_insert_select(session, cx, &statement)).await.map(drop),
-            None => self
-                .bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), parse_insert)
-                .await
-                .map(drop),
-        }
+    pub(crate) fn validate_insert<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            match InsertSelect::of(sql, cx.dialect) {
+                Some(statement) => self.bind_insert_select(session, cx, &statement).await.map(drop),
+                None => self
+                    .bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), parse_insert)
+                    .await
+                    .map(drop),
+            }
+        })
     }
 
     /// Prepares an INSERT that has a `?` for each value.
     ///
     /// # Errors
     /// If the statement is invalid, or [`Code::NotSupported`] if it is not an INSERT.
-    pub async fn prepare(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        sql: &str,
-    ) -> Result<PreparedInsert> {
-        if !query::parser::is_insert(sql) {
-            return Err(Error::not_supported("preparing a statement other than INSERT")
-                .hint("execute the statement directly"));
-        }
-        self.bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), prepare_insert).await
+    #[inline(never)]
+    pub fn prepare<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<PreparedInsert>> {
+        Box::pin(async move {
+            if !query::parser::is_insert(sql) {
+                return Err(Error::not_supported("preparing a statement other than INSERT")
+                    .hint("execute the statement directly"));
+            }
+            self.bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), prepare_insert).await
+        })
     }
 
     pub(crate) async fn bind_insert<T>(

@@ -1,5 +1,6 @@
 //! Executes an INSERT with bound rows.
 
+use futures::future::BoxFuture;
 use model::Result;
 use query::binding::Binding;
 use query::insert::{InsertCatalog, InsertContext, InsertPlan, InsertTemplate};
@@ -26,18 +27,20 @@ pub struct LoadProgress {
 
 impl Engine {
     /// Validates all rows, then writes them.
-    pub(crate) async fn insert_bound(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        template: &InsertTemplate,
-        bindings: &[Binding],
+    pub(crate) fn insert_bound<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        template: &'a InsertTemplate,
+        bindings: &'a [Binding],
         rows_before: usize,
-    ) -> Result<u64> {
-        let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
-        let _memory = self.reserve_request(bytes).await?;
-        let plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
-        self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(template.sql())).await
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
+            let _memory = self.reserve_request(bytes).await?;
+            let plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
+            self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(template.sql())).await
+        })
     }
 
     /// Validates all rows. The caller has reserved `bytes` for that.
@@ -57,20 +60,23 @@ impl Engine {
     }
 
     /// Writes any number of rows in chunks of bounded size.
-    pub(crate) async fn insert_chunks(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        template: &InsertTemplate,
-        binding: &Binding,
-        progress: &mut LoadProgress,
-    ) -> Result<()> {
-        for chunk in chunks(template, binding) {
-            let rows = chunk.rows();
-            progress.affected += self.insert_bound(session, cx, template, &[chunk], progress.rows).await?;
-            progress.rows += rows;
-        }
-        Ok(())
+    pub(crate) fn insert_chunks<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        template: &'a InsertTemplate,
+        binding: &'a Binding,
+        progress: &'a mut LoadProgress,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for chunk in chunks(template, binding) {
+                let rows = chunk.rows();
+                progress.affected +=
+                    self.insert_bound(session, cx, template, &[chunk], progress.rows).await?;
+                progress.rows += rows;
+            }
+            Ok(())
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use engine::service::SystemRows;
+use futures::future::BoxFuture;
 use mnode::MqttDevice;
 use model::rules::{EntityType, Originator};
 use model::{Clock as _, Result, StableInfo};
@@ -77,36 +78,39 @@ impl RowWriter {
 
     /// Queues the telemetry of many messages as one job, which costs much less than a job for each. Returns `None`, and
     /// queues nothing, if a message is invalid or needs a schema change.
-    pub async fn queue_all_telemetry(
-        &self,
-        table: &ChainTable,
-        all: &[Telemetry<'_>],
+    #[inline(never)]
+    pub fn queue_all_telemetry<'a>(
+        &'a self,
+        table: &'a ChainTable,
+        all: &'a [Telemetry<'_>],
         mark: u32,
-    ) -> Option<Stored> {
-        let (destination, mut joined) = (table.destination(self.settings.auto_columns), None::<Bound>);
-        // Few documents are alive at a time, so that their memory is reused while it is in the CPU cache.
-        for chunk in all.chunks(PARSED_MAX) {
-            let documents = Vec::from_iter(chunk.iter().map(|_| OnceCell::new()));
-            let mut series = table.series();
-            for (document, &(data, default_ns)) in documents.iter().zip(chunk) {
-                if let Some(fields) = json::flat_object(data.as_bytes()).and_then(json::flat_fields) {
-                    series.points.push(Point { time: None, default_ns, fields });
-                } else {
-                    let parsed = json::parse(data.as_bytes()).ok()?;
-                    series.points.extend(points(document.get_or_init(|| parsed), default_ns).ok()?);
+    ) -> BoxFuture<'a, Option<Stored>> {
+        Box::pin(async move {
+            let (destination, mut joined) = (table.destination(self.settings.auto_columns), None::<Bound>);
+            // Few documents are alive at a time, so that their memory is reused while it is in the CPU cache.
+            for chunk in all.chunks(PARSED_MAX) {
+                let documents = Vec::from_iter(chunk.iter().map(|_| OnceCell::new()));
+                let mut series = table.series();
+                for (document, &(data, default_ns)) in documents.iter().zip(chunk) {
+                    if let Some(fields) = json::flat_object(data.as_bytes()).and_then(json::flat_fields) {
+                        series.points.push(Point { time: None, default_ns, fields });
+                    } else {
+                        let parsed = json::parse(data.as_bytes()).ok()?;
+                        series.points.extend(points(document.get_or_init(|| parsed), default_ns).ok()?);
+                    }
+                }
+                let bound = self.bind_unchanged(&destination, series).ok()??;
+                match &mut joined {
+                    Some(joined) if Arc::ptr_eq(&joined.stable, &bound.stable) => {
+                        joined.child.rows.extend(bound.child.rows);
+                    }
+                    Some(_) => return None,
+                    None => joined = Some(bound),
                 }
             }
-            let bound = self.bind_unchanged(&destination, series).ok()??;
-            match &mut joined {
-                Some(joined) if Arc::ptr_eq(&joined.stable, &bound.stable) => {
-                    joined.child.rows.extend(bound.child.rows);
-                }
-                Some(_) => return None,
-                None => joined = Some(bound),
-            }
-        }
-        let bound = joined.filter(|bound| (1..=MESSAGE_ROWS_MAX).contains(&bound.child.rows.len()))?;
-        self.queue_bound(Bound { mark, ..bound }).await.ok()
+            let bound = joined.filter(|bound| (1..=MESSAGE_ROWS_MAX).contains(&bound.child.rows.len()))?;
+            self.queue_bound(Bound { mark, ..bound }).await.ok()
+        })
     }
 
     /// Queues rows behind those that were queued for their table before.
@@ -115,13 +119,16 @@ impl RowWriter {
     }
 
     /// Sets the tags of a child table that `members` names, and returns the names of those that were written.
-    pub async fn save_tags(
-        &self,
-        table: &ChainTable,
-        members: &Map<String, Json>,
+    #[inline(never)]
+    pub fn save_tags<'a>(
+        &'a self,
+        table: &'a ChainTable,
+        members: &'a Map<String, Json>,
         is_only_changes: bool,
-    ) -> Result<Vec<String>> {
-        self.set_tags(&table.destination(true), table.series(), members, is_only_changes).await
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            self.set_tags(&table.destination(true), table.series(), members, is_only_changes).await
+        })
     }
 
     async fn queue_bound(&self, bound: Bound) -> Result<Stored> {

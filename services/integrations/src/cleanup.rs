@@ -1,5 +1,6 @@
 //! Periodic cleanup: the backlog of integrations that stay disabled, and old dead letters.
 
+use futures::future::BoxFuture;
 use mnode::IntegrationChange;
 use model::integration::Integration;
 
@@ -14,24 +15,27 @@ impl Integrations {
 
     /// Drops the backlog of integrations that have been disabled for too long, and deletes expired dead letters. A
     /// failure is logged, and left for the next call.
-    pub async fn clean_up(&self) {
-        let session = self.engine.executor_session();
-        for integration in self.own_integrations(&session) {
-            if self
-                .backlog_expires_ms(&integration)
-                .is_none_or(|expires_ms| expires_ms >= self.engine.now_ms())
-            {
-                continue;
+    #[inline(never)]
+    pub fn clean_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let session = self.engine.executor_session();
+            for integration in self.own_integrations(&session) {
+                if self
+                    .backlog_expires_ms(&integration)
+                    .is_none_or(|expires_ms| expires_ms >= self.engine.now_ms())
+                {
+                    continue;
+                }
+                let (id, revision) = (integration.id, integration.revision);
+                let change = IntegrationChange::DropBacklog { id, revision };
+                match self.change_integration(&session, id, change, "BACKLOG_DROPPED").await {
+                    Ok(()) => tracing::info!(integration = %id, "backlog of a disabled integration dropped"),
+                    Err(error) => tracing::warn!(integration = %id, %error, "cannot drop an expired backlog"),
+                }
             }
-            let (id, revision) = (integration.id, integration.revision);
-            let change = IntegrationChange::DropBacklog { id, revision };
-            match self.change_integration(&session, id, change, "BACKLOG_DROPPED").await {
-                Ok(()) => tracing::info!(integration = %id, "backlog of a disabled integration dropped"),
-                Err(error) => tracing::warn!(integration = %id, %error, "cannot drop an expired backlog"),
+            if let Err(error) = self.logs.expire_dead_letters().await {
+                tracing::warn!(%error, "cannot delete expired dead letters");
             }
-        }
-        if let Err(error) = self.logs.expire_dead_letters().await {
-            tracing::warn!(%error, "cannot delete expired dead letters");
-        }
+        })
     }
 }

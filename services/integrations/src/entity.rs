@@ -1,6 +1,7 @@
 //! An integration as JSON, and the calls of the REST API that take or return it.
 
 use engine::Session;
+use futures::future::BoxFuture;
 use model::integration::{Integration, IntegrationId, SecretJson};
 use model::mqtt::Filter;
 use model::{Code, Error, Result};
@@ -27,37 +28,55 @@ impl Integrations {
     ///
     /// # Errors
     /// If it is invalid, not authorized, or no executor answers. Nothing is saved then.
-    pub async fn save_integration(&self, session: &Session, entity: Value, connect: bool) -> Result<Value> {
-        let (id, warnings) = self.save_entity(session, entity, connect).await?;
-        let saved = self.own_integration_by_id(session, id)?;
-        let mut entity = to_entity(&saved, &Condition::of(&saved, None))?;
-        if !warnings.is_empty() {
-            entity.insert("warnings".into(), warnings.into());
-        }
-        Ok(entity.into())
+    #[inline(never)]
+    pub fn save_integration<'a>(
+        &'a self,
+        session: &'a Session,
+        entity: Value,
+        connect: bool,
+    ) -> BoxFuture<'a, Result<Value>> {
+        Box::pin(async move {
+            let (id, warnings) = self.save_entity(session, entity, connect).await?;
+            let saved = self.own_integration_by_id(session, id)?;
+            let mut entity = to_entity(&saved, &Condition::of(&saved, None))?;
+            if !warnings.is_empty() {
+                entity.insert("warnings".into(), warnings.into());
+            }
+            Ok(entity.into())
+        })
     }
 
     /// Validates `entity` and connects to its sink. Saves nothing, and returns the warnings.
     ///
     /// # Errors
     /// As [`Self::save_integration`].
-    pub async fn check_integration(&self, session: &Session, entity: Value) -> Result<Vec<String>> {
-        session.check_open()?;
-        let Entity { id, mut definition, mut warnings } = Entity::parse(entity)?;
-        let stored = id.map(|id| self.own_integration_by_id(session, id)).transpose()?;
-        warnings.extend(self.check_connection(session, stored.as_deref(), &mut definition).await?);
-        Ok(warnings)
+    #[inline(never)]
+    pub fn check_integration<'a>(
+        &'a self,
+        session: &'a Session,
+        entity: Value,
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            session.check_open()?;
+            let Entity { id, mut definition, mut warnings } = Entity::parse(entity)?;
+            let stored = id.map(|id| self.own_integration_by_id(session, id)).transpose()?;
+            warnings.extend(self.check_connection(session, stored.as_deref(), &mut definition).await?);
+            Ok(warnings)
+        })
     }
 
     /// The integrations that the user may see, in order of creation and with secrets masked.
     ///
     /// # Errors
     /// If the mnode has no leader.
-    pub async fn integrations(&self, session: &Session) -> Result<Vec<Value>> {
-        session.check_open()?;
-        let executors = self.engine.mnode().executors().await?;
-        let entity = |found: &Integration| to_entity(found, &Condition::of(found, Some(&executors)));
-        self.own_integrations(session).iter().map(|found| entity(found).map(Value::from)).collect()
+    #[inline(never)]
+    pub fn integrations<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Vec<Value>>> {
+        Box::pin(async move {
+            session.check_open()?;
+            let executors = self.engine.mnode().executors().await?;
+            let entity = |found: &Integration| to_entity(found, &Condition::of(found, Some(&executors)));
+            self.own_integrations(session).iter().map(|found| entity(found).map(Value::from)).collect()
+        })
     }
 
     pub(crate) async fn save_entity(

@@ -1,6 +1,7 @@
 //! The calls that only executors may make.
 
 use engine::Session;
+use futures::future::BoxFuture;
 use model::executor::{Event, Orders, Process, Report};
 use model::{Code, Error, Result};
 
@@ -16,22 +17,36 @@ impl Integrations {
     ///
     /// # Errors
     /// [`Code::NoPrivilege`] for any other session, or if the mnode has no leader.
-    pub async fn executor_sync(&self, session: &Session, report: Report) -> Result<Orders> {
-        require_executor(session)?;
-        tokio::select! {
-            biased;
-            orders = self.engine.mnode().executor_sync(report) => orders,
-            () = self.engine.shutting_down() => Err(Error::of(Code::ShuttingDown)),
-        }
+    #[inline(never)]
+    pub fn executor_sync<'a>(
+        &'a self,
+        session: &'a Session,
+        report: Report,
+    ) -> BoxFuture<'a, Result<Orders>> {
+        Box::pin(async move {
+            require_executor(session)?;
+            tokio::select! {
+                biased;
+                orders = self.engine.mnode().executor_sync(report) => orders,
+                () = self.engine.shutting_down() => Err(Error::of(Code::ShuttingDown)),
+            }
+        })
     }
 
     /// Stores events and dead letters.
     ///
     /// # Errors
     /// [`Code::NoPrivilege`] for any other session, or if the write fails. Some may have been stored then.
-    pub async fn record_events(&self, session: &Session, events: Vec<Event>) -> Result<()> {
-        require_executor(session)?;
-        self.logs.record_events(events).await
+    #[inline(never)]
+    pub fn record_events<'a>(
+        &'a self,
+        session: &'a Session,
+        events: Vec<Event>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            require_executor(session)?;
+            self.logs.record_events(events).await
+        })
     }
 }
 

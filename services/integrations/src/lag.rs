@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use engine::service::ManagedGroup;
 use engine::{Backlog, Session};
+use futures::future::BoxFuture;
 use model::VgroupId;
 use model::integration::{Integration, SinkType};
 use routing::MNODE_GROUP;
@@ -36,28 +37,35 @@ impl Integrations {
     }
 
     /// With a session, the backlogs are limited to its user's integrations. `led` is sorted.
-    pub async fn statistics(&self, session: Option<&Session>, led: &[VgroupId]) -> IntegrationStatistics {
-        let metadata = self.engine.metadata();
-        if metadata.integrations().next().is_none() {
-            return IntegrationStatistics::default();
-        }
-        let shown = match session {
-            Some(session) => self.own_integrations(session),
-            None => metadata.integrations().cloned().collect(),
-        };
-        let by_vgroup = self.vgroup_backlogs(&shown, &|vgroup| led.binary_search(&vgroup).is_ok()).await;
-        let backlogs = shown.iter().zip(by_vgroup).flat_map(|(integration, parts)| {
-            parts
-                .into_iter()
-                .filter_map(|(vgroup, backlog)| Some((integration.name.clone(), vgroup, backlog?)))
-        });
-        let leads_mnode = self.engine.cluster().leader(MNODE_GROUP) == Some(self.engine.cluster().id());
-        let disabled = metadata.integrations().filter(|found| leads_mnode && found.disabled_ms.is_some());
-        IntegrationStatistics {
-            backlogs: backlogs.collect(),
-            disabled: disabled.map(|found| found.sink).collect(),
-            is_used: true,
-        }
+    #[inline(never)]
+    pub fn statistics<'a>(
+        &'a self,
+        session: Option<&'a Session>,
+        led: &'a [VgroupId],
+    ) -> BoxFuture<'a, IntegrationStatistics> {
+        Box::pin(async move {
+            let metadata = self.engine.metadata();
+            if metadata.integrations().next().is_none() {
+                return IntegrationStatistics::default();
+            }
+            let shown = match session {
+                Some(session) => self.own_integrations(session),
+                None => metadata.integrations().cloned().collect(),
+            };
+            let by_vgroup = self.vgroup_backlogs(&shown, &|vgroup| led.binary_search(&vgroup).is_ok()).await;
+            let backlogs = shown.iter().zip(by_vgroup).flat_map(|(integration, parts)| {
+                parts
+                    .into_iter()
+                    .filter_map(|(vgroup, backlog)| Some((integration.name.clone(), vgroup, backlog?)))
+            });
+            let leads_mnode = self.engine.cluster().leader(MNODE_GROUP) == Some(self.engine.cluster().id());
+            let disabled = metadata.integrations().filter(|found| leads_mnode && found.disabled_ms.is_some());
+            IntegrationStatistics {
+                backlogs: backlogs.collect(),
+                disabled: disabled.map(|found| found.sink).collect(),
+                is_used: true,
+            }
+        })
     }
 
     /// For each integration, its backlog in each of the wanted vgroups. `None` if that vgroup is offline.

@@ -2,6 +2,7 @@
 
 use engine::Session;
 use engine::service::random_bytes;
+use futures::future::BoxFuture;
 use mnode::IntegrationChange;
 use model::executor::Check;
 use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
@@ -23,24 +24,38 @@ impl Integrations {
     ///
     /// # Errors
     /// If it is missing, disabled or another user's.
-    pub async fn restart_integration(&self, session: &Session, id: IntegrationId) -> Result<()> {
-        session.check_open()?;
-        let stored = self.own_integration_by_id(session, id)?;
-        if stored.disabled_ms.is_some() {
-            return Err(Error::with(Code::IntegrationDisabled, &stored.name));
-        }
-        let unchanged = IntegrationChange::Update(Box::new(Integration::clone(&stored)));
-        self.change_integration(session, id, unchanged, "REINIT").await
+    #[inline(never)]
+    pub fn restart_integration<'a>(
+        &'a self,
+        session: &'a Session,
+        id: IntegrationId,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            session.check_open()?;
+            let stored = self.own_integration_by_id(session, id)?;
+            if stored.disabled_ms.is_some() {
+                return Err(Error::with(Code::IntegrationDisabled, &stored.name));
+            }
+            let unchanged = IntegrationChange::Update(Box::new(Integration::clone(&stored)));
+            self.change_integration(session, id, unchanged, "REINIT").await
+        })
     }
 
     /// Drops an integration and its offsets. Its events stay until they expire.
     ///
     /// # Errors
     /// If it is missing or another user's.
-    pub async fn drop_integration(&self, session: &Session, id: IntegrationId) -> Result<()> {
-        session.check_open()?;
-        self.own_integration_by_id(session, id)?;
-        self.change_integration(session, id, IntegrationChange::Drop { id }, "DELETED").await
+    #[inline(never)]
+    pub fn drop_integration<'a>(
+        &'a self,
+        session: &'a Session,
+        id: IntegrationId,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            session.check_open()?;
+            self.own_integration_by_id(session, id)?;
+            self.change_integration(session, id, IntegrationChange::Drop { id }, "DELETED").await
+        })
     }
 
     /// Returns the new id and the executor's warnings.

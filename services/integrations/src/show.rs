@@ -2,6 +2,7 @@
 
 use engine::service::{Listing, quoted};
 use engine::{Outcome, Session, StatementContext};
+use futures::future::BoxFuture;
 use model::integration::Integration;
 use model::{Result, quote_name};
 use query::ast::ShowIntegration;
@@ -16,48 +17,51 @@ use crate::tables::{EXECUTORS, INTEGRATIONS};
 
 impl Integrations {
     /// Runs SHOW for integrations, their events or their executors.
-    pub async fn show(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn show<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         show: ShowIntegration,
-    ) -> Result<Outcome> {
-        let (query, count) = match show {
-            ShowIntegration::List { like } => {
-                let (listing, rows) = (Listing::of(INTEGRATIONS), self.integration_rows(session).await?);
-                return self
-                    .engine
-                    .list_from(session, cx, listing.like("name", like), rows)
-                    .await
-                    .map(Outcome::Rows);
-            }
-            ShowIntegration::Executors => {
-                let (listing, rows) = (Listing::of(EXECUTORS), self.executor_rows(session).await?);
-                return self
-                    .engine
-                    .list_from(session, cx, listing.order_by(&["service_id"]), rows)
-                    .await
-                    .map(Outcome::Rows);
-            }
-            ShowIntegration::Create(name) => {
-                let sql = create_sql(&*self.own_integration(session, &name)?)?;
-                return Outcome::text([("name", vec![name]), ("create_sql", vec![sql])]);
-            }
-            ShowIntegration::Json(name) => {
-                let integration = self.own_integration(session, &name)?;
-                let executors = self.engine.mnode().executors().await?;
-                let entity = to_entity(&integration, &Condition::of(&integration, Some(&executors)))?;
-                return Outcome::text([("json", vec![Value::from(entity).to_string()])]);
-            }
-            ShowIntegration::Events { name, kind, limit } => {
-                let filter = EventFilter { kind, ..EventFilter::default() };
-                (events_query(self.own_integration(session, &name)?.id, &filter)?, limit)
-            }
-            ShowIntegration::DeadLetters { name, limit } => {
-                (dead_letters_query(self.own_integration(session, &name)?.id)?, limit)
-            }
-        };
-        self.logs.show_events(cx, query, count).await
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let (query, count) = match show {
+                ShowIntegration::List { like } => {
+                    let (listing, rows) = (Listing::of(INTEGRATIONS), self.integration_rows(session).await?);
+                    return self
+                        .engine
+                        .list_from(session, cx, listing.like("name", like), rows)
+                        .await
+                        .map(Outcome::Rows);
+                }
+                ShowIntegration::Executors => {
+                    let (listing, rows) = (Listing::of(EXECUTORS), self.executor_rows(session).await?);
+                    return self
+                        .engine
+                        .list_from(session, cx, listing.order_by(&["service_id"]), rows)
+                        .await
+                        .map(Outcome::Rows);
+                }
+                ShowIntegration::Create(name) => {
+                    let sql = create_sql(&*self.own_integration(session, &name)?)?;
+                    return Outcome::text([("name", vec![name]), ("create_sql", vec![sql])]);
+                }
+                ShowIntegration::Json(name) => {
+                    let integration = self.own_integration(session, &name)?;
+                    let executors = self.engine.mnode().executors().await?;
+                    let entity = to_entity(&integration, &Condition::of(&integration, Some(&executors)))?;
+                    return Outcome::text([("json", vec![Value::from(entity).to_string()])]);
+                }
+                ShowIntegration::Events { name, kind, limit } => {
+                    let filter = EventFilter { kind, ..EventFilter::default() };
+                    (events_query(self.own_integration(session, &name)?.id, &filter)?, limit)
+                }
+                ShowIntegration::DeadLetters { name, limit } => {
+                    (dead_letters_query(self.own_integration(session, &name)?.id)?, limit)
+                }
+            };
+            self.logs.show_events(cx, query, count).await
+        })
     }
 }
 

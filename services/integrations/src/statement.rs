@@ -1,6 +1,7 @@
 //! The SQL statements that change or check an integration.
 
 use engine::{Outcome, Session};
+use futures::future::BoxFuture;
 use model::{Code, Result, Version};
 use query::ast::{AlterIntegration, CreateIntegration, IntegrationStatement};
 
@@ -11,9 +12,16 @@ use crate::settings;
 
 impl Integrations {
     /// Runs a statement that changes or checks an integration.
-    pub async fn execute(&self, session: &Session, statement: IntegrationStatement) -> Result<Outcome> {
-        let notes = self.integration_notes(session, statement).await?;
-        Ok(if notes.is_empty() { Outcome::Done } else { Outcome::Noted(notes.join("\n")) })
+    #[inline(never)]
+    pub fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        statement: IntegrationStatement,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let notes = self.integration_notes(session, statement).await?;
+            Ok(if notes.is_empty() { Outcome::Done } else { Outcome::Noted(notes.join("\n")) })
+        })
     }
 
     /// Runs the statement and returns its notes.

@@ -1,15 +1,20 @@
 //! The periodic cleanup of the state tables.
 
+use futures::future::BoxFuture;
+
 use crate::service::RuleState;
 
 impl RuleState {
     /// Deletes old alarms, and gives up the held messages of nodes that are gone.
-    pub async fn clean_up(&self) {
-        if let Err(error) = self.expire_alarms().await {
-            tracing::warn!(%error, "cannot delete expired alarms");
-        }
-        if let Err(error) = self.check_held_messages().await {
-            tracing::warn!(%error, "cannot check the held messages");
-        }
+    #[inline(never)]
+    pub fn clean_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.expire_alarms().await {
+                tracing::warn!(%error, "cannot delete expired alarms");
+            }
+            if let Err(error) = self.check_held_messages().await {
+                tracing::warn!(%error, "cannot check the held messages");
+            }
+        })
     }
 }

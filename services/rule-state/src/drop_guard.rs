@@ -1,5 +1,6 @@
 //! Refuses to drop a state table that has active alarms or pending messages.
 
+use futures::future::BoxFuture;
 use model::{Code, Error, ErrorKind, Result};
 
 use crate::alarms::Alarms;
@@ -26,12 +27,15 @@ const HELD: Needed = Needed {
 
 impl RuleState {
     /// Fails if dropping `table`, or without one all of `database`, would delete active alarms or pending messages.
-    pub async fn check_drop(&self, database: &str, table: Option<&str>) -> Result<()> {
-        if database == DATABASE {
-            Box::pin(self.check_drop_of::<Alarms>(table, ALARMS)).await?;
-            Box::pin(self.check_drop_of::<HeldMessages>(table, HELD)).await?;
-        }
-        Ok(())
+    #[inline(never)]
+    pub fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if database == DATABASE {
+                Box::pin(self.check_drop_of::<Alarms>(table, ALARMS)).await?;
+                Box::pin(self.check_drop_of::<HeldMessages>(table, HELD)).await?;
+            }
+            Ok(())
+        })
     }
 
     async fn check_drop_of<T: StateTable>(&self, table: Option<&str>, needed: Needed) -> Result<()> {

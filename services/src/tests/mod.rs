@@ -73,7 +73,7 @@ impl Fixture {
     async fn column(&self, session: &Session, sql: &str, index: usize) -> Result<Vec<String>> {
         let cx = self.engine.context(Some("d".into()), Zone::UTC);
         let mut values = Vec::new();
-        if let Outcome::Rows(rows) = Box::pin(self.engine.execute(session, &cx, sql)).await? {
+        if let Outcome::Rows(rows) = self.engine.execute(session, &cx, sql).await? {
             for batch in rows.query.collect().await? {
                 values.extend(
                     (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(index), row).unwrap()),

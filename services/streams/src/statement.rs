@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::{Outcome, Session, StatementContext};
+use futures::future::BoxFuture;
 use mnode::StreamChange;
 use model::stream::Stream;
 use model::{Code, Error, Result};
@@ -15,29 +16,36 @@ use crate::vgroups::{fence_stream, source_log_ends};
 
 impl Streams {
     /// Runs CREATE, DROP, PAUSE or RESUME STREAM.
-    pub async fn execute(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         statement: StreamStatement,
-    ) -> Result<Outcome> {
-        match statement {
-            StreamStatement::Create(create) => Box::pin(self.create_stream(session, cx, create)).await,
-            StreamStatement::Drop { if_exists, name } => match self.own_stream(session, &name, if_exists)? {
-                Some(stream) => self.drop_stream(session, &stream).await,
-                None => Ok(Outcome::Done),
-            },
-            StreamStatement::Pause { if_exists, name } => match self.own_stream(session, &name, if_exists)? {
-                Some(stream) => self.pause_stream(session, &stream).await,
-                None => Ok(Outcome::Done),
-            },
-            StreamStatement::Resume { if_exists, ignore_untreated, name } => {
-                match self.own_stream(session, &name, if_exists)? {
-                    Some(stream) => self.resume_stream(session, &stream, ignore_untreated).await,
-                    None => Ok(Outcome::Done),
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            match statement {
+                StreamStatement::Create(create) => Box::pin(self.create_stream(session, cx, create)).await,
+                StreamStatement::Drop { if_exists, name } => {
+                    match self.own_stream(session, &name, if_exists)? {
+                        Some(stream) => self.drop_stream(session, &stream).await,
+                        None => Ok(Outcome::Done),
+                    }
+                }
+                StreamStatement::Pause { if_exists, name } => {
+                    match self.own_stream(session, &name, if_exists)? {
+                        Some(stream) => self.pause_stream(session, &stream).await,
+                        None => Ok(Outcome::Done),
+                    }
+                }
+                StreamStatement::Resume { if_exists, ignore_untreated, name } => {
+                    match self.own_stream(session, &name, if_exists)? {
+                        Some(stream) => self.resume_stream(session, &stream, ignore_untreated).await,
+                        None => Ok(Outcome::Done),
+                    }
                 }
             }
-        }
+        })
     }
 
     /// The stream called `name`, if the user may control it. One that the user may not see appears not to exist.

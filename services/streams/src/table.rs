@@ -3,7 +3,7 @@
 use engine::Session;
 use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::stream::Stream;
 use model::{Code, Error, Result};
 use query::parser::parse_create_stream;
@@ -24,57 +24,61 @@ const COLUMNS: &[(&str, Kind)] = &[
 
 impl Streams {
     /// The rows of `ins_streams` that the user may see.
-    pub async fn table(&self, session: &Session) -> Result<Relation> {
-        let mut table = SystemTable::new(COLUMNS);
-        let metadata = self.engine.metadata();
-        let privileges = metadata.privileges(&session.user);
-        // An empty list needs no mnode leader.
-        if !metadata.streams().any(|stream| privileges.sees_stream(stream)) {
-            return table.relation("ins_streams");
-        }
-        // The checkpoints are read before the ends of the logs, so that a lag of 0 covers every earlier write.
-        let mut streams = self.engine.mnode().streams().await?;
-        streams.retain(|stream| privileges.sees_stream(stream));
-        let lags = join_all(streams.iter().map(|stream| self.stream_lag_in_time(stream))).await;
-        for (stream, lag) in streams.iter().zip(lags) {
-            // The owner of one of its databases learns nothing about the other one.
-            let is_own = privileges.require_owner(&stream.owner).is_ok();
-            let sees = |database: &str| is_own || privileges.database(database).is_ok();
-            let (sees_source, sees_target) = (sees(&stream.source_database), sees(&stream.target_database));
-            let of_source = |text: &str| Cell::from(sees_source.then_some(text));
-            let of_target = |text: &str| Cell::from(sees_target.then_some(text));
-            let error = stream.progress.last_error.as_ref().filter(|_| is_own);
-            let options = parse_create_stream(&stream.sql).ok();
-            let precision = metadata
-                .catalog()
-                .database(&stream.source_database)
-                .map(|source| source.info.options.precision);
-            let watermark_ticks = options.as_ref().zip(precision.ok());
-            table.push([
-                stream.name.as_str().into(),
-                of_source(&stream.source_database),
-                Cell::Time(stream.created_ns),
-                stream.id.to_string().into(),
-                is_own.then_some(stream.sql.as_str()).into(),
-                status(stream).into(),
-                Cell::Null,
-                Cell::Null,
-                message(stream, &lag).filter(|_| is_own).into(),
-                of_source(&stream.source_database),
-                of_target(&stream.target_database),
-                of_target(&stream.target_table),
-                watermark_ticks
-                    .map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns))
-                    .into(),
-                options.map(|options| options.trigger.to_string()).into(),
-                of_source(&stream.source_table),
-                stream.owner.as_str().into(),
-                lag.ok().into(),
-                error.map(|(_, text)| text.as_str()).into(),
-                error.map(|(time_ns, _)| Cell::Time(*time_ns)).into(),
-            ]);
-        }
-        table.relation("ins_streams")
+    #[inline(never)]
+    pub fn table<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Relation>> {
+        Box::pin(async move {
+            let mut table = SystemTable::new(COLUMNS);
+            let metadata = self.engine.metadata();
+            let privileges = metadata.privileges(&session.user);
+            // An empty list needs no mnode leader.
+            if !metadata.streams().any(|stream| privileges.sees_stream(stream)) {
+                return table.relation("ins_streams");
+            }
+            // The checkpoints are read before the ends of the logs, so that a lag of 0 covers every earlier write.
+            let mut streams = self.engine.mnode().streams().await?;
+            streams.retain(|stream| privileges.sees_stream(stream));
+            let lags = join_all(streams.iter().map(|stream| self.stream_lag_in_time(stream))).await;
+            for (stream, lag) in streams.iter().zip(lags) {
+                // The owner of one of its databases learns nothing about the other one.
+                let is_own = privileges.require_owner(&stream.owner).is_ok();
+                let sees = |database: &str| is_own || privileges.database(database).is_ok();
+                let (sees_source, sees_target) =
+                    (sees(&stream.source_database), sees(&stream.target_database));
+                let of_source = |text: &str| Cell::from(sees_source.then_some(text));
+                let of_target = |text: &str| Cell::from(sees_target.then_some(text));
+                let error = stream.progress.last_error.as_ref().filter(|_| is_own);
+                let options = parse_create_stream(&stream.sql).ok();
+                let precision = metadata
+                    .catalog()
+                    .database(&stream.source_database)
+                    .map(|source| source.info.options.precision);
+                let watermark_ticks = options.as_ref().zip(precision.ok());
+                table.push([
+                    stream.name.as_str().into(),
+                    of_source(&stream.source_database),
+                    Cell::Time(stream.created_ns),
+                    stream.id.to_string().into(),
+                    is_own.then_some(stream.sql.as_str()).into(),
+                    status(stream).into(),
+                    Cell::Null,
+                    Cell::Null,
+                    message(stream, &lag).filter(|_| is_own).into(),
+                    of_source(&stream.source_database),
+                    of_target(&stream.target_database),
+                    of_target(&stream.target_table),
+                    watermark_ticks
+                        .map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns))
+                        .into(),
+                    options.map(|options| options.trigger.to_string()).into(),
+                    of_source(&stream.source_table),
+                    stream.owner.as_str().into(),
+                    lag.ok().into(),
+                    error.map(|(_, text)| text.as_str()).into(),
+                    error.map(|(time_ns, _)| Cell::Time(*time_ns)).into(),
+                ]);
+            }
+            table.relation("ins_streams")
+        })
     }
 
     async fn stream_lag_in_time(&self, stream: &Stream) -> Result<u64> {

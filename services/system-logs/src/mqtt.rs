@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::service::{CheckedStable, SystemStable, changed_meanwhile};
+use futures::future::BoxFuture;
 use mnode::Metadata;
 use model::DataType::{Bool, Timestamp, TinyInt, Varbinary, Varchar};
 use model::mqtt::{DATABASE, Filter, MESSAGES_TOPIC};
@@ -55,44 +56,56 @@ const fn columns(extra: [(&str, model::DataType); 2]) -> [(&str, model::DataType
 impl SystemLogs {
     /// Creates whatever is missing of the database, `messages` and [`MESSAGES_TOPIC`], and returns `messages`. Fails if
     /// one of them is not the server's.
-    pub async fn ensure_mqtt_database(&self) -> Result<CheckedStable> {
-        if let Some(messages) = find_messages(&self.engine.metadata())? {
-            return Ok(messages);
-        }
-        let _turn = self.engine.ddl_turn(DATABASE).await;
-        self.ensure_mqtt_stable(&MESSAGES).await?;
-        if self.engine.cache().catalog().topic(MESSAGES_TOPIC).is_err() {
-            self.engine
-                .run_as_system(&format!("CREATE TOPIC IF NOT EXISTS {MESSAGES_TOPIC} AS {QUERY}"))
-                .await?;
-        }
-        if find_messages(&self.engine.metadata())?.is_none() {
-            // The topic has outlived the super table that it was created on.
-            Box::pin(self.report_dropped_messages(&format!("{DATABASE}.messages"), |_| true)).await;
-            self.engine.run_as_system(&format!("RELOAD TOPIC {MESSAGES_TOPIC} AS {QUERY}")).await?;
-        }
-        find_messages(&self.engine.metadata())?.ok_or_else(|| changed_meanwhile(DATABASE))
+    #[inline(never)]
+    pub fn ensure_mqtt_database(&self) -> BoxFuture<'_, Result<CheckedStable>> {
+        Box::pin(async move {
+            if let Some(messages) = find_messages(&self.engine.metadata())? {
+                return Ok(messages);
+            }
+            let _turn = self.engine.ddl_turn(DATABASE).await;
+            self.ensure_mqtt_stable(&MESSAGES).await?;
+            if self.engine.cache().catalog().topic(MESSAGES_TOPIC).is_err() {
+                self.engine
+                    .run_as_system(&format!("CREATE TOPIC IF NOT EXISTS {MESSAGES_TOPIC} AS {QUERY}"))
+                    .await?;
+            }
+            if find_messages(&self.engine.metadata())?.is_none() {
+                // The topic has outlived the super table that it was created on.
+                Box::pin(self.report_dropped_messages(&format!("{DATABASE}.messages"), |_| true)).await;
+                self.engine.run_as_system(&format!("RELOAD TOPIC {MESSAGES_TOPIC} AS {QUERY}")).await?;
+            }
+            find_messages(&self.engine.metadata())?.ok_or_else(|| changed_meanwhile(DATABASE))
+        })
     }
 
     /// Creates the database and one of its super tables. The caller holds the DDL turn.
-    pub async fn ensure_mqtt_stable(&self, stable: &SystemStable) -> Result<CheckedStable> {
-        self.engine.ensure_log_stable(stable, VGROUPS).await
+    #[inline(never)]
+    pub fn ensure_mqtt_stable<'a>(
+        &'a self,
+        stable: &'a SystemStable,
+    ) -> BoxFuture<'a, Result<CheckedStable>> {
+        Box::pin(async move { self.engine.ensure_log_stable(stable, VGROUPS).await })
     }
 
     /// Reports the loss to the integrations that read any of `dropped`, if those are child tables of `messages`.
-    pub async fn report_dropped_mqtt_tables(&self, dropped: &[Arc<TableInfo>]) {
-        let Ok(Some(CheckedStable { stable, .. })) = MESSAGES.find(&self.engine.metadata()) else { return };
-        let topics = Vec::from_iter(dropped.iter().filter_map(|table| match &table.kind {
-            TableKind::Child { stable: owner, tags } if *owner == stable.uid => tags.first(),
-            _ => None,
-        }));
-        let is_affected = |filters: &[Filter]| {
-            topics.iter().any(|topic| {
-                filters.is_empty()
-                    || matches!(topic, Value::Text(topic) if filters.iter().any(|filter| filter.matches(topic)))
-            })
-        };
-        self.report_dropped_messages(&format!("a child table of {DATABASE}.messages"), is_affected).await;
+    #[inline(never)]
+    pub fn report_dropped_mqtt_tables<'a>(&'a self, dropped: &'a [Arc<TableInfo>]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Ok(Some(CheckedStable { stable, .. })) = MESSAGES.find(&self.engine.metadata()) else {
+                return;
+            };
+            let topics = Vec::from_iter(dropped.iter().filter_map(|table| match &table.kind {
+                TableKind::Child { stable: owner, tags } if *owner == stable.uid => tags.first(),
+                _ => None,
+            }));
+            let is_affected = |filters: &[Filter]| {
+                topics.iter().any(|topic| {
+                    filters.is_empty()
+                        || matches!(topic, Value::Text(topic) if filters.iter().any(|filter| filter.matches(topic)))
+                })
+            };
+            self.report_dropped_messages(&format!("a child table of {DATABASE}.messages"), is_affected).await;
+        })
     }
 
     /// A topic skips the rows of dropped tables, so its integrations would not notice the loss. `is_affected` gets an

@@ -6,6 +6,7 @@ mod writer;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Result, TimeUnit};
 use query::schemaless::Decoder;
 
@@ -20,45 +21,54 @@ impl Engine {
     /// # Errors
     /// Without `partial`, the first invalid point, which changes nothing. Any other failure can leave schema changes and
     /// some rows behind. A retry is safe if every point has a timestamp.
-    pub async fn write_schemaless(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn write_schemaless<'a>(
+        &'a self,
+        session: &'a Session,
         write: SchemalessWrite,
-    ) -> Result<SchemalessOutcome> {
-        let SchemalessWrite { database, protocol, body, ttl_days, table_name_key, partial } = write;
-        let options = PointOptions { database, ttl_days, table_name_key, partial };
-        self.write_points(session, options, Arc::new(protocol.decoder(body))).await
+    ) -> BoxFuture<'a, Result<SchemalessOutcome>> {
+        Box::pin(async move {
+            let SchemalessWrite { database, protocol, body, ttl_days, table_name_key, partial } = write;
+            let options = PointOptions { database, ttl_days, table_name_key, partial };
+            self.write_points(session, options, Arc::new(protocol.decoder(body))).await
+        })
     }
 
     /// Writes the points of any protocol.
     ///
     /// # Errors
     /// As [`Self::write_schemaless`].
-    pub async fn write_points(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn write_points<'a>(
+        &'a self,
+        session: &'a Session,
         options: PointOptions,
         decoder: Arc<dyn Decoder>,
-    ) -> Result<SchemalessOutcome> {
-        options.check()?;
-        Writer::new(self, session, options, decoder).run().await
+    ) -> BoxFuture<'a, Result<SchemalessOutcome>> {
+        Box::pin(async move {
+            options.check()?;
+            Writer::new(self, session, options, decoder).run().await
+        })
     }
 
     /// Writes line protocol that is not yet counted against the memory budget, and returns the number of rows.
     ///
     /// # Errors
     /// As [`Self::write_schemaless`] without `partial`.
-    pub async fn write_lines(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn write_lines<'a>(
+        &'a self,
+        session: &'a Session,
         database: String,
         text: String,
         unit: TimeUnit,
-    ) -> Result<u64> {
-        let memory = self.queries.memory().reservation("requests");
-        memory.force_grow(text.len());
-        let options = PointOptions { database, ttl_days: None, table_name_key: None, partial: false };
-        let decoder = SchemalessProtocol::WideLine(unit).decoder(text.into());
-        Ok(self.write_points(session, options, Arc::new(decoder)).await?.written)
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let memory = self.queries.memory().reservation("requests");
+            memory.force_grow(text.len());
+            let options = PointOptions { database, ttl_days: None, table_name_key: None, partial: false };
+            let decoder = SchemalessProtocol::WideLine(unit).decoder(text.into());
+            Ok(self.write_points(session, options, Arc::new(decoder)).await?.written)
+        })
     }
 }

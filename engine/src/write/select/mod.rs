@@ -10,6 +10,7 @@ mod syntax;
 
 use arrow::compute::concat_batches;
 use arrow::record_batch::RecordBatch;
+use futures::future::BoxFuture;
 use model::{Code, ColumnId, DataType, Error, Result, TableKind, Zone};
 use proto::size::batch_bytes;
 use query::ast::{ObjectName, Query, Statement};
@@ -48,63 +49,70 @@ struct Target {
 }
 
 impl Engine {
-    pub(super) async fn bind_insert_select(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        statement: &InsertSelect<'_>,
-    ) -> Result<BoundSelect> {
-        let options = self.parse_options(cx);
-        let Statement::Query(query) = parser::parse_with(&statement.query_text(), &options)? else {
-            return Err(Error::internal("the source of an INSERT is not a query"));
-        };
-        let query = *query;
-        let columns = self.query_columns(session, cx, query.clone()).await?;
-        let sql = statement.template_text(columns.len());
-        let table = ObjectName::new(Some(cx.database_of(&statement.table)?), statement.table.name.clone());
-        let bind = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
-            let template = InsertTemplate::parse(&sql, context)?.with_current_columns(catalog)?;
-            let composite_key = match catalog.target(&table, None)?.kind {
-                TargetKind::Normal(schema) => schema.key().map(|key| key.id),
-                TargetKind::Child(stable) | TargetKind::Stable(stable) => {
-                    stable.schema.key().map(|key| key.id)
-                }
+    pub(super) fn bind_insert_select<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: &'a InsertSelect<'_>,
+    ) -> BoxFuture<'a, Result<BoundSelect>> {
+        Box::pin(async move {
+            let options = self.parse_options(cx);
+            let Statement::Query(query) = parser::parse_with(&statement.query_text(), &options)? else {
+                return Err(Error::internal("the source of an INSERT is not a query"));
             };
-            Ok((template.describe(None, catalog)?, template, composite_key))
-        };
-        let (parameters, template, composite_key) =
-            self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
-        let casts = columns.iter().zip(&parameters).map(|(from, to)| column_cast(from, to, cx.zone));
-        let casts = casts.collect::<Result<_>>()?;
-        Ok(BoundSelect { query, columns, target: Target { template, casts, composite_key } })
+            let query = *query;
+            let columns = self.query_columns(session, cx, query.clone()).await?;
+            let sql = statement.template_text(columns.len());
+            let table =
+                ObjectName::new(Some(cx.database_of(&statement.table)?), statement.table.name.clone());
+            let bind = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
+                let template = InsertTemplate::parse(&sql, context)?.with_current_columns(catalog)?;
+                let composite_key = match catalog.target(&table, None)?.kind {
+                    TargetKind::Normal(schema) => schema.key().map(|key| key.id),
+                    TargetKind::Child(stable) | TargetKind::Stable(stable) => {
+                        stable.schema.key().map(|key| key.id)
+                    }
+                };
+                Ok((template.describe(None, catalog)?, template, composite_key))
+            };
+            let (parameters, template, composite_key) =
+                self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
+            let casts = columns.iter().zip(&parameters).map(|(from, to)| column_cast(from, to, cx.zone));
+            let casts = casts.collect::<Result<_>>()?;
+            Ok(BoundSelect { query, columns, target: Target { template, casts, composite_key } })
+        })
     }
 
     /// Returns the number of rows. Chunks that were written before an error stay.
-    pub(super) async fn insert_select(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        sql: &str,
-        statement: &InsertSelect<'_>,
-    ) -> Result<u64> {
-        let BoundSelect { query, columns, target } = self.bind_insert_select(session, cx, statement).await?;
-        let reads_target = self.reads_table(cx, &query, &statement.table).await?;
-        let run = self.running_queries.register(session, cx, sql).run(self.select(session, cx, query));
-        let Outcome::Rows(result) = run.await? else {
-            return Err(Error::internal("the query of an INSERT has no result"));
-        };
-        if result.query.columns != columns {
-            return Err(Error::with(
-                Code::InvalidOperation,
-                "a source table was altered during the statement",
-            )
-            .hint("run the statement again"));
-        }
-        let keys = WrittenKeys::new(target.composite_key, &result.query.memory);
-        let mut load = Load { engine: self, session, cx, target, keys, progress: LoadProgress::default() };
-        let loaded = load.write_all(Chunks { result, has_ended: false }, reads_target).await;
-        let written = load.progress.affected;
-        loaded.map(|()| written).map_err(|error| after_rows(error, written, reads_target))
+    pub(super) fn insert_select<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+        statement: &'a InsertSelect<'_>,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let BoundSelect { query, columns, target } =
+                self.bind_insert_select(session, cx, statement).await?;
+            let reads_target = self.reads_table(cx, &query, &statement.table).await?;
+            let run = self.running_queries.register(session, cx, sql).run(self.select(session, cx, query));
+            let Outcome::Rows(result) = run.await? else {
+                return Err(Error::internal("the query of an INSERT has no result"));
+            };
+            if result.query.columns != columns {
+                return Err(Error::with(
+                    Code::InvalidOperation,
+                    "a source table was altered during the statement",
+                )
+                .hint("run the statement again"));
+            }
+            let keys = WrittenKeys::new(target.composite_key, &result.query.memory);
+            let mut load =
+                Load { engine: self, session, cx, target, keys, progress: LoadProgress::default() };
+            let loaded = load.write_all(Chunks { result, has_ended: false }, reads_target).await;
+            let written = load.progress.affected;
+            loaded.map(|()| written).map_err(|error| after_rows(error, written, reads_target))
+        })
     }
 
     /// Whether rows that are written to `table` can be among those that `query` reads.

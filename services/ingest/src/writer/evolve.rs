@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use mnode::MqttDevice;
 use model::{Clock as _, Code, ColumnDef, DataType, Error, Result, StableInfo, TableSchema, Zone};
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, TableOptions};
@@ -58,7 +59,7 @@ impl RowWriter {
     pub(super) async fn bind_all(&self, to: &Destination<'_>, series: &[Series<'_>]) -> Result<Vec<Bound>> {
         match self.plan(to, series)? {
             Plan::Ready(bound) => Ok(bound),
-            Plan::Define(_) => Box::pin(self.evolve(to, series)).await,
+            Plan::Define(_) => self.evolve(to, series).await,
         }
     }
 
@@ -70,28 +71,35 @@ impl RowWriter {
         })
     }
 
-    async fn evolve(&self, to: &Destination<'_>, series: &[Series<'_>]) -> Result<Vec<Bound>> {
-        let engine = &self.engine;
-        let (session, cx) = (engine.executor_session(), engine.context(None, Zone::UTC));
-        let _turn = engine.ddl_turn(to.database).await;
-        for attempt in 0..ATTEMPTS_MAX {
-            let normal = if to.normal.is_some() { Some(self.normal_table(to).await?) } else { None };
-            let statements = match self.plan(&Destination { normal: normal.as_ref(), ..*to }, series)? {
-                Plan::Ready(bound) => return Ok(bound),
-                Plan::Define(statements) => statements,
-            };
-            for statement in statements {
-                match engine.define(&session, &cx, statement).await {
-                    Ok(()) => {}
-                    Err(error) if is_race(&error) && attempt + 1 < ATTEMPTS_MAX => {
-                        tokio::time::sleep(RETRY_STEP * attempt).await;
-                        break;
+    #[inline(never)]
+    fn evolve<'a>(
+        &'a self,
+        to: &'a Destination<'_>,
+        series: &'a [Series<'_>],
+    ) -> BoxFuture<'a, Result<Vec<Bound>>> {
+        Box::pin(async move {
+            let engine = &self.engine;
+            let (session, cx) = (engine.executor_session(), engine.context(None, Zone::UTC));
+            let _turn = engine.ddl_turn(to.database).await;
+            for attempt in 0..ATTEMPTS_MAX {
+                let normal = if to.normal.is_some() { Some(self.normal_table(to).await?) } else { None };
+                let statements = match self.plan(&Destination { normal: normal.as_ref(), ..*to }, series)? {
+                    Plan::Ready(bound) => return Ok(bound),
+                    Plan::Define(statements) => statements,
+                };
+                for statement in statements {
+                    match engine.define(&session, &cx, statement).await {
+                        Ok(()) => {}
+                        Err(error) if is_race(&error) && attempt + 1 < ATTEMPTS_MAX => {
+                            tokio::time::sleep(RETRY_STEP * attempt).await;
+                            break;
+                        }
+                        Err(error) => return Err(error),
                     }
-                    Err(error) => return Err(error),
                 }
             }
-        }
-        Err(Error::with(Code::Conflict, format_args!("the schema keeps changing: stable={}", to.stable)))
+            Err(Error::with(Code::Conflict, format_args!("the schema keeps changing: stable={}", to.stable)))
+        })
     }
 
     async fn normal_table(&self, to: &Destination<'_>) -> Result<Arc<StableInfo>> {

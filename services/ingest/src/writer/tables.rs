@@ -12,6 +12,7 @@ use std::time::Duration;
 use arrow::array::AsArray as _;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
+use futures::future::BoxFuture;
 use model::{
     Clock as _, DatabaseId, DatabaseInfo, Error, Precision, Result, TableInfo, TableKind, TableUid,
     vgroup_slot,
@@ -125,7 +126,7 @@ impl RowWriter {
     pub async fn table(&self, bound: &Bound) -> Result<Arc<Table>> {
         let table = self.cached_table(&bound.database, &bound.child.name)?;
         if !table.has_owner(bound.stable.uid) {
-            Box::pin(self.inspect(bound, &table)).await?;
+            self.inspect(bound, &table).await?;
         }
         Ok(table)
     }
@@ -230,28 +231,34 @@ impl RowWriter {
     }
 
     /// The table of the rows, if it exists.
-    pub async fn look_up(&self, bound: &Bound) -> Result<Option<Arc<TableInfo>>> {
-        let name = &bound.child.name;
-        let found = self.engine.lookup_tables(&[(bound.database.id, name)]).await?.pop().flatten();
-        let is_stable =
-            self.engine.cache().catalog().database(&bound.database.name)?.stables.contains_key(name);
-        if is_stable
-            || found
-                .as_ref()
-                .is_some_and(|table| table.uid != bound.stable.uid && !is_child_of(table, bound.stable.uid))
-        {
-            return Err(name_taken(bound));
-        }
-        Ok(found)
+    #[inline(never)]
+    pub fn look_up<'a>(&'a self, bound: &'a Bound) -> BoxFuture<'a, Result<Option<Arc<TableInfo>>>> {
+        Box::pin(async move {
+            let name = &bound.child.name;
+            let found = self.engine.lookup_tables(&[(bound.database.id, name)]).await?.pop().flatten();
+            let is_stable =
+                self.engine.cache().catalog().database(&bound.database.name)?.stables.contains_key(name);
+            if is_stable
+                || found.as_ref().is_some_and(|table| {
+                    table.uid != bound.stable.uid && !is_child_of(table, bound.stable.uid)
+                })
+            {
+                return Err(name_taken(bound));
+            }
+            Ok(found)
+        })
     }
 
-    async fn inspect(&self, bound: &Bound, table: &Table) -> Result<()> {
-        let found = self.look_up(bound).await?;
-        table
-            .last_tick
-            .fetch_max(self.last_stored(&bound.database, found.as_deref()).await?, Ordering::Relaxed);
-        table.set_owner(bound.stable.uid);
-        Ok(())
+    #[inline(never)]
+    fn inspect<'a>(&'a self, bound: &'a Bound, table: &'a Table) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let found = self.look_up(bound).await?;
+            table
+                .last_tick
+                .fetch_max(self.last_stored(&bound.database, found.as_deref()).await?, Ordering::Relaxed);
+            table.set_owner(bound.stable.uid);
+            Ok(())
+        })
     }
 
     /// Where the timestamps from before the server's start can be, as long as new ones could hit them.
@@ -263,28 +270,40 @@ impl RowWriter {
     }
 
     /// Limits the concurrent queries for timestamps from before the start.
-    pub async fn recovery_turn(&self) -> Result<SemaphorePermit<'_>> {
-        self.tables.recoveries.acquire().await.map_err(Error::internal)
+    #[inline(never)]
+    pub fn recovery_turn(&self) -> BoxFuture<'_, Result<SemaphorePermit<'_>>> {
+        Box::pin(async move { self.tables.recoveries.acquire().await.map_err(Error::internal) })
     }
 
     /// The table's latest timestamp in [`Self::recovered_range_ns`], or 0.
-    pub async fn last_stored(&self, database: &DatabaseInfo, table: Option<&TableInfo>) -> Result<i64> {
-        let precision = database.options.precision;
-        let older = table.filter(|table| table.create_time_ns < self.engine.started_ns());
-        let Some((table, range_ns)) = older.zip(self.recovered_range_ns(precision)) else { return Ok(0) };
-        let _turn = self.recovery_turn().await?;
-        let table = ObjectName::new(Some(&database.name), &table.name);
-        let sql = "SELECT _rowts FROM t WHERE _rowts >= ? AND _rowts <= ? ORDER BY _rowts DESC LIMIT 1";
-        let values =
-            [range_ns.start(), range_ns.end()].map(|ns| model::Value::Int(precision.ticks_from_ns(*ns)));
-        let batches = self.engine.select_as_system(sql, table, values.into()).await?.collect().await?;
-        let mut latest = 0;
-        for times in batches.iter().filter_map(|batch| batch.columns().first()) {
-            let ticks = cast(times, &DataType::Int64).map_err(Error::internal)?;
-            latest =
-                ticks.as_primitive_opt::<Int64Type>().into_iter().flatten().flatten().fold(latest, i64::max);
-        }
-        Ok(latest)
+    #[inline(never)]
+    pub fn last_stored<'a>(
+        &'a self,
+        database: &'a DatabaseInfo,
+        table: Option<&'a TableInfo>,
+    ) -> BoxFuture<'a, Result<i64>> {
+        Box::pin(async move {
+            let precision = database.options.precision;
+            let older = table.filter(|table| table.create_time_ns < self.engine.started_ns());
+            let Some((table, range_ns)) = older.zip(self.recovered_range_ns(precision)) else { return Ok(0) };
+            let _turn = self.recovery_turn().await?;
+            let table = ObjectName::new(Some(&database.name), &table.name);
+            let sql = "SELECT _rowts FROM t WHERE _rowts >= ? AND _rowts <= ? ORDER BY _rowts DESC LIMIT 1";
+            let values =
+                [range_ns.start(), range_ns.end()].map(|ns| model::Value::Int(precision.ticks_from_ns(*ns)));
+            let batches = self.engine.select_as_system(sql, table, values.into()).await?.collect().await?;
+            let mut latest = 0;
+            for times in batches.iter().filter_map(|batch| batch.columns().first()) {
+                let ticks = cast(times, &DataType::Int64).map_err(Error::internal)?;
+                latest = ticks
+                    .as_primitive_opt::<Int64Type>()
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .fold(latest, i64::max);
+            }
+            Ok(latest)
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use engine::Credentials;
+use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 
 use super::{MqttClient, token_hash};
@@ -31,37 +32,38 @@ impl MqttState {
     /// # Errors
     /// After a delay: [`Code::AuthFailure`] for wrong credentials, [`Code::MqttDenied`] for none, and
     /// [`Code::UserDisabled`]. [`Code::Overloaded`] if too many logins wait.
-    pub async fn log_in(&self, login: MqttLogin<'_>) -> Result<MqttClient> {
-        let (user, password) = (login.user.unwrap_or_default(), login.password.unwrap_or_default());
-        let is_known_user = {
-            let metadata = self.engine.metadata();
-            let by_certificate = login.certificate_cn.and_then(|name| metadata.mqtt().device(name));
-            let by_token =
-                || metadata.mqtt().device_by_token(&token_hash(user)).filter(|_| password.is_empty());
-            if let Some(device) = by_certificate.or_else(by_token) {
-                return Ok(MqttClient::Device(Arc::clone(device)));
-            }
-            metadata.user(user).is_some()
-        };
-        let refusal = match (user, str::from_utf8(password)) {
-            ("", Ok("")) if login.allow_anonymous => return Ok(MqttClient::Anonymous),
-            ("", Ok("")) => Error::with(Code::MqttDenied, "no credentials")
-                .hint("send a device's token as the user name, or a user name and a password"),
-            (_, Ok("")) => Error::with(Code::AuthFailure, "unknown MQTT device token")
-                .hint("use the token that CREATE MQTT DEVICE returned"),
-            (_, Err(_)) => Error::of(Code::AuthFailure),
-            (_, Ok(password)) => {
-                let credentials = match user {
-                    "" => Credentials::Token(password),
-                    // Failed logins are logged with their user name, and an unknown name may be a device's token.
-                    _ => Credentials::Password { user: if is_known_user { user } else { "" }, password },
-                };
+    #[inline(never)]
+    pub fn log_in<'a>(&'a self, login: MqttLogin<'a>) -> BoxFuture<'a, Result<MqttClient>> {
+        Box::pin(async move {
+            let (user, password) = (login.user.unwrap_or_default(), login.password.unwrap_or_default());
+            let is_known_user = {
+                let metadata = self.engine.metadata();
+                let by_certificate = login.certificate_cn.and_then(|name| metadata.mqtt().device(name));
+                let by_token =
+                    || metadata.mqtt().device_by_token(&token_hash(user)).filter(|_| password.is_empty());
+                if let Some(device) = by_certificate.or_else(by_token) {
+                    return Ok(MqttClient::Device(Arc::clone(device)));
+                }
+                metadata.user(user).is_some()
+            };
+            let refusal = match (user, str::from_utf8(password)) {
+                ("", Ok("")) if login.allow_anonymous => return Ok(MqttClient::Anonymous),
+                ("", Ok("")) => Error::with(Code::MqttDenied, "no credentials")
+                    .hint("send a device's token as the user name, or a user name and a password"),
+                (_, Ok("")) => Error::with(Code::AuthFailure, "unknown MQTT device token")
+                    .hint("use the token that CREATE MQTT DEVICE returned"),
+                (_, Err(_)) => Error::of(Code::AuthFailure),
+                (_, Ok(password)) => {
+                    let credentials = match user {
+                        "" => Credentials::Token(password),
+                        // Failed logins are logged with their user name, and an unknown name may be a device's token.
+                        _ => Credentials::Password { user: if is_known_user { user } else { "" }, password },
+                    };
 
-                return Box::pin(self.engine.authenticate(credentials, login.peer))
-                    .await
-                    .map(MqttClient::User);
-            }
-        };
-        Err(self.engine.refuse_login(refusal, login.peer).await)
+                    return self.engine.authenticate(credentials, login.peer).await.map(MqttClient::User);
+                }
+            };
+            Err(self.engine.refuse_login(refusal, login.peer).await)
+        })
     }
 }

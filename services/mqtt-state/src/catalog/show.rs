@@ -2,6 +2,7 @@
 
 use engine::service::Listing;
 use engine::{Outcome, Session, StatementContext};
+use futures::future::BoxFuture;
 use model::Result;
 use query::ast::ShowMqtt;
 
@@ -10,16 +11,24 @@ use crate::service::MqttState;
 
 impl MqttState {
     /// Runs SHOW MQTT.
-    pub async fn show(&self, session: &Session, cx: &StatementContext, show: ShowMqtt) -> Result<Outcome> {
-        self.require_mqtt_admin(session)?;
-        let (metadata, all) = (self.engine.metadata(), Listing::of(MQTT).order_by(&["name"]));
-        let (listing, rows) = match show {
-            ShowMqtt::Devices { like } => (all.like("name", like), mqtt_devices(metadata.mqtt())?),
-            ShowMqtt::Mappings => (all, mqtt_mappings(metadata.mqtt())?),
-            ShowMqtt::Grants => {
-                (all.order_by(&["name", "type", "privilege", "filter"]), mqtt_grants(metadata.mqtt())?)
-            }
-        };
-        self.engine.list_from(session, cx, listing, rows).await.map(Outcome::Rows)
+    #[inline(never)]
+    pub fn show<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        show: ShowMqtt,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.require_mqtt_admin(session)?;
+            let (metadata, all) = (self.engine.metadata(), Listing::of(MQTT).order_by(&["name"]));
+            let (listing, rows) = match show {
+                ShowMqtt::Devices { like } => (all.like("name", like), mqtt_devices(metadata.mqtt())?),
+                ShowMqtt::Mappings => (all, mqtt_mappings(metadata.mqtt())?),
+                ShowMqtt::Grants => {
+                    (all.order_by(&["name", "type", "privilege", "filter"]), mqtt_grants(metadata.mqtt())?)
+                }
+            };
+            self.engine.list_from(session, cx, listing, rows).await.map(Outcome::Rows)
+        })
     }
 }

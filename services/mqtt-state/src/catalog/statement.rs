@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use engine::service::api_token;
 use engine::{Outcome, Session, StatementContext};
+use futures::future::BoxFuture;
 use mnode::{Database, MqttAccess, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttMapping};
 use model::template::{self, Piece};
 use model::{Code, Error, Result};
@@ -23,35 +24,38 @@ const SERVER_DATABASES: [&str; 2] = [model::mqtt::DATABASE, "_executor"];
 
 impl MqttState {
     /// Runs a statement that changes a device, a mapping or a grant.
-    pub async fn execute(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
         statement: MqttStatement,
-    ) -> Result<Outcome> {
-        self.require_mqtt_admin(session)?;
-        let change = match statement {
-            MqttStatement::CreateDevice(create) => return self.create_device(session, cx, create).await,
-            MqttStatement::SetToken { name, token } => {
-                let token = given_or_generated(token);
-                let change = MqttChange::SetToken { name, token_hash: token_hash(&token) };
-                self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await?;
-                return Outcome::text([("token", vec![token])]);
-            }
-            MqttStatement::DropDevice { if_exists, name } => MqttChange::DropDevice { name, if_exists },
-            MqttStatement::CreateMapping(create) => self.mapping_change(cx, create)?,
-            MqttStatement::DropMapping { if_exists, name } => MqttChange::DropMapping { name, if_exists },
-            MqttStatement::Grant { give, publish, filter, kind, name } => {
-                let access = if publish { MqttAccess::Publish } else { MqttAccess::Subscribe };
-                let (grantee, grant) = (self.mqtt_grantee(kind, name)?, MqttGrant { access, filter });
-                if give {
-                    MqttChange::Grant { grantee, grant }
-                } else {
-                    MqttChange::Revoke { grantee, grant }
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.require_mqtt_admin(session)?;
+            let change = match statement {
+                MqttStatement::CreateDevice(create) => return self.create_device(session, cx, create).await,
+                MqttStatement::SetToken { name, token } => {
+                    let token = given_or_generated(token);
+                    let change = MqttChange::SetToken { name, token_hash: token_hash(&token) };
+                    self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await?;
+                    return Outcome::text([("token", vec![token])]);
                 }
-            }
-        };
-        self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await.map(|()| Outcome::Done)
+                MqttStatement::DropDevice { if_exists, name } => MqttChange::DropDevice { name, if_exists },
+                MqttStatement::CreateMapping(create) => self.mapping_change(cx, create)?,
+                MqttStatement::DropMapping { if_exists, name } => MqttChange::DropMapping { name, if_exists },
+                MqttStatement::Grant { give, publish, filter, kind, name } => {
+                    let access = if publish { MqttAccess::Publish } else { MqttAccess::Subscribe };
+                    let (grantee, grant) = (self.mqtt_grantee(kind, name)?, MqttGrant { access, filter });
+                    if give {
+                        MqttChange::Grant { grantee, grant }
+                    } else {
+                        MqttChange::Revoke { grantee, grant }
+                    }
+                }
+            };
+            self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await.map(|()| Outcome::Done)
+        })
     }
 
     /// Only super users read or change the MQTT catalog.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use ingest::{Destination, Series, bad_payload, is_child_of, json, named_tags};
 use mnode::MqttDevice;
 use model::rules::{SERVER_PREFIX, SHARED_PREFIX, Scope, scope_of};
@@ -24,30 +25,43 @@ impl MqttStore {
     ///
     /// # Errors
     /// [`Code::MqttPayload`] for a malformed request, or the reason why the device's table cannot be looked up.
-    pub async fn attributes(&self, device: &MqttDevice, request: &[u8]) -> Result<Vec<u8>> {
-        let malformed = |_| bad_payload("expected an object with the strings clientKeys and sharedKeys");
-        let Request { client_keys, shared_keys } = match request {
-            [] => Request::default(),
-            _ => serde_json::from_value(json::parse(request)?).map_err(malformed)?,
-        };
-        let wants_all = client_keys.is_none() && shared_keys.is_none();
-        let is_wanted = |keys: &Option<String>, name: &str| {
-            wants_all || keys.iter().flat_map(|keys| keys.split(',')).any(|key| key.trim() == name)
-        };
-        let mut client = self.0.tags(&[device]).await?.pop().unwrap_or_default();
-        let mut shared = shared_scope(&client);
-        client.retain(|name, _| is_client_scope(name) && is_wanted(&client_keys, name));
-        shared.retain(|name, _| is_wanted(&shared_keys, name));
-        Ok(serde_json::json!({ "client": client, "shared": shared }).to_string().into_bytes())
+    #[inline(never)]
+    pub fn attributes<'a>(
+        &'a self,
+        device: &'a MqttDevice,
+        request: &'a [u8],
+    ) -> BoxFuture<'a, Result<Vec<u8>>> {
+        Box::pin(async move {
+            let malformed = |_| bad_payload("expected an object with the strings clientKeys and sharedKeys");
+            let Request { client_keys, shared_keys } = match request {
+                [] => Request::default(),
+                _ => serde_json::from_value(json::parse(request)?).map_err(malformed)?,
+            };
+            let wants_all = client_keys.is_none() && shared_keys.is_none();
+            let is_wanted = |keys: &Option<String>, name: &str| {
+                wants_all || keys.iter().flat_map(|keys| keys.split(',')).any(|key| key.trim() == name)
+            };
+            let mut client = self.0.tags(&[device]).await?.pop().unwrap_or_default();
+            let mut shared = shared_scope(&client);
+            client.retain(|name, _| is_client_scope(name) && is_wanted(&client_keys, name));
+            shared.retain(|name, _| is_wanted(&shared_keys, name));
+            Ok(serde_json::json!({ "client": client, "shared": shared }).to_string().into_bytes())
+        })
     }
 
     /// For each device, its `shared_*` tags without the prefix. Makes one lookup for each vgroup.
     ///
     /// # Errors
     /// The reason why the tables cannot be looked up.
-    pub async fn shared_attributes(&self, devices: &[Arc<MqttDevice>]) -> Result<Vec<Map<String, Json>>> {
-        let devices = Vec::from_iter(devices.iter().map(Arc::as_ref));
-        Ok(self.0.tags(&devices).await?.iter().map(shared_scope).collect())
+    #[inline(never)]
+    pub fn shared_attributes<'a>(
+        &'a self,
+        devices: &'a [Arc<MqttDevice>],
+    ) -> BoxFuture<'a, Result<Vec<Map<String, Json>>>> {
+        Box::pin(async move {
+            let devices = Vec::from_iter(devices.iter().map(Arc::as_ref));
+            Ok(self.0.tags(&devices).await?.iter().map(shared_scope).collect())
+        })
     }
 }
 

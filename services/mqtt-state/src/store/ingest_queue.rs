@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use ingest::{
     Bound, Datum, Receipt, Row, Stored, TIME, Table, bad_payload, device_originator, invalid_timestamp,
 };
@@ -36,22 +37,29 @@ impl MqttStore {
     ///
     /// # Errors
     /// The log of Main cannot be created or reached.
-    pub async fn queue_presence(&self, device: &MqttDevice, is_connected: bool) -> Result<Option<Stored>> {
-        if !self.0.settings.ingests_into_queue {
-            return Ok(None);
-        }
-        let now_ns = self.0.engine.clock().now_ns();
-        let (kind, key) = if is_connected {
-            ("CONNECT_EVENT", "lastConnectTime")
-        } else {
-            ("DISCONNECT_EVENT", "lastDisconnectTime")
-        };
-        let data = json!({"active": is_connected, key: Precision::Ms.ticks_from_ns(now_ns)});
-        let event = message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
-        let (receipt, stored) = Receipt::new(1);
-        let bound = self.0.bind_encoded(&event, vec![encode(&event)?]).await?;
-        self.0.writer.queue(self.0.table(&bound).await?, bound, now_ns, receipt.ticket(0)).await?;
-        Ok(Some(stored))
+    #[inline(never)]
+    pub fn queue_presence<'a>(
+        &'a self,
+        device: &'a MqttDevice,
+        is_connected: bool,
+    ) -> BoxFuture<'a, Result<Option<Stored>>> {
+        Box::pin(async move {
+            if !self.0.settings.ingests_into_queue {
+                return Ok(None);
+            }
+            let now_ns = self.0.engine.clock().now_ns();
+            let (kind, key) = if is_connected {
+                ("CONNECT_EVENT", "lastConnectTime")
+            } else {
+                ("DISCONNECT_EVENT", "lastDisconnectTime")
+            };
+            let data = json!({"active": is_connected, key: Precision::Ms.ticks_from_ns(now_ns)});
+            let event = message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
+            let (receipt, stored) = Receipt::new(1);
+            let bound = self.0.bind_encoded(&event, vec![encode(&event)?]).await?;
+            self.0.writer.queue(self.0.table(&bound).await?, bound, now_ns, receipt.ticket(0)).await?;
+            Ok(Some(stored))
+        })
     }
 }
 

@@ -14,6 +14,7 @@ mod topic_limit;
 use std::sync::Arc;
 
 use engine::Engine;
+use futures::future::BoxFuture;
 use ingest::{Bound, Destination, Receipt, RowWriter, Series, Stored, json};
 use mnode::MqttDevice;
 use model::Result;
@@ -57,26 +58,34 @@ impl MqttStore {
 
     /// Queues authorized messages in order, and keeps or clears retained messages. Waits while a queue is full or a
     /// schema is extended.
-    pub async fn submit(&self, device: Option<&Arc<MqttDevice>>, messages: Vec<Arc<Message>>) -> Stored {
-        let (receipt, stored) = Receipt::new(messages.len());
-        let (device, mut rest) = (device.map(Arc::as_ref), messages.as_slice());
-        while !rest.is_empty() {
-            let (first, routes) = (messages.len() - rest.len(), self.0.routes());
-            let length = self.0.queued_run_length(device.is_some(), &routes, rest);
-            let run = rest.split_off(..length.max(1)).unwrap_or_default();
-            if let Some(device) = device.filter(|_| length > 0)
-                && self.0.queue_run(device, run, &receipt, first).await.is_ok()
-            {
-                continue;
-            }
-            // A run that has failed comes here too, so that each message gets its own result.
-            for (index, message) in (first..).zip(run) {
-                if let Err(error) = self.0.queue_message(device, &routes, message, &receipt, index).await {
-                    receipt.fail(index, error);
+    #[inline(never)]
+    pub fn submit<'a>(
+        &'a self,
+        device: Option<&'a Arc<MqttDevice>>,
+        messages: Vec<Arc<Message>>,
+    ) -> BoxFuture<'a, Stored> {
+        Box::pin(async move {
+            let (receipt, stored) = Receipt::new(messages.len());
+            let (device, mut rest) = (device.map(Arc::as_ref), messages.as_slice());
+            while !rest.is_empty() {
+                let (first, routes) = (messages.len() - rest.len(), self.0.routes());
+                let length = self.0.queued_run_length(device.is_some(), &routes, rest);
+                let run = rest.split_off(..length.max(1)).unwrap_or_default();
+                if let Some(device) = device.filter(|_| length > 0)
+                    && self.0.queue_run(device, run, &receipt, first).await.is_ok()
+                {
+                    continue;
+                }
+                // A run that has failed comes here too, so that each message gets its own result.
+                for (index, message) in (first..).zip(run) {
+                    if let Err(error) = self.0.queue_message(device, &routes, message, &receipt, index).await
+                    {
+                        receipt.fail(index, error);
+                    }
                 }
             }
-        }
-        stored
+            stored
+        })
     }
 }
 
@@ -107,7 +116,7 @@ impl Store {
         let messages = match &routes.messages {
             _ if !is_logged => None,
             Ok(Some(messages)) => Some(messages.clone()),
-            _ => Some(Box::pin(self.logs.ensure_mqtt_database()).await?),
+            _ => Some(self.logs.ensure_mqtt_database().await?),
         };
         let mut bound = match (target, device) {
             (Target::Telemetry | Target::Attributes | Target::RpcRequest(_), Some(device)) if is_queued => {

@@ -9,6 +9,7 @@ use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use arrow::record_batch::RecordBatch;
+use futures::future::BoxFuture;
 use ingest::Bound;
 use model::mqtt::{DATABASE, Filter, Message};
 use model::{Clock as _, Code, Error, Result, TableUid, Value};
@@ -46,11 +47,14 @@ impl MqttStore {
     ///
     /// # Errors
     /// [`Code::MqttLimit`] if they take more than 64 MiB, or the reason why `_mqtt` cannot be read.
-    pub async fn retained(&self, filter: &Filter) -> Result<Vec<Arc<Message>>> {
-        match self.0.routes().retained.clone()? {
-            Some(_) => Box::pin(self.0.read_retained(filter)).await,
-            None => Ok(Vec::new()),
-        }
+    #[inline(never)]
+    pub fn retained<'a>(&'a self, filter: &'a Filter) -> BoxFuture<'a, Result<Vec<Arc<Message>>>> {
+        Box::pin(async move {
+            match self.0.routes().retained.clone()? {
+                Some(_) => Box::pin(self.0.read_retained(filter)).await,
+                None => Ok(Vec::new()),
+            }
+        })
     }
 }
 

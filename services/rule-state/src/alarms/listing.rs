@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use engine::Session;
+use futures::future::BoxFuture;
 use model::rules::{Alarm, Severity};
 use model::{Result, Value};
 
@@ -52,56 +53,66 @@ impl RuleState {
     ///
     /// # Errors
     /// If their vgroup is offline.
-    pub async fn count_alarms(&self, session: &Session) -> Result<Vec<AlarmCount>> {
-        let Some((readable, values)) = self.readable_alarms(session)? else { return Ok(Vec::new()) };
-        let sql = format!(
-            "SELECT `status`, severity, COUNT(*) FROM alarms WHERE {readable} GROUP BY `status`, severity"
-        );
-        let mut counts = Vec::new();
-        self.read_state_rows(&sql, values, |mut cells| {
-            let (status, severity) = (cells.text(), cells.text().and_then(Severity::named));
-            if let (Some(status), Some(severity), Some(count)) = (status, severity, cells.integer()) {
-                counts.push(AlarmCount { status: status.to_owned(), severity, count: count.unsigned_abs() });
-            }
-            Ok(())
+    #[inline(never)]
+    pub fn count_alarms<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Vec<AlarmCount>>> {
+        Box::pin(async move {
+            let Some((readable, values)) = self.readable_alarms(session)? else { return Ok(Vec::new()) };
+            let sql = format!(
+                "SELECT `status`, severity, COUNT(*) FROM alarms WHERE {readable} GROUP BY `status`, severity"
+            );
+            let mut counts = Vec::new();
+            self.read_state_rows(&sql, values, |mut cells| {
+                let (status, severity) = (cells.text(), cells.text().and_then(Severity::named));
+                if let (Some(status), Some(severity), Some(count)) = (status, severity, cells.integer()) {
+                    counts.push(AlarmCount {
+                        status: status.to_owned(),
+                        severity,
+                        count: count.unsigned_abs(),
+                    });
+                }
+                Ok(())
+            })
+            .await?;
+            Ok(counts)
         })
-        .await?;
-        Ok(counts)
     }
 
     /// The selected alarms at `positions`, counted from the newest one.
     ///
     /// # Errors
     /// If their vgroup is offline.
-    pub async fn list_alarms(
-        &self,
-        session: &Session,
-        filter: AlarmFilter<'_>,
+    #[inline(never)]
+    pub fn list_alarms<'a>(
+        &'a self,
+        session: &'a Session,
+        filter: AlarmFilter<'a>,
         positions: Range<usize>,
-    ) -> Result<Vec<ListedAlarm>> {
-        let readable = self.readable_alarms(session)?.filter(|_| !positions.is_empty());
-        let Some((readable, mut values)) = readable else { return Ok(Vec::new()) };
-        let sql = format!(
-            "SELECT {COLUMNS} FROM alarms WHERE {readable} AND `status` IN (''{}){} \
-             ORDER BY row_key DESC LIMIT {} OFFSET {}",
-            ", ?".repeat(filter.statuses.len()),
-            if filter.severity.is_some() { " AND severity = ?" } else { "" },
-            positions.len(),
-            positions.start,
-        );
-        values.extend(filter.statuses.iter().map(|status| Value::Text((*status).to_owned())));
-        values.extend(filter.severity.map(|severity| Value::Text(severity.name().to_owned())));
-        let writable = self.alarm_databases(session, |access| access.write);
-        let mut alarms = Vec::new();
-        self.read_state_rows(&sql, values, |cells| {
-            alarms.extend(Row::read(cells).map(|Row { database, alarm }| ListedAlarm {
-                alarm,
-                may_change: writable.as_ref().is_none_or(|ids| ids.contains(&database)),
-            }));
-            Ok(())
+    ) -> BoxFuture<'a, Result<Vec<ListedAlarm>>> {
+        Box::pin(async move {
+            let readable = self.readable_alarms(session)?.filter(|_| !positions.is_empty());
+            let Some((readable, mut values)) = readable else { return Ok(Vec::new()) };
+            let sql = format!(
+                "SELECT {COLUMNS} FROM alarms WHERE {readable} AND `status` IN (''{}){} \
+                 ORDER BY row_key DESC LIMIT {} OFFSET {}",
+                ", ?".repeat(filter.statuses.len()),
+                if filter.severity.is_some() { " AND severity = ?" } else { "" },
+                positions.len(),
+                positions.start,
+            );
+            values.extend(filter.statuses.iter().map(|status| Value::Text((*status).to_owned())));
+            values.extend(filter.severity.map(|severity| Value::Text(severity.name().to_owned())));
+            let writable = self.alarm_databases(session, |access| access.write);
+            let mut alarms = Vec::new();
+            self.read_state_rows(&sql, values, |cells| {
+                alarms.extend(Row::read(cells).map(|Row { database, alarm }| ListedAlarm {
+                    alarm,
+                    may_change: writable.as_ref().is_none_or(|ids| ids.contains(&database)),
+                }));
+                Ok(())
+            })
+            .await?;
+            Ok(alarms)
         })
-        .await?;
-        Ok(alarms)
     }
 
     /// The condition for the user's alarms, with its parameters. `None` before the first alarm.

@@ -8,6 +8,7 @@ mod table;
 use std::ops::RangeInclusive;
 
 use engine::{Outcome, Session};
+use futures::future::BoxFuture;
 use mnode::Access;
 use model::rules::{ALARM_ACK, AlarmAction, Call, Reply, Request, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
@@ -26,39 +27,49 @@ const DELETES_MAX: usize = 1_000;
 
 impl RuleState {
     /// Answers a [`Call::Alarm`] with the privileges of `owner`.
-    pub async fn alarm_call(&self, owner: &Session, request: &Request) -> Result<Reply> {
-        let Call::Alarm(call) = &request.call else { return Err(Error::internal("not an alarm call")) };
-        let (originator, mut database) = (&call.originator, 0);
-        if !originator.database.is_empty() {
-            match call.action {
-                AlarmAction::Current | AlarmAction::Get(_) => {
-                    self.engine.require_read_or_write(owner, &originator.database)?;
+    #[inline(never)]
+    pub fn alarm_call<'a>(
+        &'a self,
+        owner: &'a Session,
+        request: &'a Request,
+    ) -> BoxFuture<'a, Result<Reply>> {
+        Box::pin(async move {
+            let Call::Alarm(call) = &request.call else { return Err(Error::internal("not an alarm call")) };
+            let (originator, mut database) = (&call.originator, 0);
+            if !originator.database.is_empty() {
+                match call.action {
+                    AlarmAction::Current | AlarmAction::Get(_) => {
+                        self.engine.require_read_or_write(owner, &originator.database)?;
+                    }
+                    _ => self.engine.require_write(owner, &originator.database)?,
                 }
-                _ => self.engine.require_write(owner, &originator.database)?,
+                database = number_of(&self.engine.cache().catalog().database(&originator.database)?.info);
             }
-            database = number_of(&self.engine.cache().catalog().database(&originator.database)?.info);
-        }
-        if matches!(call.action, AlarmAction::Raise { .. }) {
-            // A row that is too long would fail the write of its whole batch.
-            if originator.name.len().max(originator.stable.len()) > NAME_BYTES_MAX.into() {
-                return Err(Error::with(Code::RuleLimit, "the name of the alarm's originator is too long")
+            if matches!(call.action, AlarmAction::Raise { .. }) {
+                // A row that is too long would fail the write of its whole batch.
+                if originator.name.len().max(originator.stable.len()) > NAME_BYTES_MAX.into() {
+                    return Err(Error::with(
+                        Code::RuleLimit,
+                        "the name of the alarm's originator is too long",
+                    )
                     .hint(format!("shorten it to {NAME_BYTES_MAX} bytes")));
+                }
+                self.ensure_state_table::<Alarms>().await?;
             }
-            self.ensure_state_table::<Alarms>().await?;
-        }
-        let answer = self.on_state_table::<Alarms>(&Operation::Call(database, call.clone())).await?;
-        let Some(Answer { state, .. }) = answer.flatten() else { return Ok(Reply::Alarm(None)) };
-        // A repeated call sends its event again, because the first one may have been interrupted before that.
-        let event = match call.action {
-            AlarmAction::Raise { .. } if state.is_new => Some("ENTITY_CREATED"),
-            AlarmAction::Raise { .. } => Some("ENTITY_UPDATED"),
-            AlarmAction::Clear { .. } => Some(ALARM_CLEAR),
-            AlarmAction::Current | AlarmAction::Get(_) => None,
-        };
-        if let Some(kind) = event.filter(|_| !call.is_quiet) {
-            self.send_alarm_event(kind, &state.alarm, request.executions).await;
-        }
-        Ok(Reply::Alarm(Some(Box::new(state))))
+            let answer = self.on_state_table::<Alarms>(&Operation::Call(database, call.clone())).await?;
+            let Some(Answer { state, .. }) = answer.flatten() else { return Ok(Reply::Alarm(None)) };
+            // A repeated call sends its event again, because the first one may have been interrupted before that.
+            let event = match call.action {
+                AlarmAction::Raise { .. } if state.is_new => Some("ENTITY_CREATED"),
+                AlarmAction::Raise { .. } => Some("ENTITY_UPDATED"),
+                AlarmAction::Clear { .. } => Some(ALARM_CLEAR),
+                AlarmAction::Current | AlarmAction::Get(_) => None,
+            };
+            if let Some(kind) = event.filter(|_| !call.is_quiet) {
+                self.send_alarm_event(kind, &state.alarm, request.executions).await;
+            }
+            Ok(Reply::Alarm(Some(Box::new(state))))
+        })
     }
 
     /// SHOW ALARMS: those of the databases that the user may read, newest first.

@@ -70,7 +70,7 @@ async fn ensure_stable(rules: &RuleState) -> Result<CheckedStable> {
     rules.logs.ensure_event_tables().await?;
     let _turn = rules.engine.ddl_turn(DEBUG.database).await;
     let (session, cx) = (rules.engine.executor_session(), rules.engine.context(None, Zone::UTC));
-    Box::pin(rules.engine.define(&session, &cx, parse(&DEBUG.create_statement())?)).await?;
+    rules.engine.define(&session, &cx, parse(&DEBUG.create_statement())?).await?;
     DEBUG
         .find(&rules.engine.metadata())?
         .ok_or_else(|| Error::with(Code::Conflict, "_executor.debug was dropped"))

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use engine::Session;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
 use model::rules::{AlarmCall, Call, Chain, HeldCall, NodeId, Originator, Reply, Request, Uuid};
@@ -84,23 +85,30 @@ impl RuleState {
     ///
     /// # Errors
     /// [`Code::PermissionDenied`] unless an executor has opened the session.
-    pub async fn rule_calls(&self, session: &Session, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
-        if !session.is_executor() {
-            return Err(Error::of(Code::PermissionDenied).hint("only executors run rule chains"));
-        }
-        let chains = BTreeSet::from_iter(requests.iter().map(|request| request.chain));
-        let metadata = self.metadata_with(&chains).await;
-        let owners = chains.into_iter().map(|id| (id, self.chain_owner(&metadata, id))).collect();
-        let batch = Batch { rules: self, metadata, owners };
-        let mut sequences = divide(&batch, &requests);
-        sequence::look_up_tables(&batch, &mut sequences).await;
-        let mut running = FuturesUnordered::from_iter(sequences.into_iter().map(Sequence::run));
-        let mut replies = Vec::with_capacity(requests.len());
-        while let Some(finished) = running.next().await {
-            replies.extend(finished);
-        }
-        replies.sort_unstable_by_key(|(position, _)| *position);
-        Ok(replies.into_iter().map(|(_, reply)| reply).collect())
+    #[inline(never)]
+    pub fn rule_calls<'a>(
+        &'a self,
+        session: &'a Session,
+        requests: Vec<Request>,
+    ) -> BoxFuture<'a, Result<Vec<Result<Reply>>>> {
+        Box::pin(async move {
+            if !session.is_executor() {
+                return Err(Error::of(Code::PermissionDenied).hint("only executors run rule chains"));
+            }
+            let chains = BTreeSet::from_iter(requests.iter().map(|request| request.chain));
+            let metadata = self.metadata_with(&chains).await;
+            let owners = chains.into_iter().map(|id| (id, self.chain_owner(&metadata, id))).collect();
+            let batch = Batch { rules: self, metadata, owners };
+            let mut sequences = divide(&batch, &requests);
+            sequence::look_up_tables(&batch, &mut sequences).await;
+            let mut running = FuturesUnordered::from_iter(sequences.into_iter().map(Sequence::run));
+            let mut replies = Vec::with_capacity(requests.len());
+            while let Some(finished) = running.next().await {
+                replies.extend(finished);
+            }
+            replies.sort_unstable_by_key(|(position, _)| *position);
+            Ok(replies.into_iter().map(|(_, reply)| reply).collect())
+        })
     }
 
     /// The metadata, once it has these chains or the wait is over.

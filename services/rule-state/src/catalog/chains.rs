@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use engine::Session;
 use engine::service::random_bytes;
+use futures::future::BoxFuture;
 use mnode::{CHAINS_BYTES_MAX, RootChain, RuleChange};
 use model::fields::Fields;
 use model::rules::{Chain, ChainCompiler, Import, MAIN, RuleCatalog, Uuid};
@@ -73,13 +74,14 @@ impl RuleState {
     ///
     /// # Errors
     /// One error that lists the file's problems, or a missing privilege.
-    pub async fn import_chains(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn import_chains<'a>(
+        &'a self,
+        session: &'a Session,
         file: String,
         options: ImportOptions,
-    ) -> Result<Vec<ImportedChain>> {
-        self.import_into(session, self.own_catalog(session), file, options).await
+    ) -> BoxFuture<'a, Result<Vec<ImportedChain>>> {
+        Box::pin(async move { self.import_into(session, self.own_catalog(session), file, options).await })
     }
 
     /// The file may refer to and replace the chains of `catalog`.
@@ -121,9 +123,17 @@ impl RuleState {
     ///
     /// # Errors
     /// If either is missing, or the user is not a super user.
-    pub async fn set_root_chain(&self, session: &Session, chain: Uuid, queue: &str) -> Result<()> {
-        let root = Some(RootChain { queue: self.administered_queue(session, queue)?.id, chain });
-        self.save_chains(session, RuleChange::SaveChains { chains: Vec::new(), root }).await
+    #[inline(never)]
+    pub fn set_root_chain<'a>(
+        &'a self,
+        session: &'a Session,
+        chain: Uuid,
+        queue: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let root = Some(RootChain { queue: self.administered_queue(session, queue)?.id, chain });
+            self.save_chains(session, RuleChange::SaveChains { chains: Vec::new(), root }).await
+        })
     }
 
     /// Returns once the live executors have the change, so that a message that is written next meets the new chains.
@@ -146,19 +156,25 @@ impl RuleState {
     ///
     /// # Errors
     /// If it is missing, another user's, a root chain, or entered by another chain.
-    pub async fn drop_chain(&self, session: &Session, id: Uuid) -> Result<()> {
-        self.own_chain_by_id(session, id)?;
-        self.change_rules(session, RuleChange::DropChain { id }).await
+    #[inline(never)]
+    pub fn drop_chain<'a>(&'a self, session: &'a Session, id: Uuid) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.own_chain_by_id(session, id)?;
+            self.change_rules(session, RuleChange::DropChain { id }).await
+        })
     }
 
     /// Runs a script on a sample message. The request and the result are JSON.
     ///
     /// # Errors
     /// If the request is malformed, or the user lacks CREATE INTEGRATION.
-    pub async fn test_script(&self, session: &Session, request: String) -> Result<String> {
-        session.check_open()?;
-        self.engine.require_create_integration(session)?;
-        self.with_compiler(move |compiler| compiler.test_script(&request)).await
+    #[inline(never)]
+    pub fn test_script<'a>(&'a self, session: &'a Session, request: String) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            session.check_open()?;
+            self.engine.require_create_integration(session)?;
+            self.with_compiler(move |compiler| compiler.test_script(&request)).await
+        })
     }
 
     /// The file of a chain, with its secrets masked.

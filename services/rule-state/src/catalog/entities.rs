@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::Session;
+use futures::future::BoxFuture;
 use model::rules::{Chain, MAIN, Queue, RuleCatalog, Uuid};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
@@ -25,35 +26,47 @@ impl RuleState {
     ///
     /// # Errors
     /// If it is invalid, or the user is not a super user.
-    pub async fn save_queue(&self, session: &Session, entity: Value) -> Result<Value> {
-        self.require_rule_admin(session)?;
-        let mut properties = into_object(entity, Code::QueueConfig)?;
-        let (id, name) = (take_id(&mut properties, "id")?, properties.remove("name"));
-        properties.retain(|key, _| !["createdTime", "tenantId", "additionalInfo"].contains(&key.as_str()));
-        let name = match (id.map(|id| self.queue_by_id(id)).transpose()?, name) {
-            (None, Some(Value::String(name))) => {
-                self.create_queue(session, name.clone(), properties, false).await.map(|_| name)?
-            }
-            (None, _) => return Err(Error::with(Code::QueueConfig, "name is required")),
-            (Some(queue), Some(name)) if name != queue.name => {
-                return Err(
-                    Error::with(Code::QueueConfig, "name cannot be changed").hint("create another queue")
-                );
-            }
-            (Some(queue), _) => {
-                self.set_queue_properties(session, &queue, properties).await.map(|()| queue.name.clone())?
-            }
-        };
-        self.administered_queue(session, &name).map(|queue| queue_entity(&queue))
+    #[inline(never)]
+    pub fn save_queue<'a>(&'a self, session: &'a Session, entity: Value) -> BoxFuture<'a, Result<Value>> {
+        Box::pin(async move {
+            self.require_rule_admin(session)?;
+            let mut properties = into_object(entity, Code::QueueConfig)?;
+            let (id, name) = (take_id(&mut properties, "id")?, properties.remove("name"));
+            properties
+                .retain(|key, _| !["createdTime", "tenantId", "additionalInfo"].contains(&key.as_str()));
+            let name = match (id.map(|id| self.queue_by_id(id)).transpose()?, name) {
+                (None, Some(Value::String(name))) => {
+                    self.create_queue(session, name.clone(), properties, false).await.map(|_| name)?
+                }
+                (None, _) => return Err(Error::with(Code::QueueConfig, "name is required")),
+                (Some(queue), Some(name)) if name != queue.name => {
+                    return Err(
+                        Error::with(Code::QueueConfig, "name cannot be changed").hint("create another queue")
+                    );
+                }
+                (Some(queue), _) => self
+                    .set_queue_properties(session, &queue, properties)
+                    .await
+                    .map(|()| queue.name.clone())?,
+            };
+            self.administered_queue(session, &name).map(|queue| queue_entity(&queue))
+        })
     }
 
     /// Drops a queue once its log is processed. Returns a note if rows of bound topics were not.
     ///
     /// # Errors
     /// If it is missing or Main, its log does not drain, or the user is not a super user.
-    pub async fn delete_queue(&self, session: &Session, id: Uuid) -> Result<Option<String>> {
-        self.require_rule_admin(session)?;
-        self.drop_queue(session, &*self.queue_by_id(id)?).await
+    #[inline(never)]
+    pub fn delete_queue<'a>(
+        &'a self,
+        session: &'a Session,
+        id: Uuid,
+    ) -> BoxFuture<'a, Result<Option<String>>> {
+        Box::pin(async move {
+            self.require_rule_admin(session)?;
+            self.drop_queue(session, &*self.queue_by_id(id)?).await
+        })
     }
 
     fn queue_by_id(&self, id: Uuid) -> Result<Arc<Queue>> {
@@ -77,56 +90,73 @@ impl RuleState {
     ///
     /// # Errors
     /// If it is missing or another user's.
-    pub async fn chain_parts(&self, session: &Session, id: Uuid) -> Result<(Value, Value)> {
-        let chain = self.own_chain_by_id(session, id)?;
-        let (entity, mut metadata) = self.exported_parts(&chain).await?;
-        metadata.insert("ruleChainId".to_owned(), chain_id(id));
-        Ok((chain_entity(entity, &chain, self.engine.metadata().rules()), metadata.into()))
+    #[inline(never)]
+    pub fn chain_parts<'a>(
+        &'a self,
+        session: &'a Session,
+        id: Uuid,
+    ) -> BoxFuture<'a, Result<(Value, Value)>> {
+        Box::pin(async move {
+            let chain = self.own_chain_by_id(session, id)?;
+            let (entity, mut metadata) = self.exported_parts(&chain).await?;
+            metadata.insert("ruleChainId".to_owned(), chain_id(id));
+            Ok((chain_entity(entity, &chain, self.engine.metadata().rules()), metadata.into()))
+        })
     }
 
     /// Creates a chain without nodes, or changes the one that `entity` has the id of. Returns its id.
     ///
     /// # Errors
     /// As [`Self::import_chains`].
-    pub async fn save_chain_entity(&self, session: &Session, entity: Value) -> Result<Uuid> {
-        let mut entity = into_object(entity, Code::ChainFile)?;
-        let id = take_id(&mut entity, "id")?;
-        entity.retain(|key, _| !["createdTime", "root"].contains(&key.as_str()));
-        let (mut catalog, mut options) = (self.own_catalog(session), ImportOptions::default());
-        let mut metadata = json!({"nodes": []});
-        if let Some(id) = id {
-            let stored = self.own_chain_by_id(session, id)?;
-            metadata = self.exported_parts(&stored).await?.1.into();
-            // An import replaces the chain with its name, so the chain gets its new name first.
-            let name = entity.get("name").and_then(Value::as_str).unwrap_or_default();
-            catalog.chains.retain(|chain| chain.id != id);
-            catalog.chains.insert(0, Arc::new(Chain { name: name.to_owned(), ..Chain::clone(&stored) }));
-            // The nodes stay as they are, including any stubs.
-            options = ImportOptions { overwrites: true, stubs_unsupported: true, ..options };
-        }
-        let file = json!({"ruleChain": entity, "metadata": metadata}).to_string();
-        let saved = self.import_into(session, catalog, file, options).await?;
-        saved.first().map(|chain| chain.id).ok_or_else(|| Error::internal("the import saved no chain"))
+    #[inline(never)]
+    pub fn save_chain_entity<'a>(
+        &'a self,
+        session: &'a Session,
+        entity: Value,
+    ) -> BoxFuture<'a, Result<Uuid>> {
+        Box::pin(async move {
+            let mut entity = into_object(entity, Code::ChainFile)?;
+            let id = take_id(&mut entity, "id")?;
+            entity.retain(|key, _| !["createdTime", "root"].contains(&key.as_str()));
+            let (mut catalog, mut options) = (self.own_catalog(session), ImportOptions::default());
+            let mut metadata = json!({"nodes": []});
+            if let Some(id) = id {
+                let stored = self.own_chain_by_id(session, id)?;
+                metadata = self.exported_parts(&stored).await?.1.into();
+                // An import replaces the chain with its name, so the chain gets its new name first.
+                let name = entity.get("name").and_then(Value::as_str).unwrap_or_default();
+                catalog.chains.retain(|chain| chain.id != id);
+                catalog.chains.insert(0, Arc::new(Chain { name: name.to_owned(), ..Chain::clone(&stored) }));
+                // The nodes stay as they are, including any stubs.
+                options = ImportOptions { overwrites: true, stubs_unsupported: true, ..options };
+            }
+            let file = json!({"ruleChain": entity, "metadata": metadata}).to_string();
+            let saved = self.import_into(session, catalog, file, options).await?;
+            saved.first().map(|chain| chain.id).ok_or_else(|| Error::internal("the import saved no chain"))
+        })
     }
 
     /// Replaces the nodes of the chain `ruleChainId`. Returns its id.
     ///
     /// # Errors
     /// As [`Self::import_chains`].
-    pub async fn save_chain_metadata(
-        &self,
-        session: &Session,
+    #[inline(never)]
+    pub fn save_chain_metadata<'a>(
+        &'a self,
+        session: &'a Session,
         metadata: Value,
         stubs_unsupported: bool,
-    ) -> Result<Uuid> {
-        let mut metadata = into_object(metadata, Code::ChainFile)?;
-        let id = take_id(&mut metadata, "ruleChainId")?;
-        let id = id.ok_or_else(|| Error::with(Code::ChainFile, "ruleChainId is required"))?;
-        let stored = self.own_chain_by_id(session, id)?;
-        let file =
-            json!({"ruleChain": self.exported_parts(&stored).await?.0, "metadata": metadata}).to_string();
-        let options = ImportOptions { overwrites: true, stubs_unsupported, ..ImportOptions::default() };
-        self.import_chains(session, file, options).await.map(|_| id)
+    ) -> BoxFuture<'a, Result<Uuid>> {
+        Box::pin(async move {
+            let mut metadata = into_object(metadata, Code::ChainFile)?;
+            let id = take_id(&mut metadata, "ruleChainId")?;
+            let id = id.ok_or_else(|| Error::with(Code::ChainFile, "ruleChainId is required"))?;
+            let stored = self.own_chain_by_id(session, id)?;
+            let file =
+                json!({"ruleChain": self.exported_parts(&stored).await?.0, "metadata": metadata}).to_string();
+            let options = ImportOptions { overwrites: true, stubs_unsupported, ..ImportOptions::default() };
+            self.import_chains(session, file, options).await.map(|_| id)
+        })
     }
 
     async fn exported_parts(&self, chain: &Arc<Chain>) -> Result<(Object, Object)> {

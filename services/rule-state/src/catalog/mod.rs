@@ -8,6 +8,7 @@ mod properties;
 mod queues;
 
 use engine::{Outcome, Session};
+use futures::future::BoxFuture;
 use mnode::RuleChange;
 use model::rules::MAIN;
 use model::{Code, Error, Result};
@@ -24,38 +25,49 @@ type Object = Map<String, Value>;
 
 impl RuleState {
     /// Runs a statement that changes a queue, a rule chain or an alarm.
-    pub async fn execute(&self, session: &Session, statement: RuleStatement) -> Result<Outcome> {
-        let note = match statement {
-            RuleStatement::CreateQueue { if_not_exists, name, properties } => {
-                self.create_queue(session, name, to_object(properties)?, if_not_exists).await?
-            }
-            RuleStatement::AlterQueue { name, change } => self.alter_queue(session, &name, change).await?,
-            RuleStatement::DropQueue { if_exists, name } => match self.administered_queue(session, &name) {
-                Err(error) if if_exists && error.code() == Code::RuleNotExist => None,
-                queue => self.drop_queue(session, &*queue?).await?,
-            },
-            RuleStatement::CreateChain { or_replace, name, file, options } => {
-                let options = ImportOptions { name, overwrites: or_replace, ..ImportOptions::read(options)? };
-                let chains = self.import_chains(session, file.0, options).await?;
-                return Outcome::text([
-                    ("name", chains.iter().map(|chain| chain.name.clone()).collect()),
-                    ("id", chains.iter().map(|chain| chain.id.to_string()).collect()),
-                    ("warnings", chains.iter().map(|chain| chain.warnings.join("\n")).collect()),
-                ]);
-            }
-            RuleStatement::SetRoot { name, queue } => {
-                self.require_rule_admin(session)?;
-                let id = self.own_chain(session, &name)?.id;
-                self.set_root_chain(session, id, queue.as_deref().unwrap_or(MAIN)).await.map(|()| None)?
-            }
-            RuleStatement::DropChain { if_exists, name } => match self.own_chain(session, &name) {
-                Err(error) if if_exists && error.code() == Code::RuleNotExist => None,
-                chain => self.drop_chain(session, chain?.id).await.map(|()| None)?,
-            },
-            RuleStatement::AckAlarm(id) => return self.ack_alarm(session, id).await,
-            RuleStatement::ClearAlarm(id) => return self.clear_alarm(session, id).await,
-        };
-        Ok(note.map_or(Outcome::Done, Outcome::Noted))
+    #[inline(never)]
+    pub fn execute<'a>(
+        &'a self,
+        session: &'a Session,
+        statement: RuleStatement,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let note = match statement {
+                RuleStatement::CreateQueue { if_not_exists, name, properties } => {
+                    self.create_queue(session, name, to_object(properties)?, if_not_exists).await?
+                }
+                RuleStatement::AlterQueue { name, change } => {
+                    self.alter_queue(session, &name, change).await?
+                }
+                RuleStatement::DropQueue { if_exists, name } => match self.administered_queue(session, &name)
+                {
+                    Err(error) if if_exists && error.code() == Code::RuleNotExist => None,
+                    queue => self.drop_queue(session, &*queue?).await?,
+                },
+                RuleStatement::CreateChain { or_replace, name, file, options } => {
+                    let options =
+                        ImportOptions { name, overwrites: or_replace, ..ImportOptions::read(options)? };
+                    let chains = self.import_chains(session, file.0, options).await?;
+                    return Outcome::text([
+                        ("name", chains.iter().map(|chain| chain.name.clone()).collect()),
+                        ("id", chains.iter().map(|chain| chain.id.to_string()).collect()),
+                        ("warnings", chains.iter().map(|chain| chain.warnings.join("\n")).collect()),
+                    ]);
+                }
+                RuleStatement::SetRoot { name, queue } => {
+                    self.require_rule_admin(session)?;
+                    let id = self.own_chain(session, &name)?.id;
+                    self.set_root_chain(session, id, queue.as_deref().unwrap_or(MAIN)).await.map(|()| None)?
+                }
+                RuleStatement::DropChain { if_exists, name } => match self.own_chain(session, &name) {
+                    Err(error) if if_exists && error.code() == Code::RuleNotExist => None,
+                    chain => self.drop_chain(session, chain?.id).await.map(|()| None)?,
+                },
+                RuleStatement::AckAlarm(id) => return self.ack_alarm(session, id).await,
+                RuleStatement::ClearAlarm(id) => return self.clear_alarm(session, id).await,
+            };
+            Ok(note.map_or(Outcome::Done, Outcome::Noted))
+        })
     }
 
     /// Returns a note for the user.

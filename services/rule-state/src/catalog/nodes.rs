@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::Session;
+use futures::future::BoxFuture;
 use mnode::RuleChange;
 use model::executor::NodeCounters;
 use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog, Uuid};
@@ -43,25 +44,41 @@ impl RuleState {
     ///
     /// # Errors
     /// If it is missing or another user's.
-    pub async fn chain_snapshot(&self, session: &Session, name: &str) -> Result<ChainSnapshot> {
-        session.check_open()?;
-        let (chain, catalog) = (self.own_chain(session, name)?, Arc::clone(self.engine.metadata().rules()));
-        self.with_compiler(move |compiler| {
-            let (file, nodes) = (compiler.export(&chain, &catalog)?, compiler.node_ids(&chain)?);
-            Ok(ChainSnapshot { id: chain.id, revision: chain.revision, file, nodes })
+    #[inline(never)]
+    pub fn chain_snapshot<'a>(
+        &'a self,
+        session: &'a Session,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<ChainSnapshot>> {
+        Box::pin(async move {
+            session.check_open()?;
+            let (chain, catalog) =
+                (self.own_chain(session, name)?, Arc::clone(self.engine.metadata().rules()));
+            self.with_compiler(move |compiler| {
+                let (file, nodes) = (compiler.export(&chain, &catalog)?, compiler.node_ids(&chain)?);
+                Ok(ChainSnapshot { id: chain.id, revision: chain.revision, file, nodes })
+            })
+            .await
         })
-        .await
     }
 
     /// For each live executor, the counters of those nodes of a chain that have processed a message.
     ///
     /// # Errors
     /// If the chain is missing or another user's, or the mnode has no leader.
-    pub async fn node_counters(&self, session: &Session, chain: Uuid) -> Result<Vec<Vec<NodeCounters>>> {
-        self.own_chain_by_id(session, chain)?;
-        let reports = self.engine.mnode().executors().await?.executors.into_iter().map(|row| row.rules.nodes);
-        let own = reports.map(|chains| chains.into_iter().find(|(id, _)| *id == chain));
-        Ok(own.map(|found| found.map(|(_, nodes)| nodes).unwrap_or_default()).collect())
+    #[inline(never)]
+    pub fn node_counters<'a>(
+        &'a self,
+        session: &'a Session,
+        chain: Uuid,
+    ) -> BoxFuture<'a, Result<Vec<Vec<NodeCounters>>>> {
+        Box::pin(async move {
+            self.own_chain_by_id(session, chain)?;
+            let reports =
+                self.engine.mnode().executors().await?.executors.into_iter().map(|row| row.rules.nodes);
+            let own = reports.map(|chains| chains.into_iter().find(|(id, _)| *id == chain));
+            Ok(own.map(|found| found.map(|(_, nodes)| nodes).unwrap_or_default()).collect())
+        })
     }
 
     /// Replaces the configuration of a node. It keeps its type and name, and so its id and stored state. Returns the
@@ -69,22 +86,29 @@ impl RuleState {
     ///
     /// # Errors
     /// [`Code::Conflict`] if the chain has changed since `edit.revision`, and otherwise as [`Self::import_chains`].
-    pub async fn configure_node(&self, session: &Session, edit: NodeEdit) -> Result<Vec<String>> {
-        session.check_open()?;
-        self.engine.require_create_integration(session)?;
-        let (catalog, stored) = (self.own_catalog(session), self.own_chain(session, &edit.chain)?);
-        if stored.revision != edit.revision {
-            let text = format!("rule chain {} has changed since it was read", stored.name);
-            return Err(Error::text(Code::Conflict, text)
-                .hint("nothing was stored: read it again and repeat the change"));
-        }
-        let (user, revision) = (session.user.to_string(), edit.revision);
-        let compile =
-            move |compiler: &dyn ChainCompiler| compile_edit(compiler, &catalog, &user, &stored, edit);
-        let Imported { chains, warnings, .. } = self.with_compiler(compile).await?;
-        // With the revision, the mnode also refuses the change if another one has overtaken it.
-        let chains = chains.into_iter().map(|chain| Chain { revision, ..chain }).collect();
-        self.save_chains(session, RuleChange::SaveChains { chains, root: None }).await.map(|()| warnings)
+    #[inline(never)]
+    pub fn configure_node<'a>(
+        &'a self,
+        session: &'a Session,
+        edit: NodeEdit,
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            session.check_open()?;
+            self.engine.require_create_integration(session)?;
+            let (catalog, stored) = (self.own_catalog(session), self.own_chain(session, &edit.chain)?);
+            if stored.revision != edit.revision {
+                let text = format!("rule chain {} has changed since it was read", stored.name);
+                return Err(Error::text(Code::Conflict, text)
+                    .hint("nothing was stored: read it again and repeat the change"));
+            }
+            let (user, revision) = (session.user.to_string(), edit.revision);
+            let compile =
+                move |compiler: &dyn ChainCompiler| compile_edit(compiler, &catalog, &user, &stored, edit);
+            let Imported { chains, warnings, .. } = self.with_compiler(compile).await?;
+            // With the revision, the mnode also refuses the change if another one has overtaken it.
+            let chains = chains.into_iter().map(|chain| Chain { revision, ..chain }).collect();
+            self.save_chains(session, RuleChange::SaveChains { chains, root: None }).await.map(|()| warnings)
+        })
     }
 }
 

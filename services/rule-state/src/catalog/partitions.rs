@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use engine::service::{ManagedGroup, PartitionBacklog, by_vgroup, skip_target};
 use engine::{Backlog, Session};
+use futures::future::BoxFuture;
 use mnode::QueueChange;
 use model::integration::IntegrationId;
 use model::rules::Queue;
@@ -26,23 +27,26 @@ impl RuleState {
 
     /// The name of each queue with its backlog in each of the `led` vgroups, which are sorted. With a session,
     /// only a super user gets any.
-    pub async fn queue_statistics(
-        &self,
-        session: Option<&Session>,
-        led: &[VgroupId],
-    ) -> Vec<(String, VgroupId, Backlog)> {
-        let metadata = self.engine.metadata();
-        if session.is_some_and(|session| !metadata.privileges(&session.user).is_super()) {
-            return Vec::new();
-        }
-        let queues = &metadata.rules().queues;
-        let backlogs = self.queue_backlogs(queues, &|vgroup| led.binary_search(&vgroup).is_ok()).await;
-        let named = queues.iter().zip(backlogs).flat_map(|(queue, partitions)| {
-            by_vgroup(partitions)
-                .into_iter()
-                .filter_map(|(vgroup, backlog)| Some((queue.name.clone(), vgroup, backlog?)))
-        });
-        named.collect()
+    #[inline(never)]
+    pub fn queue_statistics<'a>(
+        &'a self,
+        session: Option<&'a Session>,
+        led: &'a [VgroupId],
+    ) -> BoxFuture<'a, Vec<(String, VgroupId, Backlog)>> {
+        Box::pin(async move {
+            let metadata = self.engine.metadata();
+            if session.is_some_and(|session| !metadata.privileges(&session.user).is_super()) {
+                return Vec::new();
+            }
+            let queues = &metadata.rules().queues;
+            let backlogs = self.queue_backlogs(queues, &|vgroup| led.binary_search(&vgroup).is_ok()).await;
+            let named = queues.iter().zip(backlogs).flat_map(|(queue, partitions)| {
+                by_vgroup(partitions)
+                    .into_iter()
+                    .filter_map(|(vgroup, backlog)| Some((queue.name.clone(), vgroup, backlog?)))
+            });
+            named.collect()
+        })
     }
 
     /// The version after the backlog in each online vgroup of the queue's log.

@@ -42,7 +42,7 @@ impl RuleState {
         let statement = parse_prepared(sql, Some(values.into_iter().map(Expr::Literal).collect()))?;
         let (session, cx) =
             (self.engine.executor_session(), self.engine.context(Some(DATABASE.into()), Zone::UTC));
-        Box::pin(self.engine.execute_parsed(&session, &cx, statement)).await
+        self.engine.execute_parsed(&session, &cx, statement).await
     }
 
     /// Passes each row of a query to `read`.

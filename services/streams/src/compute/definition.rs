@@ -27,7 +27,7 @@ impl Definition {
         create: &Arc<CreateStream>,
     ) -> Result<Self> {
         let (database, target) = find_target(engine, stream)?;
-        let relations = Box::pin(engine.relations(session, cx, &create.query, Purpose::Read)).await?;
+        let relations = engine.relations(session, cx, &create.query, Purpose::Read).await?;
         let (create, session) = (Arc::clone(create), engine.plan_session(session, cx));
         let source_name = ObjectName::new(Some(&stream.source_database), stream.source_table.clone());
         let target_name = ObjectName::new(Some(&stream.target_database), stream.target_table.clone());

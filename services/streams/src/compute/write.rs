@@ -78,7 +78,7 @@ async fn write(cx: &Context<'_>, columns: &[ArrayRef], rows: &[Selected<'_>]) ->
     }
     cx.engine.require_write(&cx.session, &cx.target_database.name)?;
     let plan = InsertPlan { writes: route(cx, columns, rows)?, affected: rows.len() as u64 };
-    Box::pin(cx.engine.write_plan(&cx.session, plan, cx.statement.now_ns, &|| false)).await
+    cx.engine.write_plan(&cx.session, plan, cx.statement.now_ns, &|| false).await
 }
 
 fn route(cx: &Context<'_>, columns: &[ArrayRef], rows: &[Selected<'_>]) -> Result<Vec<VgroupWrite>> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
+use futures::future::BoxFuture;
 use model::stream::StreamId;
 use routing::MNODE_GROUP;
 use tokio::sync::watch;
@@ -35,9 +36,12 @@ impl StreamSupervisor {
     }
 
     /// Stops the streams and stores their progress. Call it before the node gives up its leaderships.
-    pub async fn stop(&mut self) {
-        self.stop.send_replace(true);
-        self.task.join_next().await;
+    #[inline(never)]
+    pub fn stop(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.stop.send_replace(true);
+            self.task.join_next().await;
+        })
     }
 }
 

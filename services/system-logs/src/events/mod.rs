@@ -6,6 +6,7 @@ mod writer;
 use std::sync::atomic::Ordering;
 
 use engine::service::SystemStable;
+use futures::future::BoxFuture;
 use model::DataType::{BigInt, Bool, Timestamp, Varchar};
 use model::{Clock as _, Result, Zone};
 use query::parser::parse;
@@ -72,40 +73,43 @@ impl SystemLogs {
     }
 
     /// Creates the database and its super tables, unless they exist. Fails if one of them is not the server's.
-    pub async fn ensure_event_tables(&self) -> Result<()> {
-        if self.has_event_tables()? {
-            return Ok(());
-        }
-        let _creating = self.creating_event_tables.lock().await;
-        if self.has_event_tables()? {
-            return Ok(());
-        }
-        let replica = self.engine.system_database_replicas();
-        let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
-        let database = format!(
-            "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
-        );
-        for sql in [vec![database], STABLES.map(|stable| stable.create_statement()).into()].concat() {
-            Box::pin(self.engine.define(&session, &cx, parse(&sql)?)).await?;
-            // A user may have taken the name first.
-            self.has_event_tables()?;
-        }
-        Ok(())
+    #[inline(never)]
+    pub fn ensure_event_tables(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if self.has_event_tables()? {
+                return Ok(());
+            }
+            let _creating = self.creating_event_tables.lock().await;
+            if self.has_event_tables()? {
+                return Ok(());
+            }
+            let replica = self.engine.system_database_replicas();
+            let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
+            let database = format!(
+                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
+            );
+            for sql in [vec![database], STABLES.map(|stable| stable.create_statement()).into()].concat() {
+                self.engine.define(&session, &cx, parse(&sql)?).await?;
+                // A user may have taken the name first.
+                self.has_event_tables()?;
+            }
+            Ok(())
+        })
     }
 
     /// Dead letters hold users' rows, so they are kept for less time than the database's KEEP.
-    pub async fn expire_dead_letters(&self) -> Result<()> {
-        if self.has_event_tables()? {
-            let (session, cx) =
-                (self.engine.executor_session(), self.engine.context(Some(DATABASE.into()), Zone::UTC));
-            Box::pin(self.engine.execute(
-                &session,
-                &cx,
-                &format!("DELETE FROM {DEAD_LETTERS} WHERE ts < NOW - 7d"),
-            ))
-            .await?;
-        }
-        Ok(())
+    #[inline(never)]
+    pub fn expire_dead_letters(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if self.has_event_tables()? {
+                let (session, cx) =
+                    (self.engine.executor_session(), self.engine.context(Some(DATABASE.into()), Zone::UTC));
+                self.engine
+                    .execute(&session, &cx, &format!("DELETE FROM {DEAD_LETTERS} WHERE ts < NOW - 7d"))
+                    .await?;
+            }
+            Ok(())
+        })
     }
 
     /// Fails if the database or one of its super tables is not the server's.

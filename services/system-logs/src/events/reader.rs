@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::record_batch::RecordBatch;
 use arrow::util::display::array_value_to_string;
 use engine::{Outcome, StatementContext};
+use futures::future::BoxFuture;
 use model::integration::IntegrationId;
 use model::{Code, Error, Result, Value, Zone};
 use query::ast::{Expr, Limit, Query, Statement};
@@ -50,52 +51,67 @@ pub struct EventPage {
 
 impl SystemLogs {
     /// A page of the events of an integration or a queue.
-    pub async fn event_page(&self, id: IntegrationId, filter: EventFilter) -> Result<EventPage> {
-        if filter.limit > PAGE_EVENTS_MAX {
-            return Err(Error::with(Code::InvalidParameters, format_args!("page size={}", filter.limit))
-                .hint(format!("ask for at most {PAGE_EVENTS_MAX} events")));
-        }
-        let mut page = EventPage { events: Vec::new(), total: self.count_events(id, &filter).await? };
-        if filter.offset < page.total && filter.limit > 0 {
-            let limit = Some(Limit { count: Some(filter.limit), offset: filter.offset });
-            for batch in self.read_events(Query { limit, ..events_query(id, &filter)? }).await? {
-                page.events.extend(to_json(id, &batch)?);
+    #[inline(never)]
+    pub fn event_page(&self, id: IntegrationId, filter: EventFilter) -> BoxFuture<'_, Result<EventPage>> {
+        Box::pin(async move {
+            if filter.limit > PAGE_EVENTS_MAX {
+                return Err(Error::with(Code::InvalidParameters, format_args!("page size={}", filter.limit))
+                    .hint(format!("ask for at most {PAGE_EVENTS_MAX} events")));
             }
-        }
-        Ok(page)
+            let mut page = EventPage { events: Vec::new(), total: self.count_events(id, &filter).await? };
+            if filter.offset < page.total && filter.limit > 0 {
+                let limit = Some(Limit { count: Some(filter.limit), offset: filter.offset });
+                for batch in self.read_events(Query { limit, ..events_query(id, &filter)? }).await? {
+                    page.events.extend(to_json(id, &batch)?);
+                }
+            }
+            Ok(page)
+        })
     }
 
     /// The number of an integration's dead letters.
-    pub async fn count_dead_letters(&self, id: IntegrationId) -> Result<u64> {
-        self.count_rows(DEAD_LETTERS, id, &EventFilter::default()).await
+    #[inline(never)]
+    pub fn count_dead_letters(&self, id: IntegrationId) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { self.count_rows(DEAD_LETTERS, id, &EventFilter::default()).await })
     }
 
     /// A page of the rows of SHOW DEAD LETTERS.
-    pub async fn dead_letters(&self, id: IntegrationId, page: Limit) -> Result<Outcome> {
-        if !self.has_event_tables()? {
-            return Ok(Outcome::Done);
-        }
-        let query = Box::new(Query { limit: Some(page), ..dead_letters_query(id)? });
-        let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
-        Box::pin(self.engine.execute_parsed(&session, &cx, Statement::Query(query))).await
+    #[inline(never)]
+    pub fn dead_letters(&self, id: IntegrationId, page: Limit) -> BoxFuture<'_, Result<Outcome>> {
+        Box::pin(async move {
+            if !self.has_event_tables()? {
+                return Ok(Outcome::Done);
+            }
+            let query = Box::new(Query { limit: Some(page), ..dead_letters_query(id)? });
+            let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
+            self.engine.execute_parsed(&session, &cx, Statement::Query(query)).await
+        })
     }
 
     /// The number of events of the filter's type and time range.
-    pub async fn count_events(&self, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
-        self.count_rows(EVENTS, id, filter).await
+    #[inline(never)]
+    pub fn count_events<'a>(
+        &'a self,
+        id: IntegrationId,
+        filter: &'a EventFilter,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move { self.count_rows(EVENTS, id, filter).await })
     }
 
     /// Runs a query on events or dead letters. The caller has checked who may see them.
-    pub async fn show_events(
-        &self,
-        cx: &StatementContext,
+    #[inline(never)]
+    pub fn show_events<'a>(
+        &'a self,
+        cx: &'a StatementContext,
         query: Query,
         count: Option<u64>,
-    ) -> Result<Outcome> {
-        self.ensure_event_tables().await?;
-        let limit = count.map(|count| Limit { count: Some(count), offset: 0 });
-        // The owner needs no privilege on the database that holds the events.
-        self.engine.select(&self.engine.executor_session(), cx, Query { limit, ..query }).await
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.ensure_event_tables().await?;
+            let limit = count.map(|count| Limit { count: Some(count), offset: 0 });
+            // The owner needs no privilege on the database that holds the events.
+            self.engine.select(&self.engine.executor_session(), cx, Query { limit, ..query }).await
+        })
     }
 
     async fn count_rows(&self, table: &str, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
@@ -111,7 +127,7 @@ impl SystemLogs {
 
     async fn read_events(&self, query: Query) -> Result<Vec<RecordBatch>> {
         let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
-        match Box::pin(self.engine.execute_parsed(&session, &cx, Statement::Query(Box::new(query)))).await? {
+        match self.engine.execute_parsed(&session, &cx, Statement::Query(Box::new(query))).await? {
             Outcome::Rows(rows) => rows.query.collect().await,
             _ => Err(Error::internal("a query returned no result")),
         }

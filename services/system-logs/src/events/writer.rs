@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, BooleanArray, Int64Array, StringArray};
+use futures::future::BoxFuture;
 use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
 use model::{Code, Error, Result, Zone};
@@ -46,34 +47,49 @@ struct Row<'a> {
 
 impl SystemLogs {
     /// Records a change that this node has made. A failure is only logged, because the change is already applied.
-    pub async fn record_lifecycle(&self, id: IntegrationId, event: &str, time_ns: i64) {
-        let kind = EventKind::Lifecycle { event: event.to_owned(), error: None };
-        let events = [(time_ns, Event { integration: id, server: self.engine.endpoint().to_owned(), kind })];
-        if let Err(error) = self.store_events_in_time(&events).await {
-            tracing::warn!(integration = %id, event, %error, "cannot record a lifecycle event");
-        }
+    #[inline(never)]
+    pub fn record_lifecycle<'a>(
+        &'a self,
+        id: IntegrationId,
+        event: &'a str,
+        time_ns: i64,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let kind = EventKind::Lifecycle { event: event.to_owned(), error: None };
+            let events =
+                [(time_ns, Event { integration: id, server: self.engine.endpoint().to_owned(), kind })];
+            if let Err(error) = self.store_events_in_time(&events).await {
+                tracing::warn!(integration = %id, event, %error, "cannot record a lifecycle event");
+            }
+        })
     }
 
     /// Logs an error and records it as an event of each integration.
-    pub async fn record_error(&self, ids: &[IntegrationId], error: &Error) {
-        let mut events = Vec::new();
-        for &integration in ids {
-            tracing::warn!(%integration, %error, "integration error");
-            let kind = EventKind::Error { error: error.to_string() };
-            events.push((
-                self.next_event_time_ns(),
-                Event { integration, server: self.engine.endpoint().to_owned(), kind },
-            ));
-        }
-        if let Err(error) = self.store_events_in_time(&events).await {
-            tracing::warn!(%error, "cannot record error events");
-        }
+    #[inline(never)]
+    pub fn record_error<'a>(&'a self, ids: &'a [IntegrationId], error: &'a Error) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let mut events = Vec::new();
+            for &integration in ids {
+                tracing::warn!(%integration, %error, "integration error");
+                let kind = EventKind::Error { error: error.to_string() };
+                events.push((
+                    self.next_event_time_ns(),
+                    Event { integration, server: self.engine.endpoint().to_owned(), kind },
+                ));
+            }
+            if let Err(error) = self.store_events_in_time(&events).await {
+                tracing::warn!(%error, "cannot record error events");
+            }
+        })
     }
 
     /// Stores events and dead letters at the current time. After an error, some may have been stored.
-    pub async fn record_events(&self, events: Vec<Event>) -> Result<()> {
-        let timed = Vec::from_iter(events.into_iter().map(|event| (self.next_event_time_ns(), event)));
-        self.store_events(&timed).await
+    #[inline(never)]
+    pub fn record_events(&self, events: Vec<Event>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let timed = Vec::from_iter(events.into_iter().map(|event| (self.next_event_time_ns(), event)));
+            self.store_events(&timed).await
+        })
     }
 
     async fn store_events_in_time(&self, events: &[(i64, Event)]) -> Result<()> {

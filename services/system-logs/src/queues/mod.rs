@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use engine::service::CheckedStable;
+use futures::future::BoxFuture;
 use mnode::{ClusterChange, Metadata, QueueChange, RuleChange, TopicKind};
 use model::rules::{MAIN, Queue, RuleCatalog};
 use model::{Code, Error, Result};
@@ -30,51 +31,57 @@ impl SystemLogs {
                 return Ok((Arc::clone(queue), stable));
             }
             // DROP QUEUE may close the queue meanwhile.
-            Box::pin(self.create_queue_log(queue)).await?;
+            self.create_queue_log(queue).await?;
         }
     }
 
-    async fn create_queue_log(&self, queue: &Queue) -> Result<()> {
-        // The name has only letters, digits and underscores.
-        let name = queue.log();
-        let _turn = self.engine.ddl_turn(&name).await;
-        let queue = Arc::clone(find_queue(self.engine.metadata().rules(), &queue.name)?);
-        let definition = rows::stable(&name);
-        let has_topic = has_topic(&self.engine.metadata(), &name, definition.name)?;
-        self.engine.ensure_log_stable(&definition, queue.settings.partitions).await?;
-        if !has_topic {
-            let sql = format!("CREATE TOPIC IF NOT EXISTS {name} AS STABLE {name}.{}", definition.name);
-            self.engine.run_as_system(&sql).await?;
-            // A user may have taken the name first.
-            self::has_topic(&self.engine.metadata(), &name, definition.name)?;
-        }
-        if !queue.has_log {
-            let attach = RuleChange::AlterQueue { id: queue.id, change: QueueChange::AttachLog };
-            self.engine
-                .change_metadata(&self.engine.executor_session(), MetadataChange::Rules(attach))
-                .await?;
-            self.replicate_when_online(name.clone());
-        }
-        Ok(())
+    #[inline(never)]
+    fn create_queue_log<'a>(&'a self, queue: &'a Queue) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            // The name has only letters, digits and underscores.
+            let name = queue.log();
+            let _turn = self.engine.ddl_turn(&name).await;
+            let queue = Arc::clone(find_queue(self.engine.metadata().rules(), &queue.name)?);
+            let definition = rows::stable(&name);
+            let has_topic = has_topic(&self.engine.metadata(), &name, definition.name)?;
+            self.engine.ensure_log_stable(&definition, queue.settings.partitions).await?;
+            if !has_topic {
+                let sql = format!("CREATE TOPIC IF NOT EXISTS {name} AS STABLE {name}.{}", definition.name);
+                self.engine.run_as_system(&sql).await?;
+                // A user may have taken the name first.
+                self::has_topic(&self.engine.metadata(), &name, definition.name)?;
+            }
+            if !queue.has_log {
+                let attach = RuleChange::AlterQueue { id: queue.id, change: QueueChange::AttachLog };
+                self.engine
+                    .change_metadata(&self.engine.executor_session(), MetadataChange::Rules(attach))
+                    .await?;
+                self.replicate_when_online(name.clone());
+            }
+            Ok(())
+        })
     }
 
     /// Splits vgroups until the log, if it exists, has `partitions` of them.
-    pub async fn grow_queue_log(&self, name: &str, partitions: u32) -> Result<()> {
-        loop {
-            let metadata = self.engine.metadata();
-            let queue = find_queue(metadata.rules(), name)?;
-            if !queue.has_log {
-                return Ok(());
+    #[inline(never)]
+    pub fn grow_queue_log<'a>(&'a self, name: &'a str, partitions: u32) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            loop {
+                let metadata = self.engine.metadata();
+                let queue = find_queue(metadata.rules(), name)?;
+                if !queue.has_log {
+                    return Ok(());
+                }
+                let database = &metadata.catalog().database(&queue.log())?.info;
+                let share = |vgroup| database.slots().iter().filter(|slot| **slot == vgroup).count();
+                let largest = database.vgroups.iter().copied().min_by_key(|vgroup| Reverse(share(*vgroup)));
+                let Some(vgroup) = largest.filter(|_| database.vgroups.len() < partitions as usize) else {
+                    return Ok(());
+                };
+                let split = MetadataChange::Cluster(ClusterChange::SplitVgroup(vgroup));
+                self.engine.change_metadata(&self.engine.executor_session(), split).await?;
             }
-            let database = &metadata.catalog().database(&queue.log())?.info;
-            let share = |vgroup| database.slots().iter().filter(|slot| **slot == vgroup).count();
-            let largest = database.vgroups.iter().copied().min_by_key(|vgroup| Reverse(share(*vgroup)));
-            let Some(vgroup) = largest.filter(|_| database.vgroups.len() < partitions as usize) else {
-                return Ok(());
-            };
-            let split = MetadataChange::Cluster(ClusterChange::SplitVgroup(vgroup));
-            self.engine.change_metadata(&self.engine.executor_session(), split).await?;
-        }
+        })
     }
 }
 
