@@ -56,7 +56,6 @@ pub use execution::query_text::calls_secret_function;
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
-pub use execution::secret_text::holds_credentials;
 pub use managed_groups::Backlog;
 pub use mnode::{ConsumerRow, ConsumerState, TopicKind, TopicMeta};
 pub use prepared::PreparedStatement;

@@ -19,7 +19,6 @@ pub use crate::privileges::writable;
 pub use crate::resolve::{Found, FoundTable, Routed};
 pub use crate::select::{Listing, Purpose};
 use crate::session::Session;
-pub use crate::statement::quoted;
 pub use crate::system::{Cell, Kind, STATUS_TIMEOUT, SystemTable};
 pub use crate::system_stable::{CheckedStable, SystemRows, SystemStable, changed_meanwhile};
 

@@ -1,7 +1,7 @@
 //! Derives a table definition from Arrow arrays.
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType as Arrow};
+use arrow::datatypes::DataType as Arrow;
 use model::limits::{ROW_BYTES_MAX, TAG_BYTES_MAX};
 use model::{Code, DataType, Error, Result, TableSchema};
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, first_schema};
@@ -42,7 +42,7 @@ impl Definition {
                 return Err(Error::with(Code::TagCount, "the data has a tbname column, but no tags")
                     .hint("create the super table first and append to it, or mark the tag columns"));
             } else if name != "tbname" {
-                let data_type = sql_type(array.data_type(), longest(array)).ok_or_else(|| {
+                let data_type = DataType::from_arrow(array.data_type(), longest(array)).ok_or_else(|| {
                     Error::with(Code::WrongValueType, format!("{name} {}", array.data_type()))
                         .hint("cast the column to another type")
                 })?;
@@ -131,36 +131,4 @@ fn add_headroom(columns: &mut [Column], bytes_max: u32) {
     for Column { spec, .. } in columns {
         lengthen(spec, spec.data_type.length().saturating_add(share).min(LENGTH_DEFAULT));
     }
-}
-
-fn sql_type(arrow: &Arrow, length: u16) -> Option<DataType> {
-    Some(match *arrow {
-        Arrow::Boolean => DataType::Bool,
-        Arrow::Int8 => DataType::TinyInt,
-        Arrow::Int16 => DataType::SmallInt,
-        Arrow::Int32 => DataType::Int,
-        Arrow::Int64 => DataType::BigInt,
-        Arrow::UInt8 => DataType::UTinyInt,
-        Arrow::UInt16 => DataType::USmallInt,
-        Arrow::UInt32 => DataType::UInt,
-        Arrow::UInt64 => DataType::UBigInt,
-        Arrow::Float16 | Arrow::Float32 => DataType::Float,
-        Arrow::Float64 => DataType::Double,
-        Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64 => DataType::Timestamp,
-        Arrow::Null | Arrow::Utf8 | Arrow::LargeUtf8 | Arrow::Utf8View => DataType::Varchar(length),
-        Arrow::Binary | Arrow::LargeBinary | Arrow::BinaryView | Arrow::FixedSizeBinary(_) => {
-            DataType::Varbinary(length)
-        }
-        Arrow::Decimal32(precision, scale)
-        | Arrow::Decimal64(precision, scale)
-        | Arrow::Decimal128(precision, scale) => {
-            let scale = u8::try_from(scale).ok()?;
-            let precision = precision.max(scale);
-            (1..=DECIMAL128_MAX_PRECISION)
-                .contains(&precision)
-                .then_some(DataType::Decimal { precision, scale })?
-        }
-        Arrow::Dictionary(_, ref values) => sql_type(values, length)?,
-        _ => return None,
-    })
 }

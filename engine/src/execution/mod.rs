@@ -7,4 +7,3 @@ pub(crate) mod result_memory;
 pub(crate) mod result_queue;
 pub(crate) mod running_queries;
 pub(crate) mod runtime;
-pub(crate) mod secret_text;

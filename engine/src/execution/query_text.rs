@@ -3,9 +3,8 @@
 use std::fmt;
 
 use model::SqlDialect;
+use model::secret_text::has_word;
 use query::lexer::{Lexer, Token, TokenKind};
-
-use super::secret_text::has_word;
 
 /// The width of the `sql` column.
 const BYTES_MAX: usize = 2048;

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, try_join_all};
-use model::{Code, Error, Precision, Result, TableKind, VgroupId};
+use model::{Backoff, Code, Error, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
 use query::engine::QueryRequest;
 use query::plan::{OutputColumn, Relations, no_table, relations_named};
 use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
+use rand::Rng as _;
 use routing::Location;
 use tokio::time::{Instant, sleep};
 
@@ -73,7 +74,8 @@ impl Engine {
         query: &Query,
         attempt: impl Fn(Query, Relations) -> F,
     ) -> Result<T> {
-        let (mut deadline, mut pause) = (None, RETRY_PAUSE_MIN);
+        let (mut deadline, mut backoff) =
+            (None, Backoff::new(RETRY_PAUSE_MIN..=RETRY_PAUSE_MAX, rand::rng().random()));
         loop {
             // This waits for leaders by itself, so its errors are final.
             let mut relations = self.relations(session, cx, query, Purpose::Read).await?;
@@ -88,8 +90,7 @@ impl Engine {
             }
             metrics::counter!("tidemark_query_retries_total").increment(1);
             tracing::debug!(%error, "retrying a query");
-            sleep(pause).await;
-            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            sleep(backoff.next_pause()).await;
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, StringArray};
 use futures::future::BoxFuture;
-use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text};
+use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text, quote_name, quote_text};
 use query::ast::ObjectName;
 use query::plan::OutputColumn;
 
@@ -87,7 +87,7 @@ impl Engine {
              MAXROWS {} MINROWS {} STT_TRIGGER {} KEEP {} PAGES {} PAGESIZE {} PRECISION '{}' REPLICA {} WAL_LEVEL {} \
              VGROUPS {} SINGLE_STABLE {} TABLE_PREFIX {} TABLE_SUFFIX {} TSDB_PAGESIZE {} WAL_RETENTION_PERIOD {} \
              WAL_RETENTION_SIZE {} KEEP_TIME_OFFSET {}",
-            backticked(&info.name),
+            quote_name(&info.name),
             o.buffer_mib,
             o.cachesize_mib,
             o.cache_model.as_str(),
@@ -134,7 +134,7 @@ impl Engine {
             let sql = match self.require(cx, name).await? {
                 Found::Stable { stable, .. } => format!(
                     "CREATE STABLE {} ({}) TAGS ({}){}",
-                    backticked(&stable.name),
+                    quote_name(&stable.name),
                     definitions(&stable.schema.columns),
                     definitions(&stable.schema.tags),
                     comment(stable.comment.as_deref()),
@@ -149,17 +149,17 @@ impl Engine {
         let table = &found.table;
         let mut sql = match &table.kind {
             TableKind::Normal { schema } => {
-                format!("CREATE TABLE {} ({})", backticked(&table.name), definitions(&schema.columns))
+                format!("CREATE TABLE {} ({})", quote_name(&table.name), definitions(&schema.columns))
             }
             TableKind::Child { stable, tags } => {
                 let stable = self.stable_of(found, *stable)?;
-                let names: Vec<_> = stable.schema.tags.iter().map(|tag| backticked(&tag.name)).collect();
+                let names: Vec<_> = stable.schema.tags.iter().map(|tag| quote_name(&tag.name)).collect();
                 let typed = tags.iter().zip(&stable.schema.tags);
                 let values: Vec<_> = typed.map(|(value, tag)| tag_text(value, tag.data_type)).collect();
                 format!(
                     "CREATE TABLE {} USING {} ({}) TAGS ({})",
-                    backticked(&table.name),
-                    backticked(&stable.name),
+                    quote_name(&table.name),
+                    quote_name(&stable.name),
                     names.join(", "),
                     values.join(", "),
                 )
@@ -189,16 +189,6 @@ fn describe_columns(columns: &[OutputColumn], note: &str) -> Result<Outcome> {
     ])
 }
 
-/// `text` as a string literal.
-pub fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
-}
-
-/// `name` as a quoted identifier.
-pub(super) fn backticked(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 /// How a column of a composite key is marked.
 const KEY_WORDS: &str = "COMPOSITE KEY";
 
@@ -209,7 +199,7 @@ const fn note(column: &ColumnDef) -> &'static str {
 
 fn definitions(columns: &[ColumnDef]) -> String {
     let one = |column: &ColumnDef| {
-        let mut text = format!("{} {}", backticked(&column.name), column.data_type);
+        let mut text = format!("{} {}", quote_name(&column.name), column.data_type);
         if column.is_key {
             let _ = write!(text, " {KEY_WORDS}");
         }
@@ -222,7 +212,7 @@ fn definitions(columns: &[ColumnDef]) -> String {
 }
 
 fn comment(text: Option<&str>) -> String {
-    text.map_or_else(String::new, |text| format!(" COMMENT {}", quoted(text)))
+    text.map_or_else(String::new, |text| format!(" COMMENT {}", quote_text(text)))
 }
 
 /// A tag value as SHOW CREATE TABLE prints it.

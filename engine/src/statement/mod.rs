@@ -19,7 +19,6 @@ use query::ast::Statement;
 use query::parser;
 use routing::Maintenance;
 
-pub use self::describe::quoted;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::hooks::ServiceStatement;

@@ -8,7 +8,6 @@ use query::parser::parse_query_in;
 use query::plan::{OutputColumn, check_view_columns, relations_named};
 use routing::MetadataChange;
 
-use super::describe::backticked;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::select::{Expansion, Listing, Purpose, hidden_source};
@@ -94,10 +93,7 @@ impl Engine {
             return Err(hidden_source());
         }
         // The dialect refuses a name in double quotes, so it cannot give a standard query another meaning.
-        let quote = |name: &str| match view.definition.dialect {
-            SqlDialect::Tdengine => backticked(name),
-            SqlDialect::Standard => format!("\"{}\"", name.replace('"', "\"\"")),
-        };
+        let quote = |name: &str| view.definition.dialect.quote_name(name);
         let sql = format!(
             "CREATE VIEW {}.{} AS {}",
             quote(&database.info.name),

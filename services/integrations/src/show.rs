@@ -1,10 +1,10 @@
 //! SHOW for integrations, their events and their executors.
 
-use engine::service::{Listing, quoted};
+use engine::service::Listing;
 use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
 use model::integration::Integration;
-use model::{Result, quote_name};
+use model::{Result, quote_name, quote_text};
 use query::ast::ShowIntegration;
 use serde_json::Value;
 use system_logs::{EventFilter, dead_letters_query, events_query};
@@ -67,17 +67,18 @@ impl Integrations {
 
 fn create_sql(integration: &Integration) -> Result<String> {
     let topics = Vec::from_iter(integration.topics.iter().map(|topic| quote_name(topic))).join(", ");
-    let filters = Vec::from_iter(integration.filters.iter().map(|filter| quoted(filter.as_str()))).join(", ");
+    let filters =
+        Vec::from_iter(integration.filters.iter().map(|filter| quote_text(filter.as_str()))).join(", ");
     let source = if filters.is_empty() { format!("TOPIC {topics}") } else { format!("MQTT ({filters})") };
     let (name, sink) = (quote_name(&integration.name), integration.sink);
     let disabled = if integration.disabled_ms.is_some() { " DISABLED" } else { "" };
     let setting = |(key, value): (String, Value)| {
         let literal = match value {
-            Value::String(text) => quoted(&text),
+            Value::String(text) => quote_text(&text),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
-            other => quoted(&other.to_string()),
+            other => quote_text(&other.to_string()),
         };
-        format!("{} = {literal}", quoted(&key))
+        format!("{} = {literal}", quote_text(&key))
     };
     let settings = Vec::from_iter(to_settings(integration)?.into_iter().map(setting)).join(", ");
     let with = if settings.is_empty() { settings } else { format!(" WITH ({settings})") };

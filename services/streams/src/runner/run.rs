@@ -8,7 +8,8 @@ use std::time::Duration;
 use engine::Engine;
 use futures::FutureExt as _;
 use model::stream::{Stream, StreamId};
-use model::{Clock as _, Code, Error, Result};
+use model::{Backoff, Clock as _, Code, Error, Result};
+use rand::Rng as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -24,7 +25,7 @@ const STABLE_AFTER: Duration = Duration::from_secs(15);
 /// Returns only after `stopping` is set.
 pub(super) async fn run(engine: Arc<Engine>, id: StreamId, mut stopping: watch::Receiver<bool>) {
     let mut runner = Runner { engine, id, claimed: None, logged: None };
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, rand::rng().random());
     loop {
         let started = Instant::now();
         let attempt = AssertUnwindSafe(Box::pin(runner.attempt(&mut stopping))).catch_unwind().await;
@@ -38,12 +39,11 @@ pub(super) async fn run(engine: Arc<Engine>, id: StreamId, mut stopping: watch::
         }
         runner.report(&error).await;
         if started.elapsed() >= STABLE_AFTER {
-            backoff = BACKOFF_MIN;
+            backoff.reset();
         }
-        if tokio::time::timeout(backoff, stopped(&mut stopping)).await.is_ok() {
+        if tokio::time::timeout(backoff.next_pause(), stopped(&mut stopping)).await.is_ok() {
             return;
         }
-        backoff = (backoff * 2).min(BACKOFF_MAX);
     }
 }
 
