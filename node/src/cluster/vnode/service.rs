@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use model::{Code, DnodeId, Error, Result, Version, VgroupId};
-use query::source::TableListRequest;
+use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
 
 use super::failover::Messages;
@@ -47,7 +47,7 @@ impl PeerHandler for VnodeService {
             Call::SimilarTableName(name) => encode(&vnode.similar_table_name(&name).await?),
             Call::ListTables { first, limit } => encode(&vnode.list_tables(first, limit).await?),
             Call::SelectChildren(request) => {
-                encode(&vnode.select_children(TableListRequest::decode(&request)?).await?)
+                encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
             }
             Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
             Call::Commit(commits) => encode(&vnode.commit(commits).await?),
