@@ -159,7 +159,8 @@ impl Mnode {
             let machine = Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices))));
             let mut group_options = GroupOptions::new(GROUP, &options.dir);
             group_options.fsync = options.fsync;
-            // The driver acts on applied state: vnodes must never hear of an intent or an epoch that a power loss can undo.
+            // The driver acts on applied state, and vnodes must never receive an intent or an epoch that a power loss
+            // can undo.
             group_options.sync_before_apply = options.fsync == Fsync::BeforeAck;
             group_options.wal.salt_seed = options.salt_seed;
             group_options.replication = options.replication.clone();

@@ -121,11 +121,11 @@ impl Notices {
         self.wake.notify_one();
     }
 
-    /// A vgroup answered, or did not: whoever may have it in their assignment looks again where that says something new, and
-    /// groups that may have it, or must do without, are planned anew.
-    pub(super) fn update_availability(&self, take_in: impl FnOnce(&mut Coordinator) -> bool) {
-        let is_news = take_in(&mut self.coordinator.lock());
-        if is_news {
+    /// Passes a vgroup's answer or failure to the coordinator. If `update` returns true, wakes all consumers and plans
+    /// the groups again.
+    pub(super) fn update_availability(&self, update: impl FnOnce(&mut Coordinator) -> bool) {
+        let has_changed = update(&mut self.coordinator.lock());
+        if has_changed {
             self.look_at_membership();
             self.consumers.lock().values().for_each(|sender| {
                 sender.send_replace(());
