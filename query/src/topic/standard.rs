@@ -35,7 +35,7 @@ pub(super) fn plan(
     let input = Arc::new(Schema::new(names.zip(sources).map(field).collect::<Vec<_>>()));
     let RowQuery { filter, items } = plan_row_query(query, &input, &definition.session()?)?;
 
-    let mut source = |part: Expr| {
+    let source = |part: Expr| {
         let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
         let Some((scan, field)) = sources.get(input.index_of(&column.name)?) else {
             return Ok(Transformed::no(part));
@@ -44,7 +44,7 @@ pub(super) fn plan(
         Ok(Transformed::yes(if *scan == ScanColumn::Tbname { cast(source, Arrow::Utf8) } else { source }))
     };
     let over_sources =
-        |expr: Expr| expr.rewrite_up(&mut source).map(|renamed| renamed.data).map_err(from_datafusion);
+        |expr: Expr| expr.rewrite_up(&mut &source).map(|renamed| renamed.data).map_err(from_datafusion);
     let items = items.into_iter().map(|(mut output, value)| {
         // Arrow's types lack the width of text, and cannot tell VARCHAR from NCHAR or JSON.
         if let Expr::Column(column) = &value {

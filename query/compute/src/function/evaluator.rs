@@ -20,7 +20,7 @@ use datafusion::physical_expr::PhysicalExpr;
 
 use super::vector::{Operand, bits};
 use compile::Compiler;
-pub(crate) use compiled::Compiled;
+pub use compiled::Compiled;
 use shortcut::Shortcut;
 
 type Expr = Arc<dyn PhysicalExpr>;

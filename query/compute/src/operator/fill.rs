@@ -54,6 +54,7 @@ pub struct FillOperator {
     pub columns: Vec<FilledColumn>,
     /// The times at which rows are returned.
     pub points: Points,
+    /// Where a missing value comes from.
     pub mode: FillMode,
     /// Neighbours that are more ticks away are not used.
     pub distance_max: u64,

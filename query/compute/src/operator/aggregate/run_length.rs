@@ -46,7 +46,7 @@ pub(crate) use accumulator::groups_accumulator;
 pub(crate) use dictionary_expr::decoded;
 pub(crate) use distinct_counts::is_large_per_group;
 pub(crate) use input::open_encoded;
-pub(crate) use over_partitions::PartitionAggregates;
+pub use over_partitions::PartitionAggregates;
 use quantiles::Quantile;
 use stage::{Release, Stage};
 

@@ -17,7 +17,7 @@ use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 
 use call::End;
-pub(crate) use call::FrameCall;
+pub use call::FrameCall;
 use totals::{Totals, totals_of};
 
 /// Appends an aggregate of each row's frame. Holds a row until its frame has ended.
