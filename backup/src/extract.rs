@@ -79,7 +79,8 @@ impl Repository {
             Code::BackupDamaged => error.about(format_args!("part_of={}", name.display())),
             _ => error,
         };
-        let mut contents = stream::iter(objects).map(|object| self.read_object(object)).buffered(READ_AHEAD);
+        let reads = stream::iter(objects).map(|object| self.read_object(object)).boxed();
+        let mut contents = reads.buffered(READ_AHEAD);
         while let Some(content) = contents.try_next().await.map_err(about)? {
             let len = content.len() as u64;
             output = blocking(move || {

@@ -75,12 +75,12 @@ impl<'a> DryRun<'a> {
     /// # Errors
     /// A node does not emit its held messages. The failure of a message is only counted.
     #[inline(never)]
-    pub fn feed<'a>(
-        &'a self,
-        read: &'a client::Message,
-        kind: &'a str,
+    pub fn feed<'b>(
+        &'b self,
+        read: &'b client::Message,
+        kind: &'b str,
         limit: usize,
-    ) -> BoxFuture<'a, Result<usize>> {
+    ) -> BoxFuture<'b, Result<usize>> {
         Box::pin(async move {
             let mut count = 0;
             for queued in messages_of(read, kind).take(limit) {
@@ -96,7 +96,7 @@ impl<'a> DryRun<'a> {
     /// # Errors
     /// As for [`Self::feed`].
     #[inline(never)]
-    pub fn finish(self) -> BoxFuture<'static, Result<Report>> {
+    pub fn finish(self) -> BoxFuture<'a, Result<Report>> {
         Box::pin(async move {
             while let Some(source) = self.memory.source_with_held() {
                 self.advance(source, i64::MAX).await?;

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use model::{Code, Error, Result};
 use serde::de::IgnoredAny;
-use text::json::Encoder;
 
 use self::json::write;
 pub(crate) use self::json::{write_columns, write_payload};
@@ -180,7 +179,7 @@ impl Payload<'_> {
         match self {
             Self::Json(json) => out.extend_from_slice(json.trim().as_bytes()),
             Self::Text(text) => write(text, out),
-            Self::Binary(bytes) => Encoder::SINK.write_bytes(bytes, out),
+            Self::Binary(bytes) => text::json::Encoder::SINK.write_bytes(bytes, out),
         }
     }
 }
