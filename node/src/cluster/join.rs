@@ -72,6 +72,7 @@ pub(super) fn register<'a>(
     registration: &'a Registration,
     endpoints: impl IntoIterator<Item = String>,
 ) -> BoxFuture<'a, Attempt> {
+    let endpoints = Vec::from_iter(endpoints);
     Box::pin(async move {
         let ask = |endpoint: String| async move {
             let connection =

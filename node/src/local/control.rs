@@ -200,7 +200,7 @@ fn remove_folder(disk: &dyn Disk, path: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use wal::sim::{Op, SimDisk, SimFault};
+    use wal_sim::{Op, SimDisk, SimFault};
 
     use super::*;
 

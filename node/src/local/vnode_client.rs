@@ -109,7 +109,7 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
-        Ok(Box::new(self.0.subscribe(request).await?))
+        Ok(Box::new(LocalReader(self.0.subscribe(request).await?)))
     }
 
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
@@ -215,13 +215,16 @@ impl VnodeClient for LocalVnode {
     }
 }
 
+/// Reads a topic from a vnode of this node.
+struct LocalReader(Subscription);
+
 #[async_trait]
-impl TopicReader for Subscription {
+impl TopicReader for LocalReader {
     async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        self.next_read(deadline_ns).await
+        self.0.next_read(deadline_ns).await
     }
 
     async fn ready(&mut self) {
-        Self::ready(self).await;
+        self.0.ready().await;
     }
 }
