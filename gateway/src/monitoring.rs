@@ -136,13 +136,13 @@ fn render(statistics: Statistics) -> String {
     // The exporter takes a backslash before a quote or a backslash as an escape that is already there.
     let label = |name: String| name.replace('\\', r"\\");
     metrics::with_local_recorder(&recorder, || {
-        gauge!("tidemark_vgroups", "state" => "online").set(statistics.vgroups_online as f64);
-        gauge!("tidemark_vgroups", "state" => "offline").set(statistics.vgroups_offline as f64);
-        gauge!("tidemark_tables").set(statistics.tables as f64);
-        gauge!("tidemark_wal_size_bytes").set(statistics.wal_bytes as f64);
-        gauge!("tidemark_data_files").set(statistics.data_files as f64);
-        gauge!("tidemark_data_size_bytes").set(statistics.data_file_bytes as f64);
-        for lag in statistics.lags {
+        gauge!("tidemark_vgroups", "state" => "online").set(statistics.engine.vgroups_online as f64);
+        gauge!("tidemark_vgroups", "state" => "offline").set(statistics.engine.vgroups_offline as f64);
+        gauge!("tidemark_tables").set(statistics.engine.tables as f64);
+        gauge!("tidemark_wal_size_bytes").set(statistics.engine.wal_bytes as f64);
+        gauge!("tidemark_data_files").set(statistics.engine.data_files as f64);
+        gauge!("tidemark_data_size_bytes").set(statistics.engine.data_file_bytes as f64);
+        for lag in statistics.engine.lags {
             let labels = [
                 ("topic", label(lag.topic)),
                 ("group", label(lag.group)),
@@ -160,7 +160,7 @@ fn render(statistics: Statistics) -> String {
             gauge!("tidemark_integration_lag_versions", &labels).set(backlog.versions as f64);
             gauge!("tidemark_integration_oldest_seconds", &labels).set(backlog.oldest_ms as f64 / 1e3);
         }
-        statistics.cluster.into_iter().for_each(record_cluster);
+        statistics.engine.cluster.into_iter().for_each(record_cluster);
     });
     recorder.handle().render()
 }

@@ -44,13 +44,13 @@ pub struct Peer(pub SocketAddr);
 
 /// Serves `router` on `connections`. Ends after the shutdown of `engine`, if there is one.
 #[inline(never)]
-pub fn serve(
-    settings: &Settings,
+pub fn serve<'a>(
+    settings: &'a Settings,
     engine: Option<Arc<Engine>>,
     router: Router,
     tls: Option<TlsAcceptor>,
     connections: BoxStream<'static, TcpStream>,
-) -> BoxFuture<'_, ()> {
+) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let connections_max = settings.connections_max;
         let slots = Arc::new(Semaphore::new(connections_max.min(Semaphore::MAX_PERMITS)));

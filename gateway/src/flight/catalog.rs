@@ -107,7 +107,7 @@ async fn tables(call: &Call, command: &CommandGetTables) -> Result<Vec<TableDesc
     let mut tables = Vec::new();
     for database in databases {
         tables.extend(
-            call.engine.describe_tables(&call.session, &database, |name| pattern.is_match(name)).await?,
+            call.engine.describe_tables(&call.session, &database, &|name| pattern.is_match(name)).await?,
         );
     }
     let mut types = vec![TableType::Stable, TableType::Child, TableType::Normal, TableType::View];

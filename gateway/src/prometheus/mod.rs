@@ -38,7 +38,7 @@ async fn remote_write(
         return Err(Failure::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, message).into());
     }
     let body = request.read_body().await?;
-    let Gateway { engine, settings } = &request.gateway;
+    let Gateway { engine, settings, .. } = &request.gateway;
     let body = snappy::decompress(engine, body, settings.body_bytes_max).await?;
     Ok(request.write(database, Arc::new(write::WriteDecoder(body))).await?)
 }
