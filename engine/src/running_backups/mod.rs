@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Weak};
 
-use futures::StreamExt as _;
 use model::backup::Listing;
 use parking_lot::Mutex;
 use routing::Snapshots;

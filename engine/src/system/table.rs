@@ -118,7 +118,7 @@ impl Builder {
     }
 
     /// A cell of another kind is NULL.
-    pub fn push(&mut self, cell: &Cell) {
+    fn push(&mut self, cell: &Cell) {
         match self {
             Self::Bool(values) => {
                 values.append_option(if let Cell::Bool(v) = cell { Some(*v) } else { None })
@@ -156,7 +156,7 @@ impl SystemTable {
     }
 
     /// Adds a row. Missing trailing cells are NULL.
-    pub(super) fn push<const N: usize>(&mut self, row: [Cell; N]) {
+    pub fn push<const N: usize>(&mut self, row: [Cell; N]) {
         self.bytes += row
             .iter()
             .map(|cell| if let Cell::Text(text) = cell { 4 + text.len() } else { 8 })

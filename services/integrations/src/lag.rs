@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use engine::service::ManagedGroup;
+use engine::service::{ManagedGroup, by_vgroup};
 use engine::{Backlog, Session};
 use futures::future::BoxFuture;
 use model::VgroupId;

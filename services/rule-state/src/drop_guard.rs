@@ -31,8 +31,8 @@ impl RuleState {
     pub fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if database == DATABASE {
-                Box::pin(self.check_drop_of::<Alarms>(table, ALARMS)).await?;
-                Box::pin(self.check_drop_of::<HeldMessages>(table, HELD)).await?;
+                self.check_drop_of::<Alarms>(table, ALARMS).await?;
+                self.check_drop_of::<HeldMessages>(table, HELD).await?;
             }
             Ok(())
         })

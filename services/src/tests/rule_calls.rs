@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use model::Result;
 use model::rules::{
-    Aggregation, Call, EntityType, HistoryQuery, Message, Metadata, Originator, Reply, Request, Scope, Uuid,
+    Aggregation, Call, DebugEvent, EntityType, HistoryQuery, Message, Metadata, Originator, Queued, Reply,
+    Request, Route, Scope, Uuid,
 };
+use model::{Code, Result};
 
 use super::Fixture;
 

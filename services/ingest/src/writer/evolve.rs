@@ -10,7 +10,7 @@ use model::{Clock as _, Code, ColumnDef, DataType, Error, Result, StableInfo, Ta
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, TableOptions};
 
 use super::RowWriter;
-use crate::bind::{Binder, Bound};
+use crate::bind::{Binder, Bound, normal_owner};
 use crate::datum::Series;
 
 /// A super table needs a second column and a tag. These stand in if its first message has none.

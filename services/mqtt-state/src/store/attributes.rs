@@ -24,7 +24,7 @@ impl MqttStore {
     /// The reply to `v1/devices/me/attributes/request/ID`.
     ///
     /// # Errors
-    /// [`Code::MqttPayload`] for a malformed request, or the reason why the device's table cannot be looked up.
+    /// [`model::Code::MqttPayload`] for a malformed request, or the reason why the device's table cannot be looked up.
     #[inline(never)]
     pub fn attributes<'a>(
         &'a self,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use ingest::{
-    Bound, Datum, Receipt, Row, Stored, TIME, Table, bad_payload, device_originator, invalid_timestamp,
+    Bound, Datum, Receipt, Row, Stored, TIME, Table, bad_payload, device_originator, invalid_timestamp, json,
 };
 use mnode::MqttDevice;
 use model::mqtt::Message as Published;

@@ -107,7 +107,7 @@ impl Store {
                 _ => matches!(target, Target::None),
             };
         if let (Target::RpcResponse(id), Some(device)) = (target, device) {
-            Box::pin(self.relay.pass_response(&device.name, id, &message.payload)).await;
+            self.relay.pass_response(&device.name, id, &message.payload).await;
         }
         let is_logged = is_unmatched || routes.has_integration(&message.topic);
         // A retained message of the device API would reach other devices.

@@ -51,7 +51,7 @@ impl MqttStore {
     pub fn retained<'a>(&'a self, filter: &'a Filter) -> BoxFuture<'a, Result<Vec<Arc<Message>>>> {
         Box::pin(async move {
             match self.0.routes().retained.clone()? {
-                Some(_) => Box::pin(self.0.read_retained(filter)).await,
+                Some(_) => self.0.read_retained(filter).await,
                 None => Ok(Vec::new()),
             }
         })

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use model::Clock as _;
 use model::integration::IntegrationId;
 use model::rules::{ALARM_EVENT_KEY, Alarm, MAIN, Message, Metadata, Queued, Route, Uuid};
@@ -78,15 +77,12 @@ impl RuleState {
     }
 }
 
-/// Boxed, because creating Main's log runs statements, and a statement can start this task.
-fn run(rules: Weak<RuleState>, mut events: mpsc::Receiver<Event>) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let mut batch = Vec::new();
-        while events.recv_many(&mut batch, BATCH_MAX).await > 0 {
-            let Some(rules) = rules.upgrade() else { return };
-            // Dropping the senders wakes the changes that wait.
-            let (events, _waiting): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
-            rules.store_alarm_events(events).await;
-        }
-    })
+async fn run(rules: Weak<RuleState>, mut events: mpsc::Receiver<Event>) {
+    let mut batch = Vec::new();
+    while events.recv_many(&mut batch, BATCH_MAX).await > 0 {
+        let Some(rules) = rules.upgrade() else { return };
+        // Dropping the senders wakes the changes that wait.
+        let (events, _waiting): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
+        rules.store_alarm_events(events).await;
+    }
 }
