@@ -13,6 +13,8 @@ use crate::system::{ClusterStatistics, STATUS_TIMEOUT};
 /// each vgroup once.
 #[derive(Debug, Default)]
 pub struct Statistics {
+    /// The available vgroups that this node leads, in id order.
+    pub led_vgroups: Vec<VgroupId>,
     /// Vgroups that serve requests.
     pub vgroups_online: u64,
     /// Vgroups with a replica on this node that do not. The other totals omit them.
@@ -61,17 +63,6 @@ impl Engine {
         })
     }
 
-    /// The available vgroups that this node leads, in id order.
-    pub fn led_vgroups(&self) -> Vec<VgroupId> {
-        let (metadata, this) = (self.cache.metadata(), self.cluster.id());
-        let hosted = metadata
-            .placements()
-            .filter(|(_, placement)| !placement.creating && placement.is_hosted_on(this));
-        let is_led =
-            |vgroup: &VgroupId| self.is_available(*vgroup) && self.cluster.leader(vgroup.0) == Some(this);
-        hosted.map(|(vgroup, _)| vgroup).filter(is_led).collect()
-    }
-
     async fn totals(&self, session: Option<&Session>) -> Result<Statistics> {
         let mut totals = Statistics::default();
         let (metadata, this) = (self.cache.metadata(), self.cluster.id());
@@ -105,7 +96,7 @@ impl Engine {
             let lags = timeout(STATUS_TIMEOUT, self.lags(user, &led)).await;
             totals.lags = lags.ok().and_then(Result::ok).unwrap_or_default();
         }
-        Ok(totals)
+        Ok(Statistics { led_vgroups: led, ..totals })
     }
 
     /// `vgroups` is sorted.

@@ -1,4 +1,5 @@
-//! Queries that the server runs for itself. Names and values are put into the syntax tree, never into the text.
+//! Statements that the server runs for itself. The names and values of a query are put into the syntax tree, never into
+//! the text.
 
 use futures::future::BoxFuture;
 use model::{Error, Result, Value, Zone};
@@ -13,6 +14,15 @@ use crate::execution::outcome::Outcome;
 const PLACEHOLDER: &str = "v";
 
 impl Engine {
+    /// Runs DDL as root.
+    #[inline(never)]
+    pub fn run_as_system<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+            self.execute(&session, &cx, sql).await.map(drop)
+        })
+    }
+
     /// Runs a query as the system. It reads `table` in place of the table in its text.
     #[inline(never)]
     pub fn select_as_system<'a>(

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mnode::{Database, Metadata};
-use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Value, Zone};
+use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Value};
 
 use crate::engine::Engine;
 
@@ -91,15 +91,6 @@ impl Engine {
                 self.run_as_system(&stable.create_statement()).await?;
             }
             stable.find(&self.metadata())?.ok_or_else(|| changed_meanwhile(database))
-        })
-    }
-
-    /// Runs DDL as root.
-    #[inline(never)]
-    pub fn run_as_system<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
-            self.execute(&session, &cx, sql).await.map(drop)
         })
     }
 }

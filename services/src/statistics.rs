@@ -26,13 +26,12 @@ impl Services {
     #[inline(never)]
     pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Result<Statistics>> {
         Box::pin(async move {
-            let led = self.engine.led_vgroups();
-            let (engine, integrations, queues) = tokio::join!(
-                self.engine.statistics(session),
-                self.integrations.statistics(session, &led),
-                self.rules.queue_statistics(session, &led)
+            let engine = self.engine.statistics(session).await?;
+            let (integrations, queues) = tokio::join!(
+                self.integrations.statistics(session, &engine.led_vgroups),
+                self.rules.queue_statistics(session, &engine.led_vgroups)
             );
-            Ok(Statistics { engine: engine?, integrations, queues })
+            Ok(Statistics { engine, integrations, queues })
         })
     }
 }

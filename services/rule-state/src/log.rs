@@ -29,6 +29,7 @@ impl RuleState {
     }
 
     /// Queues the write of a message. No later message of its originator can overtake it.
+    #[doc(hidden)] // Public for the tests in `services`.
     pub async fn start_enqueue(&self, queue: &str, queued: &Queued) -> Result<LogWrite> {
         let started = Instant::now();
         let (queue, log) = match self.logs.ensure_queue_log(queue).await {
@@ -51,6 +52,7 @@ impl RuleState {
 }
 
 /// The write of one message.
+#[doc(hidden)]
 pub struct LogWrite {
     stored: Stored,
     queue: Uuid,

@@ -95,6 +95,7 @@ impl Engine {
             let BoundSelect { query, columns, target } =
                 self.bind_insert_select(session, cx, statement).await?;
             let reads_target = self.reads_table(cx, &query, &statement.table).await?;
+            // Listed by SHOW QUERIES like any query. It bypasses the dispatcher, which is a higher layer.
             let run = self.running_queries.register(session, cx, sql).run(self.select(session, cx, query));
             let Outcome::Rows(result) = run.await? else {
                 return Err(Error::internal("the query of an INSERT has no result"));

@@ -27,6 +27,7 @@ const DELETES_MAX: usize = 1_000;
 
 impl RuleState {
     /// Answers a [`Call::Alarm`] with the privileges of `owner`.
+    #[doc(hidden)] // Public for the tests in `services`.
     #[inline(never)]
     pub fn alarm_call<'a>(
         &'a self,
