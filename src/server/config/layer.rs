@@ -12,10 +12,9 @@ use super::Role;
 /// Longest configuration file.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// The settings that one source gives.
+/// The settings that one source gives. `Config` documents the fields.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[expect(missing_docs, reason = "`Config` documents the same fields")]
 pub struct Layer {
     pub data_dir: Option<PathBuf>,
     pub grpc: Option<String>,
