@@ -17,9 +17,15 @@ pub(crate) struct Address<'a> {
 
 impl<'a> Address<'a> {
     pub(crate) fn parse(host: &'a str) -> Self {
-        let Some(rest) = host.strip_prefix(TLS_SCHEME) else {
-            return Self { is_tls: false, authority: host, ca_file: None };
-        };
+        if host.starts_with(TLS_SCHEME) {
+            return Self::parse_tls(host);
+        }
+        Self { is_tls: false, authority: host, ca_file: None }
+    }
+
+    /// Parses an address for which TLS is on, whether or not it has the scheme.
+    pub(crate) fn parse_tls(host: &'a str) -> Self {
+        let rest = host.strip_prefix(TLS_SCHEME).unwrap_or(host);
         let (authority, ca_file) = rest.split_once(CA_PARAMETER).unzip();
         let authority = authority.unwrap_or(rest).trim_end_matches('/');
         Self { is_tls: true, authority, ca_file: ca_file.map(Path::new) }

@@ -26,7 +26,7 @@ use crate::settings::ConnectionSettings;
 /// How long a call waits before its node is probed, and how long the result of a probe is reused.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(400);
 /// A probe times out after 1.5 s. The time is counted in steps, so that a pause of this process is only one step. It must
-/// exceed the pause after which a server drops its write streams (`src/server/rpc/pause.rs`).
+/// exceed the pause after which a server drops its write streams (`gateway/grpc/src/pause.rs`).
 const PROBE_STEP: Duration = Duration::from_millis(250);
 const PROBE_STEPS: u32 = 6;
 

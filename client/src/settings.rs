@@ -58,9 +58,9 @@ impl ConnectionSettings {
 
     /// Combines `host` with the TLS fields.
     pub(crate) fn address(&self) -> Address<'_> {
-        let host = Address::parse(&self.host);
-        let ca_file = self.tls_ca_file.as_deref().or(host.ca_file);
-        Address { is_tls: self.tls || host.is_tls || ca_file.is_some(), ca_file, ..host }
+        let is_tls = self.tls || self.tls_ca_file.is_some();
+        let host = if is_tls { Address::parse_tls(&self.host) } else { Address::parse(&self.host) };
+        Address { ca_file: self.tls_ca_file.as_deref().or(host.ca_file), ..host }
     }
 
     /// These settings for another address. TLS stays the same, even if `host` selected it.
@@ -125,6 +125,8 @@ mod tests {
         let mut settings = ConnectionSettings { tls: true, ..ConnectionSettings::default() };
         settings.host = "a,b".into();
         assert_eq!(nodes(&settings), ["https://a", "https://b"]);
+        settings.host = "a:1?ca=x.pem".into();
+        assert_eq!(nodes(&settings), ["https://a:1?ca=x.pem"]);
 
         (settings.tls, settings.tls_ca_file) = (false, Some("ca.pem".into()));
         for host in ["c", "https://c", "https://c?ca=other.pem"] {

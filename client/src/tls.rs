@@ -21,7 +21,7 @@ use crate::pem;
 pub(crate) const PLAIN_SERVER_HINT: &str =
     "connect without TLS, or start the server with --tls-cert and --tls-key";
 const CA_HINT: &str =
-    "name a PEM file with the issuer's certificate: --tls-ca FILE, or tls_ca_file in the SDK";
+    "name a PEM file with the issuer's certificate: --tls-ca FILE, or tls_ca_file or with_tls_ca in the SDK";
 
 /// Requires a certificate for `name`, issued by a CA in `ca_file` or else by one that the system trusts.
 pub(crate) fn configure(
