@@ -1,5 +1,6 @@
 //! Encodes a row of a topic as the payload of an MQTT message.
 
+use arrow::array::Array as _;
 use client::Block;
 use model::{Result, Zone};
 use text::json::{Encoder, Object, write_string};
@@ -13,8 +14,13 @@ pub(super) fn to_json(block: &Block, index: usize) -> Result<Vec<u8>> {
         write_string(table, object.member("tbname"));
     }
     for (column, array) in block.columns().iter().zip(batch.columns()) {
-        let write = encoder.column(array, column.data_type, column.precision)?;
-        write(rows.start + index, object.member(&column.name));
+        let (row, member) = (rows.start + index, object.member(&column.name));
+        // Saves making a writer for each empty cell of a sparse row.
+        if array.is_null(row) {
+            member.extend_from_slice(b"null");
+        } else {
+            encoder.column(array, column.data_type, column.precision)?(row, member);
+        }
     }
     object.finish();
     Ok(json)
