@@ -154,14 +154,14 @@ fn rule_04_a_pass_that_fails_midway_releases_its_guard() {
 
 #[test]
 fn rule_04_a_server_crash_in_the_middle_is_resumed() {
-    for reason in 0..3 {
+    for owners_sent in 0..3 {
         let mut world = joined(4, &[1]);
         world.subscribe(2, &["t"]).unwrap();
-        world.owner_budget = Some(reason);
+        world.owner_budget = Some(owners_sent);
         world.drive();
         world.restart();
         world.drive();
-        assert_eq!(counts(&world, &[1, 2]), [2, 2], "after {reason} of 2 owners");
+        assert_eq!(counts(&world, &[1, 2]), [2, 2], "after {owners_sent} of 2 owners");
         world.check_fences(&world.key("g", "t"));
         assert!(world.state.consumers().all(|c| c.state() == ConsumerState::Ready));
     }
