@@ -3,33 +3,24 @@
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use rusqlite::OpenFlags;
 
-use crate::support::{Server, connect, query};
+use crate::support::{Server, connect, example_path, query};
 
 const SEED: u64 = 0x71de;
 const KILLS: usize = 12;
 const CHILDREN: i64 = 5;
 const WRITES: i64 = 150;
 
-/// The example, which is built with the tests.
-fn example() -> Command {
-    let binaries = Path::new(env!("CARGO_BIN_EXE_tidemark")).parent().expect("a folder");
-    let path = binaries.join("examples/effectively_once");
-    assert!(
-        path.exists(),
-        "{} is missing: build it with `cargo build --workspace --examples`",
-        path.display()
-    );
-    Command::new(path)
-}
+static EXAMPLE: LazyLock<PathBuf> = LazyLock::new(|| example_path("effectively_once"));
 
 fn spawn(server: &Server, sink: &Path) -> Child {
-    let mut command = example();
+    let mut command = Command::new(&*EXAMPLE);
     command.args([server.address(), "t", "g"]).arg(sink).stdout(Stdio::piped());
     command.spawn().expect("the example starts")
 }

@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 use crate::support::oracle::{check, items, sql_cases, text};
 use crate::support::{Server, query};
 
-const DIFFERENCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/differences.tsv");
+const DIFFERENCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../oracle/differences.tsv");
 /// All cases use the database `g`, so parallel setups need a server each. Setups mostly wait for fsync.
 const SERVERS: usize = 4;
 

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use super::Outcomes;
 
-const LIST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/oracle_tmq/listed.tsv");
+const LIST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle_tmq/listed.tsv");
 
 /// The reason of what is not built, of which nothing is as captured that should be.
 const NOT_YET: &str = "not yet";

@@ -18,7 +18,7 @@ use serde_json::Value as Json;
 /// What became of each line, by its id.
 type Outcomes = BTreeMap<String, Result<(), String>>;
 
-const ORACLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/");
+const ORACLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../oracle/");
 
 /// The lines of a captured file.
 fn lines(file: &str) -> Vec<Json> {

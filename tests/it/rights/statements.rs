@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ::query::ast::{Right, Show, Statement};
-use ::query::parser;
+use ::sql::ast::{Right, Show, Statement};
+use ::sql::parser;
 use client::Connection;
 
 use super::cases::{CASES, Case, INSERTS};

@@ -6,7 +6,8 @@ use super::{Chain, Fixture};
 use crate::integrations::receiver::Receiver;
 use crate::support::{Server, Turn, query, tidemark};
 
-pub(super) const ROOM_LIMITS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/chains/room_limits.json");
+pub(super) const ROOM_LIMITS: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/chains/room_limits.json");
 /// Only `hot` is above its limit at the end. As text, 9.5 would be above 25 and 100 below it.
 pub(super) const ROOMS: [&str; 3] = [
     "CREATE STABLE d.rooms (ts TIMESTAMP, temperature DOUBLE) TAGS (ss_watched VARCHAR(8), ss_limit VARCHAR(8))",

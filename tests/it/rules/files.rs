@@ -69,7 +69,7 @@ async fn an_export_imports_as_the_same_chain() {
 
 #[test]
 fn the_examples_are_valid() {
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/chains")).unwrap() {
+    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/chains")).unwrap() {
         let output = crate::support::tidemark()
             .args(["chain", "validate"])
             .arg(entry.unwrap().path())

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::support::{Server, tidemark};
 
-const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs");
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
 fn page(name: &str) -> String {
     std::fs::read_to_string(Path::new(DOCS).join(name)).unwrap()

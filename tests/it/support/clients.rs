@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::Server;
+use super::{Server, tidemark_path};
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients");
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients");
 
 /// Runs `tests/clients/fetch` and returns the path that it prints.
 pub fn fetch(arguments: &[&str]) -> PathBuf {
@@ -38,7 +38,7 @@ pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
         .env("no_proxy", "127.0.0.1,localhost")
         .env("TIDEMARK_TEST_HTTP", server.http_address())
         .env("TIDEMARK_TEST_GRPC", server.address())
-        .env("TIDEMARK_TEST_BINARY", env!("CARGO_BIN_EXE_tidemark"))
+        .env("TIDEMARK_TEST_BINARY", tidemark_path())
         .env("TIDEMARK_TEST_SCRATCH", server.scratch())
         .env("TIDEMARK_TEST_PID", server.pid().to_string())
         .output()

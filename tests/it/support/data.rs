@@ -1,11 +1,11 @@
 //! Sensor data for tests. Each public data set has a generated stand-in with the same columns and quirks, which is always
 //! tested. The real file is tested too if it is in `../shared/data`.
 
-use std::path::Path;
-
 use chrono::{NaiveDateTime, TimeDelta};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+use super::repository;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Dataset {
@@ -25,7 +25,7 @@ impl Dataset {
             Self::Transformer => ("ETTh1.csv", transformer(rng)),
             Self::BeijingAir => ("beijing_air_4_stations_2014.csv", beijing_air(rng)),
         };
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/data").join(name);
+        let path = repository().join("../shared/data").join(name);
         let real = path.exists().then(|| ("real", std::fs::read_to_string(path).expect("a text file")));
         std::iter::once(("generated", lines.join("\n") + "\n")).chain(real).map(move |(source, text)| {
             eprintln!("testing the {source} {name}");

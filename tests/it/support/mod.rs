@@ -1,5 +1,6 @@
 //! Starts, kills and asks the real server.
 
+mod binaries;
 mod by_hand;
 mod clients;
 #[cfg(target_os = "linux")]
@@ -17,6 +18,7 @@ mod proxy;
 mod sdk;
 mod server;
 
+pub use binaries::{example_path, repository, tidemark_path};
 pub use by_hand::{ByHand, Held, patient, send};
 pub use clients::{fetch, pytest, pytest_with};
 #[cfg(target_os = "linux")]

@@ -3,7 +3,7 @@
 use client::{Connection, Rows, Value};
 use serde_json::Value as Json;
 
-const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/sql.jsonl");
+const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../oracle/sql.jsonl");
 
 /// All captured cases.
 pub fn sql_cases() -> Vec<Json> {

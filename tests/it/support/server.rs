@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use super::tidemark_path;
+
 /// How long anything may take that should be done in a second: a bound on a hang, not a measurement.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -253,7 +255,7 @@ impl Drop for Server {
 
 /// The binary under test.
 pub fn tidemark() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_tidemark"))
+    Command::new(tidemark_path())
 }
 
 /// A server that has said where it listens.
@@ -286,7 +288,7 @@ fn spawn(
             // The shell sets the limit and becomes the server.
             let mut shell = Command::new("sh");
             shell.arg("-c").arg(format!("ulimit {arguments} && exec \"$0\" \"$@\""));
-            shell.arg(env!("CARGO_BIN_EXE_tidemark"));
+            shell.arg(tidemark_path());
             shell
         }
     };

@@ -1,13 +1,13 @@
 //! Consumers that die, hang or come back, on a clock that the test moves: a check of consumers every 2 s of it.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use client::Code;
 use proto::v1;
 
 use super::{all, column, prepared, subscribed};
-use crate::support::{ByHand, Server, patient, query, refusal, shares, wait_for};
+use crate::support::{ByHand, Server, patient, query, refusal, shares, tidemark, wait_for};
 
 const TICK: Duration = Duration::from_secs(2);
 
@@ -28,7 +28,7 @@ async fn s15_33_the_vgroups_of_a_killed_process_move_when_its_session_ends() {
     let mut stays = ByHand::log_in(&server, 1, "g").await;
     stays.subscribe(&["t"]).await.expect("subscribed");
     let kept = stays.assigned(4).await;
-    let mut process = Command::new(env!("CARGO_BIN_EXE_tidemark"))
+    let mut process = tidemark()
         .args(["subscribe", "t", "-g", "g", "-h", server.address()])
         .args(["--set", "session.timeout.ms=12000"])
         .stdout(Stdio::null())

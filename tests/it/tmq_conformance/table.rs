@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::support::repository;
+
 /// Folders in which tests of subscriptions stand.
-const FOLDERS: [&str; 6] = ["tests/it", "mnode/src", "vnode/src", "wal/tests", "client/src", "src"];
+const FOLDERS: [&str; 7] = ["tests/it", "mnode/src", "vnode/src", "wal/tests", "client/src", "src", "tools"];
 
 /// Row, what it is about, and why it is not tested where it is not.
 type Row = (u32, &'static str, Option<&'static str>);
@@ -150,7 +152,7 @@ fn sources(dir: &Path, found: &mut Vec<PathBuf>) {
 fn tests() -> Found {
     let mut files = Vec::new();
     for folder in FOLDERS {
-        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut files);
+        sources(&repository().join(folder), &mut files);
     }
     let mut found = Found::default();
     files.iter().for_each(|file| found.in_file(file));

@@ -1,9 +1,9 @@
 //! Data directories and answers recorded by `tests/fixtures/upgrade/generate.sh`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use crate::support::{Server, tidemark};
+use crate::support::{Server, repository, tidemark};
 
 /// Commands that run at once. A `subscribe` spends most of its time idle.
 const CONCURRENT_COMMANDS: usize = 8;
@@ -14,7 +14,7 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn named(name: &str) -> Self {
-        Self { dir: Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/upgrade").join(name) }
+        Self { dir: repository().join("tests/fixtures/upgrade").join(name) }
     }
 
     /// A stopped server on a fresh copy of the directory. Its clock is held, so stored consumers do not expire.
