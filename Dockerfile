@@ -1,6 +1,6 @@
 # docs/install.md shows how to build and run this image.
 FROM rust:1.95-bookworm AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends python3
+RUN apt-get update && apt-get install --yes --no-install-recommends libssl-dev pkg-config python3
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
@@ -12,7 +12,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 FROM debian:bookworm-slim
 # Docker gives an empty volume the owner of its mount point. The compose file also mounts volumes in /mnt.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates curl \
+    && apt-get install --yes --no-install-recommends ca-certificates curl libssl3 \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 tidemark \
     && useradd --uid 10001 --gid 10001 --create-home --shell /usr/sbin/nologin tidemark \

@@ -9,8 +9,6 @@ from typing import Any
 
 ROOT = Path(__file__).parent.parent
 NOTICE_NAME = re.compile(r"licen[cs]e|copying|copyright|notice|unlicense", re.IGNORECASE)
-# Build dependencies whose code ends up in the binary.
-VENDORED_SOURCES = {"openssl-src"}
 HEADER = """\
 Third-party software in Tidemark
 
@@ -34,12 +32,7 @@ def linked_packages() -> list[Package]:
     tree = cargo("tree", "--package=tidemark", "--edges=normal,no-proc-macro", "--prefix=none")
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.MULTILINE))
     packages = json.loads(cargo("metadata", "--format-version=1", "--filter-platform=host-tuple"))["packages"]
-    return [
-        package
-        for package in packages
-        if package["source"]
-        and ((package["name"], package["version"]) in linked or package["name"] in VENDORED_SOURCES)
-    ]
+    return [package for package in packages if package["source"] and (package["name"], package["version"]) in linked]
 
 
 def notice_files(directory: Path) -> list[Path]:

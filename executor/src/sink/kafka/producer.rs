@@ -77,7 +77,7 @@ impl Producer {
         config.extend(options.properties.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
         config.set_log_level(RDKafkaLogLevel::Info);
         if config.get("ssl.ca.pem").is_none() {
-            // The built-in OpenSSL does not know where this system keeps its CA certificates.
+            // Looks in the usual places, since OpenSSL's own default can be an empty directory.
             config.set("ssl.ca.location", "probe");
         }
         let secrets = ["sasl.password", "ssl.key.password"].into_iter().filter_map(|name| config.get(name));
