@@ -151,7 +151,7 @@ impl VnodeClient for ClusterVnode {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
         self.on_leader(
             Retry::Always,
-            || Ok(Call::SelectChildren(encode_table_list_request(&request)?.into())),
+            || Ok(Call::SelectChildren(encode_table_list_request(request)?.into())),
             local,
         )
         .await

@@ -59,6 +59,10 @@ impl MqttStore {
     /// Queues authorized messages in order, and keeps or clears retained messages. Waits while a queue is full or a
     /// schema is extended.
     #[inline(never)]
+    #[expect(
+        clippy::async_yields_async,
+        reason = "the caller queues further messages before it awaits these"
+    )]
     pub fn submit<'a>(
         &'a self,
         device: Option<&'a Arc<MqttDevice>>,
