@@ -38,17 +38,11 @@ impl Postgres {
         let (dir, mut root) =
             (TempDir::new().unwrap(), fetch(&["debian", "postgresql", "^postgresql-[0-9]+$"]));
         if geteuid().is_root() {
-            // The other user may not be able to enter the target directory.
-            assert!(
-                Command::new("cp")
-                    .arg("-a")
-                    .arg(&root)
-                    .arg(dir.path().join("root"))
-                    .status()
-                    .unwrap()
-                    .success()
-            );
-            root = dir.path().join("root");
+            // The other user may not be able to enter the target directory. Hard links fail across file systems.
+            let copy = dir.path().join("root");
+            let copies = |mode| Command::new("cp").args([mode, "-T"]).args([&root, &copy]).output().unwrap();
+            assert!(copies("-al").status.success() || copies("-a").status.success());
+            root = copy;
             chown(dir.path(), Some(NOBODY), Some(NOBODY)).unwrap();
         }
         let server = Self { port: ReservedPort::new(), dir, root, process: None };
