@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use super::disk_manager::disk_manager;
 use super::spill_file::{SpillSettings, SpillSpace};
-use super::{MEMORY_BYTES, WAITING_ROWS};
+use super::{MEMORY_BYTES, RESULT_ROWS, WAITING_ROWS};
 
 /// What a large query takes without reserving it: buffers of decoders, batches in flight, and freed pages that each
 /// thread's allocator keeps. Limits of memory that is optional are derived from the rest of the budget,
@@ -215,6 +215,16 @@ impl Used {
         turn
     }
 
+    /// Adds to the rows of a waiting query, and evicts the others as if it began to wait with that size.
+    fn grow_waiter(&mut self, turn: u64, bytes: usize, max: usize) {
+        let Some(mut waiter) = self.waiting.remove(&turn) else { return };
+        self.waiting_bytes = self.waiting_bytes.saturating_sub(waiter.rows_bytes);
+        waiter.rows_bytes = waiter.rows_bytes.saturating_add(bytes);
+        self.make_room(waiter.rows_bytes, max);
+        self.waiting_bytes = self.waiting_bytes.saturating_add(waiter.rows_bytes);
+        self.waiting.insert(turn, waiter);
+    }
+
     fn end_wait(&mut self, turn: u64) {
         if let Some(waiter) = self.waiting.remove(&turn) {
             self.waiting_bytes = self.waiting_bytes.saturating_sub(waiter.rows_bytes);
@@ -272,7 +282,10 @@ impl QueryPool {
             )));
         }
         if is_rows {
-            if let Some(waiter) = own.turn.and_then(|turn| used.waiting.get_mut(&turn)) {
+            if let Some(turn) = own.turn.filter(|_| name == RESULT_ROWS) {
+                // A refusal would fail a result that is being read, only because its queue is full at this moment.
+                used.grow_waiter(turn, bytes, self.budget.waiting_bytes_max());
+            } else if let Some(waiter) = own.turn.and_then(|turn| used.waiting.get_mut(&turn)) {
                 let waiting = used.waiting_bytes.saturating_add(bytes);
                 if limited && waiting > self.budget.waiting_bytes_max() {
                     return Err(DataFusionError::ResourcesExhausted(format!(
@@ -407,7 +420,7 @@ impl Drop for Waiting {
 mod tests {
     use futures::FutureExt as _;
 
-    use super::super::{QueryMemory, RESULT_ROWS, SCAN_ROWS};
+    use super::super::{QueryMemory, SCAN_ROWS};
     use super::*;
 
     fn query(budget: &Arc<Budget>) -> QueryMemory {
@@ -492,7 +505,7 @@ mod tests {
     fn what_waits_for_clients_leaves_half_to_others() {
         let budget = Budget::new(100, SpillSettings::default());
         let [a, b] = [query(&budget), query(&budget)];
-        let of_a = a.reservation(RESULT_ROWS);
+        let of_a = a.reservation(SCAN_ROWS);
         of_a.grow(30).unwrap();
         let a_waits = a.wait();
         assert_eq!(code(of_a.grow(21)), Code::OutOfMemory, "no more rows are read ahead");
@@ -533,6 +546,26 @@ mod tests {
         drop(rows);
         let used = budget.used.lock();
         assert_eq!((used.bytes, used.waiting_bytes, used.waiting.len()), (0, 0, 0));
+    }
+
+    #[test]
+    fn a_result_grows_alike_before_and_during_a_wait() {
+        for grows_first in [true, false] {
+            let budget = Budget::new(100, SpillSettings::default());
+            let [a, b] = [query(&budget), query(&budget)];
+            let [of_a, of_b] = [&a, &b].map(|query| query.reservation(RESULT_ROWS));
+            of_b.grow(10).unwrap();
+            let b_waits = b.wait();
+            of_a.grow(if grows_first { 80 } else { 30 }).unwrap();
+            let a_waits = a.wait();
+            of_a.resize(80).unwrap();
+            assert!(b_waits.evicted().now_or_never().is_some());
+            assert!(a_waits.evicted().now_or_never().is_none());
+            assert_eq!(budget.used.lock().waiting_bytes, 80);
+            assert_eq!(code(of_a.grow(11)), Code::OutOfMemory, "the whole budget still applies");
+            drop((a_waits, b_waits));
+            assert_eq!(budget.used.lock().waiting_bytes, 0);
+        }
     }
 
     #[test]
