@@ -4,11 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Instant;
 
-use super::fixture::{Fixture, verify};
+use super::fixture::{Fixture, ROUNDS, verify};
 use crate::support::{PATIENCE, Server};
-
-/// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
-const ROUNDS: [&str; 2] = ["a", "b"];
 
 #[test]
 fn format_1_opens_with_all_its_data() {

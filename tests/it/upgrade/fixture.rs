@@ -1,12 +1,19 @@
-//! Data directories and answers recorded by `tests/fixtures/upgrade/generate.sh`.
+//! Data directories and answers recorded by the scripts in `tests/fixtures/upgrade/`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::{Server, repository, tidemark};
 
 /// Commands that run at once. A `subscribe` spends most of its time idle.
 const CONCURRENT_COMMANDS: usize = 8;
+
+/// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
+pub const ROUNDS: [&str; 2] = ["a", "b"];
+
+/// The arguments of a server that runs no rule chain or integration. The held messages of a fixture are overdue, so an
+/// executor would change the answers.
+pub const WITHOUT_EXECUTOR: [&str; 3] = ["--held-clock", "--roles", "mnode,vnode,gateway"];
 
 pub struct Fixture {
     dir: PathBuf,
@@ -22,15 +29,30 @@ impl Fixture {
         let mut server = Server::start_on_held_clock();
         server.kill();
         std::fs::remove_dir_all(server.data_dir()).unwrap();
-        let mut tar = Command::new("tar");
-        tar.arg("-xpzf").arg(self.dir.join("data.tar.gz")).arg("-C").arg(server.scratch());
-        assert!(tar.status().expect("tar is installed").success());
+        self.extract("data.tar.gz", server.scratch());
         server
+    }
+
+    /// Unpacks one of its archives.
+    pub fn extract(&self, archive: &str, into: &Path) {
+        let mut tar = Command::new("tar");
+        tar.arg("-xpzf").arg(self.dir.join(archive)).arg("-C").arg(into);
+        assert!(tar.status().expect("tar is installed").success());
+    }
+
+    /// The text of one of its files.
+    pub fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.dir.join(file)).unwrap()
     }
 
     /// Repeats every recorded use of `tidemark COMMAND` and compares the output.
     pub fn assert_answers(&self, server: &Server, command: &str) {
-        let answers = std::fs::read_to_string(self.dir.join("answers.txt")).unwrap();
+        self.assert_answers_in("answers.txt", server, command);
+    }
+
+    /// Like [`Self::assert_answers`], for another file of answers.
+    pub fn assert_answers_in(&self, file: &str, server: &Server, command: &str) {
+        let answers = self.read(file);
         let cases: Vec<_> = answers.split("$\t").filter(|case| case.starts_with(command)).collect();
         assert!(!cases.is_empty(), "no recorded answers of {command}");
         for batch in cases.chunks(CONCURRENT_COMMANDS) {

@@ -1,7 +1,10 @@
 //! Data directories and programs of earlier releases keep working.
 
+mod backups;
 mod damaged_metadata;
 mod data_directory;
 mod fixture;
 mod sdk_0_1;
 mod sdk_b5403cca;
+#[cfg(target_os = "linux")]
+mod services;

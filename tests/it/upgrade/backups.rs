@@ -1,0 +1,63 @@
+//! The backups of a release are listed, verified and restored.
+
+use super::fixture::{Fixture, WITHOUT_EXECUTOR, verify};
+use crate::support::{Server, tidemark};
+
+/// A stopped server without a data directory, and the path of a fresh copy of the backups.
+fn unpack(fixture: &Fixture) -> (Server, String) {
+    let mut server = Server::start_with(&WITHOUT_EXECUTOR);
+    server.kill();
+    std::fs::remove_dir_all(server.data_dir()).unwrap();
+    fixture.extract("backups.tar.gz", server.scratch());
+    let backups = server.scratch().join("backups").to_str().unwrap().to_owned();
+    (server, backups)
+}
+
+/// Runs `tidemark ARGS..`, which must succeed, and returns stdout.
+fn run(args: &[&str]) -> String {
+    let output = tidemark().args(args).output().unwrap();
+    assert!(output.status.success(), "{args:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) {
+    let (mut server, backups) = unpack(fixture);
+    let dir = server.data_dir();
+    let restore = ["restore", backups.as_str(), "--data-dir", dir.to_str().unwrap()];
+    run(&[restore.as_slice(), args].concat());
+    verify(&server).unwrap();
+    server.start_again();
+    fixture.assert_answers_in(answers, &server, "sql");
+    assert!(server.terminate().success());
+    verify(&server).unwrap();
+}
+
+#[test]
+fn backups_of_b5403cca_are_listed_and_intact() {
+    let (fixture, dir) = (Fixture::named("b5403cca"), tempfile::tempdir().unwrap());
+    fixture.extract("backups.tar.gz", dir.path());
+    let path = dir.path().join("backups");
+    let backups = path.to_str().unwrap();
+    assert_eq!(
+        run(&["backup", backups, "--list", "-o", "csv"]).replace('\r', ""),
+        fixture.read("backups.csv")
+    );
+    let report = run(&["backup", backups, "--verify"]);
+    assert_eq!(report.split_whitespace().filter(|word| *word == "ok").count(), 2, "{report}");
+}
+
+#[test]
+fn full_backup_of_b5403cca_is_restored() {
+    assert_restores(&Fixture::named("b5403cca"), &["--backup", "1"], "answers-full.txt");
+}
+
+#[test]
+fn incremental_backup_of_b5403cca_is_restored() {
+    assert_restores(&Fixture::named("b5403cca"), &[], "answers.txt");
+}
+
+#[test]
+fn backups_of_b5403cca_are_restored_to_a_point_in_time() {
+    let fixture = Fixture::named("b5403cca");
+    assert_restores(&fixture, &["--until", fixture.read("between.txt").trim()], "answers-full.txt");
+}

@@ -1,0 +1,204 @@
+//! Rule chains, integrations and the MQTT listener continue from what a release stored.
+//!
+//! `tests/fixtures/upgrade/services.sh` describes the state. No test advances the clock: three hours after the start,
+//! the cleanup would delete the old dead letters, cleared alarms and backlogs.
+
+use std::time::Instant;
+
+use client::{ConnectOptions, Connection, TimeUnit};
+use mqtt_protocol_core::mqtt::packet::{ContentType, CorrelationData, Property, ResponseTopic, UserProperty};
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, verify};
+use crate::integrations::receiver::Receiver;
+use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
+use crate::support::{PATIENCE, POLL_INTERVAL, Server, wait_for};
+
+const RELEASE: &str = "b5403cca";
+
+/// A server with a listener and an executor. With the fixture's service id, the executor need not wait for the session
+/// timeout of the one that was killed.
+fn start() -> Server {
+    let mut server = Fixture::named(RELEASE).unpack();
+    let file = server.scratch().join("tidemark.toml");
+    std::fs::write(&file, "[executor]\nservice_id = \"fixture\"\n").unwrap();
+    server.reconfigure(&[LISTEN[0], LISTEN[1], "--config", file.to_str().unwrap()], None);
+    server.start_again();
+    server
+}
+
+/// The rows of `sql`, separated by spaces. `@` stands for the round.
+fn rows(server: &Server, round: &str, sql: &str) -> String {
+    server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ")
+}
+
+fn await_rows(server: &Server, round: &str, sql: &str, expected: &str) {
+    let started = Instant::now();
+    loop {
+        let found = rows(server, round, sql);
+        if found == expected {
+            return;
+        }
+        assert!(started.elapsed() < PATIENCE, "{sql} in round {round}: {found}\n{}", server.log());
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// A query for a column of the messages that have left a node. It ignores messages that ran twice.
+fn outputs(node: &str, column: &str) -> String {
+    format!(
+        "SELECT DISTINCT `{column}` FROM _executor.debug
+         WHERE `chain` = 'plant_@' AND `node` = '{node}' AND direction = 'OUT' ORDER BY 1"
+    )
+}
+
+fn receive_json(client: &mut Client) -> Value {
+    serde_json::from_slice(&client.receive().payload).unwrap()
+}
+
+#[test]
+fn directory_of_b5403cca_gives_the_recorded_answers() {
+    let fixture = Fixture::named(RELEASE);
+    let mut server = fixture.unpack();
+    server.reconfigure(&WITHOUT_EXECUTOR, None);
+    verify(&server).unwrap();
+    // The second start reads the snapshot and checkpoints that this version wrote.
+    for _ in 0..2 {
+        server.start_again();
+        fixture.assert_answers(&server, "sql");
+        assert!(server.terminate().success());
+        verify(&server).unwrap();
+    }
+}
+
+#[test]
+fn alarms_of_b5403cca_are_updated_acknowledged_and_cleared() {
+    let alarms = "SELECT originator, `status` FROM _executor.alarms
+                  WHERE db_name = 'plant_@' ORDER BY originator, row_key";
+    let expected = "acknowledged,CLEARED_ACK active,CLEARED_UNACK cleared,CLEARED_ACK closed,CLEARED_ACK \
+                    closed,ACTIVE_UNACK";
+    let mut server = start();
+    for round in ROUNDS {
+        for (verb, originator) in [("CLEAR", "acknowledged"), ("ACK", "cleared")] {
+            let filter = format!("db_name = 'plant_@' AND originator = '{originator}'");
+            let id = rows(&server, round, &format!("SELECT id FROM _executor.alarms WHERE {filter}"));
+            server.sql(&format!("{verb} ALARM '{id}'"));
+        }
+        // The chain finds the active alarm, so only the originator whose alarm is cleared gets a new one.
+        server.sql(&format!(
+            "INSERT INTO plant_{round}.active (ts, temperature) VALUES (1700000000020, 70) (1700000000021, 20);
+             INSERT INTO plant_{round}.closed (ts, temperature) VALUES (1700000000020, 70)"
+        ));
+        await_rows(&server, round, alarms, expected);
+    }
+    server.kill();
+    verify(&server).unwrap();
+    // An executor could run the last messages again.
+    server.reconfigure(&WITHOUT_EXECUTOR, None);
+    server.start_again();
+    for round in ROUNDS {
+        assert_eq!(rows(&server, round, alarms), expected);
+    }
+}
+
+#[test]
+fn rule_nodes_of_b5403cca_continue_from_their_state() {
+    let mut server = start();
+    for round in ROUNDS {
+        // The delay emits its message, and the deduplication the last of its two.
+        let released = outputs("released", "data");
+        let expected = r#""{""note"":""Delay""}" "{""temperature"":2.0,""note"":""Merge""}""#;
+        await_rows(&server, round, &released, expected);
+
+        // Without its state, the node would report `Entered` again.
+        server.sql(&format!(
+            "INSERT INTO plant_{round}.mobile (ts, latitude, longitude) VALUES (1700000000020, 48.14, 11.58)"
+        ));
+        await_rows(&server, round, &outputs("fence", "relation"), "Entered Inside Left");
+
+        // The generator goes on from its count and its previous message.
+        let exported = server.run("chain", &["export", &format!("plant_{round}")]);
+        let mut chain: Value = serde_json::from_slice(&exported.stdout).unwrap();
+        let nodes = chain["metadata"]["nodes"].as_array_mut().unwrap();
+        let generator = nodes.iter_mut().find(|node| node["name"] == "generator").unwrap();
+        generator["configuration"]["msgCount"] = json!(3);
+        let file = server.scratch().join("chain.json");
+        std::fs::write(&file, chain.to_string()).unwrap();
+        let imported = server.run("chain", &["import", file.to_str().unwrap(), "--overwrite"]);
+        assert!(imported.status.success(), "{imported:?}");
+        let generated = outputs("generated", "data");
+        await_rows(&server, round, &generated, r#""{""n"":1}" "{""n"":2}" "{""n"":3}""#);
+        assert_eq!(rows(&server, round, &outputs("generated", "message_id")).split(' ').count(), 3);
+    }
+    await_rows(&server, "", "SELECT id FROM _executor.held WHERE id > 0", "");
+    assert!(server.terminate().success());
+    verify(&server).unwrap();
+}
+
+#[test]
+fn mqtt_clients_get_the_retained_messages_attributes_and_offsets_of_b5403cca() {
+    let server = start();
+    for round in ROUNDS {
+        let mut root = Client::connect(&server, Version::V5, &Login::root());
+        assert_eq!(root.subscribe(&format!("state/{round}/+"), 1), 1);
+        let retained = root.receive();
+        assert_eq!(retained.topic, format!("state/{round}/kept"));
+        assert_eq!((retained.text(), retained.retain), ("open", true));
+        let properties: [Property; 4] = [
+            ContentType::new("text/plain").unwrap().into(),
+            ResponseTopic::new("replies").unwrap().into(),
+            CorrelationData::new(b"42").unwrap().into(),
+            UserProperty::new("unit", "V").unwrap().into(),
+        ];
+        assert!(properties.iter().all(|property| retained.properties.contains(property)), "{retained:?}");
+        // The cleared message does not follow.
+        root.ping();
+
+        assert_eq!(root.subscribe(&format!("$share/pagers/counter_{round}"), 1), 1);
+        assert_eq!(receive_json(&mut root), json!({"v": 2}));
+
+        let mut device = Client::connect(&server, Version::V5, &Login::token(&format!("token_{round}")));
+        let telemetry = r#"{"ts": 1700000000001, "values": {"rpm": 1500}}"#;
+        assert_eq!(device.publish("v1/devices/me/telemetry", telemetry), Some(0));
+        assert_eq!(rows(&server, round, "SELECT COUNT(rpm) FROM plant_@.device_@"), "2");
+        assert_eq!(device.subscribe("v1/devices/me/attributes/response/+", 0), 0);
+        device.send_publish(&Publish { qos: 0, ..Publish::new("v1/devices/me/attributes/request/1", "{}") });
+        assert_eq!(
+            receive_json(&mut device),
+            json!({"client": {"firmware": "v2"}, "shared": {"mode": "eco"}})
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mqtt_integrations_of_b5403cca_deliver_their_backlog() {
+    let server = start();
+    for round in ROUNDS {
+        let receiver = Receiver::start();
+        server.sql(&format!(
+            "ALTER INTEGRATION doors_{round} SET ('restEndpointUrl' = '{}'); ENABLE INTEGRATION doors_{round}",
+            receiver.url()
+        ));
+        wait_for("the backlog arrives", || async { !receiver.requests().is_empty() }).await;
+        // The first message is a dead letter.
+        let request = receiver.requests().remove(0);
+        assert_eq!(request.body, json!({"n": 2}));
+        assert_eq!(request.headers["authorization"], format!("Bearer secret_{round}"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schemaless_writes_find_the_child_tables_of_b5403cca() {
+    let server = start();
+    for round in ROUNDS {
+        let (host, database) = (server.address().to_owned(), format!("plant_{round}"));
+        let options = ConnectOptions { host, database, ..ConnectOptions::default() };
+        let connection = Connection::connect(options).await.unwrap();
+        let line = "weather,town=Oslo,floor=2 degrees=2.5 1700000000001";
+        connection.write_lines(line, TimeUnit::Millisecond).await.unwrap();
+        assert_eq!(
+            rows(&server, round, "SELECT COUNT(DISTINCT tbname), COUNT(*) FROM plant_@.weather"),
+            "1,2"
+        );
+    }
+}
