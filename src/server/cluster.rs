@@ -53,7 +53,7 @@ pub(super) fn options(config: &Config, secret: ClusterSecret, grpc: SocketAddr) 
     });
     // Reports an unusable CA file now, not at the first call.
     dialer(&endpoint).map_err(|error| error.hint("check advertise and tls_peer_ca"))?;
-    Ok(ClusterOptions { secret, endpoint, join: config.join.value.clone(), dialer })
+    Ok(ClusterOptions::new(secret, endpoint, config.join.value.clone(), dialer))
 }
 
 /// The file with the issuer of the other nodes' certificates.

@@ -37,6 +37,9 @@ const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 /// Turns `HOST:PORT` into an endpoint, with TLS if the cluster uses it.
 pub type Dialer = Arc<dyn Fn(&str) -> Result<Endpoint> + Send + Sync>;
 
+/// Makes the channel to an endpoint. It connects at first use, and again after a failure.
+pub type ChannelFactory = Arc<dyn Fn(&Endpoint) -> Channel + Send + Sync>;
+
 /// A channel whose calls carry this node's credentials.
 pub(crate) type PeerChannel = InterceptedService<Channel, Signer>;
 
@@ -55,6 +58,7 @@ impl Interceptor for Signer {
 pub(super) struct Connector {
     pub secret: ClusterSecret,
     pub dialer: Dialer,
+    pub channels: ChannelFactory,
     /// This node's advertised address.
     pub origin: String,
 }
@@ -62,15 +66,15 @@ pub(super) struct Connector {
 impl Connector {
     /// Connects at first use, and again after a failure.
     pub fn connect(&self, endpoint: &str, claim: Claim) -> Result<Connection> {
-        let channel = (self.dialer)(endpoint)?
+        let target = (self.dialer)(endpoint)?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-            .connect_lazy();
-        let channel = InterceptedService::new(channel, Signer(self.secret.sign(claim, &self.origin)?));
+            .keep_alive_timeout(KEEPALIVE_TIMEOUT);
+        let signer = Signer(self.secret.sign(claim, &self.origin)?);
+        let channel = InterceptedService::new((self.channels)(&target), signer);
         Ok(Connection { endpoint: endpoint.into(), channel })
     }
 }

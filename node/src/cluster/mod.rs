@@ -33,6 +33,6 @@ mod wire;
 
 pub use credentials::{ClusterSecret, PeerGuard};
 pub use discovery::Discovery;
-pub use links::Dialer;
+pub use links::{ChannelFactory, Dialer};
 pub use node::{ClusterNode, ClusterOptions};
 pub use server::PeerService;

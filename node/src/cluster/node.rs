@@ -16,6 +16,7 @@ use routing::{Components, SystemClock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Endpoint;
 use wal::Disk;
 
 use super::backup::ClusterSnapshots;
@@ -25,7 +26,7 @@ use super::follow::MnodeOpener;
 use super::host::Host;
 use super::join::{Attempt, JoinService, Registered, Registration, register};
 use super::leaders::ClusterLeaders;
-use super::links::{Connector, Dialer, Links};
+use super::links::{ChannelFactory, Connector, Dialer, Links};
 use super::mnode::{ClusterMnode, MnodeService};
 use super::mnode_slot::MnodeSlot;
 use super::peers::Peers;
@@ -57,8 +58,12 @@ pub struct ClusterOptions {
     pub endpoint: String,
     /// Addresses of other nodes. Without any, an empty data directory starts a new cluster.
     pub join: Vec<String>,
-    /// Makes the connections.
+    /// Turns addresses into endpoints.
     pub dialer: Dialer,
+    /// Makes the connections. The simulation replaces TCP here.
+    pub channels: ChannelFactory,
+    /// Overrides [`MnodeOptions::checkpoint_records`], so that a short run can need metadata snapshots.
+    pub mnode_checkpoint_records: Option<u64>,
 }
 
 /// A running node of a cluster.
@@ -94,9 +99,10 @@ impl ClusterNode {
         options: ClusterOptions,
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
-            let ClusterOptions { secret, endpoint, mut join, dialer } = options;
+            let ClusterOptions { secret, endpoint, mut join, dialer, channels, mnode_checkpoint_records } =
+                options;
             join.retain(|address| *address != endpoint);
-            let connector = Connector { secret, dialer, origin: endpoint.clone() };
+            let connector = Connector { secret, dialer, channels, origin: endpoint.clone() };
             let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
             let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
@@ -107,10 +113,12 @@ impl ClusterNode {
 
             let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
             let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };
+            let defaults = MnodeOptions::new(data_dir.mnode());
             let options = MnodeOptions {
                 ticking: !clock.is_held(),
                 replication,
-                ..MnodeOptions::new(data_dir.mnode())
+                checkpoint_records: mnode_checkpoint_records.unwrap_or(defaults.checkpoint_records),
+                ..defaults
             };
             let member = Some((links.id, Arc::clone(&network)));
             let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
@@ -407,6 +415,13 @@ async fn retrying<T, F: Future<Output = Result<T>>>(attempt: impl Fn() -> F) -> 
 }
 
 impl ClusterOptions {
+    /// The options of a node that reaches its peers over TCP.
+    #[must_use]
+    pub fn new(secret: ClusterSecret, endpoint: String, join: Vec<String>, dialer: Dialer) -> Self {
+        let channels: ChannelFactory = Arc::new(Endpoint::connect_lazy);
+        Self { secret, endpoint, join, dialer, channels, mnode_checkpoint_records: None }
+    }
+
     /// Whether `join` names a node other than this one.
     #[must_use]
     pub fn has_node_to_join(&self) -> bool {

@@ -11,17 +11,14 @@ use futures::{StreamExt as _, stream};
 use model::{Code, Error, Result};
 use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use wal::disk::{Access, DiskFile};
+use wal::disk::{Access, DirEntry, DiskFile};
 use wal::{Disk, SegmentState};
 
 use super::links::Connection;
 use super::wire::{Service, decode, encode, malformed};
-use crate::local::scratch::{Scratch, io_error};
+use crate::local::scratch::{Scratch, blocking, io_error};
 
 const CHUNK_BYTES: u64 = 512 << 10;
-const CHUNKS_QUEUED: usize = 4;
 
 /// Asks a leader for its directory.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -57,44 +54,64 @@ pub(super) fn verify(disk: &Arc<dyn Disk>, group: u32, export: &Path) -> Result<
     vnode::verify_files(disk, export)?.into_iter().find_map(|file| file.fault).map_or(Ok(()), Err)
 }
 
-/// The messages of `export`, which is removed afterwards.
+/// The messages of `export`, which is removed afterwards. No thread waits for the receiver.
 pub(super) fn send(disk: Arc<dyn Disk>, export: Scratch) -> BoxStream<'static, Result<Bytes>> {
-    let (sender, messages) = mpsc::channel(CHUNKS_QUEUED);
-    // Ends with the export, or when the receiver is dropped.
-    tokio::task::spawn_blocking(move || {
-        let mut emit = |message| sender.blocking_send(Ok(message)).map_err(|_| Error::of(Code::Unreachable));
-        let sent = send_directory(&*disk, export.path(), Path::new(""), &mut emit);
-        let _ = sender.blocking_send(sent.and_then(|()| encode(&Header::End)));
-    });
-    ReceiverStream::new(messages).boxed()
+    let reader = Reader { disk, export, unsent: None, file: None };
+    let step = |reader: Option<Reader>| {
+        blocking(move || {
+            let Some(mut reader) = reader else { return Ok(None) };
+            Ok(Some(match reader.next_message()? {
+                Some(message) => (message, Some(reader)),
+                None => (encode(&Header::End)?, None),
+            }))
+        })
+    };
+    stream::try_unfold(Some(reader), step).boxed()
 }
 
-fn send_directory(
-    disk: &dyn Disk,
-    root: &Path,
-    directory: &Path,
-    emit: &mut dyn FnMut(Bytes) -> Result<()>,
-) -> Result<()> {
-    let failed = |e| io_error("cannot read a snapshot", root, e);
-    for entry in disk.list(&root.join(directory)).map_err(failed)? {
-        let path = directory.join(&entry.name);
+/// A file that is partly sent or received.
+struct OpenFile {
+    file: Arc<dyn DiskFile>,
+    offset: u64,
+    len: u64,
+}
+
+/// Turns a directory into messages. Blocks.
+struct Reader {
+    disk: Arc<dyn Disk>,
+    export: Scratch,
+    /// The entries that have been listed and not sent, the next one last. `None` before the first message.
+    unsent: Option<Vec<(PathBuf, DirEntry)>>,
+    file: Option<OpenFile>,
+}
+
+impl Reader {
+    fn next_message(&mut self) -> Result<Option<Bytes>> {
+        let (disk, root) = (&self.disk, self.export.path());
+        let failed = |e| io_error("cannot read a snapshot", root, e);
+        if let Some(OpenFile { file, offset, len }) = self.file.as_mut().filter(|open| open.offset < open.len)
+        {
+            let chunk_len = CHUNK_BYTES.min(*len - *offset);
+            let mut chunk = vec![0; usize::try_from(chunk_len).map_err(Error::internal)?];
+            file.read_at(&mut chunk, *offset).map_err(failed)?;
+            *offset += chunk_len;
+            return Ok(Some(chunk.into()));
+        }
+        let list = |directory: &Path| -> Result<Vec<(PathBuf, DirEntry)>> {
+            let entries = disk.list(&root.join(directory)).map_err(failed)?;
+            Ok(entries.into_iter().rev().map(|entry| (directory.join(&entry.name), entry)).collect())
+        };
+        let unsent = self.unsent.take().map_or_else(|| list(Path::new("")), Ok)?;
+        let unsent = self.unsent.insert(unsent);
+        let Some((path, entry)) = unsent.pop() else { return Ok(None) };
         if entry.is_dir {
-            emit(encode(&Header::Directory(path.clone()))?)?;
-            send_directory(disk, root, &path, emit)?;
-            continue;
+            unsent.extend(list(&path)?);
+            return encode(&Header::Directory(path)).map(Some);
         }
         let file = disk.open(&root.join(&path), Access::Read).map_err(failed)?;
-        emit(encode(&Header::File { path, len: entry.len })?)?;
-        let mut offset = 0;
-        while offset < entry.len {
-            let len = CHUNK_BYTES.min(entry.len - offset);
-            let mut chunk = vec![0; usize::try_from(len).map_err(Error::internal)?];
-            file.read_at(&mut chunk, offset).map_err(failed)?;
-            emit(chunk.into())?;
-            offset += len;
-        }
+        self.file = Some(OpenFile { file, offset: 0, len: entry.len });
+        encode(&Header::File { path, len: entry.len }).map(Some)
     }
-    Ok(())
 }
 
 /// Downloads the directory of the leader behind `connection` into `staged`, durably.
@@ -116,49 +133,66 @@ async fn receive(
     disk: Arc<dyn Disk>,
     staged: Scratch,
 ) -> Result<Scratch> {
-    let (sender, mut queued) = mpsc::channel(CHUNKS_QUEUED);
-    let writing = tokio::task::spawn_blocking(move || {
-        let cut_short = || Error::text(Code::OutcomeUnknown, "the snapshot was cut short");
-        let mut next = || queued.blocking_recv().unwrap_or_else(|| Err(cut_short()));
-        write_directory(&*disk, staged.path(), &mut next).map(|()| staged)
-    });
+    let mut writer = Writer { disk, staged, directories: Vec::new(), file: None };
     while let Some(message) = messages.next().await {
-        if sender.send(message).await.is_err() {
-            break;
+        let message = message?;
+        let is_complete;
+        (is_complete, writer) = blocking(move || Ok((writer.write(&message)?, writer))).await?;
+        if is_complete {
+            return Ok(writer.staged);
         }
     }
-    drop(sender);
-    writing.await.map_err(raft::of_join)?
+    Err(Error::text(Code::OutcomeUnknown, "the snapshot was cut short"))
 }
 
-fn write_directory(disk: &dyn Disk, root: &Path, next: &mut dyn FnMut() -> Result<Bytes>) -> Result<()> {
-    let failed = |e| io_error("cannot write a snapshot", root, e);
-    let inside = |path: PathBuf| match path.components().all(|part| matches!(part, Component::Normal(_))) {
-        true => Ok(root.join(path)),
-        false => Err(malformed(format_args!("path={}", path.display()))),
-    };
-    disk.create_dir_all(root).map_err(failed)?;
-    let mut directories = vec![root.to_owned()];
-    loop {
-        match decode(&next()?)? {
-            Header::Directory(path) => {
-                let path = inside(path)?;
-                disk.create_dir_all(&path).map_err(failed)?;
-                directories.push(path);
-            }
-            Header::File { path, len } => {
-                let file = disk.create(&inside(path)?).map_err(failed)?;
-                let mut offset = 0;
-                while offset < len {
-                    let chunk = next()?;
-                    write_all(&*file, &chunk, offset).map_err(failed)?;
-                    offset += chunk.len() as u64;
-                    metrics::counter!("tidemark_snapshot_received_bytes_total").increment(chunk.len() as u64);
-                }
-                file.sync().map_err(failed)?;
-            }
-            Header::End => return directories.iter().try_for_each(|dir| disk.sync_dir(dir)).map_err(failed),
+/// Turns messages into a directory. Blocks.
+struct Writer {
+    disk: Arc<dyn Disk>,
+    staged: Scratch,
+    /// Those that have been created.
+    directories: Vec<PathBuf>,
+    file: Option<OpenFile>,
+}
+
+impl Writer {
+    /// Returns whether the directory is now complete and durable.
+    fn write(&mut self, message: &Bytes) -> Result<bool> {
+        let (disk, root) = (&self.disk, self.staged.path());
+        let failed = |e| io_error("cannot write a snapshot", root, e);
+        let inside = |path: PathBuf| match path.components().all(|part| matches!(part, Component::Normal(_)))
+        {
+            true => Ok(root.join(path)),
+            false => Err(malformed(format_args!("path={}", path.display()))),
+        };
+        if self.directories.is_empty() {
+            disk.create_dir_all(root).map_err(failed)?;
+            self.directories.push(root.to_owned());
         }
+        if let Some(OpenFile { file, offset, .. }) = &mut self.file {
+            write_all(&**file, message, *offset).map_err(failed)?;
+            *offset += message.len() as u64;
+            metrics::counter!("tidemark_snapshot_received_bytes_total").increment(message.len() as u64);
+        } else {
+            match decode(message)? {
+                Header::Directory(path) => {
+                    let path = inside(path)?;
+                    disk.create_dir_all(&path).map_err(failed)?;
+                    self.directories.push(path);
+                }
+                Header::File { path, len } => {
+                    let file = disk.create(&inside(path)?).map_err(failed)?;
+                    self.file = Some(OpenFile { file, offset: 0, len });
+                }
+                Header::End => {
+                    self.directories.iter().try_for_each(|dir| disk.sync_dir(dir)).map_err(failed)?;
+                    return Ok(true);
+                }
+            }
+        }
+        if let Some(complete) = self.file.take_if(|open| open.offset >= open.len) {
+            complete.file.sync().map_err(failed)?;
+        }
+        Ok(false)
     }
 }
 
