@@ -1,4 +1,4 @@
-"""Fails if selecting one package changes the features of a dependency, which Cargo would then compile again."""
+"""Fails if selecting one package changes the features or flags of a dependency, which Cargo would compile again."""
 
 import json
 import os
@@ -36,9 +36,13 @@ def main() -> None:
         # Packages that are also built outside the workspace have workspace-hack only as a dev-dependency.
         is_normal = any(used["name"] == HACK and used["kind"] is None for used in package["dependencies"])
         for command in ["test", "build"] if is_normal else ["test"]:
-            for key, enabled in features(command, "--package", package["name"]).items():
-                if enabled != workspace[key]:
-                    problems.setdefault(key, package["name"])
+            selected = features(command, "--package", package["name"])
+            for (section, name), enabled in selected.items():
+                if enabled != workspace[section, name]:
+                    problems.setdefault((section, name), package["name"])
+                # One build serves both sections, and its LTO flags differ once only build scripts and macros use it.
+                if ("dependencies", name) not in selected and enabled == workspace.get(("dependencies", name)):
+                    problems.setdefault(("dependencies", name), package["name"])
     for (section, name), package in sorted(problems.items()):
         print(f"[{section}] {name} needs {json.dumps(workspace[section, name])}, which -p {package} changes")
     if problems:
