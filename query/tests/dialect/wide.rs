@@ -37,24 +37,38 @@ fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
     std::thread::Builder::new().stack_size(STACK_BYTES).spawn(test).unwrap().join().unwrap();
 }
 
-#[test]
-fn the_widest_table_is_read_on_a_small_stack() {
-    on_a_small_stack(|| {
-        let store = fixture(COLUMNS_MAX);
-        let row = |sql: &str| rows(&store.query(sql).unwrap_or_else(|e| panic!("{sql}: {e}"))).remove(0);
-        let last = COLUMNS_MAX - 1;
-        for (sql, one, end) in [
-            ("SELECT FIRST(*) FROM w", Some(1), Some(last)),
-            ("SELECT LAST(*) FROM w", Some(2), Some(last)),
-            ("SELECT LAST_ROW(*) FROM w", Some(2), None),
-            ("SELECT LAST(*) FROM w INTERVAL(1s)", Some(2), Some(last)),
-            ("SELECT * FROM w ORDER BY ts DESC", Some(2), None),
-        ] {
-            let row = row(sql);
-            assert_eq!(row.len(), COLUMNS_MAX, "{sql}");
-            assert_eq!((&row[1], &row[last]), (&one.into(), &end.into()), "{sql}");
-        }
+/// Checks the second and the last value of the first row. Each query takes seconds to plan, so each is a test of its own.
+fn read_the_widest_table(sql: &'static str, second: usize, last: Option<usize>) {
+    on_a_small_stack(move || {
+        let row = rows(&fixture(COLUMNS_MAX).query(sql).unwrap()).remove(0);
+        assert_eq!(row.len(), COLUMNS_MAX);
+        assert_eq!((&row[1], &row[COLUMNS_MAX - 1]), (&Some(second).into(), &last.into()));
     });
+}
+
+#[test]
+fn first_reads_the_widest_table() {
+    read_the_widest_table("SELECT FIRST(*) FROM w", 1, Some(COLUMNS_MAX - 1));
+}
+
+#[test]
+fn last_reads_the_widest_table() {
+    read_the_widest_table("SELECT LAST(*) FROM w", 2, Some(COLUMNS_MAX - 1));
+}
+
+#[test]
+fn last_row_reads_the_widest_table() {
+    read_the_widest_table("SELECT LAST_ROW(*) FROM w", 2, None);
+}
+
+#[test]
+fn a_window_reads_the_widest_table() {
+    read_the_widest_table("SELECT LAST(*) FROM w INTERVAL(1s)", 2, Some(COLUMNS_MAX - 1));
+}
+
+#[test]
+fn a_sort_reads_the_widest_table() {
+    read_the_widest_table("SELECT * FROM w ORDER BY ts DESC", 2, None);
 }
 
 #[test]
