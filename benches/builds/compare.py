@@ -91,16 +91,18 @@ def bench(binary: Path, arguments: str) -> Figures:
     return figures
 
 
-def compare(work: str, keys: list[str], rounds: int, measure: Callable[[int, str], Figures]) -> None:
-    """`measure` runs `work` on the old (0) or the new (1) binary. They take turns at going first."""
+def compare(work: str, keys: list[str], rounds: int, measure: Callable[[int, str], Figures]) -> Figures:
+    """Prints and returns the ratios. `measure` runs `work` on the old (0) or the new (1) binary, in turns."""
     sides: tuple[list[Figures], list[Figures]] = ([], [])
     for number in range(rounds):
         for side in (number % 2, 1 - number % 2):
             sides[side].append(measure(side, work))
+    ratios = {}
     for key in keys:
         old, new = ([figures[key] for figures in side] for side in sides)
-        ratio = statistics.median(after / before for before, after in zip(old, new, strict=True))
+        ratios[key] = ratio = statistics.median(after / before for before, after in zip(old, new, strict=True))
         print(f"| `{work}` | {key} | {statistics.median(old):.4g} | {statistics.median(new):.4g} | {ratio:.2f} |")
+    return ratios
 
 
 def main() -> None:
