@@ -25,8 +25,11 @@ class Server:
     grpc: str = ""
 
     def post(self, path: str, body: bytes = b"") -> bytes:
+        return self.request("POST", path, body)
+
+    def request(self, method: str, path: str, body: bytes | None = None) -> bytes:
         with closing(http.client.HTTPConnection(self.http)) as connection:
-            connection.request("POST", path, body, {"Authorization": AUTHORIZATION})
+            connection.request(method, path, body, {"Authorization": AUTHORIZATION})
             response = connection.getresponse()
             text = response.read()
         if response.status >= 300:
