@@ -44,6 +44,11 @@ impl MnodeRestore {
         &self.state
     }
 
+    /// The state, to adapt it to the vgroups that are restored.
+    pub const fn state_mut(&mut self) -> &mut MnodeState {
+        &mut self.state
+    }
+
     /// The epoch that every consumer group has after the restore. It is above all epochs of the original.
     #[must_use]
     pub const fn epoch(&self) -> Epoch {

@@ -83,7 +83,12 @@ impl MnodeState {
     }
 
     /// Gives up a vgroup whose data is lost. Its replacement gets a new id, so that no version or table uid is reused.
-    pub(super) fn abandon_vgroup(&mut self, lost: VgroupId, host: DnodeId, time_ns: i64) -> Vec<Event> {
+    pub(in crate::state) fn abandon_vgroup(
+        &mut self,
+        lost: VgroupId,
+        host: DnodeId,
+        time_ns: i64,
+    ) -> Vec<Event> {
         let Some(database) = self.catalog.database_of(lost).map(|d| Arc::clone(&d.info)) else {
             return Vec::new();
         };
