@@ -42,12 +42,12 @@ pub use spec::{
     TopicMeta, TopicSpec,
 };
 pub use state::{
-    CHAINS_BYTES_MAX, Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event,
-    GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
-    MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
-    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, RemovalReason,
-    ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, StreamChange, Token, TokenOptions,
-    TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode,
+    Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, LostVgroup,
+    Metadata, MnodeState, Move, MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant,
+    MqttGrantee, MqttGrants, MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT,
+    Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, StreamChange,
+    Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 

@@ -161,6 +161,11 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// Whether this node can reach `dnode`. Does not block.
     fn is_online(&self, dnode: DnodeId) -> bool;
 
+    /// Whether leaderships may be planned for `dnode`. False while its clock is far off. Does not block.
+    fn may_lead(&self, _dnode: DnodeId) -> bool {
+        true
+    }
+
     /// The vgroup's leader, if it has a reachable one.
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId>;
 

@@ -10,6 +10,9 @@ use crate::state::{Command, MnodeState};
 
 /// Refuses a tag beside a JSON tag. Replicated commands pass, since their source has already applied them.
 pub(super) fn check(state: &MnodeState, command: &Command) -> Result<()> {
+    if let Command::Identified(identified) = command {
+        return identified.command.as_ref().map_or(Ok(()), |command| check(state, command));
+    }
     let Command::AlterStable { database, name, change: StableChange::AddTag(added), .. } = command else {
         return Ok(());
     };

@@ -5,6 +5,7 @@
 
 mod databases;
 mod drop_dnode;
+mod leader_plan;
 mod leaders;
 mod moves;
 mod plan;

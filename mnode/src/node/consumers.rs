@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 
+use super::machine::Outcome;
 use super::{GROUP, Inner, Mnode};
 use crate::coordinator::{ConsumerAssignment, Heartbeat, HeartbeatReply, OwnerCommit};
 use crate::spec::ConsumerSpec;
@@ -50,7 +51,7 @@ impl Mnode {
     /// different subscribe is being applied. The earlier subscription runs on.
     #[inline(never)]
     pub fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { self.inner.submit(&Command::Subscribe { consumer, topics }).await.map(|_| ()) })
+        Box::pin(async move { self.submit(Command::Subscribe { consumer, topics }).await.map(|_| ()) })
     }
 
     /// The empty subscription: success also for a consumer that is gone.
@@ -72,10 +73,11 @@ impl Mnode {
                     parameters: c.parameters.clone(),
                 })
             });
-            match spec {
-                Some(spec) => self.subscribe(spec, Vec::new()).await,
-                None => Ok(()),
-            }
+            let begin = async {
+                let Some(consumer) = spec else { return Ok(Outcome::default()) };
+                self.inner.submit_as(self.change, Command::Subscribe { consumer, topics: Vec::new() }).await
+            };
+            self.inner.once(self.change, Box::pin(begin)).await.map(drop)
         })
     }
 

@@ -13,7 +13,7 @@ use crate::spec::{
     DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec, TopicSpec,
 };
 use crate::state::settings::setting;
-use crate::state::{Command, GroupKey, QueueChange, RuleChange, ViewSpec};
+use crate::state::{ChangeId, Command, GroupKey, QueueChange, RuleChange, ViewSpec};
 
 /// How long a statement waits for another one on the same database before it answers 0x03D3.
 const CONFLICT_WAIT: Duration = Duration::from_secs(10);
@@ -45,7 +45,10 @@ impl Mnode {
         by: &'a str,
         spec: DatabaseSpec,
     ) -> BoxFuture<'a, Result<DdlOutcome>> {
-        Box::pin(async move { self.inner.statement(|| self.inner.place_database(by, &spec)).await })
+        Box::pin(async move {
+            let begin = self.inner.submit_when_free(self.change, || self.inner.place_database(by, &spec));
+            self.inner.statement(self.change, Box::pin(begin)).await
+        })
     }
 
     /// ALTER DATABASE. Also while a vnode does not serve: it is given the options when it is opened. A new REPLICA
@@ -61,8 +64,9 @@ impl Mnode {
         changes: Vec<DatabaseChange>,
     ) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
-            let outcome =
-                self.inner.statement(|| self.inner.admit_alter_database(by, name, &changes)).await?;
+            let plan = || self.inner.admit_alter_database(by, name, &changes);
+            let begin = self.inner.submit_when_free(self.change, plan);
+            let outcome = self.inner.statement(self.change, Box::pin(begin)).await?;
             if changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_))) {
                 self.inner.replicas_settled(name).await?;
             }
@@ -82,7 +86,7 @@ impl Mnode {
         if_exists: bool,
     ) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
-            self.inner.command(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
+            self.command(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
         })
     }
 
@@ -101,7 +105,7 @@ impl Mnode {
         Box::pin(async move {
             let database = spec.database.clone();
             let command = Command::CreateStable { by: by.into(), spec }.brought_by(origin);
-            self.inner.statement_on(&database, command).await
+            self.statement_on(&database, command).await
         })
     }
 
@@ -122,7 +126,7 @@ impl Mnode {
         Box::pin(async move {
             let command =
                 Command::AlterStable { by: by.into(), database: database.into(), name: name.into(), change };
-            self.inner.statement_on(database, command.brought_by(origin)).await
+            self.statement_on(database, command.brought_by(origin)).await
         })
     }
 
@@ -146,7 +150,7 @@ impl Mnode {
                 name: name.into(),
                 if_exists,
             };
-            self.inner.statement_on(database, command.brought_by(origin)).await
+            self.statement_on(database, command.brought_by(origin)).await
         })
     }
 
@@ -156,7 +160,7 @@ impl Mnode {
     /// 0x0388; 0x0303; 0x04A0 exists; 0x266E a super table has the name; 0x6F40 limit.
     #[inline(never)]
     pub fn create_view<'a>(&'a self, by: &'a str, spec: ViewSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
-        Box::pin(async move { self.inner.command(Command::CreateView { by: by.into(), spec }).await })
+        Box::pin(async move { self.command(Command::CreateView { by: by.into(), spec }).await })
     }
 
     /// DROP VIEW.
@@ -174,7 +178,7 @@ impl Mnode {
         Box::pin(async move {
             let command =
                 Command::DropView { by: by.into(), database: database.into(), name: name.into(), if_exists };
-            self.inner.command(command).await
+            self.command(command).await
         })
     }
 
@@ -186,8 +190,11 @@ impl Mnode {
     #[inline(never)]
     pub fn create_topic<'a>(&'a self, by: &'a str, spec: TopicSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
-            self.inner.check_not_stale(&spec.database)?;
-            self.inner.command(Command::CreateTopic { by: by.into(), spec }).await
+            let begin = async {
+                self.inner.check_not_stale(&spec.database)?;
+                self.inner.submit_command(self.change, Command::CreateTopic { by: by.into(), spec }).await
+            };
+            self.inner.statement(self.change, Box::pin(begin)).await
         })
     }
 
@@ -199,7 +206,7 @@ impl Mnode {
     pub fn reload_topic<'a>(&'a self, by: &'a str, spec: ReloadSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
             let database = spec.database.clone();
-            self.inner.statement_on(&database, Command::ReloadTopic { by: by.into(), spec }).await
+            self.statement_on(&database, Command::ReloadTopic { by: by.into(), spec }).await
         })
     }
 
@@ -209,7 +216,7 @@ impl Mnode {
     /// 0x03E1; 0x0303; 0x03EB subscribed; 0x03EF its last members are just leaving.
     #[inline(never)]
     pub fn drop_topic<'a>(&'a self, by: &'a str, spec: DropTopicSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
-        Box::pin(async move { self.inner.command(Command::DropTopic { by: by.into(), spec }).await })
+        Box::pin(async move { self.command(Command::DropTopic { by: by.into(), spec }).await })
     }
 
     /// DROP CONSUMER GROUP with its committed offsets on the topic.
@@ -226,9 +233,12 @@ impl Mnode {
                 Some(state.catalog().topic_vgroups(topic.id))
             });
             let command = Command::DropGroup { by: by.into(), spec };
-            self.inner.check_unless_busy(&command).await?;
-            self.inner.require_ready(vgroups.unwrap_or_default()).await?;
-            self.inner.command(command).await
+            let begin = async {
+                self.inner.check_unless_busy(&command).await?;
+                self.inner.require_ready(vgroups.unwrap_or_default()).await?;
+                self.inner.submit_command(self.change, command).await
+            };
+            self.inner.statement(self.change, Box::pin(begin)).await
         })
     }
 
@@ -249,9 +259,9 @@ impl Mnode {
             );
             let command = Command::Rules { by: by.into(), change };
             if may_wait {
-                self.inner.command(command).await.map(drop)
+                self.command(command).await.map(drop)
             } else {
-                self.inner.submit(&command).await.map(drop)
+                self.submit(command).await.map(drop)
             }
         })
     }
@@ -263,7 +273,7 @@ impl Mnode {
     #[inline(never)]
     pub fn grant<'a>(&'a self, by: &'a str, user: &'a str, grant: Grant) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.inner.submit(&Command::Grant { by: by.into(), user: user.into(), grant }).await.map(|_| ())
+            self.submit(Command::Grant { by: by.into(), user: user.into(), grant }).await.map(|_| ())
         })
     }
 
@@ -274,7 +284,7 @@ impl Mnode {
     #[inline(never)]
     pub fn revoke<'a>(&'a self, by: &'a str, user: &'a str, grant: Grant) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.inner.submit(&Command::Revoke { by: by.into(), user: user.into(), grant }).await.map(|_| ())
+            self.submit(Command::Revoke { by: by.into(), user: user.into(), grant }).await.map(|_| ())
         })
     }
 
@@ -289,12 +299,36 @@ impl Mnode {
             let not_a_number =
                 || Error::with(Code::OutOfRange, format_args!("{name} '{value}' is not a whole number"));
             let value = value.trim().parse().map_err(|_| not_a_number())?;
-            self.inner.submit(&Command::Set { by: by.into(), name: name.into(), value }).await.map(|_| ())
+            self.submit(Command::Set { by: by.into(), name: name.into(), value }).await.map(|_| ())
         })
+    }
+
+    async fn command(&self, command: Command) -> Result<DdlOutcome> {
+        self.inner.statement(self.change, Box::pin(self.inner.submit_command(self.change, command))).await
+    }
+
+    async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
+        self.inner
+            .statement(self.change, Box::pin(self.inner.submit_on(self.change, database, command)))
+            .await
     }
 }
 
 impl Inner {
+    /// Runs `begin` [once](Self::once), and waits until the vnodes have applied its intent.
+    pub(super) async fn statement(
+        &self,
+        change: Option<ChangeId>,
+        begin: BoxFuture<'_, Result<Outcome>>,
+    ) -> Result<DdlOutcome> {
+        let outcome = self.once(change, begin).await?;
+        match outcome.intent {
+            Some(intent) => self.intent_done(outcome.term, intent, change).await.map(|()| DdlOutcome::Done),
+            None if outcome.unchanged => Ok(DdlOutcome::Unchanged),
+            None => Ok(DdlOutcome::Done),
+        }
+    }
+
     fn vgroups_of(&self, database: &str) -> Vec<VgroupId> {
         let catalog = self.read(|state| state.catalog().clone());
         catalog.database(database).map(|d| d.info.vgroups.clone()).unwrap_or_default()
@@ -302,14 +336,19 @@ impl Inner {
 
     /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
     /// whoever may not give it learns nothing of the vnodes.
-    pub(super) async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
+    pub(super) async fn submit_on(
+        &self,
+        change: Option<ChangeId>,
+        database: &str,
+        command: Command,
+    ) -> Result<Outcome> {
         self.check_unless_busy(&command).await?;
         self.check_not_stale(database)?;
         self.require_ready(self.vgroups_of(database)).await?;
-        self.command(command).await
+        self.submit_command(change, command).await
     }
 
-    /// A conflict with another statement is no error here, because `statement` waits for that one.
+    /// A conflict with another statement is no error here, because `submit_when_free` waits for that one.
     async fn check_unless_busy(&self, command: &Command) -> Result<()> {
         match self.check(command).await {
             Err(error) if error.code() == Code::Conflict => Ok(()),
@@ -328,12 +367,17 @@ impl Inner {
         })
     }
 
-    async fn command(&self, command: Command) -> Result<DdlOutcome> {
-        self.statement(|| Ok(command.clone())).await
+    pub(super) async fn submit_command(&self, change: Option<ChangeId>, command: Command) -> Result<Outcome> {
+        self.submit_when_free(change, || Ok(command.clone())).await
     }
 
     /// Submits the command that `plan` gives, and plans again after a conflict.
-    pub(super) async fn statement(&self, plan: impl Fn() -> Result<Command>) -> Result<DdlOutcome> {
+    pub(super) async fn submit_when_free(
+        &self,
+        change: Option<ChangeId>,
+        plan: impl Fn() -> Result<Command>,
+    ) -> Result<Outcome> {
+        let plan = || plan().map(|command| command.identified(change));
         let mut conflict = Error::of(Code::Conflict);
         let mut changes = self.notices.changes();
         let submitted = timeout(CONFLICT_WAIT, async {
@@ -346,16 +390,11 @@ impl Inner {
                         self.is_stopping()?;
                         changes.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
                     }
-                    outcome => return outcome.map(|outcome| (term, outcome)),
+                    outcome => return outcome,
                 }
             }
         });
-        let (term, outcome) = submitted.await.unwrap_or(Err(conflict))?;
-        match outcome.intent {
-            Some(intent) => self.intent_done(term, intent).await.map(|()| DdlOutcome::Done),
-            None if outcome.unchanged => Ok(DdlOutcome::Unchanged),
-            None => Ok(DdlOutcome::Done),
-        }
+        submitted.await.unwrap_or(Err(conflict))
     }
 
     async fn plan_and_submit(&self, term: u64, plan: &impl Fn() -> Result<Command>) -> Result<Outcome> {
@@ -367,7 +406,7 @@ impl Inner {
         self.submit_in(term, &command).await
     }
 
-    async fn intent_done(&self, term: u64, id: u64) -> Result<()> {
+    async fn intent_done(&self, term: u64, id: u64, change: Option<ChangeId>) -> Result<()> {
         let mut changes = self.notices.changes();
         let mut stop = self.stop.subscribe();
         let done = timeout(VNODES_WAIT, async {
@@ -377,8 +416,7 @@ impl Inner {
                 // After the read: only the leader that ended an intent knows whether it was rolled back.
                 self.check_term(term)?;
                 let (undoing, can_undo) = match intent {
-                    // It may have been taken back.
-                    None => return self.notices.take_error(id).map_or(Ok(()), Err),
+                    None => return self.result_of_intent(id, change),
                     Some(intent) => intent,
                 };
                 if !undoing && let Some(error) = self.notices.take_error(id) {
@@ -398,5 +436,18 @@ impl Inner {
         });
         let late = || Error::text(Code::Conflict, "the statement is still running on some vnodes");
         done.await.unwrap_or_else(|_| Err(late()))
+    }
+
+    /// Whether an intent that has ended was applied or rolled back.
+    fn result_of_intent(&self, id: u64, change: Option<ChangeId>) -> Result<()> {
+        let error = self.notices.take_error(id);
+        let Some(change) = change else { return error.map_or(Ok(()), Err) };
+        // Another attempt may have taken the error, or left one of a failure that was overcome.
+        match self.read(|state| state.applied_change(change)) {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) => Err(error
+                .unwrap_or_else(|| Error::with(Code::OutcomeUnknown, "mnode: the change was rolled back"))),
+            Err(unknown) => Err(error.unwrap_or(unknown)),
+        }
     }
 }

@@ -160,6 +160,9 @@ impl Inner {
         self.probe_offline();
         self.probe_backlogs();
         self.notices.look_at_membership();
+        if self.group.is_ahead_of_clock() {
+            self.group.roll_if_due().await?;
+        }
         self.checkpoint_if_due().await
     }
 

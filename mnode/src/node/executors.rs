@@ -57,9 +57,7 @@ impl Mnode {
         by: &'a str,
         change: IntegrationChange,
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(
-            async move { self.inner.submit(&Command::Integration { by: by.into(), change }).await.map(drop) },
-        )
+        Box::pin(async move { self.submit(Command::Integration { by: by.into(), change }).await.map(drop) })
     }
 
     /// Takes in an executor's report. Returns its orders once they differ from the report, or after `wait_ms`.

@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use model::{Code, ConsumerId, DnodeId, Error, Result, VgroupId};
+use model::{Code, ConsumerId, DnodeId, Error, Result, Version, VgroupId};
 use parking_lot::Mutex;
 use raft::{Network, Replication, Transport};
 use tokio::time::{sleep, timeout};
 
 use super::tests::{Node, QUERY, TestVnodes, open_with, options};
-use super::{DEFAULT_PASSWORD, stored_state};
+use super::{DEFAULT_PASSWORD, DdlOutcome, stored_state};
 use crate::coordinator::Heartbeat;
 use crate::registry::tests::{check, report};
+use crate::spec::Grant;
+use crate::state::ChangeId;
 use crate::state::integration_tests::{create, id, integration};
 
 const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
@@ -265,4 +267,69 @@ async fn a_deposed_leader_redirects_checks_and_the_new_one_learns_the_executors(
     assert!(new.mnode.executors().await.unwrap().executors.is_empty());
     let orders = new.mnode.executor_sync(report("a", &[id(1)])).await.unwrap();
     assert_eq!((orders.assigned, orders.definitions), (vec![id(1)], Vec::new()));
+}
+
+impl Node {
+    /// This node as it serves one attempt of the change `random`.
+    fn attempt(&self, random: u64, attempt: u32) -> Self {
+        let mnode = self.mnode.identified(ChangeId { random, after: Version::ZERO, attempt });
+        Self { mnode, vnodes: Arc::clone(&self.vnodes) }
+    }
+}
+
+#[tokio::test]
+async fn a_new_leader_answers_resends_with_their_first_outcome() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    let grant = || Grant::Subscribe("t".into());
+    let run = async |node: &Node, attempt| {
+        node.attempt(1, attempt).mnode.create_user("root", "ann", "Secret-123", true, false).await.unwrap();
+        node.attempt(2, attempt).mnode.grant("root", "ann", grant()).await.unwrap();
+        assert_eq!(node.attempt(3, attempt).stable("m").await.unwrap(), DdlOutcome::Done);
+        let dropped = node.attempt(4, attempt).mnode.drop_database("root", "e", true).await.unwrap();
+        assert_eq!(dropped, DdlOutcome::Unchanged);
+    };
+    run(old, 0).await;
+    old.mnode.revoke("root", "ann", grant()).await.unwrap();
+    old.database("e", 1).await.unwrap();
+
+    cluster.isolate(old_id);
+    let (_, new) = cluster.leader().await;
+    run(new, 1).await;
+    assert!(new.mnode.catalog().database("e").is_ok());
+    assert!(new.mnode.inner.read(|state| state.user("ann").unwrap().topics.is_empty()));
+}
+
+#[tokio::test]
+async fn a_resend_waits_for_the_statement_that_the_old_leader_began() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    cluster.vnodes.set_hanging(VgroupId(2), true);
+    let depose = async {
+        until(|| !old.mnode.pending_ddl("root").is_empty()).await;
+        cluster.isolate(old_id);
+    };
+    let first = old.attempt(1, 0);
+    let (created, ()) = tokio::join!(first.topic("u", QUERY), depose);
+    assert_eq!(created.unwrap_err().code(), Code::OutcomeUnknown);
+
+    let (_, new) = cluster.leader().await;
+    let second = new.attempt(1, 1);
+    let mut resend = std::pin::pin!(second.topic("u", QUERY));
+    assert!(futures::poll!(resend.as_mut()).is_pending());
+    cluster.vnodes.set_hanging(VgroupId(2), false);
+    assert_eq!(resend.await.unwrap(), DdlOutcome::Done);
+    assert!(new.mnode.catalog().topic("u").is_ok());
+}
+
+#[tokio::test]
+async fn a_delayed_attempt_is_void_once_its_resend_was_refused() {
+    let cluster = Cluster::start().await;
+    let (_, leader) = cluster.leader().await;
+    let refused = leader.attempt(1, 1).mnode.drop_database("root", "e", false).await.unwrap_err();
+    assert!(!refused.may_retry(), "{refused}");
+    leader.database("e", 1).await.unwrap();
+    let late = leader.attempt(1, 0).mnode.drop_database("root", "e", false).await.unwrap_err();
+    assert_eq!(late.code(), Code::OutcomeUnknown);
+    assert!(leader.mnode.catalog().database("e").is_ok());
 }

@@ -19,16 +19,27 @@ pub(super) struct Outcome {
     pub(super) refused: Option<Error>,
     pub(super) unchanged: bool,
     pub(super) intent: Option<u64>,
+    /// Whether this is the outcome of an earlier attempt.
+    pub(super) is_repeated: bool,
+    /// The term in which this node learned the outcome. 0 if nothing had to be logged.
+    pub(super) term: u64,
 }
 
 impl Outcome {
-    fn of(events: &[Event]) -> Self {
+    pub(super) const fn is_logged(&self) -> bool {
+        self.term > 0
+    }
+
+    pub(super) fn of(events: &[Event]) -> Self {
         let mut outcome = Self::default();
         for event in events {
             match event {
                 Event::Refused(error) => outcome.refused = Some(error.clone()),
                 Event::Unchanged => outcome.unchanged = true,
                 Event::Intent(id) => outcome.intent = Some(*id),
+                Event::Repeated { is_unchanged, intent } => {
+                    (outcome.is_repeated, outcome.unchanged, outcome.intent) = (true, *is_unchanged, *intent);
+                }
                 _ => {}
             }
         }

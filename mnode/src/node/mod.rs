@@ -14,6 +14,7 @@ mod leadership;
 mod machine;
 mod missed_drops;
 mod notify;
+mod once;
 mod password;
 mod pending_ddl;
 mod probes;
@@ -45,7 +46,7 @@ use tokio::task::JoinHandle;
 use wal::{Disk, Watermark};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
-use crate::state::{Catalog, Command, Metadata, MnodeState};
+use crate::state::{Catalog, ChangeId, Command, Metadata, MnodeState};
 use crate::vnode_control::{OwnerChange, VnodeControl};
 
 pub use consumers::Listening;
@@ -108,6 +109,8 @@ impl MnodeOptions {
 #[derive(Clone)]
 pub struct Mnode {
     inner: Arc<Inner>,
+    /// Set by [`identified`](Self::identified).
+    change: Option<ChangeId>,
 }
 
 struct Inner {
@@ -197,7 +200,7 @@ impl Mnode {
             if inner.lead().is_ok() {
                 inner.bootstrap().await?;
             }
-            Ok(Self { inner })
+            Ok(Self { inner, change: None })
         })
     }
 
@@ -369,7 +372,7 @@ impl Inner {
         }
         let version = self.group.enqueue_in(term, self.proposal(command)).await?.await?;
         let mut outcome = self.machine.write().take_outcome(version)?;
-        outcome.refused.take().map_or(Ok(outcome), Err)
+        outcome.refused.take().map_or(Ok(Outcome { term, ..outcome }), Err)
     }
 
     fn proposal(&self, command: &Command) -> Proposal {

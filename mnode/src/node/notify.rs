@@ -72,7 +72,7 @@ impl Notices {
         }
         for event in events {
             match event {
-                Event::Refused(_) | Event::Unchanged => {}
+                Event::Refused(_) | Event::Unchanged | Event::Repeated { .. } => {}
                 Event::Settings | Event::IntentDone { .. } => self.bump(),
                 Event::Catalog | Event::Users => {
                     self.bump();

@@ -14,7 +14,7 @@ impl Mnode {
     /// 0x0303; 0x03F0 exists; 0x03F1 unknown; 0x03F6 limit; 0x03F7 the target has a stream; 0x6F50 cycle.
     #[inline(never)]
     pub fn change_stream<'a>(&'a self, by: &'a str, change: StreamChange) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { self.inner.submit(&Command::Stream { by: by.into(), change }).await.map(drop) })
+        Box::pin(async move { self.submit(Command::Stream { by: by.into(), change }).await.map(drop) })
     }
 
     /// All streams with their latest checkpoints, in name order.

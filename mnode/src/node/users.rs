@@ -26,10 +26,13 @@ impl Mnode {
         Box::pin(async move {
             let make =
                 |hash| Command::CreateUser { by: by.into(), name: name.into(), hash, sysinfo, createdb };
-            // Before the slow hash; checked again when it is applied.
-            self.inner.check(&make(String::new())).await?;
-            let hash = self.inner.new_hash(password).await?;
-            self.inner.submit(&make(hash)).await.map(|_| ())
+            let begin = async {
+                // Before the slow hash; checked again when it is applied.
+                self.inner.check(&make(String::new())).await?;
+                let hash = self.inner.new_hash(password).await?;
+                self.inner.submit_as(self.change, make(hash)).await
+            };
+            self.inner.once(self.change, Box::pin(begin)).await.map(drop)
         })
     }
 
@@ -56,12 +59,15 @@ impl Mnode {
                 sysinfo,
                 createdb,
             };
-            self.inner.check(&make(password.map(str::to_owned))).await?;
-            let hash = match password {
-                Some(password) => Some(self.inner.new_hash(password).await?),
-                None => None,
+            let begin = async {
+                self.inner.check(&make(password.map(str::to_owned))).await?;
+                let hash = match password {
+                    Some(password) => Some(self.inner.new_hash(password).await?),
+                    None => None,
+                };
+                self.inner.submit_as(self.change, make(hash)).await
             };
-            self.inner.submit(&make(hash)).await.map(|_| ())
+            self.inner.once(self.change, Box::pin(begin)).await.map(drop)
         })
     }
 
@@ -77,9 +83,7 @@ impl Mnode {
         if_exists: bool,
     ) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
-            let outcome =
-                self.inner.submit(&Command::DropUser { by: by.into(), name: name.into(), if_exists }).await?;
-            Ok(if outcome.unchanged { DdlOutcome::Unchanged } else { DdlOutcome::Done })
+            self.submit(Command::DropUser { by: by.into(), name: name.into(), if_exists }).await
         })
     }
 
@@ -89,9 +93,7 @@ impl Mnode {
     /// [`Code::TokenExists`], [`Code::UserNotExist`], [`Code::OutOfRange`], [`Code::NoPrivilege`].
     #[inline(never)]
     pub fn create_token<'a>(&'a self, by: &'a str, spec: TokenSpec) -> BoxFuture<'a, Result<()>> {
-        Box::pin(
-            async move { self.inner.submit(&Command::CreateToken { by: by.into(), spec }).await.map(drop) },
-        )
+        Box::pin(async move { self.submit(Command::CreateToken { by: by.into(), spec }).await.map(drop) })
     }
 
     /// ALTER TOKEN.
@@ -106,10 +108,7 @@ impl Mnode {
         options: TokenOptions,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.inner
-                .submit(&Command::AlterToken { by: by.into(), name: name.into(), options })
-                .await
-                .map(drop)
+            self.submit(Command::AlterToken { by: by.into(), name: name.into(), options }).await.map(drop)
         })
     }
 
@@ -125,10 +124,7 @@ impl Mnode {
         if_exists: bool,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.inner
-                .submit(&Command::DropToken { by: by.into(), name: name.into(), if_exists })
-                .await
-                .map(drop)
+            self.submit(Command::DropToken { by: by.into(), name: name.into(), if_exists }).await.map(drop)
         })
     }
 
@@ -139,7 +135,7 @@ impl Mnode {
     /// database or user.
     #[inline(never)]
     pub fn change_mqtt<'a>(&'a self, by: &'a str, change: MqttChange) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { self.inner.submit(&Command::Mqtt { by: by.into(), change }).await.map(drop) })
+        Box::pin(async move { self.submit(Command::Mqtt { by: by.into(), change }).await.map(drop) })
     }
 
     /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.

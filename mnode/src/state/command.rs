@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::stream::{StreamId, StreamProgress};
 use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, Origin, TopicId, VgroupId};
 
+use super::changes::Identified;
 use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
@@ -111,6 +112,8 @@ pub enum Command {
     ClaimStream { id: StreamId, from_epoch: u64 },
     /// Stores a stream's progress, if its epoch is still `epoch`.
     CheckpointStream { id: StreamId, epoch: u64, progress: StreamProgress },
+    /// A command that a node may send more than once. It is applied once.
+    Identified(Box<Identified>),
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -208,6 +208,7 @@ impl MnodeState {
         let Some(intent) = self.intents.remove(&id) else { return Vec::new() };
         let mut events = vec![Event::IntentDone { id, undone: intent.undo }];
         if intent.undo {
+            self.changes.roll_back(id);
             return events;
         }
         match intent.kind {

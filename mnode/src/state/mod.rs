@@ -3,6 +3,7 @@
 
 mod alter;
 mod catalog;
+mod changes;
 mod cluster;
 mod command;
 mod consumer;
@@ -14,6 +15,7 @@ mod intent;
 mod metadata;
 mod mqtt;
 mod privileges;
+mod recover;
 mod restore;
 mod rights;
 mod rules;
@@ -36,6 +38,7 @@ use model::integration::{Integration, IntegrationId};
 use model::{ConsumerId, Error, Result, Version};
 
 pub use catalog::{Catalog, Database};
+pub use changes::{ChangeId, Identified};
 pub(crate) use cluster::LeaderBalance;
 #[cfg(test)]
 pub(crate) use cluster::tests as cluster_tests;
@@ -55,6 +58,7 @@ pub use mqtt::{
     MqttMapping,
 };
 pub use privileges::Privileges;
+pub use recover::LostVgroup;
 pub use restore::RestoreChanges;
 pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
 pub use streams::StreamChange;
@@ -70,6 +74,13 @@ pub enum Event {
     Refused(Error),
     /// Nothing had to be changed: IF NOT EXISTS, IF EXISTS, unsubscribe of an unknown consumer.
     Unchanged,
+    /// An earlier attempt has applied this change: nothing was changed.
+    Repeated {
+        /// Whether that attempt had nothing to change.
+        is_unchanged: bool,
+        /// The statement for the vgroups that it logged.
+        intent: Option<u64>,
+    },
     /// The catalog, the streams, the integrations, the queues and rule chains, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
@@ -141,6 +152,7 @@ pub struct MnodeState {
     /// `None` until the default queues and rule chain are first changed.
     rules: Option<Arc<rules::Rules>>,
     streams: streams::Streams,
+    changes: changes::Changes,
 }
 
 impl Default for MnodeState {
@@ -163,6 +175,7 @@ impl Default for MnodeState {
             mqtt: Arc::default(),
             rules: None,
             streams: streams::Streams::default(),
+            changes: changes::Changes::default(),
         }
     }
 }
@@ -257,6 +270,7 @@ impl MnodeState {
                 self.running_stream(*id, *epoch).map(drop)
             }
             Command::Replicated(command) => self.check(command),
+            Command::Identified(identified) => self.check_identified(identified),
         }
     }
 
@@ -322,6 +336,7 @@ impl MnodeState {
             Command::Stream { by, change } => self.apply_stream(by, change, time_ns),
             Command::ClaimStream { id, .. } => self.apply_claim_stream(*id),
             Command::CheckpointStream { id, progress, .. } => self.apply_checkpoint_stream(*id, progress),
+            Command::Identified(identified) => self.apply_identified(identified, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

@@ -18,8 +18,13 @@ impl Inner {
                 return Ok(command(Vec::new()));
             }
             let (mut planner, replica) = (view.planner(), spec.options.replica);
-            let placed: Option<_> =
-                (0..spec.options.vgroups).map(|_| planner.place(replica.into())).collect();
+            let place = |_| {
+                let mut replicas = planner.place(replica.into())?;
+                // The first one is the preferred leader.
+                replicas.sort_by_key(|id| !view.may_lead(*id));
+                Some(replicas)
+            };
+            let placed: Option<_> = (0..spec.options.vgroups).map(place).collect();
             placed.map(command).ok_or_else(|| not_enough_dnodes(replica, planner.available()))
         })
     }

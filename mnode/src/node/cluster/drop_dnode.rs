@@ -12,17 +12,35 @@ use super::view::View;
 use super::wait::Progress;
 use super::{CALLS_AT_ONCE, bounded};
 use crate::node::Inner;
+use crate::node::machine::Outcome;
 use crate::spec::DnodeRef;
-use crate::state::{ClusterCommand, Command, Placement, unknown_dnode};
+use crate::state::{ChangeId, ClusterCommand, Command, Placement, unknown_dnode};
 
 impl Inner {
     pub(super) async fn drop_dnode(
         &self,
+        change: Option<ChangeId>,
         which: &DnodeRef,
         force: bool,
         allow_data_loss: bool,
     ) -> Result<()> {
-        let dnode = self.view(|view| resolve(view, which, force || allow_data_loss))?;
+        let begin = async {
+            let dnode = self.view(|view| resolve(view, which, force || allow_data_loss))?;
+            self.begin_drain(change, dnode, allow_data_loss).await
+        };
+        self.once(change, Box::pin(begin)).await?;
+        let leaving =
+            self.view(|view| resolve(view, which, true).ok().filter(|id| view.leaving().contains(id)));
+        let Some(dnode) = leaving else { return Ok(()) };
+        self.await_drained(dnode).await
+    }
+
+    async fn begin_drain(
+        &self,
+        change: Option<ChangeId>,
+        dnode: DnodeId,
+        allow_data_loss: bool,
+    ) -> Result<Outcome> {
         let lost = self.lost_with(dnode).await;
         if !lost.is_empty() && !allow_data_loss {
             let names: Vec<String> = lost.iter().map(ToString::to_string).collect();
@@ -36,10 +54,13 @@ impl Inner {
         if let Some(successor) = successor
             && self.read(|state| state.mnodes() == [dnode])
         {
-            self.create_mnode(successor).await?;
+            self.create_mnode(None, successor).await?;
         }
         self.step_down_if(dnode).await?;
-        self.submit(&command).await?;
+        self.submit_as(change, command).await
+    }
+
+    async fn await_drained(&self, dnode: DnodeId) -> Result<()> {
         self.wait_until(|view| {
             if view.state.dnode(dnode).is_err() {
                 return Progress::Done;

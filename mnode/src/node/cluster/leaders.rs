@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use model::{Code, DnodeId, Error, Result, VgroupId};
+use model::{Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::plan::{Layout, balance_leaders};
+use super::leader_plan::balance_leaders;
+use super::plan::Layout;
 use super::view::View;
 use super::wait::Progress;
 use super::{CALLS_AT_ONCE, POLL, bounded, report};
 use crate::node::Inner;
-use crate::state::{ClusterCommand, Command, LeaderBalance};
+use crate::state::{ChangeId, ClusterCommand, Command, LeaderBalance};
 
 /// How long a balance waits for elections, as after a restart. It then leaves out the vgroups without a leader.
 const ELECTION_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -45,12 +46,13 @@ pub(super) async fn run(inner: &Inner) {
 impl Inner {
     pub(super) async fn balance_leaders(
         &self,
+        change: Option<ChangeId>,
         vgroup: Option<VgroupId>,
         database: Option<String>,
     ) -> Result<()> {
         let command = Command::Cluster(ClusterCommand::BalanceLeaders { vgroup, database });
         let term = self.lead()?;
-        self.statement(|| Ok(command.clone())).await?;
+        self.once(change, Box::pin(self.submit_command(change, command))).await?;
         let Some(id) = self.read(|state| state.leader_balance().map(|balance| balance.id)) else {
             return Ok(());
         };
@@ -67,8 +69,8 @@ impl Inner {
     async fn carry_out_balance(&self, balance: &LeaderBalance) -> Result<()> {
         let (began, mut attempts) = (Instant::now(), 0);
         loop {
-            let Scope { vgroups, candidates, electable } = self.view(|view| Scope::of(view, balance));
-            let leaders = self.leaders(vgroups).await;
+            let Scope { databases, candidates, electable } = self.view(|view| Scope::of(view, balance));
+            let leaders = self.leaders(databases.keys().copied().collect()).await;
             if electable.iter().any(|vgroup| !leaders.contains_key(vgroup))
                 && began.elapsed() < ELECTION_WAIT_MAX
             {
@@ -76,7 +78,7 @@ impl Inner {
                 continue;
             }
             attempts += 1;
-            match self.transfer_leaders(balance_leaders(&leaders, &candidates)).await {
+            match self.transfer_leaders(balance_leaders(&leaders, &candidates, &databases)).await {
                 Err(_) if attempts < ATTEMPTS_MAX => sleep(RETRY_PAUSE).await,
                 outcome => return outcome,
             }
@@ -114,8 +116,8 @@ impl Inner {
 
 /// The vgroups of a balance. Empty if its database was dropped.
 struct Scope {
-    /// Those whose leaders count.
-    vgroups: Vec<VgroupId>,
+    /// The database of each vgroup whose leader counts.
+    databases: BTreeMap<VgroupId, DatabaseId>,
     /// The possible leaders of those that may change.
     candidates: Layout,
     /// The replicated ones with a quorum online, which have a leader or are about to elect one.
@@ -127,15 +129,17 @@ impl Scope {
         let state = view.state;
         let databases = state.catalog().databases().map(|database| &database.info);
         let named = databases.filter(|info| balance.database.as_ref().is_none_or(|name| *name == info.name));
-        let vgroups: Vec<VgroupId> = named.flat_map(|info| info.vgroups.iter().copied()).collect();
-        let available: Vec<DnodeId> = view.available().collect();
+        let databases: BTreeMap<_, _> =
+            named.flat_map(|info| info.vgroups.iter().map(|vgroup| (*vgroup, info.id))).collect();
+        let available: Vec<DnodeId> = view.available().filter(|id| view.may_lead(*id)).collect();
         let may_change =
             |v: &&VgroupId| balance.vgroup.is_none_or(|only| only == **v) && state.move_of(**v).is_none();
-        let candidates = vgroups.iter().filter(may_change).map(|&vgroup| {
+        let candidates = databases.keys().filter(may_change).map(|&vgroup| {
             (vgroup, state.replicas(vgroup).iter().copied().filter(|id| available.contains(id)).collect())
         });
         let is_electable = |v: &VgroupId| state.replicas(*v).len() > 1 && view.has_quorum(state.replicas(*v));
-        let electable = vgroups.iter().copied().filter(is_electable).collect();
-        Self { candidates: candidates.collect(), electable, vgroups }
+        let electable = databases.keys().copied().filter(is_electable).collect();
+        let candidates = candidates.collect();
+        Self { databases, candidates, electable }
     }
 }

@@ -1,7 +1,7 @@
-//! Chooses dnodes for replicas and leaders. Pure functions: the caller says which dnodes are online.
+//! Chooses dnodes for replicas. Pure functions: the caller says which dnodes are online.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{DnodeId, VgroupId};
 
@@ -104,54 +104,6 @@ impl Planner {
     }
 }
 
-/// The transfers that spread `leaders` as evenly as possible. Only a vgroup in `candidates` changes its leader, to one of
-/// the dnodes listed there.
-pub(super) fn balance_leaders(
-    leaders: &BTreeMap<VgroupId, DnodeId>,
-    candidates: &Layout,
-) -> BTreeMap<VgroupId, DnodeId> {
-    let mut next = leaders.clone();
-    loop {
-        let mut led: BTreeMap<DnodeId, Vec<VgroupId>> = BTreeMap::new();
-        next.iter().for_each(|(vgroup, leader)| led.entry(*leader).or_default().push(*vgroup));
-        let mut busiest_first: Vec<DnodeId> = led.keys().copied().collect();
-        busiest_first.sort_by_key(|id| Reverse(led.get(id).map(Vec::len)));
-        match busiest_first.into_iter().find_map(|from| relieve(from, &led, candidates)) {
-            Some(chain) => next.extend(chain),
-            None => break,
-        }
-    }
-    next.retain(|vgroup, leader| leaders.get(vgroup) != Some(leader));
-    next
-}
-
-/// The shortest chain of transfers that takes one leadership from `from` and gives one to a dnode with at least two fewer.
-fn relieve(
-    from: DnodeId,
-    led: &BTreeMap<DnodeId, Vec<VgroupId>>,
-    candidates: &Layout,
-) -> Option<Vec<(VgroupId, DnodeId)>> {
-    let count = |id: &DnodeId| led.get(id).map_or(0, Vec::len);
-    let mut seen = BTreeSet::from([from]);
-    let mut queue = VecDeque::from([(from, Vec::new())]);
-    while let Some((dnode, chain)) = queue.pop_front() {
-        let options =
-            led.get(&dnode).into_iter().flatten().flat_map(|vgroup| {
-                candidates.get(vgroup).into_iter().flatten().map(move |to| (*vgroup, *to))
-            });
-        let mut options: Vec<_> = options.filter(|(_, to)| seen.insert(*to)).collect();
-        options.sort_by_key(|(_, to)| count(to));
-        for (vgroup, to) in options {
-            let longer = [chain.as_slice(), &[(vgroup, to)]].concat();
-            if count(&to) + 1 < count(&from) {
-                return Some(longer);
-            }
-            queue.push_back((to, longer));
-        }
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -220,18 +172,6 @@ mod tests {
             }
             prop_assert!(spread(available.clone(), layout.values().flatten()) <= 1);
             prop_assert!(Planner::new(available, &layout).balance(layout).is_empty());
-        }
-
-        #[test]
-        fn leaders_end_even_on_an_even_layout(nodes in 3..9_u32, vgroups in 1..40_u32) {
-            let mut planner = Planner::new(dnodes(nodes), &Layout::new());
-            let layout: Layout = (0..vgroups).map(|n| (VgroupId(n), planner.place(3).unwrap())).collect();
-            let mut leaders: BTreeMap<_, _> =
-                layout.iter().map(|(vgroup, ids)| (*vgroup, *ids.iter().min().unwrap())).collect();
-            leaders.extend(balance_leaders(&leaders, &layout));
-            prop_assert!(leaders.iter().all(|(vgroup, leader)| layout[vgroup].contains(leader)));
-            prop_assert!(spread(dnodes(nodes), leaders.values()) <= 1);
-            prop_assert!(balance_leaders(&leaders, &layout).is_empty());
         }
     }
 

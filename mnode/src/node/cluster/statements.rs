@@ -3,11 +3,13 @@
 use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result, VgroupId};
 
+use super::register::normalize;
 use super::view::View;
 use super::wait::Progress;
+use crate::node::machine::Outcome;
 use crate::node::{GROUP, Inner, Mnode};
 use crate::spec::ClusterChange;
-use crate::state::{ClusterCommand, Command, IntentKind, MnodeState};
+use crate::state::{ChangeId, ClusterCommand, Command, IntentKind, MnodeState};
 
 impl Mnode {
     /// Runs a cluster statement for the superuser `by`, and returns when it is done. Once a change is in the log, it
@@ -19,39 +21,52 @@ impl Mnode {
     #[inline(never)]
     pub fn change_cluster<'a>(&'a self, by: &'a str, change: ClusterChange) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let inner = &self.inner;
+            let (inner, id) = (&self.inner, self.change);
             inner.read_barrier().await?;
             inner.read(|state| state.require_super(by))?;
             match change {
-                ClusterChange::CreateDnode { endpoint } => inner.register(None, &endpoint).await.map(drop),
+                ClusterChange::CreateDnode { endpoint } => {
+                    let command = ClusterCommand::Register { known: None, endpoint: normalize(&endpoint)? };
+                    self.submit(Command::Cluster(command)).await.map(drop)
+                }
                 ClusterChange::DropDnode { dnode, force, allow_data_loss } => {
-                    inner.drop_dnode(&dnode, force, allow_data_loss).await
+                    inner.drop_dnode(id, &dnode, force, allow_data_loss).await
                 }
-                ClusterChange::CreateMnode(dnode) => inner.create_mnode(dnode).await,
-                ClusterChange::DropMnode(dnode) => inner.drop_mnode(dnode).await,
-                ClusterChange::Redistribute { vgroup, dnodes } => inner.redistribute(vgroup, dnodes).await,
-                ClusterChange::BalanceVgroups => inner.balance_vgroups().await,
+                ClusterChange::CreateMnode(dnode) => inner.create_mnode(id, dnode).await,
+                ClusterChange::DropMnode(dnode) => inner.drop_mnode(id, dnode).await,
+                ClusterChange::Redistribute { vgroup, dnodes } => {
+                    inner.redistribute(id, vgroup, dnodes).await
+                }
+                ClusterChange::BalanceVgroups => inner.balance_vgroups(id).await,
                 ClusterChange::BalanceLeaders { vgroup, database } => {
-                    inner.balance_leaders(vgroup, database).await
+                    inner.balance_leaders(id, vgroup, database).await
                 }
-                ClusterChange::SplitVgroup(vgroup) => inner.split(vgroup).await,
+                ClusterChange::SplitVgroup(vgroup) => inner.split(id, vgroup).await,
             }
         })
     }
 }
 
 impl Inner {
-    pub(super) async fn create_mnode(&self, dnode: DnodeId) -> Result<()> {
+    pub(super) async fn create_mnode(&self, change: Option<ChangeId>, dnode: DnodeId) -> Result<()> {
         let command = Command::Cluster(ClusterCommand::AddMnodes { dnodes: vec![dnode] });
-        self.view(|view| view.state.check(&command).and_then(|()| view.require_online(&[dnode])))?;
-        self.submit(&command).await?;
+        let begin = async {
+            self.view(|view| view.state.check(&command).and_then(|()| view.require_online(&[dnode])))?;
+            self.submit_as(change, command).await
+        };
+        self.once(change, Box::pin(begin)).await?;
         self.wait_until(|view| self.mnode_progress(view, dnode)).await
     }
 
-    async fn drop_mnode(&self, dnode: DnodeId) -> Result<()> {
+    async fn drop_mnode(&self, change: Option<ChangeId>, dnode: DnodeId) -> Result<()> {
         let command = Command::Cluster(ClusterCommand::DropMnode { dnode });
-        self.view(|view| view.state.check(&command).and_then(|()| require_mnode_quorum(view, dnode, None)))?;
-        self.submit(&command).await?;
+        let begin = async {
+            self.view(|view| {
+                view.state.check(&command).and_then(|()| require_mnode_quorum(view, dnode, None))
+            })?;
+            self.submit_as(change, command).await
+        };
+        self.once(change, Box::pin(begin)).await?;
         self.wait_until(|view| self.mnode_progress(view, dnode)).await
     }
 
@@ -75,13 +90,18 @@ impl Inner {
         Err(Error::not_leader(GROUP, self.group.status().borrow().leader))
     }
 
-    async fn redistribute(&self, vgroup: VgroupId, dnodes: Vec<DnodeId>) -> Result<()> {
+    async fn redistribute(
+        &self,
+        change: Option<ChangeId>,
+        vgroup: VgroupId,
+        dnodes: Vec<DnodeId>,
+    ) -> Result<()> {
         if !(1..=3).contains(&dnodes.len()) {
             return Err(Error::of(Code::RedistributeDnodes));
         }
         let command =
             Command::Cluster(ClusterCommand::PlanMoves { targets: [(vgroup, dnodes.clone())].into() });
-        self.statement(|| {
+        let begin = self.submit_when_free(change, || {
             self.view(|view| {
                 view.state.check(&command)?;
                 view.require_online(&dnodes)?;
@@ -90,8 +110,8 @@ impl Inner {
                 if can_move { Ok(()) } else { view.require_online(replicas) }
             })?;
             Ok(command.clone())
-        })
-        .await?;
+        });
+        self.once(change, Box::pin(begin)).await?;
         self.wait_until(|view| Progress::of_vgroups(view, [vgroup])).await?;
         self.read(|state| {
             state.catalog().vgroup_database(vgroup)?;
@@ -105,7 +125,7 @@ impl Inner {
         })
     }
 
-    async fn balance_vgroups(&self) -> Result<()> {
+    async fn balance_vgroups(&self, change: Option<ChangeId>) -> Result<()> {
         let targets = self.view(|view| {
             let placements = view.state.placements();
             let mut movable = view.layout();
@@ -118,37 +138,41 @@ impl Inner {
             });
             view.planner().balance(movable)
         });
-        let mut vgroups: Vec<VgroupId> = targets.keys().copied().collect();
-        if !targets.is_empty() {
-            self.submit_cluster(ClusterCommand::PlanMoves { targets }).await?;
-        }
+        let begin = async {
+            if targets.is_empty() {
+                return Ok(Outcome::default());
+            }
+            self.submit_as(change, Command::Cluster(ClusterCommand::PlanMoves { targets })).await
+        };
+        self.once(change, Box::pin(begin)).await?;
         // The plan counts earlier moves as done, so the cluster is balanced only after those too.
-        self.read(|state| vgroups.extend(state.moves().map(|(vgroup, _)| vgroup)));
+        let vgroups: Vec<VgroupId> = self.read(|state| state.moves().map(|(vgroup, _)| vgroup).collect());
         self.wait_until(|view| Progress::of_vgroups(view, vgroups.iter().copied())).await
     }
 
-    async fn split(&self, vgroup: VgroupId) -> Result<()> {
-        let command = Command::Cluster(ClusterCommand::Split { vgroup });
-        let database = self.view(|view| -> Result<String> {
-            let name = view.state.catalog().vgroup_database(vgroup)?.info.name.clone();
+    async fn split(&self, change: Option<ChangeId>, vgroup: VgroupId) -> Result<()> {
+        let database =
+            self.read(|state| state.catalog().vgroup_database(vgroup).map(|d| d.info.name.clone()));
+        let begin = async {
+            let database = database.clone()?;
             // The parent takes no writes from its seal until the children serve, so every replica should be there.
-            view.require_online(view.state.replicas(vgroup))?;
-            Ok(name)
-        })?;
+            self.view(|view| view.require_online(view.state.replicas(vgroup)))?;
+            self.submit_on(change, &database, Command::Cluster(ClusterCommand::Split { vgroup })).await
+        };
         let is_splitting = |state: &MnodeState| {
             state
                 .intents()
                 .any(|i| matches!(i.kind, IntentKind::SplitVgroup { parent, .. } if parent == vgroup))
         };
-        match self.statement_on(&database, command).await {
+        match self.statement(change, Box::pin(begin)).await {
             // The leader retries the split, so a slow copy or an election is no reason to give up.
             Err(error) if error.code().may_retry() && self.read(is_splitting) => {
                 let progress = |view: &View<'_>| {
                     let replicas = view.state.replicas(vgroup);
                     match replicas.iter().find(|id| !view.is_online(**id)) {
                         _ if !is_splitting(view.state) => Progress::Done,
-                        Some(dnode) => Progress::offline(*dnode),
-                        None => Progress::Running,
+                        Some(dnode) if !view.has_quorum(replicas) => Progress::offline(*dnode),
+                        _ => Progress::Running,
                     }
                 };
                 let cause = format!("last_error=\"{}\"", error.message());
@@ -156,6 +180,8 @@ impl Inner {
             }
             outcome => drop(outcome?),
         }
+        // A resend can find that the parent is gone already.
+        let Ok(database) = database else { return Ok(()) };
         // DROP DATABASE cancels a split.
         let id = self.read(|state| state.catalog().database(&database).map(|database| database.info.id))?;
         self.wait_until(|view| if view.state.is_altering(id) { Progress::Running } else { Progress::Done })

@@ -12,6 +12,8 @@ use crate::state::{MNODES_DEFAULT, MnodeState};
 pub(super) struct View<'a> {
     pub(super) state: &'a MnodeState,
     online: BTreeSet<DnodeId>,
+    /// The online dnodes that may lead.
+    eligible: BTreeSet<DnodeId>,
 }
 
 impl Inner {
@@ -22,13 +24,18 @@ impl Inner {
         } else {
             online.retain(|id| self.vnodes.is_online(*id));
         }
-        self.read(|state| look(&View { state, online }))
+        let eligible = online.iter().copied().filter(|id| self.vnodes.may_lead(*id)).collect();
+        self.read(|state| look(&View { state, online, eligible }))
     }
 }
 
 impl View<'_> {
     pub(super) fn is_online(&self, id: DnodeId) -> bool {
         self.online.contains(&id)
+    }
+
+    pub(super) fn may_lead(&self, id: DnodeId) -> bool {
+        self.eligible.contains(&id)
     }
 
     pub(super) fn require_online(&self, dnodes: &[DnodeId]) -> Result<()> {

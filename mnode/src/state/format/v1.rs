@@ -40,6 +40,7 @@ frozen!(struct MnodeState => state::MnodeState {
     mqtt: std::sync::Arc::default(),
     rules: None,
     streams: state::streams::Streams::default(),
+    changes: state::changes::Changes::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

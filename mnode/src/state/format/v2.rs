@@ -24,9 +24,14 @@ message!(
         dropped_integrations,
         mqtt,
         rules,
-        streams
+        streams,
+        changes
     }
 );
+message!(state::changes::Changes = pb::Changes { recent, forgotten } or default);
+message!(state::changes::Change = pb::Change { random, attempt, version, is_applied, is_unchanged, intent });
+message!(state::ChangeId = pb::ChangeId { random, after, attempt });
+message!(state::Identified = pb::Identified { id, command });
 message!(state::Database = pb::Database { info, creator, stables, views });
 message!(state::View = pb::View { definition, creator, create_time_ns });
 message!(state::ViewDefinition = pb::ViewDefinition { sql, dialect, sources });
@@ -71,6 +76,7 @@ oneof!(state::Command = pb::Command in command {
     Stream { by, change },
     ClaimStream { id, from_epoch },
     CheckpointStream { id, epoch, progress },
+    Identified(value),
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {

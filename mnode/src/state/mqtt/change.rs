@@ -32,21 +32,6 @@ pub enum MqttChange {
     Revoke { grantee: MqttGrantee, grant: MqttGrant },
 }
 
-impl MqttChange {
-    /// Whether a second attempt gives the same state and the same answer.
-    #[must_use]
-    pub const fn is_idempotent(&self) -> bool {
-        match self {
-            Self::CreateDevice { if_not_exists, .. } | Self::CreateMapping { if_not_exists, .. } => {
-                *if_not_exists
-            }
-            Self::DropDevice { if_exists, .. } | Self::DropMapping { if_exists, .. } => *if_exists,
-            Self::SetToken { .. } | Self::Grant { .. } => true,
-            Self::Revoke { .. } => false,
-        }
-    }
-}
-
 impl MnodeState {
     pub(in crate::state) fn check_mqtt(&self, by: &str, change: &MqttChange) -> Result<()> {
         self.require_super(by)?;

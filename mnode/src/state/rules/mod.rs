@@ -76,21 +76,6 @@ pub enum QueueChange {
     Drop,
 }
 
-impl RuleChange {
-    /// Whether a second attempt gives the same state and the same answer, even if the first one was applied.
-    #[must_use]
-    pub const fn is_idempotent(&self) -> bool {
-        match self {
-            Self::CreateQueue { if_not_exists, .. } => *if_not_exists,
-            Self::AlterQueue { change, .. } => {
-                matches!(change, QueueChange::Skip(_) | QueueChange::AttachLog | QueueChange::Close { .. })
-            }
-            Self::SaveChains { .. } => true,
-            Self::DropChain { .. } => false,
-        }
-    }
-}
-
 impl MnodeState {
     pub(super) fn rule_state(&self) -> &Arc<Rules> {
         self.rules.as_ref().unwrap_or(&DEFAULT)

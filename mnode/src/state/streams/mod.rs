@@ -48,14 +48,6 @@ pub enum StreamChange {
     },
 }
 
-impl StreamChange {
-    /// Whether a second attempt gives the same state and the same answer.
-    #[must_use]
-    pub const fn is_idempotent(&self) -> bool {
-        !matches!(self, Self::Create { if_not_exists: false, .. })
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Streams {
     pub(super) last_id: u64,

@@ -23,9 +23,12 @@ pub(super) struct FakeVgroup {
 pub(super) struct World {
     pub(super) vgroups: BTreeMap<VgroupId, FakeVgroup>,
     pub(super) offline: BTreeSet<DnodeId>,
+    pub(super) wrong_clocks: BTreeSet<DnodeId>,
     pub(super) drained: BTreeSet<VgroupId>,
     /// New replicas never catch up.
     pub(super) hold_moves: bool,
+    /// Children are never built.
+    pub(super) hold_splits: bool,
     /// Steps left before every request hangs. A request has one step before its effect and one after.
     pub(super) steps_left: Option<usize>,
     pub(super) is_hanging: bool,
@@ -131,6 +134,10 @@ impl VnodeControl for FakeVnodes {
         !self.0.lock().offline.contains(&dnode)
     }
 
+    fn may_lead(&self, dnode: DnodeId) -> bool {
+        !self.0.lock().wrong_clocks.contains(&dnode)
+    }
+
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {
         let voters = self.0.lock().serving(vgroup).ok()?.voters.clone();
         voters.into_iter().find(|id| self.is_online(*id))
@@ -161,6 +168,9 @@ impl VnodeControl for FakeVnodes {
         replicas: &[DnodeId],
     ) -> Result<()> {
         self.change(|world| {
+            if world.hold_splits {
+                return Err(Error::with(Code::DnodeOffline, "the replica has not reached the split"));
+            }
             let parent = world.serving(parent)?.clone();
             let child = FakeVgroup { voters: replicas.to_vec(), database: Arc::clone(after), ..parent };
             world.vgroups.extend(children.map(|id| (id, child.clone())));

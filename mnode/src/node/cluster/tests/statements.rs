@@ -3,6 +3,7 @@ use model::{ConsumerId, DatabaseChange};
 use super::*;
 use crate::node::cluster::moves::MOVES_MAX;
 use crate::spec::{ConsumerParameters, ConsumerSpec, DropTopicSpec};
+use crate::state::ChangeId;
 
 #[tokio::test]
 async fn a_single_node_splits_but_has_no_other_dnodes() {
@@ -173,4 +174,57 @@ async fn a_move_and_a_split_give_consumers_a_new_assignment() {
     f.run(ClusterChange::SplitVgroup(VgroupId(2))).await;
     let owned = || f.mnode.inner.read(|state| state.groups().flat_map(|(_, g)| g.owned_by(id)).count());
     until("the children are assigned", || owned() == 3).await;
+}
+
+#[tokio::test]
+async fn resent_cluster_statements_succeed_without_a_second_effect() {
+    let f = Fixture::new(2, 2, 1).await;
+    let changes =
+        [ClusterChange::SplitVgroup(VgroupId(2)), redistribute(4, &[2]), drop_dnode(2, false, false)];
+    let send = async |random, attempt, change: &ClusterChange| {
+        let id = ChangeId { random, after: model::Version::ZERO, attempt };
+        f.mnode.identified(id).change_cluster(ROOT, change.clone()).await
+    };
+    for (random, change) in (1..).zip(&changes) {
+        send(random, 0, change).await.unwrap();
+        let layout = f.layout();
+        send(random, 1, change).await.unwrap();
+        assert_eq!(f.layout(), layout);
+    }
+    // Its dnode is gone by now, and the vgroup stays where the drain has put it.
+    assert_eq!(send(2, 2, &changes[1]).await.unwrap_err().code(), Code::InvalidPlacement);
+    assert_eq!(f.loads(), [4, 0]);
+}
+
+#[tokio::test]
+async fn a_dnode_with_a_wrong_clock_is_given_no_leadership() {
+    let f = Fixture::new(3, 6, 3).await;
+    let leaders = |database: &str| {
+        let world = f.vnodes.0.lock();
+        let of_database = world.vgroups.values().filter(|vgroup| vgroup.database.name == database);
+        let leaders = Vec::from_iter(of_database.map(|vgroup| vgroup.voters[0].0));
+        [1, 2, 3].map(|dnode| leaders.iter().filter(|leader| **leader == dnode).count())
+    };
+    f.vnodes.0.lock().wrong_clocks.insert(DnodeId(3));
+    f.vnodes.0.lock().vgroups.values_mut().for_each(|vgroup| vgroup.voters.sort());
+    f.run(ClusterChange::BalanceLeaders { vgroup: None, database: None }).await;
+    assert_eq!(leaders("d"), [3, 3, 0]);
+    f.mnode.create_database(ROOT, database_spec("e", 6, 3)).await.unwrap();
+    assert_eq!(leaders("e")[2], 0);
+}
+
+#[tokio::test]
+async fn a_split_that_loses_one_of_three_replicas_finishes() {
+    let f = Fixture::new(3, 1, 3).await;
+    f.vnodes.0.lock().hold_splits = true;
+    let splitting = f.spawn(ClusterChange::SplitVgroup(VgroupId(2)));
+    until("the split is logged", || !f.mnode.pending_ddl(ROOT).is_empty()).await;
+    f.kill(3);
+    tokio::time::pause();
+    // Longer than a statement waits for an offline dnode that it needs.
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    tokio::time::resume();
+    f.vnodes.0.lock().hold_splits = false;
+    splitting.await.unwrap().unwrap();
+    assert_eq!(f.mnode.catalog().database("d").unwrap().info.vgroups, [VgroupId(3), VgroupId(4)]);
 }
