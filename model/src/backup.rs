@@ -1,6 +1,8 @@
 //! What a server tells a client about the files of an online backup. Backups store it as JSON, so a new field needs a
 //! default.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{Code, Error, Result};
@@ -26,6 +28,9 @@ pub struct Listing {
     pub format: u32,
     /// The backup holds everything that was acknowledged before this time, in nanoseconds since the epoch.
     pub taken_ns: i64,
+    /// The times that the server's clock had [left out](crate::Clock::skipped_ns).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped_ns: Option<Range<i64>>,
     /// The mnode and the vgroups.
     pub groups: Vec<Group>,
     /// The files of all groups.

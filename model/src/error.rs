@@ -373,6 +373,9 @@ codes! {
         "SHOW STREAMS shows its status";
     VgroupSplit = 0x6F31, Unavailable, true, "the vgroup has been split", "try again";
     InvalidPlacement = 0x6F32, Invalid, false, "invalid placement", "SHOW VGROUPS and SHOW DNODES show the current placement";
+    ClockUncertain = 0x6F33, State, false, "a clock is or was wrong", "SHOW CLOCKS shows the clock of each node; see docs/clocks.md";
+    ExpiryPaused = 0x6F34, State, false, "deletion by age is paused because the clock is in doubt",
+        "see SHOW CLOCKS; correct the clock, or run CONFIRM CLOCK if it is right";
     // integrations
     NoExecutor = 0x7101, Unavailable, true, "no executor answered", "start one with tidemark serve --roles executor";
     IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "docs/integrations.md and docs/sinks list the keys";

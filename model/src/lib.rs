@@ -39,7 +39,10 @@ mod value;
 
 pub use backoff::Backoff;
 pub use catalog::{DatabaseInfo, StableInfo, TableInfo, TableKind};
-pub use clock::{Clock, ManualClock};
+pub use clock::{
+    CLOCK_GRACE, CLOCK_TOLERANCE_NS, Clock, ClockAgreement, ClockEvent, ClockReading, ClockRecord,
+    ClockStatus, ClockWatch, ManualClock, PendingJump, is_far_ahead, next_record_time,
+};
 pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
 pub use error::{Code, Error, ErrorKind, Place, Result};
