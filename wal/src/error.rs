@@ -58,7 +58,7 @@ pub enum WalError {
         /// The version that the caller gave.
         got: Version,
     },
-    /// Receive times must not decrease along the log.
+    /// Receive times must not decrease, except at a [clock step](crate::ClockStep) before a batch.
     #[error(
         "record is older than the previous one version={version} time_ns={time_ns} previous_ns={previous_ns}"
     )]

@@ -48,16 +48,15 @@ impl Wal {
         CopyReader { reader: self.reader(from).unmapped(), segment: None, schemas: VecDeque::new() }
     }
 
-    /// Appends the records of `later` that follow this log and were received by `until_ns`, and copies its padded
-    /// ranges. Segments are closed at the same versions as in `later`. No other roll may happen, or a record would lack
-    /// its schemas.
+    /// Appends the records of `later` that follow this log, and copies its padded ranges. Segments are closed at the
+    /// same versions as in `later`. No other roll may happen, or a record would lack its schemas.
     ///
     /// # Errors
     /// As [`Reader::next`] and [`append`](Self::append).
-    pub fn extend_from(&self, later: &Self, until_ns: i64, now_ns: i64) -> Result<()> {
+    pub fn extend_from(&self, later: &Self, now_ns: i64) -> Result<()> {
         let from = self.next_version();
         let (mut reader, mut segment) = (later.copy_reader(from), None);
-        while let Some(record) = reader.next_record()?.filter(|record| record.time_ns <= until_ns) {
+        while let Some(record) = reader.next_record()? {
             if std::mem::replace(&mut segment, reader.segment) != reader.segment {
                 self.roll(now_ns)?;
             }

@@ -13,10 +13,10 @@
 //! # Layers
 //! A module imports only the modules that are named after it.
 //!
-//! 1. `fuzz`, `exported`, `dump`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
+//! 1. `fuzz`, `exported`, `dump`, `last`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
 //! 2. `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
 //! 3. `open`, `scan`: recovery.
-//! 4. `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
+//! 4. `time`, `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
 //! 5. `retention`, `retained`, `marker`: which segments the log must have.
 //! 6. `record`, `segment`, `index`, `cursor`: one segment.
 //! 7. `options`, `error`, [`disk`], `format`: settings, files and bytes.
@@ -66,6 +66,7 @@ mod format;
 #[doc(hidden)]
 pub mod fuzz;
 mod index;
+mod last;
 mod log;
 mod marker;
 mod open;
@@ -89,6 +90,7 @@ mod shared;
 mod sim;
 mod sync;
 mod sync_queue;
+mod time;
 mod verify;
 mod watermark;
 mod writer;
@@ -105,6 +107,7 @@ pub use find::log_dirs;
 pub use format::record::{Kind, SchemaKey};
 pub use format::segment::LastRecord;
 pub use format::{BODY_BYTES_MAX, FORMAT_VERSION};
+pub use last::last_record;
 pub use log::{AppendOutcome, RetainOutcome, Size, Wal};
 pub use model::Version;
 pub use open::{Ignored, IgnoredFile, OpenReport, TornTail};
@@ -114,5 +117,6 @@ pub use options::{Options, Rolling};
 pub use reader::{Reader, WalReader};
 pub use record::{NewRecord, Record, SchemaBlock};
 pub use retention::Retention;
+pub use time::{ClockStep, TimeCut};
 pub use verify::{SegmentReport, SegmentState, verify};
 pub use watermark::{Passed, Watermark};

@@ -139,6 +139,7 @@ impl Wal {
     ) -> Result<Option<AppendOutcome>> {
         let Some(mut writer) = self.writer.try_lock_for(TRY_LOCK_TIMEOUT) else { return Ok(None) };
         if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns)
+            || writer.step_to(records).is_some()
             || !writer.is_end_marker_current(&self.shared, records.len() as u64)
         {
             return Ok(None);
@@ -163,7 +164,10 @@ impl Wal {
             self.shared.publish_next(first);
             self.shared.publish_durable(first);
         }
-        if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns) {
+        if let Some(time_ns) = writer.step_to(records) {
+            // The header must show the step, also on a follower that appends much later.
+            writer.start_segment(&self.shared, now_ns.min(time_ns))?;
+        } else if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns) {
             writer.start_segment(&self.shared, now_ns)?;
         }
         writer.update_end_marker(&self.shared, records.len() as u64, now_ns)?;
@@ -181,7 +185,8 @@ impl Wal {
         if !ends || (!blank && first != expected) {
             return Err(WalError::Gap { expected, got: first });
         }
-        let mut previous_ns = writer.last.map_or(i64::MIN, |last| last.time_ns);
+        let last_ns = writer.last.map_or(i64::MIN, |last| last.time_ns);
+        let mut previous_ns = writer.step_to(records).unwrap_or(last_ns);
         let mut version = first;
         for record in records {
             let time_ns = record.time_ns;
@@ -296,12 +301,18 @@ impl Wal {
     }
 
     /// Closes the last segment if it is older than the roll period. Call it from a timer; appends make this check
-    /// themselves.
+    /// themselves. It also records a [clock step](crate::ClockStep) that no append has shown yet.
     ///
     /// # Errors
     /// As [`roll`](Self::roll).
     pub fn roll_if_due(&self, now_ns: i64) -> Result<()> {
-        let due = self.writer.lock().is_due(now_ns);
+        let mut writer = self.writer.lock();
+        if writer.is_ahead_of(now_ns) {
+            self.shared.check_writable()?;
+            return writer.start_segment(&self.shared, now_ns);
+        }
+        let due = writer.is_due(now_ns);
+        drop(writer);
         if due { self.roll(now_ns) } else { Ok(()) }
     }
 
@@ -326,9 +337,8 @@ impl Wal {
         let total = segments.iter().map(|segment| segment.end()).sum();
         let pairs = segments.iter().zip(segments.iter().skip(1));
         let closed = pairs.take_while(|(_, next)| next.first() <= below);
-        let candidates: Vec<_> = closed
-            .map(|(segment, next)| Candidate { bytes: segment.end(), closed_ns: next.header.created_ns })
-            .collect();
+        let candidates: Vec<_> =
+            closed.map(|(segment, next)| Candidate::before(&next.header, segment.end(), now_ns)).collect();
         let count = retention::count_expired(&candidates, total, now_ns, retention);
         (count, candidates.iter().take(count).map(|candidate| candidate.bytes).sum())
     }
@@ -343,7 +353,13 @@ impl Wal {
         }
         let segments = self.shared.segments();
         let closed = segments.split_last().map_or(&[][..], |(_, closed)| closed);
-        closed.iter().any(|segment| segment.has_index()) || self.count_expired(now_ns, below, retention).0 > 0
+        closed.iter().any(|segment| segment.has_index()) || self.has_expired(now_ns, below, retention)
+    }
+
+    /// Whether [`retain`](Self::retain) would delete a segment. Does not block.
+    #[must_use]
+    pub fn has_expired(&self, now_ns: i64, below: Version, retention: Retention) -> bool {
+        self.count_expired(now_ns, below, retention).0 > 0
     }
 
     /// Whether retention would delete more segments with the limit `reachable` than with `below`. Does not block.

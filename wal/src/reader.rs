@@ -101,24 +101,8 @@ impl WalReader {
         self.shared.segments().first().and_then(|segment| segment.header.before)
     }
 
-    /// The first version whose record was received at `time_ns` or later; the next version if there is none.
-    ///
-    /// # Errors
-    /// As [`Reader::next`].
-    pub fn version_at_time(&self, time_ns: i64) -> Result<Version> {
-        let segments = self.shared.segments();
-        // Each header stores the time of the previous segment's last record. Skip the segments that end too early.
-        let ends = segments.iter().skip(1);
-        let early =
-            ends.take_while(|next| next.header.before.is_none_or(|last| last.time_ns < time_ns)).count();
-        let Some(segment) = segments.get(early) else { return Ok(self.shared.next()) };
-        let mut reader = self.reader(segment.version_before_time(time_ns)?);
-        while let Some(record) = reader.next_identity()? {
-            if record.time_ns >= time_ns {
-                return Ok(record.version);
-            }
-        }
-        Ok(reader.at)
+    pub(crate) fn segments(&self) -> Arc<Vec<Arc<Segment>>> {
+        self.shared.segments()
     }
 }
 

@@ -20,7 +20,8 @@ pub struct SchemaBlock {
 pub struct NewRecord {
     /// Raft term.
     pub term: u64,
-    /// Receive time at the leader, nanoseconds since the epoch. Never below that of the record before it.
+    /// Receive time at the leader, nanoseconds since the epoch. Never below that of the record before it, unless
+    /// it is [far](model::is_far_ahead) below and the record is the first of its batch.
     pub time_ns: i64,
     /// The type of the body.
     pub kind: Kind,

@@ -1,5 +1,7 @@
 //! Decides which sealed segments retention deletes.
 
+use crate::format::segment::SegmentHeader;
+
 /// How long closed segments are kept. Can change while the log is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
@@ -7,6 +9,14 @@ pub struct Retention {
     pub period_s: i64,
     /// The oldest segments are deleted while the log is larger than this, in KiB. 0 and -1 mean no limit.
     pub size_kb: i64,
+}
+
+impl Retention {
+    /// The part of this retention that does not depend on the clock: the size limit, and a period of 0.
+    #[must_use]
+    pub const fn without_age(self) -> Self {
+        if self.period_s > 0 { Self { period_s: -1, ..self } } else { self }
+    }
 }
 
 impl Default for Retention {
@@ -22,8 +32,20 @@ pub(crate) struct Candidate {
     pub(crate) closed_ns: i64,
 }
 
+impl Candidate {
+    /// The segment before the one with the header `next`. If the clock was behind when it was closed, its age counts from
+    /// its last record.
+    pub(crate) fn before(next: &SegmentHeader, bytes: u64, now_ns: i64) -> Self {
+        let last = next.before.filter(|last| next.follows_clock_step() && last.time_ns <= now_ns);
+        Self { bytes, closed_ns: last.map_or(next.created_ns, |last| last.time_ns) }
+    }
+}
+
 /// How many of `candidates` to delete, oldest first. A candidate expires if the log exceeds its size limit or its
 /// period is over. All candidates before an expired one are deleted too. `total_bytes` includes the open segment.
+///
+/// A segment counts as closed no earlier than those before it, unless their time is still in the future. Otherwise one
+/// segment that was closed while the clock was behind would take all earlier ones with it.
 pub(crate) fn count_expired(
     candidates: &[Candidate],
     total_bytes: u64,
@@ -35,10 +57,15 @@ pub(crate) fn count_expired(
     let mut count = 0;
     let mut freed = 0;
     let mut passed = 0;
+    let mut latest_ns = i64::MIN;
     for (at, candidate) in candidates.iter().enumerate() {
         passed += candidate.bytes;
         let too_large = size_max.is_some_and(|max| total_bytes.saturating_sub(freed) > max);
-        if too_large || is_over(candidate.closed_ns, now_ns, retention.period_s) {
+        let closed_ns = candidate.closed_ns.max(latest_ns);
+        if closed_ns <= now_ns {
+            latest_ns = closed_ns;
+        }
+        if too_large || is_over(closed_ns, now_ns, retention.period_s) {
             count = at + 1;
             freed = passed;
         }
@@ -87,6 +114,24 @@ mod tests {
                 expired(now_s, period_s, size_kb),
                 expected,
                 "now={now_s} period={period_s} size={size_kb}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_segment_closed_by_a_slow_clock_expires_with_the_one_before_it() {
+        let closed = [1_000, 5, 1_020].map(|s| Candidate { bytes: KB, closed_ns: s * S });
+        let expired =
+            |now_s: i64| count_expired(&closed, 4 * KB, now_s * S, Retention { period_s: 50, size_kb: 0 });
+        assert_eq!([1_030, 1_051, 1_071].map(expired), [0, 2, 3]);
+    }
+
+    #[test]
+    fn without_age_keeps_the_size_limit_and_a_period_of_zero() {
+        for (period_s, left) in [(50, -1), (0, 0), (-1, -1)] {
+            assert_eq!(
+                Retention { period_s, size_kb: 7 }.without_age(),
+                Retention { period_s: left, size_kb: 7 }
             );
         }
     }

@@ -76,6 +76,12 @@ impl Wal {
         let mut header = writer.successor(&self.shared, now_ns, prev);
         header.first = durable;
         header.before = before;
+        if let Some((last, first)) = before.zip(records.first())
+            && first.time_ns < last.time_ns
+        {
+            // The header must still show the clock step.
+            header.created_ns = now_ns.min(first.time_ns);
+        }
         writer.rewrite_records(&self.shared, header, &records, end)?;
         self.shared.remove_sync_failed_marker()?;
         self.shared.set_poisoned(false);

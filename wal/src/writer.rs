@@ -3,6 +3,8 @@
 use std::io::IoSlice;
 use std::sync::Arc;
 
+use model::is_far_ahead;
+
 use crate::batch::{Batch, BatchPosition};
 use crate::disk::{Access, DiskFile, temp_path, write_all_at};
 use crate::error::{Result, WalError};
@@ -191,6 +193,22 @@ impl Writer {
         period_ns > 0 && created_ns.is_some_and(|created| created.saturating_add(period_ns) <= now_ns)
     }
 
+    /// The time of the first of `records`, if it is far below that of the last record.
+    pub(crate) fn step_to(&self, records: &[NewRecord]) -> Option<i64> {
+        let (last, first) = (self.last?, records.first()?);
+        is_far_ahead(last.time_ns, first.time_ns).then_some(first.time_ns)
+    }
+
+    /// Whether the clock was set back, and only a new segment can record that or make the roll period work again.
+    pub(crate) fn is_ahead_of(&self, now_ns: i64) -> bool {
+        self.tail.as_ref().filter(|tail| tail.open).is_some_and(|tail| {
+            let header = &tail.segment.header;
+            // Only once, or a follower whose clock stays behind would start a segment on every call.
+            let last_ns = self.last.filter(|_| !header.follows_clock_step()).map(|last| last.time_ns);
+            is_far_ahead(header.created_ns.max(last_ns.unwrap_or(i64::MIN)), now_ns)
+        })
+    }
+
     /// Makes everything in the last segment durable. A failure poisons the log.
     pub(crate) fn sync(&mut self, shared: &Shared) -> Result<()> {
         let next = shared.next();
@@ -357,7 +375,7 @@ impl Writer {
             let must_close = self.is_due(now_ns) && !tail.is_empty(shared.next());
             !tail.used && tail.file.is_none() && !must_close
         });
-        is_tail_idle && self.expired.is_empty() && self.superseded.is_empty()
+        is_tail_idle && !self.is_ahead_of(now_ns) && self.expired.is_empty() && self.superseded.is_empty()
     }
 
     /// Whether `bytes` after the tail's end are already preallocated.

@@ -76,6 +76,11 @@ pub struct LastRecord {
 }
 
 impl SegmentHeader {
+    /// Whether the clock was far behind the last record when this segment was created.
+    pub(crate) fn follows_clock_step(&self) -> bool {
+        self.before.is_some_and(|last| model::is_far_ahead(last.time_ns, self.created_ns))
+    }
+
     pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut out = Fields([0; HEADER_BYTES]);
         out.0[..MAGIC.len()].copy_from_slice(&MAGIC);

@@ -24,4 +24,5 @@ mod recovery;
 mod repair;
 mod retention;
 mod roundtrip;
+mod time;
 mod verify;
