@@ -1,5 +1,5 @@
-//! The background task of a group on a node with a network: publishes its status, campaigns, steps down, and restarts a
-//! failed core.
+//! The background task of a group on a node with a network: publishes its status, campaigns, hands over, steps down,
+//! and restarts a failed core.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use model::{Code, Result};
 use openraft::async_runtime::WatchReceiver;
+use tokio::task::JoinSet;
 use wal::Version;
 
 use crate::core::Core;
@@ -27,13 +28,15 @@ const CAMPAIGN_BYTES: u64 = 4 << 10;
 enum Action {
     Restart,
     StepDown(&'static str),
+    HandOver,
     Campaign,
 }
 
 impl Replica {
     /// Advances the timeouts, and wakes the driver if one has run out.
-    pub(crate) fn tick(&self) {
+    pub(crate) fn tick(&self, may_lead: bool) {
         let shared = &self.shared;
+        shared.liveness.lock().is_unfit = !may_lead;
         let committed_next = Version(shared.committed_next.load(Ordering::Acquire));
         let lost_leader = shared.liveness.lock().tick(committed_next, shared.wal.next_version());
         if lost_leader || self.due().is_some() {
@@ -54,6 +57,9 @@ impl Replica {
         if let Some(reason) = liveness.reason_to_step_down(shared.node, members.membership()) {
             return Some(Action::StepDown(reason));
         }
+        if liveness.is_hand_over_due() {
+            return Some(Action::HandOver);
+        }
         let is_due = liveness.is_campaign_due();
         drop(liveness);
         // A voter whose removal is not committed may be the only one with a log that can win.
@@ -66,6 +72,8 @@ impl Replica {
 
     /// Runs until the replica is detached.
     pub(crate) async fn drive(self: Arc<Self>, network: Arc<Network>) {
+        // A transfer waits for the status that this loop publishes, so it runs as a task of its own.
+        let mut hand_over = JoinSet::new();
         while !self.is_detached() {
             let core = self.current();
             let mut metrics = core.as_ref().map(|core| core.raft.server_metrics());
@@ -73,7 +81,7 @@ impl Replica {
                 drop(metrics.borrow_and_update());
             }
             self.refresh();
-            if let Err(error) = self.act(&network, core.as_deref()).await {
+            if let Err(error) = self.act(&network, core.as_deref(), &mut hand_over).await {
                 tracing::debug!(group = self.shared.group, %error, "raft upkeep failed");
             }
             let has_ended = async {
@@ -90,9 +98,15 @@ impl Replica {
                 },
             }
         }
+        hand_over.shutdown().await;
     }
 
-    async fn act(&self, network: &Network, core: Option<&Core>) -> Result<()> {
+    async fn act(
+        self: &Arc<Self>,
+        network: &Network,
+        core: Option<&Core>,
+        hand_over: &mut JoinSet<()>,
+    ) -> Result<()> {
         match (self.due(), core) {
             (Some(Action::Restart), _) => {
                 self.shared.liveness.lock().note_restart();
@@ -101,6 +115,13 @@ impl Replica {
             (Some(Action::StepDown(reason)), _) => {
                 tracing::warn!(group = self.shared.group, reason, "raft leader steps down");
                 return self.step_down().await;
+            }
+            (Some(Action::HandOver), _) => {
+                self.shared.liveness.lock().note_hand_over();
+                hand_over.try_join_next();
+                if hand_over.is_empty() {
+                    hand_over.spawn(Arc::clone(self).hand_over_to_fit());
+                }
             }
             (Some(Action::Campaign), Some(core)) => self.campaign(network, core).await?,
             _ => {}

@@ -122,7 +122,10 @@ impl ErasedGroup {
         below: Version,
         retention: Retention,
     ) -> BoxFuture<'_, Result<RetainOutcome>> {
-        Box::pin(self.log_work(move |shared| shared.wal.retain(shared.clock.now_ns(), below, retention)))
+        Box::pin(self.log_work(move |shared| {
+            let (now_ns, retention) = shared.trusted(retention);
+            shared.wal.retain(now_ns, below, retention)
+        }))
     }
 
     async fn log_work<T: Send + 'static>(

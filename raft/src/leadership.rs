@@ -161,8 +161,12 @@ impl Replica {
         let members = self.shared.members();
         let others = members.voter_ids().filter(|id| *id != self.shared.node);
         let candidates: Vec<u64> = others.filter(|id| to.is_none_or(|to| to == dnode(*id))).collect();
+        let group = self.shared.group;
+        if let Some(to) = to.filter(|to| !candidates.is_empty() && !self.is_fit(to.0.into())) {
+            let detail = format_args!("dnode={to} is unfit to lead group={group}");
+            return Err(Error::with(Code::DnodeOffline, detail).hint("SHOW DNODES shows why"));
+        }
         if candidates.is_empty() {
-            let group = self.shared.group;
             return Err(Error::with(
                 Code::InvalidPlacement,
                 format_args!("no such voter to lead group={group}"),
@@ -171,7 +175,24 @@ impl Replica {
         self.transfer_to_one_of(&core, &candidates).await.map(drop)
     }
 
-    /// Hands over to the most up-to-date of the voters `candidates`, and returns which.
+    /// Hands over to a voter that is fit to lead, if one is ready.
+    pub(crate) async fn hand_over_to_fit(self: Arc<Self>) {
+        let (members, group) = (self.shared.members(), self.shared.group);
+        let others = members.voter_ids().filter(|id| *id != self.shared.node && self.is_fit(*id));
+        let ready = Vec::from_iter(others.filter(|id| self.shared.liveness.lock().is_ready(*id)));
+        let Some(core) = self.current().filter(|_| !ready.is_empty()) else { return };
+        match self.transfer_to_one_of(&core, &ready).await {
+            Ok(to) => tracing::info!(group, %to, "this node is unfit to lead, and has handed over"),
+            Err(error) => tracing::debug!(group, %error, "cannot hand over"),
+        }
+    }
+
+    fn is_fit(&self, node: u64) -> bool {
+        self.network().is_none_or(|network| network.may_lead(dnode(node)))
+    }
+
+    /// Hands over to the most up-to-date of the voters `candidates`, and returns which. One that is unfit to lead is the
+    /// last choice: this node may be stopping, or its disk may be full.
     pub(crate) async fn transfer_to_one_of(&self, core: &Core, candidates: &[u64]) -> Result<DnodeId> {
         let shared = &self.shared;
         let offline = |what: &str| {
@@ -183,8 +204,9 @@ impl Replica {
         // This also makes the followers that have restarted accept this leader, which they must before they succeed it.
         self.read_barrier().await?;
         let ready = candidates.iter().copied().filter(|id| shared.liveness.lock().is_ready(*id));
-        let to =
-            ready.max_by_key(|id| core.matched(*id)).ok_or_else(|| offline("no voter is ready to lead"))?;
+        let to = ready
+            .max_by_key(|id| (self.is_fit(*id), core.matched(*id)))
+            .ok_or_else(|| offline("no voter is ready to lead"))?;
         // Proposals wait meanwhile, so that none ends with an unknown outcome.
         let prepare = async {
             let drained = self.drain().await;

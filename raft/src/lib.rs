@@ -11,9 +11,10 @@
 //! replica), `leadership`, `membership`, `driver` (elections and recovery), `inbound` (requests of peers) > `core` (one
 //! run of openraft) > `log_store`, `log_reader`, `machine`, `peer`, `runtime` (openraft's traits) > `recovery`,
 //! `state_files`, `format` (disk) and `wire` (messages). `network` sends the node heartbeats, `liveness` turns them
-//! into timeouts, and `syncer` batches fsyncs. `restore` builds a log from backups.
+//! into timeouts, `clocks` compares the times in them, and `syncer` batches fsyncs. `restore` builds a log from backups.
 
 mod checkpoint;
+mod clocks;
 mod core;
 mod coverage;
 mod driver;
@@ -52,6 +53,7 @@ mod wire;
 mod tests;
 
 pub use checkpoint::{Checkpoint, LogPosition};
+pub use clocks::ComparedClock;
 pub use coverage::check_log_covers;
 pub use error::of_join;
 pub use floor::{floor_next, verify_files};
@@ -59,7 +61,7 @@ pub use group::{Group, Pending, Positions};
 pub use network::{Network, Transport};
 pub use options::{Fsync, GroupOptions, Replication};
 pub use proposal::{Committed, Proposal, StateMachine};
-pub use restore::{RestoreSource, RestoredLog};
+pub use restore::{RestoreSource, RestoredLog, Until};
 pub use snapshot::{adopt_snapshot, fork};
 pub use status::{Role, Status};
 pub use wal::Version;

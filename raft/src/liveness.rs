@@ -30,6 +30,10 @@ const WRITE_FAILURE_TICKS: u64 = 30;
 const HOLD_TICKS: u64 = 100;
 /// The pause between attempts to restart a failed core.
 const RESTART_TICKS: u64 = 10;
+/// A replica on a node that is unfit to lead campaigns only after this long without a leader.
+const UNFIT_TICKS: u64 = 50;
+/// The pause between its attempts to hand the leadership over.
+const HAND_OVER_TICKS: u64 = 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
@@ -39,6 +43,11 @@ pub(crate) struct Liveness {
     leader: Option<Heard>,
     campaign_at: u64,
     restart_at: u64,
+    hand_over_at: u64,
+    /// When the group was last known to have a leader.
+    led_at: u64,
+    /// Whether this node should leave the leadership to others.
+    pub(crate) is_unfit: bool,
     write_failed_at: Option<u64>,
     leading: Option<Leading>,
     /// Whether this replica has campaigned since it last had a leader.
@@ -89,6 +98,9 @@ impl Liveness {
             (leading.committed_next, leading.committed_at) = (committed_next, self.now);
         }
         let now = self.now;
+        if self.leader.is_some() || self.leading.is_some() {
+            self.led_at = now;
+        }
         self.leader.take_if(|leader| now - leader.at >= LEADER_TICKS).is_some()
     }
 
@@ -120,7 +132,16 @@ impl Liveness {
     }
 
     pub(crate) fn is_campaign_due(&self) -> bool {
-        self.leading.is_none() && self.now >= self.campaign_at
+        let defers = self.is_unfit && self.now - self.led_at < UNFIT_TICKS;
+        self.leading.is_none() && self.now >= self.campaign_at && !defers
+    }
+
+    pub(crate) fn is_hand_over_due(&self) -> bool {
+        self.is_unfit && self.leading.is_some() && self.now >= self.hand_over_at
+    }
+
+    pub(crate) fn note_hand_over(&mut self) {
+        self.hand_over_at = self.now + HAND_OVER_TICKS;
     }
 
     /// Starts no campaign for `ticks`.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use model::{Error, Result};
+use model::{Error, Result, is_far_ahead};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use wal::{Kind, LastRecord, NewRecord, Version};
 
@@ -25,7 +25,7 @@ use crate::{format, recovery, state_files};
 pub(crate) struct LogStore {
     shared: Arc<Shared>,
     pub(crate) reader: LogReader,
-    /// Time of the last record: the next one is not older.
+    /// Time of the last record: the next one is not older, unless the clock was set back.
     last_time_ns: i64,
     /// Memory of the batch before.
     batch: Vec<NewRecord>,
@@ -43,14 +43,29 @@ impl LogStore {
         // Only openraft's storage suite appends what it has purged.
         let purged_next = next_of(*self.shared.purged.lock());
         entries.retain(|entry| entry.version() >= purged_next);
-        let Some(first) = entries.first().map(Entry::version) else { return Ok(None) };
-        let members = self.prepare_members(&entries).await?;
+        let last = entries.last().map(Entry::version);
+        while !entries.is_empty() {
+            entries = self.write_until_step(entries).await?;
+        }
+        Ok(last)
+    }
+
+    /// Writes `entries` as far as their times do not fall, and returns the others. They need a segment of their own.
+    async fn write_until_step(&mut self, mut entries: Vec<Entry>) -> Result<Vec<Entry>> {
+        let Some(first) = entries.first().map(Entry::version) else { return Ok(entries) };
         let now_ns = self.shared.clock.now_ns();
         self.batch.clear();
         let (mut time_ns, mut earlier) = (self.last_time_ns, None);
         for entry in &entries {
-            self.batch.push(to_record(entry, earlier.replace(entry), now_ns, &mut time_ns)?);
+            let record = to_record(entry, earlier.replace(entry), now_ns, time_ns)?;
+            if record.time_ns < time_ns && !self.batch.is_empty() {
+                break;
+            }
+            time_ns = record.time_ns;
+            self.batch.push(record);
         }
+        let rest = entries.split_off(self.batch.len());
+        let members = self.prepare_members(&entries).await?;
         let bytes = self.batch.iter().map(|record| wal::record_bytes(record.body.len())).sum();
         if self.shared.wal.try_append(first, &self.batch, now_ns).map_err(of_wal)?.is_none() {
             // A segment is started first, or another thread is about it: that waits for the disk.
@@ -66,7 +81,6 @@ impl LogStore {
         if let Some(members) = members {
             self.set_members(members);
         }
-        let last = entries.last().map(Entry::version);
         let (applied_next, needed) = (self.shared.progress.lock().next(), self.shared.needed_by_followers());
         let mut recent = self.reader.recent.lock();
         recent.trim(applied_next, needed);
@@ -79,7 +93,7 @@ impl LogStore {
             }
             recent.push(entry);
         }
-        Ok(last)
+        Ok(rest)
     }
 
     /// Starts or ends the fsync of every append, as the members require. Returns the last membership in `entries`.
@@ -148,8 +162,8 @@ impl LogStore {
     }
 }
 
-/// The record of an entry; `time_ns` is that of the record before and then its own.
-fn to_record(entry: &Entry, earlier: Option<&Entry>, now_ns: i64, time_ns: &mut i64) -> Result<NewRecord> {
+/// The record of an entry. `previous_ns` is the time of the record before it.
+fn to_record(entry: &Entry, earlier: Option<&Entry>, now_ns: i64, previous_ns: i64) -> Result<NewRecord> {
     let (kind, own_ns, body) = match (&entry.record, &entry.content) {
         (Some(record), _) => (record.kind, record.time_ns, record.body.clone()),
         (None, Content::Noop) => (Kind::Noop, now_ns, Bytes::new()),
@@ -159,9 +173,11 @@ fn to_record(entry: &Entry, earlier: Option<&Entry>, now_ns: i64, time_ns: &mut 
         (None, Content::Proposed(p)) => (p.proposal.kind, p.proposal.time_ns, p.proposal.body.clone()),
         (None, Content::Record { .. }) => return Err(Error::internal("raft entry has no record")),
     };
-    *time_ns = own_ns.max(*time_ns);
+    // A follower keeps the leader's time. A proposal that has only waited for long does not show that the clock fell.
+    let clock_ns = if entry.record.is_some() { own_ns } else { own_ns.max(now_ns) };
+    let time_ns = if is_far_ahead(previous_ns, clock_ns) { clock_ns } else { own_ns.max(previous_ns) };
     let (term, schemas) = (entry.log_id.leader_id.term, entry.schemas_after(earlier).to_vec());
-    Ok(NewRecord { term, time_ns: *time_ns, kind, flags: entry.flags(), body, schemas })
+    Ok(NewRecord { term, time_ns, kind, flags: entry.flags(), body, schemas })
 }
 
 impl RaftLogStorage<TypeConfig> for LogStore {

@@ -2,16 +2,17 @@
 //!
 //! A heartbeat lists the groups that the sender leads. It keeps their followers from campaigning, tells every node where
 //! the leaders are, and its answer tells the leaders who follows. An idle group therefore sends nothing of its own.
+//! The answer also has the time of the peer's clock, and whether the peer is fit to lead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use model::{Code, DnodeId, Error, Result};
+use model::{ClockAgreement, Code, DnodeId, Error, Result};
 use parking_lot::{Mutex, RwLock};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -20,11 +21,12 @@ use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
+use crate::clocks::{ComparedClock, Offsets};
 use crate::liveness::TICK;
 use crate::opaque::Opaque;
 use crate::replica::Replica;
 use crate::types::dnode;
-use crate::wire::{self, Answer, Claim, Request};
+use crate::wire::{self, Answer, Claim, HeartbeatReply, Request};
 
 /// The interval of heartbeats.
 const HEARTBEAT_TICKS: u64 = 2;
@@ -46,6 +48,7 @@ pub struct Network {
     node: DnodeId,
     transport: Arc<dyn Transport>,
     groups: Opaque<RwLock<BTreeMap<u32, Weak<Replica>>>>,
+    clock: OnceLock<Arc<dyn ComparedClock>>,
     state: Mutex<State>,
     /// Asks for heartbeats before the next interval.
     announce: Arc<Notify>,
@@ -60,6 +63,13 @@ struct State {
     leads: BTreeMap<DnodeId, BTreeMap<u32, u64>>,
     /// The peers with a heartbeat in flight.
     sending: BTreeSet<DnodeId>,
+    offsets: Offsets,
+    /// Whether this node's clock differs from that of a majority.
+    is_outvoted: bool,
+    /// The last argument of [`Network::set_may_lead`].
+    may_lead: bool,
+    /// The peers that said in their last answer that they should not lead.
+    unfit: BTreeSet<DnodeId>,
     random: ChaCha8Rng,
 }
 
@@ -79,11 +89,16 @@ impl Network {
             answered_at: BTreeMap::new(),
             leads: BTreeMap::new(),
             sending: BTreeSet::new(),
+            offsets: Offsets::default(),
+            is_outvoted: false,
+            may_lead: true,
+            unfit: BTreeSet::new(),
             random: ChaCha8Rng::seed_from_u64(seed ^ u64::from(node.0)),
         };
         let groups = Box::new(Box::new(RwLock::new(BTreeMap::new())));
         let (state, announce, ticker) = (Mutex::new(state), Arc::default(), Mutex::default());
-        let network = Arc::new(Self { node, transport, groups, state, announce, ticker });
+        let network =
+            Arc::new(Self { node, transport, groups, clock: OnceLock::new(), state, announce, ticker });
         let ticker = tokio::spawn(run(Arc::downgrade(&network), Arc::clone(&network.announce)));
         *network.ticker.lock() = Some(ticker.abort_handle());
         network
@@ -112,7 +127,11 @@ impl Network {
             ));
         }
         match wire::decode(&message)? {
-            (Request::Heartbeat(claims), _) => wire::encode(&self.answer_heartbeat(from, &claims)),
+            (Request::Heartbeat(claims), _) => wire::encode(&HeartbeatReply {
+                answers: self.answer_heartbeat(from, &claims),
+                time_ns: self.read_clock(),
+                may_lead: self.may_lead(self.node),
+            }),
             (Request::Group(group, request), payload) => {
                 let closed =
                     || Error::with(Code::Unreachable, format_args!("replica is not open group={group}"));
@@ -129,6 +148,25 @@ impl Network {
             state.peers = peers;
             self.announce();
         }
+    }
+
+    /// Compares `clock` with those of the [peers](Self::set_peers) from now on. While a majority differs from it, this
+    /// node [should not lead](Self::set_may_lead). Only the first call counts.
+    pub fn compare_clocks(&self, clock: Arc<dyn ComparedClock>) {
+        self.clock.get_or_init(|| clock).set_agreement(ClockAgreement::Unchecked);
+    }
+
+    /// Sets whether this node is fit to lead. If not, it hands each leadership to a voter that is, takes none over, and
+    /// campaigns only in a group that stays without a leader. It still leads where no other node can.
+    pub fn set_may_lead(&self, may_lead: bool) {
+        self.state.lock().may_lead = may_lead;
+    }
+
+    /// Whether `node`, which may be this one, is fit to lead, as far as the heartbeats tell.
+    #[must_use]
+    pub fn may_lead(&self, node: DnodeId) -> bool {
+        let state = self.state.lock();
+        if node == self.node { state.may_lead && !state.is_outvoted } else { !state.unfit.contains(&node) }
     }
 
     /// Whether `peer` has answered a heartbeat within the last 1.5 s. True for this node.
@@ -211,9 +249,26 @@ impl Network {
             .collect()
     }
 
+    fn read_clock(&self) -> Option<i64> {
+        self.clock.get().map(|clock| clock.reading_ns())
+    }
+
+    fn judge_clock(&self) {
+        let Some(clock) = self.clock.get() else { return };
+        let mut state = self.state.lock();
+        let (mut peers, now) = (state.peers.clone(), state.now);
+        peers.remove(&self.node);
+        let agreement = state.offsets.judge(&peers, now);
+        state.is_outvoted = matches!(agreement, ClockAgreement::Outvoted { .. });
+        drop(state);
+        clock.set_agreement(agreement);
+    }
+
     /// Returns whether heartbeats are due.
     fn tick(&self) -> bool {
-        self.replicas().iter().for_each(|replica| replica.tick());
+        self.judge_clock();
+        let may_lead = self.may_lead(self.node);
+        self.replicas().iter().for_each(|replica| replica.tick(may_lead));
         let mut state = self.state.lock();
         state.now += 1;
         state.now.is_multiple_of(HEARTBEAT_TICKS)
@@ -236,12 +291,22 @@ impl Network {
     }
 
     async fn send_heartbeat(self: Arc<Self>, to: DnodeId, message: Bytes) {
-        let answers = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.call::<Vec<Answer>>(to, message)).await;
+        let sent_ns = self.read_clock();
+        let reply = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.call::<HeartbeatReply>(to, message)).await;
+        let answered_ns = self.read_clock();
         let mut state = self.state.lock();
         state.sending.remove(&to);
-        let Ok(Ok(answers)) = answers else { return };
+        let Ok(Ok(HeartbeatReply { answers, time_ns, may_lead })) = reply else { return };
         let now = state.now;
         state.answered_at.insert(to, now);
+        if let (Some(sent_ns), Some(peer_ns), Some(answered_ns)) = (sent_ns, time_ns, answered_ns) {
+            state.offsets.note(to, sent_ns, peer_ns, answered_ns, now);
+        }
+        if may_lead {
+            state.unfit.remove(&to);
+        } else {
+            state.unfit.insert(to);
+        }
         drop(state);
         for answer in answers {
             if let Some(replica) = self.replica(answer.group) {

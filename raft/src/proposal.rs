@@ -8,7 +8,7 @@ pub struct Proposal {
     /// Stored and handed back.
     pub flags: u8,
     /// Receive time, nanoseconds since the epoch. A time below that of the record before it is raised to that one's,
-    /// since times never fall along a log.
+    /// unless the clock is far behind that record too.
     pub time_ns: i64,
     /// The body.
     pub body: Bytes,

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::{Code, DnodeId, Error, Result};
-use wal::{Disk, Kind, LastRecord, NewRecord, Version, Wal};
+use model::{Code, DnodeId, Error, Precision, Result, Zone, format_timestamp};
+use wal::{ClockStep, Disk, Kind, LastRecord, NewRecord, Version, Wal};
 
 use crate::checkpoint::{Checkpoint, LogPosition};
 use crate::error::of_wal;
@@ -20,10 +20,41 @@ pub struct RestoreSource {
     pub dir: PathBuf,
     /// Logs of later backups, oldest first. Each overlaps or continues the one before, and may be of another replica.
     pub later_logs: Vec<PathBuf>,
-    /// Records that were received after this time are left out.
-    pub until_ns: Option<i64>,
+    /// Where the log is cut, if it is.
+    pub until: Option<Until>,
     /// The time of the restore.
     pub now_ns: i64,
+}
+
+/// The point in time of a restore.
+#[derive(Clone, Copy, Debug)]
+pub struct Until {
+    /// Records that were received after this time are left out.
+    pub time_ns: i64,
+    /// When the last of the logs had been backed up, at the latest.
+    pub backed_up_ns: i64,
+    /// Whether one of the logs is of a release in which record times never fell.
+    pub may_repeat_times: bool,
+}
+
+impl RestoreSource {
+    /// The places in the logs where the clock was set back. Call it before [`RestoredLog::open`], which cuts them.
+    ///
+    /// # Errors
+    /// I/O errors; [`Code::Damaged`].
+    pub fn clock_steps(&self, disk: &Arc<dyn Disk>) -> Result<Vec<ClockStep>> {
+        let mut steps = Vec::new();
+        for dir in std::iter::once(&self.dir.join(WAL_DIR)).chain(&self.later_logs) {
+            steps.extend(self.open_log(disk, dir)?.handle().clock_steps());
+        }
+        Ok(steps)
+    }
+
+    fn open_log(&self, disk: &Arc<dyn Disk>, dir: &Path) -> Result<Wal> {
+        // Segments end where those of the later logs do, because each holds the schemas of its records.
+        let options = wal::Options { segment_bytes_max: u64::MAX, roll_period_ns: 0, ..Default::default() };
+        Wal::open(Arc::clone(disk), dir, options, self.now_ns).map(|(wal, _)| wal).map_err(of_wal)
+    }
 }
 
 /// The log of a group that is being restored.
@@ -38,30 +69,28 @@ pub struct RestoredLog {
 }
 
 impl RestoredLog {
-    /// Joins the logs and cuts the result at `until_ns`. The records in `checkpoint` are never cut.
+    /// Joins the logs and cuts the result at `source.until`. The records in `checkpoint` are never cut.
     ///
     /// # Errors
-    /// I/O errors; [`Code::Damaged`] if a log is damaged or does not continue the one before.
+    /// I/O errors; [`Code::Damaged`] if a log is damaged or does not continue the one before;
+    /// [`Code::ClockUncertain`] if a wrong clock makes the place of the cut uncertain.
     pub fn open(
         disk: &Arc<dyn Disk>,
         source: &RestoreSource,
         checkpoint: Option<&Checkpoint>,
     ) -> Result<Self> {
-        let RestoreSource { dir, later_logs, until_ns, now_ns } = source;
-        // Segments end where those of the later logs do, because each holds the schemas of its records.
-        let options = wal::Options { segment_bytes_max: u64::MAX, roll_period_ns: 0, ..Default::default() };
-        let open = |dir: &Path| {
-            Wal::open(Arc::clone(disk), dir, options.clone(), *now_ns).map(|(wal, _)| wal).map_err(of_wal)
-        };
-        let wal = open(&dir.join(WAL_DIR))?;
+        let RestoreSource { dir, later_logs, until, now_ns } = source;
+        let wal = source.open_log(disk, &dir.join(WAL_DIR))?;
+        let mut steps = wal.handle().clock_steps();
         for path in later_logs {
-            let later = open(path)?;
+            let later = source.open_log(disk, path)?;
             check_continues(&wal, &later, path)?;
-            wal.extend_from(&later, until_ns.unwrap_or(i64::MAX), *now_ns).map_err(of_wal)?;
+            steps.extend(later.handle().clock_steps());
+            wal.extend_from(&later, *now_ns).map_err(of_wal)?;
         }
         let term = wal.last().map_or(0, |last| last.term).saturating_add(1);
-        if let Some(until_ns) = until_ns {
-            let first_late = wal.handle().version_at_time(until_ns.saturating_add(1)).map_err(of_wal)?;
+        if let Some(until) = until {
+            let first_late = first_late(&wal, &steps, until)?;
             // Version 0 names the first members.
             let kept = checkpoint.and_then(|checkpoint| checkpoint.applied).map(|applied| applied.version);
             wal.cut_from(first_late.max(kept.unwrap_or_default().next()), *now_ns).map_err(of_wal)?;
@@ -138,6 +167,22 @@ impl RestoredLog {
         let membership = format::encode_stored_membership(&StoredMembership::new(Some(id), members))?;
         Ok(Checkpoint { applied: Some(LogPosition { version, term }), membership })
     }
+}
+
+/// The first version that was received after `until`.
+fn first_late(wal: &Wal, steps: &[ClockStep], until: &Until) -> Result<Version> {
+    let log = wal.handle();
+    let cut = log.cut_at_time(until.time_ns.saturating_add(1)).map_err(of_wal)?;
+    let mut doubt = cut.doubt(steps, until.backed_up_ns);
+    if doubt.is_none() && until.may_repeat_times {
+        doubt = log.doubt_of_repeated_times(&cut).map_err(of_wal)?;
+    }
+    let Some(times) = doubt else { return Ok(cut.version) };
+    let text = |time_ns: i64| format_timestamp(time_ns, Precision::Ns, Zone::Fixed(0));
+    let (first, last) = (text((*times.start()).max(0)), text((*times.end()).min(until.backed_up_ns)));
+    let reason =
+        format!("the server's clock was wrong, so receive times between {first} and {last} are uncertain");
+    Err(Error::text(Code::ClockUncertain, reason))
 }
 
 /// Two logs of one group that agree on a record agree on all records before it.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use model::{Clock, Code, Error, Result};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
-use wal::{Disk, Rolling, Version, Wal, Watermark};
+use wal::{Disk, Retention, Rolling, Version, Wal, Watermark};
 
 use crate::error::{of_join, of_wal};
 use crate::liveness::Liveness;
@@ -160,6 +160,21 @@ impl Shared {
             self.blocking(reserve).await.inspect_err(|_| self.liveness.lock().note_write_failure())?;
         }
         Ok(reservation)
+    }
+
+    /// The time, and as much of `retention` as the clock can be trusted with.
+    pub(crate) fn trusted(&self, retention: Retention) -> (i64, Retention) {
+        // In this order, so that a jump in the first reading has been noticed by the second.
+        let now_ns = self.clock.now_ns();
+        let retention = match self.clock.expiry_now_ns() {
+            None => retention.without_age(),
+            Some(expiry_ns) if expiry_ns < now_ns && retention.period_s > 0 => {
+                let delay_s = now_ns.saturating_sub(expiry_ns) / 1_000_000_000 + 1;
+                Retention { period_s: retention.period_s.saturating_add(delay_s), ..retention }
+            }
+            Some(_) => retention,
+        };
+        (now_ns, retention)
     }
 
     /// Alters when segments are closed.

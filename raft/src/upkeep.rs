@@ -46,11 +46,28 @@ impl<S: StateMachine> Group<S> {
         self.erased.roll_if_due().await
     }
 
+    /// Whether the clock is far behind the last record. [`roll_if_due`](Self::roll_if_due) then notes that in the log.
+    #[must_use]
+    pub fn is_ahead_of_clock(&self) -> bool {
+        self.shared
+            .wal
+            .last()
+            .is_some_and(|last| model::is_far_ahead(last.time_ns, self.shared.clock.now_ns()))
+    }
+
     /// Whether [`roll_if_due`](Self::roll_if_due) or [`retain`](Self::retain) have anything to do. For a timer: it does not
     /// wait for the disk.
     #[must_use]
     pub fn needs_upkeep(&self, retention: Retention) -> bool {
-        self.shared.wal.needs_upkeep(self.shared.clock.now_ns(), self.retained_below(), retention)
+        let (now_ns, retention) = self.shared.trusted(retention);
+        self.shared.wal.needs_upkeep(now_ns, self.retained_below(), retention)
+    }
+
+    /// Whether [`retain`](Self::retain) has a segment to delete. For a timer: it does not wait for the disk.
+    #[must_use]
+    pub fn has_expired(&self, retention: Retention) -> bool {
+        let (now_ns, retention) = self.shared.trusted(retention);
+        self.shared.wal.has_expired(now_ns, self.retained_below(), retention)
     }
 
     /// Whether there are segments that are past `retention` and below the keep version, and that only the floor holds
@@ -59,7 +76,8 @@ impl<S: StateMachine> Group<S> {
     pub fn awaits_checkpoint(&self, retention: Retention) -> bool {
         let applied_next = self.shared.progress.lock().next();
         let reachable = self.held_from().map_or(applied_next, |held| held.min(applied_next));
-        self.shared.wal.holds_back(self.shared.clock.now_ns(), self.retained_below(), reachable, retention)
+        let (now_ns, retention) = self.shared.trusted(retention);
+        self.shared.wal.holds_back(now_ns, self.retained_below(), reachable, retention)
     }
 
     /// Up to where segments may go: the floor, the keep version or what a follower still needs, whichever is lowest.
@@ -73,7 +91,8 @@ impl<S: StateMachine> Group<S> {
         keep.into_iter().chain(self.shared.needed_by_followers()).min()
     }
 
-    /// Deletes segments that are past `retention` and lie wholly below the floor and the keep version.
+    /// Deletes segments that are past `retention` and lie wholly below the floor and the keep version. While the clock
+    /// is in doubt, none is deleted for its age.
     ///
     /// # Errors
     /// I/O errors.

@@ -21,7 +21,7 @@ const NUMBER_MAX: u64 = 1 << 62;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// The groups that the sender leads. Answered with a `Vec<Answer>`.
+    /// The groups that the sender leads. Answered with a [`HeartbeatReply`].
     Heartbeat(Vec<Claim>),
     Group(u32, GroupRequest),
 }
@@ -46,6 +46,14 @@ pub(crate) struct Claim {
     pub(crate) group: u32,
     pub(crate) term: u64,
     pub(crate) committed_next: Version,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct HeartbeatReply {
+    pub(crate) answers: Vec<Answer>,
+    /// The node's clock, if it compares clocks.
+    pub(crate) time_ns: Option<i64>,
+    pub(crate) may_lead: bool,
 }
 
 /// A running replica's answer to a [`Claim`].

@@ -1,5 +1,6 @@
 //! Tests of the group as its owners see it, and openraft's own suite for what it stands on.
 
+mod clocks;
 mod cluster;
 mod crash;
 mod disk;
