@@ -1,6 +1,7 @@
 //! Which backups restore a group to a given time, and which times the backups cover. Pure functions.
 //!
-//! Backups are numbered by their place in `listings`. A time belongs to the first backup that was taken at or after it.
+//! Backups are numbered by their place in `listings`. A time belongs to the backup after the last one that was taken
+//! before it.
 
 use std::ops::RangeInclusive;
 
@@ -65,6 +66,10 @@ pub(super) fn ranges(listings: &[Listing]) -> Vec<RangeInclusive<i64>> {
     let mut ranges: Vec<RangeInclusive<i64>> = Vec::new();
     for count in 1..=listings.len() {
         let Some(range) = listings.get(..count).and_then(range_of_last) else { continue };
+        // A clock was wrong. The times up to the next backup are covered by that one, if at all.
+        if listings.iter().skip(count).any(|later| later.taken_ns < *range.end()) {
+            continue;
+        }
         let joined = ranges.pop_if(|before| before.end().saturating_add(1) >= *range.start());
         ranges.push(*joined.as_ref().unwrap_or(&range).start()..=*range.end());
     }
@@ -78,7 +83,7 @@ fn range_of_last(listings: &[Listing]) -> Option<RangeInclusive<i64>> {
         // The last writes of a vgroup that is gone are in no backup, and the listings do not say when it went.
         let is_gone = |group: &Group| !group.is_retired && last.group(group.id).is_none();
         let has_gap = before.groups.iter().any(is_gone);
-        first_ns = if has_gap { last.taken_ns } else { before.taken_ns.saturating_add(1) };
+        first_ns = if has_gap { last.taken_ns } else { before.taken_ns.saturating_add(1).min(last.taken_ns) };
     }
     for group in &last.groups {
         let earliest = |(_, found): (usize, &Group)| match found.first_version {

@@ -7,21 +7,23 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use mnode::{MnodeRestore, MnodeState};
 use model::backup::{MNODE_GROUP, directory_of};
-use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId};
+use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId, is_far_ahead};
 use raft::RestoreSource;
 use routing::{SystemClock, keep_minutes};
 use vnode::VnodeRestore;
 use wal::{Disk, StdDisk};
 
-use super::plan::{LATER_LOGS_DIR, RestorePlan};
+use super::plan::{LATER_LOGS_DIR, RestorePlan, time_text};
 use super::report::RestoreReport;
+use crate::local::clock_file::write_stop_time;
 use crate::local::data_dir::write_format;
 use crate::local::scratch::{blocking, io_error};
 
 /// Makes a data directory of `staged`, which holds the files of `plan`. After an error, the directory is of no use.
 ///
 /// # Errors
-/// [`Code::TimeNotCovered`] if the backups lack a vgroup that existed at the restored time; damage; I/O errors.
+/// [`Code::TimeNotCovered`] if the backups lack a vgroup that existed at the restored time, or if a wrong clock makes
+/// that time uncertain; damage; I/O errors.
 #[inline(never)]
 pub fn finish_restore<'a>(staged: &'a Path, plan: &'a RestorePlan) -> BoxFuture<'a, Result<RestoreReport>> {
     Box::pin(async move {
@@ -35,19 +37,23 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     let source = |id: u32| {
         let later_logs = plan.groups.get(&id).into_iter().flat_map(|group| &group.later_logs);
         let later_logs = later_logs.map(|log| staged.join(log)).collect();
-        RestoreSource { dir: staged.join(directory_of(id)), later_logs, until_ns: plan.until_ns, now_ns }
+        let until = plan.groups.get(&id).and_then(|group| group.until);
+        RestoreSource { dir: staged.join(directory_of(id)), later_logs, until, now_ns }
     };
-    let mnode = MnodeRestore::read(&disk, source(MNODE_GROUP))?;
+    let mut step_note = note_on_steps(&disk, &source(MNODE_GROUP))?;
+    let mnode =
+        MnodeRestore::read(&disk, source(MNODE_GROUP)).map_err(|error| plan.explain(MNODE_GROUP, error))?;
     let mut ends = BTreeMap::new();
     for (vgroup, database) in vgroups(mnode.state(), plan)? {
         let used_next = plan.groups.get(&vgroup.0).map(|group| group.used_next).unwrap_or_default();
         let restore =
             VnodeRestore { vgroup, database, source: source(vgroup.0), used_next, epoch: mnode.epoch() };
-        let end = vnode::restore(&disk, &restore).map_err(|error| match error.code() {
+        step_note = step_note.or(note_on_steps(&disk, &restore.source)?);
+        let restored = vnode::restore(&disk, &restore).map_err(|error| match error.code() {
             Code::TimeNotCovered => plan.not_covered(&format!("vgroup {vgroup} was being split")),
-            _ => error,
+            _ => plan.explain(vgroup.0, error),
         })?;
-        ends.insert(vgroup, end);
+        ends.insert(vgroup, restored.end);
     }
 
     // A statement that was creating or dropping a vgroup runs again at the first start.
@@ -62,8 +68,30 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     let metadata = mnode::Metadata::of(mnode.state());
     let has_groups = mnode.state().groups().next().is_some();
     let changes = mnode.finish(&ends)?;
+    write_stop_time(&*disk, staged, plan.time_ns)?;
     write_format(&*disk, staged)?;
-    Ok(RestoreReport::new(&metadata, &changes, ends.len(), has_groups))
+    let mut report = RestoreReport::new(&metadata, &changes, ends.len(), has_groups);
+    report.notes.extend(step_note);
+    if is_far_ahead(plan.time_ns, now_ns) {
+        report.notes.push(
+            "the restored time is in the future: the server's clock was ahead, or this machine's is behind"
+                .to_owned(),
+        );
+    }
+    Ok(report)
+}
+
+/// A clock that was set back after the restored time may already have been ahead at that time.
+fn note_on_steps(disk: &Arc<dyn Disk>, source: &RestoreSource) -> Result<Option<String>> {
+    let Some(until) = source.until else { return Ok(None) };
+    let later = source.clock_steps(disk)?.into_iter().find(|step| step.to_ns > until.time_ns);
+    Ok(later.map(|step| {
+        let (from, to) = (time_text(step.from_ns), time_text(step.to_ns));
+        format!(
+            "the server's clock was later set back from {from} to {to}; if it was already ahead at the restored \
+             time, the restored state is older by that much"
+        )
+    }))
 }
 
 /// The vgroups in the restored catalog. Fails unless the plan has all of them.

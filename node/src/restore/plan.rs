@@ -5,6 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 use model::backup::{Listing, MNODE_GROUP, directory_of};
 use model::{Code, Error, Precision, Result, Version, Zone, format_timestamp};
+use raft::Until;
 use routing::DATA_FORMAT;
 
 use super::coverage::{self, Chain};
@@ -13,6 +14,10 @@ use super::coverage::{self, Chain};
 pub(super) const LATER_LOGS_DIR: &str = "tmp";
 /// An error names only this many of the newest ranges.
 const RANGES_SHOWN_MAX: usize = 10;
+/// The snapshots of a backup are taken within this long after its time.
+const CAPTURE_NS_MAX: i64 = 300_000_000_000;
+/// The first data format in which record times fall when the clock is set back.
+const FALLING_TIMES_FORMAT: u32 = 10;
 
 /// What to copy into the staged directory before [`finish_restore`](super::finish_restore).
 #[derive(Clone, Debug)]
@@ -42,6 +47,7 @@ pub struct PlannedFile {
 #[derive(Clone, Debug)]
 pub(super) struct PlannedGroup {
     pub later_logs: Vec<PathBuf>,
+    pub until: Option<Until>,
     /// The highest version that any backup shows to be used, plus one.
     pub used_next: Version,
     /// KEEP when the data files were backed up, if that was after the restored time.
@@ -77,13 +83,20 @@ fn whole(backup: usize) -> Chain {
 
 fn chains_at(listings: &[Listing], plan: &RestorePlan) -> Result<BTreeMap<u32, Chain>> {
     let time_ns = plan.time_ns;
-    let last = listings.iter().position(|listing| listing.taken_ns >= time_ns);
-    let listings = last.and_then(|last| listings.get(..=last)).unwrap_or_default();
+    // Not the first backup with a later time, which a clock that was ahead may have given to it.
+    let last = listings.iter().rposition(|listing| listing.taken_ns < time_ns).map_or(0, |before| before + 1);
+    let listings = listings.get(..=last).unwrap_or_default();
     let Some((listing, earlier)) = listings.split_last() else {
         return Err(plan.not_covered("it is after the last backup"));
     };
     if listing.group(MNODE_GROUP).is_some_and(|mnode| time_ns < mnode.created_ns) {
         return Err(plan.not_covered("it is before the server was created or restored"));
+    }
+    if let Some(skipped) = listing.skipped_ns.as_ref().filter(|skipped| skipped.contains(&time_ns)) {
+        let (from, to) = (time_text(skipped.start), time_text(skipped.end));
+        let reason =
+            format!("the server's clock jumped from {from} to {to}, so the times between are uncertain");
+        return Err(plan.uncertain(&reason));
     }
     let mut chains = BTreeMap::new();
     for group in &listing.groups {
@@ -119,8 +132,18 @@ impl RestorePlan {
         let used = listings.iter().filter_map(|listing| listing.group(id)).map(|group| group.next_version);
         let base = chain.checkpoint.and_then(|backup| listings.get(backup));
         let later = base.filter(|base| base.taken_ns > self.time_ns).and_then(|base| base.group(id));
+        let logs = || chain.logs.iter().filter_map(|backup| listings.get(*backup));
+        let until = self.until_ns.map(|time_ns| Until {
+            time_ns,
+            backed_up_ns: logs()
+                .next_back()
+                .map_or(time_ns, |last| last.taken_ns.max(time_ns))
+                .saturating_add(CAPTURE_NS_MAX),
+            may_repeat_times: logs().any(|listing| listing.format < FALLING_TIMES_FORMAT),
+        });
         let group = PlannedGroup {
             later_logs,
+            until,
             used_next: Version(used.max().unwrap_or(0)),
             later_keep_minutes: later.map(|group| group.keep_minutes),
         };
@@ -157,6 +180,19 @@ impl RestorePlan {
         Ok(())
     }
 
+    /// Turns the doubt of a group about its clock into the refusal of this restore. Other errors pass.
+    pub(super) fn explain(&self, id: u32, error: Error) -> Error {
+        if error.code() != Code::ClockUncertain {
+            return error;
+        }
+        self.uncertain(&format!("{} in {}", error.message(), directory_of(id)))
+    }
+
+    fn uncertain(&self, reason: &str) -> Error {
+        let text = format!("cannot restore to {}: {reason}", time_text(self.time_ns));
+        Error::text(Code::TimeNotCovered, text).hint("choose a time outside that range, or omit --until")
+    }
+
     pub(super) fn not_covered(&self, reason: &str) -> Error {
         let text = format!("cannot restore to {}: {reason}; {}", time_text(self.time_ns), self.covered);
         Error::text(Code::TimeNotCovered, text)
@@ -188,7 +224,7 @@ fn describe_ranges(listings: &[Listing]) -> String {
     }
 }
 
-fn time_text(time_ns: i64) -> String {
+pub(super) fn time_text(time_ns: i64) -> String {
     format_timestamp(time_ns, Precision::Ns, Zone::Fixed(0))
 }
 
@@ -209,6 +245,27 @@ mod tests {
         assert_eq!(plan_restore(&listing(DATA_FORMAT - 1, "mnode/wal/end"), None).unwrap().files.len(), 1);
         let error = plan_restore(&listing(DATA_FORMAT + 1, "mnode/wal/end"), None).unwrap_err();
         assert!(error.code() == Code::NewerFormat && error.help().contains("9.9.9"), "{error}");
+    }
+
+    #[test]
+    fn a_backup_whose_clock_was_ahead_does_not_stand_in_for_a_later_one() {
+        let [base] = listing(DATA_FORMAT, "mnode/wal/end");
+        let listings = [100, 9_000, 300, 400].map(|taken_ns| Listing { taken_ns, ..base.clone() });
+        let last_backup = |until_ns| {
+            plan_restore(&listings, Some(until_ns))
+                .map(|plan| plan.files.iter().map(|file| file.backup).max())
+        };
+        assert_eq!(last_backup(350).unwrap(), Some(3));
+        let error = last_backup(500).unwrap_err();
+        assert!(error.code() == Code::TimeNotCovered && !error.message().contains("000009000"), "{error}");
+    }
+
+    #[test]
+    fn a_time_that_the_clock_left_out_is_refused() {
+        let [base] = listing(DATA_FORMAT, "mnode/wal/end");
+        let listings = [Listing { taken_ns: 400, skipped_ns: Some(200..300), ..base }];
+        let code = |until_ns| plan_restore(&listings, Some(until_ns)).err().map(|error| error.code());
+        assert_eq!([199, 250, 300].map(code), [None, Some(Code::TimeNotCovered), None]);
     }
 
     #[test]

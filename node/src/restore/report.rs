@@ -17,7 +17,7 @@ pub struct RestoreReport {
 
 impl RestoreReport {
     /// `has_groups` says whether there are consumer groups.
-    pub(super) fn new(
+    pub(crate) fn new(
         metadata: &Metadata,
         changes: &RestoreChanges,
         vgroups: usize,
