@@ -1,24 +1,91 @@
 //! The only place where the engine and the node read the system clock.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use model::Clock;
+use model::{
+    CLOCK_GRACE, Clock, ClockAgreement, ClockEvent, ClockReading, ClockRecord, ClockStatus, ClockWatch,
+};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-/// The system clock, plus an offset that tests can advance.
-#[derive(Debug, Default)]
+/// A reading of both clocks is repeated if it took longer than this: the process was stopped in between.
+const READING_NS_MAX: i64 = 1_000_000_000;
+const READINGS_MAX: usize = 3;
+const NS_PER_MS: i64 = 1_000_000;
+
+/// The system clock, watched for jumps. Tests can advance it and make it jump.
+#[derive(Debug)]
 pub struct SystemClock {
+    source: Source,
     advanced_ns: AtomicI64,
-    advanced: Notify,
+    /// Notified when a test moves the clock.
+    moved: Notify,
     is_held: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct Source {
+    origin: Origin,
+    jumped_ns: AtomicI64,
+}
+
+#[derive(Debug)]
+enum Origin {
+    System(std::time::Instant),
+    Simulated { started: tokio::time::Instant, start_ns: i64 },
+}
+
+#[derive(Debug)]
+struct State {
+    watch: ClockWatch,
+    agreement: ClockAgreement,
+    last_jump_ns: i64,
+    /// See [`Clock::skipped_ns`].
+    skipped_ns: Option<Range<i64>>,
+    jumps: u64,
+}
+
+impl Default for SystemClock {
+    #[expect(clippy::disallowed_methods, reason = "this is the clock that everything else is given")]
+    fn default() -> Self {
+        Self::new(Origin::System(std::time::Instant::now()))
+    }
 }
 
 impl SystemClock {
+    fn new(origin: Origin) -> Self {
+        let source = Source { origin, jumped_ns: AtomicI64::new(0) };
+        let watch = ClockWatch::new(CLOCK_GRACE, source.read());
+        let state = Mutex::new(State {
+            watch,
+            agreement: ClockAgreement::Agreed,
+            last_jump_ns: 0,
+            skipped_ns: None,
+            jumps: 0,
+        });
+        Self { source, advanced_ns: AtomicI64::new(0), moved: Notify::new(), is_held: false, state }
+    }
+
     /// A clock for tests. The mnode's timer does not run with it: the test calls [`mnode::Mnode::tick`].
     #[must_use]
     pub fn held() -> Self {
         Self { is_held: true, ..Self::default() }
+    }
+
+    /// A clock for tests that shows `start_ns` now, and follows the time of the tokio runtime, which may be paused.
+    #[must_use]
+    pub fn simulated(start_ns: i64) -> Self {
+        Self::new(Origin::Simulated { started: tokio::time::Instant::now(), start_ns })
+    }
+
+    /// Sets for how long a jump pauses deletion by age.
+    #[must_use]
+    pub fn with_grace(mut self, grace: Duration) -> Self {
+        self.state.get_mut().watch = ClockWatch::new(grace, self.source.read());
+        self
     }
 
     /// Whether it was created by [`Self::held`].
@@ -26,34 +93,229 @@ impl SystemClock {
         self.is_held
     }
 
-    /// Advances the clock, for tests.
+    /// Lets real time pass, for tests. It is no jump, and is neither stored nor compared with other nodes.
     pub fn advance_ns(&self, by: i64) {
+        let mut state = self.observe();
         self.advanced_ns.fetch_add(by, Ordering::SeqCst);
-        self.advanced.notify_waiters();
+        let event = state.watch.pass(by);
+        state.report(event);
+        self.moved.notify_waiters();
+    }
+
+    /// Sets the wall clock forward or back while no time passes, for tests.
+    pub fn jump_ns(&self, by: i64) {
+        self.source.jumped_ns.fetch_add(by, Ordering::SeqCst);
+        self.moved.notify_waiters();
     }
 
     /// Waits until the clock shows `until_ns`, by itself or because it was advanced.
     pub async fn sleep_until(&self, until_ns: i64) {
         loop {
-            let mut advanced = std::pin::pin!(self.advanced.notified());
+            let mut moved = std::pin::pin!(self.moved.notified());
             // Registered before the clock is read: an advance in between is not missed.
-            advanced.as_mut().enable();
+            moved.as_mut().enable();
             let left_ns = until_ns.saturating_sub(self.now_ns());
             let Ok(left_ns @ 1..) = u64::try_from(left_ns) else { return };
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_nanos(left_ns)) => {}
-                () = advanced => {}
+                () = moved => {}
             }
         }
+    }
+
+    /// Whether the clock is trusted, and if not, why.
+    pub fn status(&self) -> ClockStatus {
+        let state = self.observe();
+        ClockStatus { time_ns: self.now_ns(), ..state.status() }
+    }
+
+    /// Trusts the clock as it is now. Returns whether that ended a grace period. It does not overrule other nodes.
+    pub fn end_grace(&self) -> bool {
+        let has_ended = self.observe().watch.confirm();
+        if has_ended {
+            tracing::info!("the clock is confirmed, and its grace period has ended");
+        }
+        has_ended
+    }
+
+    /// What [`Self::resume`] needs after a restart.
+    pub fn record(&self) -> ClockRecord {
+        self.observe().watch.record().clone()
+    }
+
+    /// Continues from the record of an earlier process. `None` if there is data but no record.
+    pub fn resume(&self, record: Option<ClockRecord>) {
+        let mut state = self.observe();
+        let event = state.watch.resume(record);
+        state.report(event);
+    }
+
+    /// The state, brought up to date. The clocks are read under the lock, so that the readings arrive in order.
+    fn observe(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        let before_ns = state.watch.record().wall_ns;
+        let now = self.source.read();
+        let event = state.watch.observe(now);
+        if let Some(ClockEvent::Jumped { by_ns }) = event {
+            let advanced_ns = self.advanced_ns.load(Ordering::SeqCst);
+            let skipped_ns = before_ns.saturating_add(advanced_ns)..now.wall_ns.saturating_add(advanced_ns);
+            state.skipped_ns = (by_ns > 0).then_some(skipped_ns);
+        }
+        state.report(event);
+        state
     }
 }
 
 impl Clock for SystemClock {
-    #[expect(clippy::disallowed_methods, reason = "this is the clock that everything else is given")]
     fn now_ns(&self) -> i64 {
-        // A system clock before 1970 reads as the epoch: nothing stored is that old.
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ns = i64::try_from(since_epoch.as_nanos()).unwrap_or(i64::MAX);
-        now_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst))
+        self.source.wall_ns().saturating_add(self.advanced_ns.load(Ordering::SeqCst))
+    }
+
+    fn expiry_now_ns(&self) -> Option<i64> {
+        let state = self.observe();
+        let time_ns = state.watch.expiry_now_ns().filter(|_| state.agreement == ClockAgreement::Agreed)?;
+        Some(time_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst)))
+    }
+
+    fn skipped_ns(&self) -> Option<Range<i64>> {
+        self.observe().skipped_ns.clone()
+    }
+}
+
+impl raft::ComparedClock for SystemClock {
+    fn reading_ns(&self) -> i64 {
+        self.source.wall_ns()
+    }
+
+    fn set_agreement(&self, agreement: ClockAgreement) {
+        let before = std::mem::replace(&mut self.state.lock().agreement, agreement);
+        if std::mem::discriminant(&before) == std::mem::discriminant(&agreement) {
+            return;
+        }
+        let offset_ms = agreement.offset_ms();
+        if offset_ms != 0 {
+            tracing::warn!(offset_ms, "{}", ClockStatus { agreement, ..ClockStatus::default() }.note());
+        } else if before.offset_ms() != 0 {
+            tracing::info!("the clock no longer differs from those of the other nodes");
+        }
+    }
+}
+
+impl State {
+    fn status(&self) -> ClockStatus {
+        let record = self.watch.record();
+        ClockStatus {
+            time_ns: record.wall_ns,
+            grace_left_ms: record.pause_left_ns.unsigned_abs().div_ceil(NS_PER_MS.unsigned_abs()),
+            jump_ms: self.last_jump_ns / NS_PER_MS,
+            jumps: self.jumps,
+            agreement: self.agreement,
+        }
+    }
+
+    fn report(&mut self, event: Option<ClockEvent>) {
+        let (what, by_ns) = match event {
+            None => return,
+            Some(ClockEvent::Resumed) => return tracing::info!("the grace period of the clock has ended"),
+            Some(ClockEvent::Jumped { by_ns }) => ("the system clock has jumped", Some(by_ns)),
+            Some(ClockEvent::Restarted { by_ns }) => (
+                "the system clock has jumped since the last run, or the server was down for long",
+                Some(by_ns),
+            ),
+            Some(ClockEvent::Unrecorded) => ("the data directory has no record of the system clock", None),
+        };
+        if let Some(by_ns) = by_ns {
+            (self.last_jump_ns, self.jumps) = (by_ns, self.jumps + 1);
+        }
+        let (jump_ms, grace_left_ms) = (by_ns.map(|by_ns| by_ns / NS_PER_MS), self.status().grace_left_ms);
+        if grace_left_ms == 0 {
+            tracing::warn!(jump_ms, "{what}");
+        } else {
+            tracing::warn!(
+                jump_ms,
+                grace_left_ms,
+                "{what}: deletion by age is paused; if the time is right, run CONFIRM CLOCK"
+            );
+        }
+    }
+}
+
+impl Source {
+    #[expect(clippy::disallowed_methods, reason = "this is the clock that everything else is given")]
+    fn wall_ns(&self) -> i64 {
+        let wall_ns = match self.origin {
+            // A system clock before 1970 reads as the epoch: nothing stored is that old.
+            Origin::System(_) => nanos(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()),
+            Origin::Simulated { start_ns, .. } => start_ns.saturating_add(self.monotonic_ns()),
+        };
+        wall_ns.saturating_add(self.jumped_ns.load(Ordering::SeqCst))
+    }
+
+    fn monotonic_ns(&self) -> i64 {
+        nanos(match self.origin {
+            Origin::System(started) => started.elapsed(),
+            Origin::Simulated { started, .. } => started.elapsed(),
+        })
+    }
+
+    fn read(&self) -> ClockReading {
+        let read = || ClockReading { monotonic_ns: self.monotonic_ns(), wall_ns: self.wall_ns() };
+        let is_prompt = |reading: &ClockReading| self.monotonic_ns() - reading.monotonic_ns <= READING_NS_MAX;
+        std::iter::repeat_with(read).take(READINGS_MAX).find(is_prompt).unwrap_or_else(read)
+    }
+}
+
+fn nanos(duration: Duration) -> i64 {
+    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::ComparedClock as _;
+
+    use super::*;
+
+    const DAY_NS: i64 = 86_400_000_000_000;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_reading_after_a_jump_is_already_withheld() {
+        let clock = SystemClock::simulated(DAY_NS);
+        clock.jump_ns(365 * DAY_NS);
+        assert_eq!((clock.expiry_now_ns(), clock.now_ns()), (None, 366 * DAY_NS));
+        let status = clock.status();
+        assert_eq!((status.jumps, status.grace_left_ms), (1, 86_400_000));
+        assert!(status.note().contains("CONFIRM CLOCK"));
+        tokio::time::sleep(CLOCK_GRACE).await;
+        assert_eq!(clock.expiry_now_ns(), Some(367 * DAY_NS));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn skipped_times_are_remembered_until_the_clock_is_set_back() {
+        let clock = SystemClock::simulated(DAY_NS);
+        clock.jump_ns(DAY_NS);
+        assert_eq!(clock.skipped_ns(), Some(DAY_NS..2 * DAY_NS));
+        clock.jump_ns(-DAY_NS);
+        assert_eq!(clock.skipped_ns(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_advance_is_real_time() {
+        let clock = SystemClock::simulated(0);
+        clock.advance_ns(DAY_NS);
+        assert_eq!(clock.expiry_now_ns(), Some(DAY_NS));
+        clock.jump_ns(DAY_NS);
+        clock.advance_ns(DAY_NS);
+        assert_eq!(clock.expiry_now_ns(), Some(3 * DAY_NS));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_operator_ends_the_grace_period_but_does_not_overrule_other_nodes() {
+        let clock = SystemClock::simulated(0);
+        clock.jump_ns(DAY_NS);
+        clock.set_agreement(ClockAgreement::Outvoted { offset_ms: 86_400_000 });
+        assert!(clock.end_grace());
+        assert_eq!(clock.expiry_now_ns(), None);
+        clock.set_agreement(ClockAgreement::Agreed);
+        assert_eq!(clock.expiry_now_ns(), Some(DAY_NS));
     }
 }
