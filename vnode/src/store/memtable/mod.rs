@@ -20,6 +20,11 @@ use crate::block::RowBlock;
 
 pub(crate) use block::{BlockSlice, MemBlock};
 
+/// Measured memory of a block beside its values: the headers and padding of the record, and its allocations.
+const BLOCK_OVERHEAD_BYTES: usize = 384;
+/// The same for each column, mostly Arrow's array and buffer objects. In a write of a few rows they outweigh the values.
+const COLUMN_OVERHEAD_BYTES: usize = 280;
+
 /// Blocks without duplicate keys, which need no merge, in apply order.
 #[derive(Debug)]
 pub(crate) struct DisjointBlocks {
@@ -68,6 +73,7 @@ impl Memtable {
             .iter()
             .map(|(_, column)| column.to_data().get_slice_memory_size().unwrap_or_default())
             .sum();
+        let overhead_bytes = BLOCK_OVERHEAD_BYTES + block.columns.len() * COLUMN_OVERHEAD_BYTES;
         let (columns, complete) = (block.columns, block.complete);
         let mut owners = self.owners.write();
         let owner = owners.entry(block.owner).or_default();
@@ -93,7 +99,7 @@ impl Memtable {
             Arc::new(MemBlock { seq, version, ticks, columns, complete, time, tables, ends }),
             duration_ticks,
         );
-        Added { rows, bytes: data_bytes + runs_bytes + size_of::<MemBlock>() }
+        Added { rows, bytes: data_bytes + runs_bytes + overhead_bytes }
     }
 
     /// Owners with rows, ascending.
@@ -234,4 +240,25 @@ pub(crate) struct OwnerSummary {
     pub(crate) partial: bool,
     /// Version of the first block.
     pub(crate) first_version: Version,
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow_array::{ArrayRef, Int32Array, TimestampMillisecondArray};
+    use model::{ColumnId, SchemaVersion};
+
+    use super::*;
+    use crate::block::BlockRun;
+
+    #[test]
+    fn a_block_of_one_row_counts_the_objects_that_hold_its_columns() {
+        let ticks: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![1]));
+        let mut columns = vec![(ColumnId(1), ticks)];
+        columns.extend((2..=20).map(|id| (ColumnId(id), Arc::new(Int32Array::from(vec![7])) as ArrayRef)));
+        let (owner, schema_version) = (TableUid(1), SchemaVersion(1));
+        let runs = vec![BlockRun { table: owner, end: 1 }];
+        let block = RowBlock { owner, schema_version, runs, columns, complete: true };
+        let added = Memtable::new(1).insert(0, Version(1), block, 1_000);
+        assert!(added.bytes > 20 * size_of::<Int32Array>(), "{added:?}");
+    }
 }
