@@ -22,4 +22,4 @@ pub mod topic;
 pub use compute::calendar::zone_text;
 pub use compute::error::from_datafusion;
 pub use compute::{function, memory, operator, source};
-pub use sql::{ast, binding, insert, lexer, literal, parser, schemaless};
+pub use sql::{ast, binding, insert, lexer, literal, opaque, parser, schemaless};

@@ -12,8 +12,8 @@
 //!
 //! 1. `sim`, `verify`, `wire`, `vnode`: the synchronous vnode for simulations, which release builds leave out; offline
 //!    checks; messages between dnodes; [`Vnode`].
-//! 2. `scan`: plans scans for queries.
-//! 3. `background`: flush, retention, compaction and cache loading tasks.
+//! 2. `scan`, `digest`: plans scans for queries; hashes the tables and rows of a replica.
+//! 3. `background`: flush, retention, expiry, compaction and cache loading tasks.
 //! 4. [`subscribe`], [`changes`], `checkpoint`: read the WAL for consumers and for streams; persist, export, fork and
 //!    restore the state.
 //! 5. `replica`: the Raft group, state and proposer of a running vnode.
@@ -28,6 +28,7 @@ pub mod block;
 mod blocking;
 pub mod changes;
 mod checkpoint;
+mod digest;
 mod flush_trigger;
 mod options;
 pub mod propose;
@@ -45,15 +46,16 @@ mod verify;
 mod vnode;
 mod wire;
 
-pub use checkpoint::{ExportedCheckpoint, VnodeRestore, restore};
-pub use options::VnodeOptions;
+pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, restore};
+pub use digest::Digest;
+pub use options::{OptionsSource, VnodeOptions};
 pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome,
-    WriteRequest,
+    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl,
+    WriteOutcome, WriteRequest,
 };
-pub use record::{Fence, WriteId};
-pub use state::KeepVersion;
+pub use record::{ChangeAttempt, Fence, WriteId};
+pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 pub use store::VnodeMemory;
 pub use verify::{FileReport, check_recoverable, verify_files};

@@ -1,9 +1,11 @@
 //! Options for opening a vnode.
 
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::{DatabaseInfo, VgroupId};
+use futures::future::BoxFuture;
+use model::{DatabaseInfo, Result, VgroupId};
 
 use crate::store::VnodeMemory;
 
@@ -20,4 +22,16 @@ pub struct VnodeOptions {
     pub memory: Arc<VnodeMemory>,
     /// The network to the other replicas, and the voters of a new vgroup.
     pub replication: raft::Replication,
+    /// Confirms the options before anything is deleted by age. `None` if the vnode is [told](crate::Vnode::alter) of
+    /// every change before that is acknowledged, as on a single node.
+    pub current_options: Option<Arc<dyn OptionsSource>>,
+}
+
+/// The authority on a database's options. A node's own copy of them can be outdated.
+pub trait OptionsSource: Send + Sync + fmt::Debug {
+    /// The database of `vgroup`, with every change that was acknowledged before the call. The caller bounds the wait.
+    ///
+    /// # Errors
+    /// If that cannot be confirmed.
+    fn current(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<Arc<DatabaseInfo>>>;
 }

@@ -36,7 +36,7 @@ impl Replica {
         Schemas::of(&self.state)
     }
 
-    /// Removes the expired part of a time range.
+    /// Removes the expired part of a time range. This only hides rows, so a wrong clock does no lasting damage.
     pub(crate) fn clamp_to_keep(&self, time: TimeRange) -> TimeRange {
         let first = self.first_kept();
         time.intersect(TimeRange { first, last_inclusive: i64::MAX })

@@ -29,6 +29,7 @@ struct WriteHeader<R> {
     as_of_ns: Option<i64>,
     new_children: NewChildren,
     fence: Option<Fence>,
+    generated: Vec<usize>,
 }
 
 /// `R` is a run: table name, tags and end row. It is borrowed for encoding and owned for decoding.
@@ -60,6 +61,7 @@ impl WriteRequest {
             as_of_ns: self.as_of_ns,
             new_children: self.new_children.clone(),
             fence: self.fence,
+            generated: self.generated.clone(),
         })?;
         let columns = self.blocks.iter().flat_map(|block| &block.columns);
         out.reserve(columns.map(|(_, column)| frame::bytes_of(column) + FRAME_ALIGNMENT).sum());
@@ -89,8 +91,8 @@ impl WriteRequest {
             blocks.push(WriteBlock { stable, columns, runs: runs.into_iter().map(run).collect() });
         }
         check_end(&bytes, position)?;
-        let WriteHeader { id, replicated, mark, as_of_ns, new_children, fence, .. } = header;
-        Ok((id, Self { blocks, replicated, mark, as_of_ns, new_children, fence }))
+        let WriteHeader { id, replicated, mark, as_of_ns, new_children, fence, generated, .. } = header;
+        Ok((id, Self { blocks, replicated, mark, as_of_ns, new_children, fence, generated }))
     }
 }
 

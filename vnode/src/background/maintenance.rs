@@ -1,4 +1,4 @@
-//! Flushes when memory or the disk fills up, applies retention on a timer, and stalls writers when flushing falls
+//! Flushes when memory or the disk fills up, starts expiry on a timer, and stalls writers when flushing falls
 //! behind.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +9,7 @@ use model::{Code, Error, Result, Version, VgroupId};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::compaction::Compactor;
+use super::expiry::Expiry;
 use super::keep_version::PendingKeepVersion;
 use super::task::Task;
 use crate::checkpoint::Checkpoints;
@@ -29,6 +30,7 @@ pub(crate) struct Maintenance {
     replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
     compactor: Arc<Compactor>,
+    expiry: Arc<Expiry>,
     trigger: Arc<FlushTrigger>,
     pending_keep: Arc<PendingKeepVersion>,
     /// Whether the vgroup is retired, so that its rows are deleted once no snapshot needs them.
@@ -42,6 +44,7 @@ impl Maintenance {
         replica: Arc<Replica>,
         checkpoints: Arc<Checkpoints>,
         compactor: Arc<Compactor>,
+        expiry: Arc<Expiry>,
         trigger: Arc<FlushTrigger>,
     ) -> Arc<Self> {
         let pending_keep = Arc::new(PendingKeepVersion::default());
@@ -51,6 +54,7 @@ impl Maintenance {
             replica,
             checkpoints,
             compactor,
+            expiry,
             trigger: Arc::clone(&trigger),
             pending_keep: Arc::clone(&pending_keep),
             task: Task::default(),
@@ -68,6 +72,7 @@ impl Maintenance {
     pub(crate) async fn stop(&self) {
         self.wake();
         self.task.join().await;
+        self.expiry.stop().await;
     }
 
     /// Queues a new keep version for the WAL.
@@ -92,7 +97,7 @@ impl Maintenance {
         Ok(())
     }
 
-    /// Applies retention, and flushes if a checkpoint is due.
+    /// Applies the WAL's size limit, deletes obsolete files, and flushes if a checkpoint is due.
     pub(crate) async fn tick(&self) -> Result<()> {
         self.pending_keep.persist(&self.replica).await;
         // Retention runs first because it frees disk space for the flush.
@@ -159,11 +164,15 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         let disk_was_full = trigger.take_disk_full();
         // An idle vnode may hold memory that others need.
         service.replica.state.read().check_memory();
+        if service.replica.state.read().checks.is_waiting() {
+            service.replica.state.write().checks.sweep(Instant::now());
+        }
         let done = if trigger.is_requested() {
             Box::pin(service.flush()).await
         } else {
             Box::pin(service.tick()).await
         };
+        service.expiry.start();
         if let Err(error) = &done {
             tracing::warn!(vgroup = %service.replica.vgroup, %error, "flush or retention failed, will retry");
             trigger.note_failure(error);

@@ -4,10 +4,12 @@
 
 mod cache_loader;
 mod compaction;
+mod expiry;
 mod keep_version;
 mod maintenance;
 mod task;
 
 pub(crate) use cache_loader::LastCacheLoader;
 pub(crate) use compaction::Compactor;
+pub(crate) use expiry::Expiry;
 pub(crate) use maintenance::Maintenance;

@@ -8,7 +8,7 @@ use wal::{Disk, DumpFilter, Kind, WalError};
 
 use super::{Checkpoints, Header};
 use crate::blocking::blocking;
-use crate::record::MetaRecord;
+use crate::record::{MetaRecord, OffsetRecord};
 use crate::replica::Replica;
 use crate::store::FileMeta;
 
@@ -41,21 +41,25 @@ impl Checkpoints {
     }
 }
 
-/// Compaction and DROP change a checkpoint's data files without advancing it. The files may therefore already lack what a
-/// later record removes.
+/// Compaction, expiry and DROP change a checkpoint's data files without advancing it. The files may therefore already lack
+/// what a later record removes.
 fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i64> {
     let of_wal = |e: WalError| Error::with(if e.is_damage() { Code::Damaged } else { Code::Io }, e);
     let from = header.applied().map(|applied| applied.next());
-    let filter = DumpFilter { from, kinds: vec![Kind::Meta, Kind::Delete], ..DumpFilter::default() };
+    let filter =
+        DumpFilter { from, kinds: vec![Kind::Meta, Kind::Delete, Kind::Offset], ..DumpFilter::default() };
     let mut time_ns = header.received_ns;
     for found in wal::dump(disk, log, filter).map_err(of_wal)? {
         let record = found.map_err(of_wal)?.record;
-        let only_adds = record.kind == Kind::Meta
-            && matches!(
+        let may_remove = match record.kind {
+            Kind::Meta => !matches!(
                 MetaRecord::decode(&record.body)?,
                 MetaRecord::CreateStable(_) | MetaRecord::CreateTables(_) | MetaRecord::SetTags { .. }
-            );
-        if !only_adds {
+            ),
+            Kind::Offset => matches!(OffsetRecord::decode(&record.body)?, OffsetRecord::Expire { .. }),
+            _ => true,
+        };
+        if may_remove {
             time_ns = time_ns.max(record.time_ns);
         }
     }

@@ -1,9 +1,8 @@
-//! A flush writes memtables to files, saves a checkpoint that lists them, and then applies WAL retention.
+//! A flush writes memtables to files, saves a checkpoint that lists them, and then applies the WAL's size limit.
 
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
-use wal::{RetainOutcome, Retention};
 
 use super::{Checkpoints, Header, Snapshot};
 use crate::blocking::blocking;
@@ -29,7 +28,7 @@ impl Checkpoints {
         stored.and(self.tick(replica).await)
     }
 
-    async fn store(&self, replica: &Replica) -> Result<()> {
+    pub(super) async fn store(&self, replica: &Replica) -> Result<()> {
         replica.proposer.recover_log().await;
         let mut jobs = self.lock().await?;
         let has_base = self.base().is_some();
@@ -102,25 +101,11 @@ impl Checkpoints {
         }
     }
 
-    /// Applies retention to the WAL and to data files.
+    /// Rolls the WAL, applies its size limit and deletes obsolete data files. Deletes nothing by age.
     pub(crate) async fn tick(&self, replica: &Replica) -> Result<()> {
-        let keep = replica.state.read().retain_from(replica.clock.now_ns());
-        replica.group.set_keep_version(keep);
         let kept = self.tick_log(replica).await;
         self.grace.tidy(&replica.disk).await;
-        let _jobs = self.lock().await?;
-        kept.and(self.expire(replica).await)
-    }
-
-    async fn tick_log(&self, replica: &Replica) -> Result<()> {
-        if !replica.group.needs_upkeep(self.wal_retention(replica)) || self.is_behind_floor(replica) {
-            return Ok(());
-        }
-        let _retention = self.retention.lock().await;
-        // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
-        let rolled = replica.group.roll_if_due().await;
-        let retained = replica.group.retain(self.wal_retention(replica)).await;
-        rolled.and(retained.map(|retained| note_deleted(replica, retained)))
+        kept.and(self.remove_obsolete(replica).await)
     }
 
     /// Whether a checkpoint is due: the file has to be replaced, or expired log segments wait for a checkpoint.
@@ -131,22 +116,9 @@ impl Checkpoints {
             || replica.group.awaits_checkpoint(self.wal_retention(replica))
     }
 
-    /// Deletes expired WAL segments, ignoring the keep version and the holds of groups without an owner.
-    pub(crate) async fn trim_log(&self, replica: &Replica) -> Result<()> {
-        if self.is_behind_floor(replica) {
-            self.store(replica).await?;
-        }
-        let _retention = self.retention.lock().await;
-        let held = replica.state.read().held_from(i64::MAX);
-        let trimmed = replica.group.trim_below(held, self.wal_retention(replica)).await?;
-        note_deleted(replica, trimmed);
-        Ok(())
-    }
-
-    /// Removes files older than KEEP. The caller holds the lock.
-    async fn expire(&self, replica: &Replica) -> Result<()> {
-        let first_kept = replica.first_kept();
-        replica.state.write().store.expire(first_kept);
+    /// Deletes the data files that expiry or a drop has removed from the store.
+    pub(crate) async fn remove_obsolete(&self, replica: &Replica) -> Result<()> {
+        let _jobs = self.lock().await?;
         self.swap_manifest(replica).await
     }
 
@@ -188,21 +160,6 @@ impl Checkpoints {
         let header = self.save(header, snapshot).await?;
         replica.state.write().store.manifest_saved(&header.manifest);
         Ok(())
-    }
-
-    /// The WAL retention that is in force now.
-    fn wal_retention(&self, replica: &Replica) -> Retention {
-        let wal = replica.database().options.wal;
-        let retention = Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib };
-        self.grace.apply(retention, replica.clock.now_ns())
-    }
-}
-
-fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
-    if deleted.segments > 0 {
-        let RetainOutcome { segments, bytes, first } = deleted;
-        tracing::info!(vgroup = %replica.vgroup, segments, bytes, %first, "WAL segments deleted");
-        replica.state.write().prune(first);
     }
 }
 

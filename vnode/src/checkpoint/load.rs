@@ -72,6 +72,8 @@ impl Loading {
             keep,
             split,
             producers,
+            change_ids,
+            generated,
             fences,
             stables,
             tables,
@@ -84,6 +86,7 @@ impl Loading {
             VnodeState::new(store, applied.unwrap_or_default(), header.received_ns, header.next_table);
         (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
         (state.split, state.producers, state.fences) = (split, producers, fences);
+        (state.change_ids, state.generated) = (change_ids, generated);
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }

@@ -16,6 +16,7 @@ mod load;
 mod memory_file;
 mod overlay_file;
 mod restore;
+mod retention;
 mod snapshot;
 mod tables;
 #[cfg(test)]
@@ -29,6 +30,6 @@ pub(crate) use file::{CheckpointFile, DATA_DIR, Writers};
 pub(crate) use fork::Child;
 pub(crate) use inspect::{Recovery, inspect};
 pub(crate) use load::Loading;
-pub use restore::{VnodeRestore, restore};
+pub use restore::{RestoredVnode, VnodeRestore, restore};
 pub(crate) use snapshot::{Header, Snapshot};
 pub(crate) use writer::Checkpoints;

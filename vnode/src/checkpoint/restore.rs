@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Epoch, Error, Result, Version, VgroupId};
+use model::{Code, DatabaseInfo, Epoch, Error, Result, StableInfo, Version, VgroupId};
 use parking_lot::RwLock;
 use raft::{RestoreSource, RestoredLog};
 use wal::{Disk, Kind};
@@ -37,12 +37,22 @@ pub struct VnodeRestore {
     pub epoch: Epoch,
 }
 
-/// Replays the WAL into a new checkpoint, pads the WAL, and makes dnode 1 the only replica. Returns the version after the
-/// last restored record. Blocks for long.
+/// What a restored vnode holds.
+#[derive(Clone, Debug)]
+pub struct RestoredVnode {
+    /// The version after the last restored record.
+    pub end: Version,
+    /// Whether it was sealed for a split.
+    pub is_sealed: bool,
+    /// Its super tables.
+    pub stables: Vec<Arc<StableInfo>>,
+}
+
+/// Replays the WAL into a new checkpoint, pads the WAL, and makes dnode 1 the only replica. Blocks for long.
 ///
 /// # Errors
 /// I/O errors; [`Code::Damaged`]; [`Code::TimeNotCovered`] if a split took the rows away before they were backed up.
-pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Version> {
+pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredVnode> {
     let VnodeRestore { vgroup, database, source, used_next, epoch } = restore;
     let options = VnodeOptions {
         vgroup: *vgroup,
@@ -50,6 +60,7 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Version> 
         dir: source.dir.clone(),
         memory: Arc::new(VnodeMemory::new(MEMORY_BYTES)),
         replication: raft::Replication::default(),
+        current_options: None,
     };
     let loaded = Loading::new(&options, disk).load()?;
     if let Some(damage) = loaded.state.store.damage() {
@@ -82,7 +93,12 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Version> 
     };
     CheckpointFile::new(Arc::clone(disk), &source.dir).replace(&header, &Snapshot::complete(&state))?;
     state.store.manifest_saved(&header.manifest);
-    Grace::grant(&**disk, &source.dir).map(|()| end)
+    Grace::grant(&**disk, &source.dir)?;
+    Ok(RestoredVnode {
+        end,
+        is_sealed: state.split.seal.is_some(),
+        stables: state.stables.iter().cloned().collect(),
+    })
 }
 
 fn flush(state: &Arc<RwLock<VnodeState>>) -> Result<()> {

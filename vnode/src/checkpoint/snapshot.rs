@@ -7,7 +7,8 @@ use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 
 use crate::record::TopicDefinition;
 use crate::state::{
-    Dirty, Fences, GroupKey, GroupState, KeepVersion, Packed, Producers, SplitState, StableEntry, VnodeState,
+    ChangeIds, Dirty, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Producers,
+    SplitState, StableEntry, VnodeState,
 };
 use crate::store::Manifest;
 
@@ -77,6 +78,10 @@ pub(crate) struct Snapshot {
     /// The default leaves those of the checkpoint before.
     pub(crate) producers: Producers,
     /// The default leaves those of the checkpoint before.
+    pub(crate) change_ids: ChangeIds,
+    /// The default leaves those of the checkpoint before.
+    pub(crate) generated: GeneratedTimes,
+    /// The default leaves those of the checkpoint before.
     pub(crate) fences: Fences,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
@@ -102,6 +107,8 @@ impl Snapshot {
             marks: Some(Marks { shown_end: state.shown_end(), keep: state.keep_version() }),
             split: state.split.clone(),
             producers: state.producers.clone(),
+            change_ids: state.change_ids.clone(),
+            generated: state.generated.clone(),
             fences: state.fences.clone(),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),

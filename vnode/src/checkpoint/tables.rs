@@ -12,7 +12,9 @@ use redb::{
 use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
-use crate::state::{Fences, Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics};
+use crate::state::{
+    ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics,
+};
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
 
@@ -30,6 +32,8 @@ const HEADER_KEY: &str = "header";
 const KEEP_KEY: &str = "keep";
 const SPLIT_KEY: &str = "split";
 const PRODUCERS_KEY: &str = "producers";
+const CHANGES_KEY: &str = "changes";
+const GENERATED_KEY: &str = "generated";
 const FENCES_KEY: &str = "fences";
 
 /// Everything in a checkpoint, decoded.
@@ -41,6 +45,8 @@ pub(crate) struct Contents {
     pub(super) keep: Option<KeepVersion>,
     pub(super) split: SplitState,
     pub(super) producers: Producers,
+    pub(super) change_ids: ChangeIds,
+    pub(super) generated: GeneratedTimes,
     pub(super) fences: Fences,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
@@ -94,6 +100,8 @@ impl Reader {
             keep,
             split: self.header_entry(SPLIT_KEY)?.unwrap_or_default(),
             producers: self.header_entry(PRODUCERS_KEY)?.unwrap_or_default(),
+            change_ids: self.header_entry(CHANGES_KEY)?.unwrap_or_default(),
+            generated: self.header_entry(GENERATED_KEY)?.unwrap_or_default(),
             fences: self.header_entry(FENCES_KEY)?.unwrap_or_default(),
             stables,
             tables,
@@ -142,6 +150,12 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     if snapshot.producers != Producers::default() {
         put(&write, HEADER, [(PRODUCERS_KEY, Some(&snapshot.producers))])?;
+    }
+    if snapshot.change_ids != ChangeIds::default() {
+        put(&write, HEADER, [(CHANGES_KEY, Some(&snapshot.change_ids))])?;
+    }
+    if snapshot.generated != GeneratedTimes::default() {
+        put(&write, HEADER, [(GENERATED_KEY, Some(&snapshot.generated))])?;
     }
     if snapshot.fences != Fences::default() {
         put(&write, HEADER, [(FENCES_KEY, Some(&snapshot.fences))])?;

@@ -15,7 +15,7 @@ pub(crate) struct Context {
     pub(crate) vgroup: VgroupId,
     /// The database, with its current options.
     pub(crate) database: Arc<DatabaseInfo>,
-    /// Receive time; never earlier than that of the previous request.
+    /// Receive time. It falls only if the clock was set back by more than [`model::CLOCK_TOLERANCE`].
     pub(crate) now_ns: i64,
     /// The Raft term that the record will have.
     pub(crate) term: u64,

@@ -102,6 +102,12 @@ pub(crate) fn fence(state: &VnodeState, context: &Context, fence: Fence) -> Resu
     Checked::new(Kind::Offset, OffsetRecord::Fence(fence).encode()).map(Some)
 }
 
+/// Makes every replica keep a view for a digest. The replicas of a sealed vnode release their rows at different times.
+pub(crate) fn check(state: &VnodeState, context: &Context) -> Result<Option<Checked>> {
+    context.check_not_sealed(state)?;
+    Checked::new(Kind::Offset, OffsetRecord::Check.encode()).map(Some)
+}
+
 pub(crate) fn seal(state: &VnodeState, context: &Context) -> Result<Option<Checked>> {
     if state.sealed_at().is_some() {
         return Ok(None);

@@ -11,12 +11,15 @@
 //! A leader proposes only after it has applied its own first entry, and all proposals in flight belong to one term. A
 //! request that writes no record is answered after a read barrier, because a deposed leader's state may be stale.
 //!
-//! A write with an id is appended at most once, and never after a later write of its producer (`resend`).
+//! A write with an id is appended at most once, and never after a later write of its producer (`resend`). A DELETE or
+//! table DDL with an id is appended at most once too (`once`). Generated timestamps get their final values in `times`.
 
 mod check;
 pub(crate) mod control;
 pub(crate) mod ddl;
 pub(crate) mod delete;
+pub(crate) mod expire;
+mod once;
 mod overlay;
 mod proposer;
 mod record_builder;
@@ -25,17 +28,19 @@ mod resend;
 mod rows;
 pub(crate) mod schema_diff;
 mod tags;
+mod times;
 pub(crate) mod write;
 
 pub(crate) use check::{Checked, Context, no_stable, vgroup_split};
 pub(crate) use delete::DeletePlan;
+pub(crate) use once::{Answer, Once};
 pub(crate) use overlay::Overlay;
 pub(crate) use proposer::{AcceptedWrite, Proposer};
 pub(crate) use record_builder::RecordBuilder;
 pub use request::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome,
-    WriteRequest,
+    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl,
+    WriteOutcome, WriteRequest,
 };
 pub(crate) use rows::ticks;
 pub(crate) use write::ResolvedWrite;

@@ -16,11 +16,12 @@ use raft::{Group, Pending};
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
 use super::resend::{self, IdsInFlight};
+use super::times::Assigner;
 use super::write::{self, SchemaBlocks, ValidatedWrite};
-use super::{Checked, Context, Overlay, RecordBuilder, ResolvedWrite, WriteRequest};
+use super::{Checked, Context, Overlay, RecordBuilder, ResolvedWrite, TimesRequest, WriteRequest};
 use crate::flush_trigger::FlushTrigger;
-use crate::record::{Fence, OffsetRecord, WriteId};
-use crate::state::{VnodeState, WriteStatus};
+use crate::record::{OffsetRecord, WriteId};
+use crate::state::{GeneratedTimes, VnodeState, WriteStatus};
 
 /// How long an exclusive change waits for the records in flight. Far above any disk latency. After it, the caller may
 /// retry.
@@ -66,6 +67,8 @@ struct Pipeline {
     overlay: Overlay,
     ids: IdsInFlight,
     schemas: SchemaBlocks,
+    /// Those of the applied state, and those of this term's proposals.
+    generated: GeneratedTimes,
     /// The value of [`VnodeState::own_records`] once everything that was queued in this term is applied.
     queued: u64,
     /// An exclusive record may be in flight, because its caller was cancelled. Nothing may be validated until it is
@@ -252,7 +255,7 @@ impl Proposer {
             // An applied record is committed, so this answer needs no read barrier.
             (WriteStatus::Applied(version), _) => Ok(AcceptedWrite::Applied(version)),
             (WriteStatus::Forgotten, _) => Err(resend::forgotten(self.vgroup)),
-            (_, Ok(validated)) => self.queue_write(pipeline, status, validated, request.fence).await,
+            (_, Ok(validated)) => self.queue_write(pipeline, status, validated, request).await,
             (_, Err(error)) => {
                 drop(pipeline);
                 self.confirm_leadership(context.term, Err(error)).await
@@ -283,7 +286,7 @@ impl Proposer {
         mut pipeline: Guard,
         status: WriteStatus,
         validated: ValidatedWrite<'_>,
-        fence: Option<Fence>,
+        request: &WriteRequest,
     ) -> Result<AcceptedWrite> {
         let bytes = validated.bytes();
         if bytes >= UNBATCHED_BYTES_MIN {
@@ -296,13 +299,13 @@ impl Proposer {
             let state = self.state.read();
             pipeline.overlay.remove_applied(&state);
             let Pipeline { overlay, schemas, .. } = &mut *pipeline;
-            let allowed = context.check_fence(&state, fence);
+            let allowed = context.check_fence(&state, request.fence);
             let resolved =
                 allowed.and_then(|()| write::resolve(&state, overlay, schemas, &context, validated));
             (resolved, state.own_records())
         };
         // A skipped write is validated first, because that usually finds the error of its first attempt.
-        let resolved = match resolved {
+        let mut resolved = match resolved {
             Ok(_) if status == WriteStatus::Skipped => return Err(resend::skipped(self.vgroup)),
             Ok(resolved) => resolved,
             Err(error) => {
@@ -310,6 +313,9 @@ impl Proposer {
                 return self.confirm_leadership(context.term, Err(error)).await;
             }
         };
+        if !request.generated.is_empty() {
+            Self::assigner(&mut pipeline, &context).write(request, &mut resolved)?;
+        }
         if let Some(id) = resolved.record.id {
             pipeline.ids.add(id);
         }
@@ -402,6 +408,23 @@ impl Proposer {
         }
     }
 
+    /// Generates timestamps without writing rows, and returns the ticks of all requests.
+    pub(crate) async fn reserve_times(self: &Arc<Self>, requests: Vec<TimesRequest>) -> Result<Vec<i64>> {
+        let mut pipeline = self.lock().await?;
+        let context = self.receive(&mut pipeline);
+        context.check_not_sealed(&self.state.read())?;
+        requests
+            .iter()
+            .try_for_each(|request| context.check_not_moved(&self.state.read(), &request.table))?;
+        let (ticks, checked) = Self::assigner(&mut pipeline, &context).reserve(requests)?;
+        let queued = self.queue(pipeline, checked, |_, queued| queued).await?.1?;
+        queued.outcome().await.map(|_| ticks)
+    }
+
+    fn assigner<'a>(pipeline: &'a mut Pipeline, context: &Context) -> Assigner<'a> {
+        Assigner { times: &mut pipeline.generated, precision: context.precision(), now_ns: context.now_ns }
+    }
+
     /// Queues a record that can be validated against the applied state while others are in flight. `check` returns
     /// `None` if there is nothing to do. Its last argument is true if nothing is in flight.
     pub(crate) async fn pipelined(
@@ -487,10 +510,10 @@ impl Proposer {
         Context { vgroup: self.vgroup, database: self.database(), now_ns: self.clock.now_ns(), term }
     }
 
-    /// The context of the next record. Assigns its receive time, which never decreases.
+    /// The context of the next record. Assigns its receive time.
     fn receive(&self, pipeline: &mut Pipeline) -> Context {
         let context = self.context(pipeline.term.unwrap_or_default());
-        pipeline.received_ns = pipeline.received_ns.max(context.now_ns);
+        pipeline.received_ns = model::next_record_time(pipeline.received_ns, context.now_ns);
         Context { now_ns: pipeline.received_ns, ..context }
     }
 
@@ -633,7 +656,8 @@ impl Proposer {
         pipeline.ids.clear();
         let state = self.state.read();
         pipeline.queued = state.own_records();
-        pipeline.received_ns = pipeline.received_ns.max(state.received_ns());
+        pipeline.generated.clone_from(&state.generated);
+        pipeline.received_ns = state.received_ns();
         (pipeline.is_recovering, pipeline.is_exclusive) = (false, false);
         self.recovery.recoveries.fetch_add(1, Ordering::AcqRel);
         self.recovery.is_needed.store(false, Ordering::Release);

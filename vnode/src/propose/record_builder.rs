@@ -29,6 +29,7 @@ struct BlockBuilder {
     owner: TableUid,
     schema_version: SchemaVersion,
     complete: bool,
+    is_generated: bool,
     runs: Vec<BlockRun>,
     shares: Vec<Share>,
     /// For each column, the array of each write.
@@ -52,11 +53,12 @@ impl RecordBuilder {
             }
         }
         // Only the last block may grow: later rows must come later in the record, because they overwrite earlier ones.
-        for block in write.blocks {
+        for (index, block) in write.blocks.into_iter().enumerate() {
+            let is_generated = write.generated.binary_search(&index).is_ok();
             let mut last = self.blocks.last_mut().filter(|_| number > 0);
-            match last.take_if(|last| last.can_append(&block)) {
+            match last.take_if(|last| last.is_generated == is_generated && last.can_append(&block)) {
                 Some(last) => last.add(number, block),
-                None => self.blocks.push(BlockBuilder::new(number, block)),
+                None => self.blocks.push(BlockBuilder::new(number, block, is_generated)),
             }
         }
     }
@@ -70,12 +72,13 @@ impl RecordBuilder {
 }
 
 impl BlockBuilder {
-    fn new(write: u32, block: RowBlock) -> Self {
+    fn new(write: u32, block: RowBlock, is_generated: bool) -> Self {
         let RowBlock { owner, schema_version, runs, columns, complete } = block;
         Self {
             owner,
             schema_version,
             complete,
+            is_generated,
             shares: vec![Share { write, end: runs.last().map_or(0, |run| run.end) }],
             runs,
             columns: columns.into_iter().map(|(id, values)| (id, vec![values])).collect(),
@@ -128,10 +131,14 @@ impl BlockBuilder {
     }
 
     fn finish(self) -> Result<SharedBlock> {
-        let Self { owner, schema_version, runs, complete, shares, .. } = self;
+        let Self { owner, schema_version, runs, complete, is_generated, shares, .. } = self;
         let columns = self.columns.into_iter().map(|(id, pieces)| Ok((id, concat(&pieces)?)));
         let columns = columns.collect::<Result<_>>()?;
-        Ok(SharedBlock { rows: RowBlock { owner, schema_version, runs, columns, complete }, shares })
+        Ok(SharedBlock {
+            rows: RowBlock { owner, schema_version, runs, columns, complete },
+            shares,
+            is_generated,
+        })
     }
 }
 

@@ -30,13 +30,33 @@ pub struct WriteRequest {
     pub new_children: NewChildren,
     /// Set if a stream writes.
     pub fence: Option<Fence>,
+    /// The ascending indexes of the blocks whose timestamps the server has generated. The leader moves each behind the
+    /// last generated timestamp of its table.
+    pub generated: Vec<usize>,
 }
 
 impl WriteRequest {
+    /// Whether the server has generated the timestamps of the block at `index`.
+    #[must_use]
+    pub fn is_generated(&self, index: usize) -> bool {
+        self.generated.binary_search(&index).is_ok()
+    }
+
     /// The rows in all blocks, if the request is valid.
     pub(crate) fn rows(&self) -> u64 {
         self.blocks.iter().filter_map(|block| block.runs.last()).map(|run| u64::from(run.end)).sum()
     }
+}
+
+/// Asks for generated timestamps of one table, for rows that will be written later.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimesRequest {
+    /// The table's name. It does not have to exist.
+    pub table: String,
+    /// The time by the sender's clock, in nanoseconds since the epoch.
+    pub as_of_ns: i64,
+    /// The timestamps that the sender proposes.
+    pub ticks: Vec<i64>,
 }
 
 /// Options for the child tables that a write creates.

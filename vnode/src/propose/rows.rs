@@ -1,14 +1,13 @@
 //! Validates the columns and runs of a write against a schema. Input from the network is not trusted.
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::{TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType};
 use arrow_array::{Array, ArrayRef};
-use arrow_schema::{DataType as Arrow, TimeUnit};
 use model::{Code, ColumnId, DataType, Error, Precision, Result, TableSchema};
 use proto::keys::RowKeys;
 use proto::write::{TableRun, check_precision};
 
 use super::Context;
+use crate::state::ticks_of;
 
 /// Columns in the order of the schema.
 pub(super) struct ValidatedColumns {
@@ -125,18 +124,7 @@ pub(super) fn check_runs(
 
 /// The ticks of a timestamp column.
 pub(crate) fn ticks(values: &ArrayRef) -> Option<&[i64]> {
-    Some(match values.data_type() {
-        Arrow::Timestamp(TimeUnit::Millisecond, _) => {
-            values.as_primitive_opt::<TimestampMillisecondType>()?.values()
-        }
-        Arrow::Timestamp(TimeUnit::Microsecond, _) => {
-            values.as_primitive_opt::<TimestampMicrosecondType>()?.values()
-        }
-        Arrow::Timestamp(TimeUnit::Nanosecond, _) => {
-            values.as_primitive_opt::<TimestampNanosecondType>()?.values()
-        }
-        _ => return None,
-    })
+    ticks_of(values).map(|(_, ticks)| ticks)
 }
 
 #[cfg(test)]

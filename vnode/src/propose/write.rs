@@ -46,6 +46,8 @@ struct ValidatedBlock<'a> {
 pub(crate) struct ResolvedWrite {
     pub(super) record: WriteRecord,
     pub(super) blocks: Vec<RowBlock>,
+    /// The ascending indexes of the blocks with generated timestamps, once those are final.
+    pub(super) generated: Vec<usize>,
     pub(super) schemas: Vec<SchemaBlock>,
     /// The child tables that it creates.
     pub(crate) children: Vec<(String, PendingChild)>,
@@ -189,7 +191,7 @@ pub(crate) fn resolve(
         id: validated.id,
         creates: resolver.creates,
     };
-    Ok(ResolvedWrite { record, blocks, schemas, children })
+    Ok(ResolvedWrite { record, blocks, generated: Vec::new(), schemas, children })
 }
 
 impl ValidatedBlock<'_> {

@@ -6,7 +6,7 @@
 //!             [u64 producer | varint sequence] [varint mark]
 //!             varint length, that many bytes of postcard: tables made by this write (length 0: none)
 //! varint blocks
-//! per block:  varint owner | varint schema version | u8 flags (bit 0: complete, bit 1: shares follow)
+//! per block:  varint owner | varint schema version | u8 flags (bit 0: complete, bit 1: shares follow, bit 2: generated)
 //!             varint columns, per column: zigzag varint id minus the id before
 //!             varint runs, per run: zigzag varint uid minus the uid before, varint rows
 //!             [varint shares, per share: varint write minus the write before, varint rows]
@@ -39,6 +39,7 @@ const WRITE_HAS_MARK: u8 = 4;
 const WRITE_ID_BYTES_MAX: usize = 18;
 const BLOCK_COMPLETE: u8 = 1;
 const BLOCK_SHARED: u8 = 2;
+const BLOCK_GENERATED: u8 = 4;
 const FRAME_ALIGN: usize = 64;
 
 /// Body of a Data record.
@@ -67,10 +68,10 @@ pub struct WriteRecord {
     pub creates: Vec<NewTable>,
 }
 
-/// Identifies a write across its resends.
+/// Identifies a write, DELETE or table DDL across its resends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteId {
-    /// The random id of the queue that sends the write.
+    /// The random id of the sender.
     pub producer: u64,
     /// Increases with each write of the producer. A vnode may see gaps.
     pub sequence: u64,
@@ -83,6 +84,8 @@ pub struct SharedBlock {
     pub rows: RowBlock,
     /// Each write with rows here, in their order.
     pub shares: Vec<Share>,
+    /// Whether the server has generated the timestamps.
+    pub is_generated: bool,
 }
 
 /// The rows of a block that one write brought: those behind the share before, up to `end`.
@@ -118,6 +121,7 @@ pub struct BlockHeader {
     pub runs: Vec<BlockRun>,
     /// See [`SharedBlock::shares`].
     pub shares: Vec<Share>,
+    is_generated: bool,
     /// Rows of the frame before the first and in all; the descriptor may be of some of them.
     skipped: u32,
     frame_rows: u32,
@@ -178,7 +182,7 @@ impl DataRecord {
         let DataHeader { writes, blocks } = DataHeader::decode(body)?;
         let blocks = blocks.into_iter().map(|block| {
             let rows = block.rows(body)?;
-            Ok(SharedBlock { rows, shares: block.shares })
+            Ok(SharedBlock { rows, shares: block.shares, is_generated: block.is_generated })
         });
         Ok(Self { writes, blocks: blocks.collect::<Result<_, RecordError>>()? })
     }
@@ -227,13 +231,14 @@ impl WriteRecord {
 }
 
 fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> {
-    let SharedBlock { rows, shares } = block;
+    let SharedBlock { rows, shares, is_generated } = block;
     // Nearly every record has one write, and a small write is to stay small.
     let is_shared = !matches!(shares[..], [Share { write: 0, .. }]);
     put_varint(rows.owner.0, out);
     put_varint(u64::from(rows.schema_version.0), out);
     let complete = if rows.complete { BLOCK_COMPLETE } else { 0 };
-    out.push(complete | if is_shared { BLOCK_SHARED } else { 0 });
+    let generated = if *is_generated { BLOCK_GENERATED } else { 0 };
+    out.push(complete | generated | if is_shared { BLOCK_SHARED } else { 0 });
     put_varint(rows.columns.len() as u64, out);
     let mut before = 0;
     for (id, _) in &rows.columns {
@@ -362,6 +367,7 @@ impl BlockHeader {
             columns,
             runs,
             shares,
+            is_generated: flags & BLOCK_GENERATED != 0,
             skipped: 0,
             frame_rows: end,
             frame_len,

@@ -7,6 +7,7 @@
 //! `docs/internals/data-record.md` draws the Data body, `docs/decisions/0002-data-record-contents.md` says why it is so.
 
 mod bytes;
+mod change;
 pub mod data;
 pub mod delete;
 mod error;
@@ -18,11 +19,13 @@ mod small;
 pub mod snapshot;
 pub mod topic;
 
+pub use change::ChangeAttempt;
+pub(crate) use change::ChangeHeader;
 pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteId, WriteRecord};
 pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;
 pub use meta::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
-pub use offset::{Fence, OffsetRecord};
+pub use offset::{Fence, OffsetRecord, ReservedTime};
 pub use owner::OwnerRecord;
 pub use snapshot::{RowPosition, SnapshotCursor, SnapshotRecord, SnapshotStep};
 pub use topic::{TopicDefinition, TopicKind, TopicMeta, TopicRecord};

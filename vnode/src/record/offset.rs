@@ -4,7 +4,7 @@ use bytes::Bytes;
 use model::{ConsumerId, Epoch, TopicId, Version};
 use serde::{Deserialize, Serialize};
 
-use super::{RecordError, SnapshotRecord, small};
+use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
 
 /// Body of an Offset record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +54,26 @@ pub enum OffsetRecord {
     Fence(Fence),
     /// A group in snapshot mode begins, commits or ends its snapshot.
     Snapshot(SnapshotRecord),
+    /// Expiry: deletes the rows of all tables that earlier records wrote with a timestamp before the cut-off.
+    Expire {
+        /// The cut-off, in ticks.
+        first_kept: i64,
+    },
+    /// Changes nothing. Each replica keeps a view of its tables and rows at this version, for a digest.
+    Check,
+    /// This attempt of a resent change was answered without changing anything. Earlier attempts are refused from here on.
+    Superseded(ChangeAttempt),
+    /// Timestamps were generated for rows that will be written later.
+    Reserved(Vec<ReservedTime>),
+}
+
+/// The last timestamp that was generated for a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReservedTime {
+    /// The 64-bit FNV-1a hash of the table's name.
+    pub table: u64,
+    /// Nanoseconds since the epoch.
+    pub last_ns: i64,
 }
 
 /// Identifies one run of a stream. A vnode refuses its writes and deletes once it knows a higher epoch.
@@ -113,6 +133,8 @@ mod tests {
         assert_eq!(&record.encode().unwrap()[..], [1, 1, 4, 1, b'g', 9]);
         assert_eq!(&OffsetRecord::Keep { from: Version(9) }.encode().unwrap()[..], [1, 3, 9]);
         assert_eq!(&OffsetRecord::Seal { term: 5 }.encode().unwrap()[..], [1, 4, 5]);
+        assert_eq!(&OffsetRecord::Expire { first_kept: -3 }.encode().unwrap()[..], [1, 7, 5]);
+        assert_eq!(&OffsetRecord::Check.encode().unwrap()[..], [1, 8]);
         assert_eq!(&OffsetRecord::Fence(Fence { stream: 7, epoch: 3 }).encode().unwrap()[..], [1, 5, 7, 3]);
     }
 

@@ -4,17 +4,35 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::RecordError;
+use super::{ChangeHeader, RecordError};
 
 const FORMAT: u8 = 1;
+/// A [`ChangeHeader`] comes first.
+const FORMAT_WITH_HEADER: u8 = 2;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, RecordError> {
     Ok(Bytes::from(postcard::to_extend(value, vec![FORMAT])?))
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError> {
+    Ok(postcard::from_bytes(split(bytes)?.1)?)
+}
+
+/// Encodes the value in `bytes` again, after `header`.
+pub(super) fn with_header(header: &ChangeHeader, bytes: &[u8]) -> Result<Bytes, RecordError> {
+    let mut out = postcard::to_extend(header, vec![FORMAT_WITH_HEADER])?;
+    out.extend_from_slice(split(bytes)?.1);
+    Ok(Bytes::from(out))
+}
+
+/// The header, if there is one, and the encoded value.
+pub(super) fn split(bytes: &[u8]) -> Result<(Option<ChangeHeader>, &[u8]), RecordError> {
     match bytes.split_first() {
-        Some((&FORMAT, body)) => Ok(postcard::from_bytes(body)?),
+        Some((&FORMAT, value)) => Ok((None, value)),
+        Some((&FORMAT_WITH_HEADER, rest)) => {
+            let (header, value) = postcard::take_from_bytes(rest)?;
+            Ok((Some(header), value))
+        }
         Some((&format, _)) => Err(RecordError::Format(format)),
         None => Err(RecordError::Truncated { at: 0, have: 0 }),
     }

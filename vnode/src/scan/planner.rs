@@ -39,11 +39,13 @@ impl ScanPlanner {
         Self { replica, cache_loader }
     }
 
-    /// The children of a retired vgroup have newer rows and tables.
+    /// The children of a retired vgroup have newer rows and tables. The other replicas of a sealed one can finish the split
+    /// before this node's metadata shows it.
     fn check_not_retired(&self, state: &VnodeState) -> Result<()> {
         let Some(seal) = &state.split.seal else { return Ok(()) };
         let is_retired = seal.rows_released || self.replica.database().is_retired(self.replica.vgroup);
-        if is_retired { Err(vgroup_split(self.replica.vgroup)) } else { Ok(()) }
+        let is_replicated = self.replica.group.status().borrow().voters.len() > 1;
+        if is_retired || is_replicated { Err(vgroup_split(self.replica.vgroup)) } else { Ok(()) }
     }
 
     /// Lists the children of a super table that match a filter.
@@ -152,7 +154,8 @@ impl ScanPlanner {
         Ok((!last.is_empty()).then_some(last))
     }
 
-    /// Counts the rows that a DELETE matches and finds their time range.
+    /// Counts the visible rows that a DELETE matches. The time range also includes those that KEEP hides, which would
+    /// otherwise return with a longer KEEP or a corrected clock.
     pub(crate) async fn count_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<RowCount> {
         let (snapshot, scan) = {
             let state = self.replica.state.read();
@@ -175,7 +178,7 @@ impl ScanPlanner {
                 tables,
                 columns: vec![ScanColumn::Column(ColumnId::TIMESTAMP)],
                 output: Arc::new(Schema::new(vec![field])),
-                time: self.replica.clamp_to_keep(time),
+                time,
                 filters: Vec::new(),
                 order: ScanOrder::Any,
                 limit: None,
@@ -185,9 +188,9 @@ impl ScanPlanner {
             (state.store.snapshot(), scan)
         };
         let mut batches = snapshot.scan_without_blocking(scan);
-        let mut found = RowCount::default();
+        let (mut found, first_kept) = (RowCount::default(), self.replica.first_kept());
         while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
-            found.add(&batch);
+            found.add(&batch, first_kept);
         }
         Ok(found)
     }
@@ -201,10 +204,10 @@ pub(crate) struct RowCount {
 }
 
 impl RowCount {
-    fn add(&mut self, batch: &RecordBatch) {
+    fn add(&mut self, batch: &RecordBatch, first_kept: i64) {
         let Some(ticks) = batch.columns().first().and_then(crate::propose::ticks) else { return };
-        self.rows += ticks.len() as u64;
         for tick in ticks {
+            self.rows += u64::from(*tick >= first_kept);
             let range = self.range.get_or_insert(TimeRange { first: *tick, last_inclusive: *tick });
             range.first = range.first.min(*tick);
             range.last_inclusive = range.last_inclusive.max(*tick);

@@ -4,8 +4,12 @@
 //! fit all the same changes nothing, and one that does not decode is kept as a fault that stops the vnode from taking
 //! writes.
 
+mod change_ids;
+mod checks;
 mod dirty;
 mod fences;
+mod forgotten;
+mod generated;
 mod groups;
 mod producers;
 mod snapshots;
@@ -27,13 +31,18 @@ use wal::Kind;
 
 use crate::flush_trigger::FlushTrigger;
 use crate::record::{
-    DataRecord, DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, OffsetRecord, OwnerRecord,
-    RecordError, TopicRecord,
+    ChangeHeader, DataRecord, DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, OffsetRecord,
+    OwnerRecord, RecordError, TopicRecord,
 };
 use crate::store::{DeleteScope as Hidden, Store};
 
+pub(crate) use change_ids::{ChangeIds, ChangeOutcome, ChangeStatus, KnownChange};
+pub(crate) use checks::{CheckView, Checks};
 pub(crate) use dirty::Dirty;
 pub(crate) use fences::Fences;
+pub(crate) use forgotten::ForgottenIds;
+pub use generated::GENERATED_AHEAD_MAX_NS;
+pub(crate) use generated::{GeneratedTimes, table_key, ticks_of};
 pub use groups::{Committed, GroupKey, GroupState, Groups};
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
 pub(crate) use snapshots::HOLD_IDLE_NS;
@@ -68,7 +77,10 @@ pub struct VnodeState {
     pub(crate) dirty: Dirty,
     pub(crate) split: SplitState,
     pub(crate) producers: Producers,
+    pub(crate) change_ids: ChangeIds,
+    pub(crate) generated: GeneratedTimes,
     pub(crate) fences: Fences,
+    pub(crate) checks: Checks,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
     applied: Version,
@@ -95,7 +107,10 @@ impl VnodeState {
             dirty: Dirty::default(),
             split: SplitState::default(),
             producers: Producers::default(),
+            change_ids: ChangeIds::default(),
+            generated: GeneratedTimes::default(),
             fences: Fences::default(),
+            checks: Checks::default(),
             flush_trigger: Arc::default(),
             applied,
             shown_end: applied.next(),
@@ -162,7 +177,7 @@ impl VnodeState {
         if kind.is_for_consumers() {
             self.shown_end = version.next();
         }
-        self.received_ns = self.received_ns.max(time_ns);
+        self.received_ns = time_ns;
         if !matches!(kind, Kind::Membership | Kind::Noop) {
             self.own_records += 1;
         }
@@ -180,8 +195,13 @@ impl VnodeState {
         kind: Kind,
         body: &Bytes,
     ) -> Result<(), RecordError> {
+        if matches!(kind, Kind::Meta | Kind::Delete)
+            && let Some(ChangeHeader { id, affected_rows }) = ChangeHeader::of(body)?
+        {
+            self.change_ids.record(id, ChangeOutcome::Applied { version, affected_rows });
+        }
         match kind {
-            Kind::Data => self.apply_data(version, DataRecord::decode(body)?),
+            Kind::Data => self.apply_data(version, time_ns, DataRecord::decode(body)?),
             Kind::Meta => self.apply_meta(version, time_ns, MetaRecord::decode(body)?),
             Kind::Delete => self.apply_delete(version, DeleteRecord::decode(body)?),
             Kind::Offset => self.apply_offset(version, time_ns, OffsetRecord::decode(body)?),
@@ -196,7 +216,7 @@ impl VnodeState {
         Ok(())
     }
 
-    fn apply_data(&mut self, version: Version, record: DataRecord) {
+    fn apply_data(&mut self, version: Version, time_ns: i64, record: DataRecord) {
         for write in record.writes {
             if let Some(id) = write.id {
                 self.producers.record(id, version);
@@ -206,6 +226,9 @@ impl VnodeState {
             }
         }
         for block in record.blocks {
+            if block.is_generated {
+                self.note_generated(&block.rows, time_ns);
+            }
             self.store.apply(version, block.rows);
         }
         self.check_memory();
@@ -348,6 +371,16 @@ impl VnodeState {
             OffsetRecord::Keep { from } => self.keep = Some(KeepVersion { from, set_ns: time_ns }),
             OffsetRecord::Snapshot(record) => self.apply_snapshot(version, time_ns, record),
             OffsetRecord::Fence(fence) => self.fences.raise(fence),
+            OffsetRecord::Superseded(attempt) => {
+                self.change_ids.record(attempt.id, ChangeOutcome::Superseded { by: attempt.number });
+            }
+            OffsetRecord::Reserved(times) => {
+                for time in times {
+                    self.generated.record(time.table, time.last_ns, time_ns);
+                }
+            }
+            OffsetRecord::Expire { first_kept } => self.store.expire(version, first_kept),
+            OffsetRecord::Check => self.apply_check(version),
             OffsetRecord::Seal { term } => self.apply_seal(raft::LogPosition { version, term }),
         }
     }
@@ -364,6 +397,7 @@ impl VnodeState {
 
     /// Forgets what only records before `first`, the first version kept, needed.
     pub(crate) fn prune(&mut self, first: Version) {
+        let first = self.checks.oldest().map_or(first, |oldest| oldest.min(first));
         for uid in self.stables.prune(first) {
             self.dirty.owner_gone(uid);
         }

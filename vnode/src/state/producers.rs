@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use model::Version;
 
+use super::ForgottenIds;
 use crate::record::WriteId;
 
 /// The writes remembered for each producer. A node has at most 1,024 on their way to a remote vgroup.
@@ -16,6 +17,8 @@ const PRODUCERS_MAX: usize = 64;
 pub(crate) struct Producers {
     /// By producer, in ascending order of sequence.
     pub(crate) writes: BTreeMap<u64, VecDeque<AppliedWrite>>,
+    /// The last writes of the evicted producers.
+    pub(crate) forgotten: ForgottenIds,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,12 +42,16 @@ pub(crate) enum WriteStatus {
 
 impl Producers {
     pub(crate) fn status(&self, id: WriteId) -> WriteStatus {
-        let Some(writes) = self.writes.get(&id.producer) else { return WriteStatus::New };
+        let Some(writes) = self.writes.get(&id.producer) else {
+            return if self.forgotten.covers(id) { WriteStatus::Forgotten } else { WriteStatus::New };
+        };
         let at = writes.partition_point(|write| write.sequence < id.sequence);
         match writes.get(at) {
             None => WriteStatus::New,
             Some(write) if write.sequence == id.sequence => WriteStatus::Applied(write.version),
-            Some(_) if at == 0 && writes.len() >= WRITES_MAX => WriteStatus::Forgotten,
+            Some(_) if at == 0 && (writes.len() >= WRITES_MAX || self.forgotten.covers(id)) => {
+                WriteStatus::Forgotten
+            }
             Some(_) => WriteStatus::Skipped,
         }
     }
@@ -66,7 +73,9 @@ impl Producers {
 
     fn evict(&mut self) {
         let oldest = self.writes.iter().min_by_key(|(_, writes)| writes.back().map(|last| last.version));
-        if let Some((&producer, _)) = oldest {
+        if let Some((&producer, writes)) = oldest {
+            let sequence = writes.back().map_or(0, |last| last.sequence);
+            self.forgotten.add(WriteId { producer, sequence });
             self.writes.remove(&producer);
         }
     }
@@ -101,6 +110,12 @@ mod tests {
         producers.record(first(1_000), Version(101));
         assert_eq!(producers.writes.len(), PRODUCERS_MAX);
         assert_eq!(producers.status(first(0)), WriteStatus::Applied(Version(0)));
-        assert_eq!(producers.status(first(1)), WriteStatus::New);
+        assert_eq!(producers.status(first(1)), WriteStatus::Forgotten);
+
+        // The evicted producer continues, and its old write stays unknown.
+        let second = WriteId { producer: 1, sequence: 2 };
+        assert_eq!(producers.status(second), WriteStatus::New);
+        producers.record(second, Version(102));
+        assert_eq!(producers.status(first(1)), WriteStatus::Forgotten);
     }
 }

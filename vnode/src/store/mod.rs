@@ -9,7 +9,7 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `maintenance`: the methods of [`Store`] for background jobs.
+//! 1. `maintenance`, `expiry`: the methods of [`Store`] for background jobs, and for KEEP.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -25,6 +25,7 @@ mod budget;
 mod cache;
 mod compaction;
 mod deletions;
+mod expiry;
 mod file;
 mod flush;
 mod foreground;
@@ -67,8 +68,8 @@ pub use format::encode::CompressionLevels;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;
-pub(crate) use rows::ValueRef;
 pub use rows::{FoundTables, Selection, TableDirectory};
+pub(crate) use rows::{ValueRef, bucket_of, bucket_range};
 pub(crate) use scan::BlockScan;
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
@@ -284,15 +285,6 @@ impl Store {
         self.retire(|meta| meta.owner == owner);
     }
 
-    /// Removes the files whose rows are all before `first_kept`, and returns their number.
-    pub fn expire(&mut self, first_kept: i64) -> usize {
-        let gone = self.retire(|meta| meta.last_tick_inclusive < first_kept);
-        if gone > 0 {
-            self.last.expire(first_kept);
-        }
-        gone
-    }
-
     /// Size of the active memtable, including its index.
     #[must_use]
     pub fn memtable_bytes(&self) -> usize {
@@ -417,12 +409,10 @@ impl Store {
         self.last_version = self.last_version.max(version);
     }
 
-    fn retire(&mut self, gone: impl Fn(&FileMeta) -> bool) -> usize {
-        let before = self.obsolete.len();
+    fn retire(&mut self, gone: impl Fn(&FileMeta) -> bool) {
         if self.files.iter().any(|file| gone(&file.meta)) {
             let files = Arc::make_mut(&mut self.files);
             self.obsolete.extend(files.extract_if(.., |file| gone(&file.meta)));
         }
-        self.obsolete.len() - before
     }
 }

@@ -50,6 +50,8 @@ impl Transport for Port {
 
 pub(super) struct Cluster {
     pub(super) clock: Arc<ManualClock>,
+    /// Replaces `clock` for a replica that is opened later.
+    pub(super) own_clocks: BTreeMap<DnodeId, Arc<ManualClock>>,
     pub(super) database: DatabaseInfo,
     pub(super) vgroup: VgroupId,
     pub(super) vnodes: BTreeMap<DnodeId, Arc<Vnode>>,
@@ -70,8 +72,16 @@ impl Cluster {
             (node, network)
         }));
         let (root, vnodes) = (tempfile::tempdir().unwrap(), BTreeMap::new());
-        let mut cluster =
-            Self { clock: clock(), database, vgroup: VgroupId(2), vnodes, networks, switch, root };
+        let mut cluster = Self {
+            clock: clock(),
+            own_clocks: BTreeMap::new(),
+            database,
+            vgroup: VgroupId(2),
+            vnodes,
+            networks,
+            switch,
+            root,
+        };
         for node in NODES {
             cluster.open(node).await;
         }
@@ -92,7 +102,8 @@ impl Cluster {
             replication: Replication { network, initial_voters: NODES.to_vec() },
             ..options(&self.dir(node, self.vgroup), self.database.clone())
         };
-        let vnode = Vnode::open(options, Arc::new(StdDisk), Arc::clone(&self.clock) as _).await.unwrap();
+        let clock = self.own_clocks.get(&node).unwrap_or(&self.clock);
+        let vnode = Vnode::open(options, Arc::new(StdDisk), Arc::clone(clock) as _).await.unwrap();
         self.vnodes.insert(node, vnode);
     }
 

@@ -6,6 +6,9 @@ mod changes;
 mod checkpoint_damage;
 mod cluster;
 mod compaction;
+mod digest;
+mod expiry;
+mod generated;
 mod groups;
 mod joining;
 mod keys;
@@ -19,6 +22,7 @@ mod power_loss;
 mod reading;
 mod replicated;
 mod resends;
+mod resent_changes;
 mod restart;
 mod retention;
 mod split;
@@ -89,6 +93,7 @@ pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
         dir,
         memory: Arc::default(),
         replication: Default::default(),
+        current_options: None,
     }
 }
 
@@ -177,6 +182,20 @@ pub(super) fn rows(rows: &[(&str, i64, i32)], zone: Option<i64>) -> WriteRequest
 
 pub(super) const fn write_id(sequence: u64) -> WriteId {
     WriteId { producer: 77, sequence }
+}
+
+pub(super) const fn attempt(sequence: u64, number: u32) -> ChangeAttempt {
+    ChangeAttempt { id: write_id(sequence), number }
+}
+
+/// Rows as a node proposes them whose clock is `skew_ms` ahead of the start.
+pub(super) fn generated(table: &str, skew_ms: i64, values: &[i32]) -> WriteRequest {
+    let proposed = Vec::from_iter((skew_ms..).zip(values).map(|(tick, v)| (table, tick, *v)));
+    WriteRequest {
+        generated: vec![0],
+        as_of_ns: Some(START_NS + skew_ms * 1_000_000),
+        ..rows(&proposed, Some(1))
+    }
 }
 
 /// Sends a write as a cluster's write queue does.

@@ -403,3 +403,37 @@ async fn a_write_applied_before_a_split_is_recognized_by_the_parent_and_the_chil
     }
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_sealed_parent_tells_an_applied_delete_from_one_that_the_children_must_take() {
+    let mut node = Node::start().await;
+    let parent = Arc::clone(&node.vnodes[&PARENT]);
+    parent.write(rows(&[("a", 1, 1), ("a", 2, 2)], Some(1))).await.unwrap();
+    let first = parent.delete_once(attempt(1, 0), delete("a", 1, 1)).await.unwrap();
+    node.split(PARENT, CHILDREN).await;
+    node.vnode_of("a").write(rows(&[("a", 1, 3)], None)).await.unwrap();
+
+    for vnode in [&parent, node.vnode_of("a")] {
+        assert_eq!(vnode.delete_once(attempt(1, 1), delete("a", 1, 1)).await.unwrap(), first);
+    }
+    let never_applied = parent.delete_once(attempt(2, 1), delete("a", 2, 2)).await;
+    assert_eq!(never_applied.unwrap_err().code(), Code::VgroupSplit);
+    assert_eq!(node.rows().await, [row("a", 1, 3), row("a", 2, 2)]);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn generated_timestamps_continue_in_the_children() {
+    let mut node = Node::start().await;
+    node.vnodes[&PARENT].write(generated("a", 0, &[1, 2])).await.unwrap();
+    node.split(PARENT, CHILDREN).await;
+
+    let request = TimesRequest { table: "a".into(), as_of_ns: START_NS, ticks: vec![START_MS] };
+    assert_eq!(
+        node.vnodes[&PARENT].reserve_times(vec![request]).await.unwrap_err().code(),
+        Code::VgroupSplit
+    );
+    node.vnode_of("a").write(generated("a", 0, &[3])).await.unwrap();
+    assert_eq!(node.rows().await, [row("a", 0, 1), row("a", 1, 2), row("a", 2, 3)]);
+    node.stop().await;
+}

@@ -1,8 +1,10 @@
 //! The public handle of a vnode: an async facade over the state machine, proposer, background tasks and
 //! subscriptions.
 
+mod check;
 mod replication;
 mod split;
+mod statements;
 mod streams;
 
 use std::borrow::Borrow;
@@ -15,6 +17,7 @@ use model::{
     Clock, DatabaseInfo, Error, Origin, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
 };
 use parking_lot::RwLock;
+use query::opaque::Opaque;
 use query::source::{
     ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange, VnodeSource,
 };
@@ -22,14 +25,14 @@ use raft::{Group, GroupOptions};
 use tokio::sync::watch;
 use wal::{Disk, Kind, Watermark};
 
-use crate::background::{Compactor, LastCacheLoader, Maintenance};
+use crate::background::{Compactor, Expiry, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
 use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::options::VnodeOptions;
 use crate::propose::{
-    self, AcceptedWrite, CommitRequest, DeleteOutcome, DeleteRequest, OwnerChange, Proposer, SnapshotCommit,
-    StableDdl, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
+    self, AcceptedWrite, CommitRequest, OwnerChange, Proposer, SnapshotCommit, StableDdl, TimesRequest,
+    TopicDdl, WriteOutcome, WriteRequest,
 };
 use crate::record::{MetaRecord, SnapshotCursor, WriteId};
 use crate::replica::Replica;
@@ -49,14 +52,16 @@ const SKIPPED_RECORDS_MAX: usize = 10_000;
 /// [`read_barrier`](Self::read_barrier) first.
 pub struct Vnode {
     vgroup: VgroupId,
-    pub(crate) replica: Arc<Replica>,
-    checkpoints: Arc<Checkpoints>,
-    pub(crate) planner: ScanPlanner,
-    pub(crate) topics: Arc<TopicCache>,
+    // Opaque, because nearly every future of the node holds a vnode.
+    pub(crate) replica: Opaque<Arc<Replica>>,
+    checkpoints: Opaque<Arc<Checkpoints>>,
+    pub(crate) planner: Opaque<ScanPlanner>,
+    pub(crate) topics: Opaque<Arc<TopicCache>>,
     pub(crate) tracker: Arc<ReadTracker>,
-    pub(crate) maintenance: Arc<Maintenance>,
-    pub(crate) compactor: Arc<Compactor>,
-    pub(crate) cache_loader: Arc<LastCacheLoader>,
+    pub(crate) maintenance: Opaque<Arc<Maintenance>>,
+    expiry: Opaque<Arc<Expiry>>,
+    pub(crate) compactor: Opaque<Arc<Compactor>>,
+    pub(crate) cache_loader: Opaque<Arc<LastCacheLoader>>,
 }
 
 impl Vnode {
@@ -96,6 +101,7 @@ impl Vnode {
             if let Some(fault) = state.read().fault() {
                 return Err(fault.clone());
             }
+            state.write().checks.enable();
             let group = Arc::new(group);
             let (database, vgroup) = (options.database, options.vgroup);
             let flush_trigger = Arc::clone(&state.read().flush_trigger);
@@ -113,22 +119,25 @@ impl Vnode {
             checkpoints.remove_orphans(&replica).await;
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
             let cache_loader = LastCacheLoader::start(Arc::clone(&replica));
+            let expiry = Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), options.current_options);
             let maintenance = Maintenance::start(
                 Arc::clone(&replica),
                 Arc::clone(&checkpoints),
                 Arc::clone(&compactor),
+                Arc::clone(&expiry),
                 flush_trigger,
             );
             Ok(Arc::new(Self {
                 vgroup,
-                planner: ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader)),
-                replica,
-                checkpoints,
-                topics: Arc::default(),
+                planner: Opaque::new(ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader))),
+                replica: Opaque::new(replica),
+                checkpoints: Opaque::new(checkpoints),
+                topics: Opaque::new(Arc::default()),
                 tracker: Arc::new(ReadTracker::new(vgroup)),
-                maintenance,
-                compactor,
-                cache_loader,
+                maintenance: Opaque::new(maintenance),
+                expiry: Opaque::new(expiry),
+                compactor: Opaque::new(compactor),
+                cache_loader: Opaque::new(cache_loader),
             }))
         })
     }
@@ -209,47 +218,14 @@ impl Vnode {
         })
     }
 
-    /// Creates, drops or alters tables of this vnode. Returns `None` if nothing changed.
+    /// Generates timestamps for rows that will be written later, as for the [generated](WriteRequest::generated) blocks
+    /// of a write. Returns the ticks of all requests in order. A repeated call only leaves a gap.
     ///
     /// # Errors
-    /// See the variants of [`TableDdl`].
+    /// [`Code::VgroupSplit`](model::Code::VgroupSplit); WAL errors.
     #[inline(never)]
-    pub fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
-        Box::pin(async move {
-            let must_sync = ddl.assigns_column_ids();
-            let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
-                let checked = propose::ddl::tables(state, context, overlay, ddl);
-                Ok(checked?.map(|checked| checked.with_origin(origin)))
-            };
-            if must_sync {
-                self.replica.proposer.durable(check).await
-            } else {
-                self.replica.proposer.exclusive(check).await
-            }
-        })
-    }
-
-    /// Deletes rows. The range is first narrowed to the existing rows, and consumers see the narrowed range.
-    ///
-    /// # Errors
-    /// The table does not exist.
-    #[inline(never)]
-    pub fn delete(&self, request: DeleteRequest) -> BoxFuture<'_, Result<DeleteOutcome>> {
-        Box::pin(async move {
-            self.read_barrier().await?;
-            let context = self.replica.proposer.context(self.serving_term()?);
-            let plan = propose::delete::plan(&self.replica.state.read(), &context, request.target)?;
-            let found = self.planner.count_rows(&plan, request.range).await?;
-            let range = found.range.unwrap_or(request.range);
-            let check = |state: &VnodeState, context: &propose::Context, _| {
-                context.check_not_sealed(state)?;
-                context.check_fence(state, request.fence)?;
-                plan.checked(range, request.origin)
-            };
-            let version = self.replica.proposer.pipelined(check).await?;
-            let version = version.unwrap_or_else(|| self.replica.state.read().applied());
-            Ok(DeleteOutcome { version, affected_rows: found.rows })
-        })
+    pub fn reserve_times(&self, requests: Vec<TimesRequest>) -> BoxFuture<'_, Result<Vec<i64>>> {
+        Box::pin(self.replica.proposer.reserve_times(requests))
     }
 
     /// Applies a super table change from the mnode. Idempotent: returns `None` if it was already applied.
@@ -623,8 +599,13 @@ impl Vnode {
     #[inline(never)]
     pub fn flush(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let maintenance = Arc::clone(&self.maintenance);
-            uncancellable(async move { maintenance.flush().await }).await
+            let (maintenance, expiry) = (Arc::clone(&self.maintenance), Arc::clone(&self.expiry));
+            uncancellable(async move {
+                let flushed = maintenance.flush().await;
+                expiry.run().await;
+                flushed
+            })
+            .await
         })
     }
 
@@ -645,29 +626,34 @@ impl Vnode {
         })
     }
 
-    /// Rolls and deletes WAL segments that are due, and removes files older than KEEP. Flushes if expired segments
-    /// are waiting for a checkpoint, as when commits grow the WAL without filling the memtable. A timer does the
-    /// same; call it in tests or after changing options.
+    /// Rolls and deletes WAL segments that are due and, on the leader, deletes the time buckets that are past KEEP.
+    /// Flushes if expired segments are waiting for a checkpoint, as when commits grow the WAL without filling the
+    /// memtable. A timer does the same; call it in tests or after changing options.
     ///
     /// # Errors
-    /// I/O errors.
+    /// I/O errors. If something is due: the options cannot be confirmed, or
+    /// [`Code::ExpiryPaused`](model::Code::ExpiryPaused) for a file.
     #[inline(never)]
     pub fn tick(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let maintenance = Arc::clone(&self.maintenance);
-            uncancellable(async move { maintenance.tick().await }).await
+            let (maintenance, expiry) = (Arc::clone(&self.maintenance), Arc::clone(&self.expiry));
+            uncancellable(async move {
+                let ticked = maintenance.tick().await;
+                ticked.and(expiry.trim().await)
+            })
+            .await
         })
     }
 
     /// TRIM DATABASE .. WAL: deletes expired segments, including those that the keep version retains.
     ///
     /// # Errors
-    /// I/O errors.
+    /// I/O errors; the options cannot be confirmed; [`Code::ExpiryPaused`](model::Code::ExpiryPaused).
     #[inline(never)]
     pub fn trim_wal(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
-            uncancellable(async move { checkpoints.trim_log(&replica).await }).await
+            let expiry = Arc::clone(&self.expiry);
+            uncancellable(async move { expiry.trim_log().await }).await
         })
     }
 

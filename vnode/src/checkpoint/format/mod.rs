@@ -8,7 +8,10 @@ use model::{Result, TableSchema};
 
 use super::Header;
 use crate::record::TopicDefinition;
-use crate::state::{Fences, GroupState, KeepVersion, Producers, SplitState, StableEntry, TableEntry};
+use crate::state::{
+    ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Producers, SplitState, StableEntry,
+    TableEntry,
+};
 
 /// The format that this version writes. All values of a file have the same format.
 pub(super) const FORMAT: u64 = 2;
@@ -21,6 +24,18 @@ pub(super) trait Entry: Sized {
 }
 
 macro_rules! entry {
+    // A value that format 1 does not have.
+    ($live:ty, $message:ty) => {
+        impl Entry for $live {
+            fn encode(&self) -> Vec<u8> {
+                formats::v2::encode::<$message, _>(self)
+            }
+
+            fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
+                formats::v2::decode::<$message, _>(bytes)
+            }
+        }
+    };
     ($live:ty, $frozen:ty, $message:ty) => {
         impl Entry for $live {
             fn encode(&self) -> Vec<u8> {
@@ -45,38 +60,11 @@ entry!(TableEntry, v1::TableEntry, pb::TableEntry);
 entry!(TopicDefinition, v1::TopicDefinition, pb::TopicDefinition);
 entry!(GroupState, v1::GroupState, pb::GroupState);
 
-/// Format 1 has no such value.
-impl Entry for SplitState {
-    fn encode(&self) -> Vec<u8> {
-        formats::v2::encode::<pb::SplitState, _>(self)
-    }
-
-    fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
-        formats::v2::decode::<pb::SplitState, _>(bytes)
-    }
-}
-
-/// Format 1 has no such value.
-impl Entry for Producers {
-    fn encode(&self) -> Vec<u8> {
-        formats::v2::encode::<pb::Producers, _>(self)
-    }
-
-    fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
-        formats::v2::decode::<pb::Producers, _>(bytes)
-    }
-}
-
-/// Format 1 has no such value.
-impl Entry for Fences {
-    fn encode(&self) -> Vec<u8> {
-        formats::v2::encode::<pb::Fences, _>(self)
-    }
-
-    fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
-        formats::v2::decode::<pb::Fences, _>(bytes)
-    }
-}
+entry!(SplitState, pb::SplitState);
+entry!(Producers, pb::Producers);
+entry!(ChangeIds, pb::ChangeIds);
+entry!(GeneratedTimes, pb::GeneratedTimes);
+entry!(Fences, pb::Fences);
 
 #[cfg(test)]
 mod tests {
@@ -101,6 +89,8 @@ mod tests {
                 "GroupState" => check::<GroupState>(&golden),
                 "SplitState" => check::<SplitState>(&golden),
                 "Producers" => check::<Producers>(&golden),
+                "ChangeIds" => check::<ChangeIds>(&golden),
+                "GeneratedTimes" => check::<GeneratedTimes>(&golden),
                 "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),
             }

@@ -38,6 +38,14 @@ message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_rel
 message!(state::SealedGroup = pb::SealedGroup { topic, group, is_new, hold_ns });
 message!(state::Fences = pb::Fences { fences });
 message!(record::Fence = pb::Fence { stream, epoch });
+message!(record::WriteId = pb::WriteId { producer, sequence });
+message!(state::ForgottenIds = pb::ForgottenIds { last } or default);
+message!(state::ChangeIds = pb::ChangeIds { recent, forgotten });
+message!(state::KnownChange = pb::KnownChange { id, outcome });
+oneof!(state::ChangeOutcome = pb::ChangeOutcome in change_outcome {
+    Applied { version, affected_rows },
+    Superseded { by },
+});
 message!(state::AppliedWrite = pb::AppliedWrite { sequence, version });
 message!(
     state::GroupState =
@@ -68,12 +76,13 @@ impl FromStored<Vec<u8>> for record::SnapshotCursor {
 
 impl ToStored<pb::Producers> for state::Producers {
     fn to_stored(&self) -> pb::Producers {
-        let Self { writes } = self;
+        let Self { writes, forgotten } = self;
         let stored = |writes: &VecDeque<state::AppliedWrite>| pb::AppliedWrites {
             writes: writes.iter().map(ToStored::to_stored).collect(),
         };
         pb::Producers {
             writes: writes.iter().map(|(producer, writes)| (*producer, stored(writes))).collect(),
+            forgotten: forgotten.to_stored(),
         }
     }
 }
@@ -83,6 +92,25 @@ impl FromStored<pb::Producers> for state::Producers {
         let live = |(producer, stored): (u64, pb::AppliedWrites)| {
             Ok((producer, Vec::from_stored(stored.writes)?.into()))
         };
-        Ok(Self { writes: stored.writes.into_iter().map(live).collect::<model::Result<_>>()? })
+        let writes = stored.writes.into_iter().map(live).collect::<model::Result<_>>()?;
+        Ok(Self { writes, forgotten: FromStored::from_stored(stored.forgotten)? })
+    }
+}
+
+impl ToStored<pb::GeneratedTimes> for state::GeneratedTimes {
+    fn to_stored(&self) -> pb::GeneratedTimes {
+        let Self { ref last_ns, others_ns, swept_to } = *self;
+        pb::GeneratedTimes {
+            last_ns: last_ns.iter().map(|(table, ns)| (*table, *ns)).collect(),
+            others_ns,
+            swept_to,
+        }
+    }
+}
+
+impl FromStored<pb::GeneratedTimes> for state::GeneratedTimes {
+    fn from_stored(stored: pb::GeneratedTimes) -> model::Result<Self> {
+        let pb::GeneratedTimes { last_ns, others_ns, swept_to } = stored;
+        Ok(Self { last_ns: last_ns.into_iter().collect(), others_ns, swept_to })
     }
 }

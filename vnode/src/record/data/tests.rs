@@ -30,7 +30,7 @@ fn lone_row() -> DataRecord {
     };
     DataRecord {
         writes: vec![write],
-        blocks: vec![SharedBlock { rows, shares: vec![Share { write: 0, end: 1 }] }],
+        blocks: vec![SharedBlock { rows, shares: vec![Share { write: 0, end: 1 }], is_generated: false }],
     }
 }
 
@@ -43,7 +43,7 @@ fn room_is_made_for_the_rows_and_not_for_their_message() {
     frame::encode(&[times, values(1), values(2), values(3)], &mut message).unwrap();
     let columns = frame::decode(&Bytes::from(message), 0).unwrap().columns;
     let mut record = lone_row();
-    let SharedBlock { rows, shares } = &mut record.blocks[0];
+    let SharedBlock { rows, shares, .. } = &mut record.blocks[0];
     rows.columns = (1..).map(ColumnId).zip(columns).collect();
     let run = |end: u32| BlockRun { table: TableUid::issued(2, u64::from(end)).unwrap(), end };
     rows.runs = (1..=10_000).map(run).collect();
@@ -89,8 +89,13 @@ fn several_writes() -> DataRecord {
         creates: vec![create],
     });
     record.writes.push(WriteRecord { received_ns: 9, affected_rows: 2, ..WriteRecord::default() });
-    let own = SharedBlock { rows: rows.clone(), shares: vec![Share { write: 1, end: 3 }] };
-    let shared = SharedBlock { rows, shares: vec![Share { write: 1, end: 2 }, Share { write: 2, end: 3 }] };
+    let own =
+        SharedBlock { rows: rows.clone(), shares: vec![Share { write: 1, end: 3 }], is_generated: true };
+    let shared = SharedBlock {
+        rows,
+        shares: vec![Share { write: 1, end: 2 }, Share { write: 2, end: 3 }],
+        is_generated: false,
+    };
     record.blocks.extend([own, shared]);
     record
 }

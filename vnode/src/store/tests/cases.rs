@@ -184,8 +184,32 @@ fn buckets_at_their_edges_and_before_the_epoch() {
     let mut buckets: Vec<i64> = fixture.store.manifest().files.iter().map(|file| file.bucket).collect();
     buckets.sort_unstable();
     assert_eq!(buckets, [-2, -1, 0, 1, 2_147_483]);
-    assert_eq!(fixture.store.expire(0), 2);
-    assert_eq!(fixture.all(&[]).len(), 5);
+    let version = fixture.next_version();
+    fixture.store.expire(version, 0);
+    assert_eq!((fixture.store.manifest().files.len(), fixture.all(&[]).len()), (3, 5));
+}
+
+#[test]
+fn expiry_deletes_the_same_rows_wherever_they_are_stored() {
+    for flushed_writes in 0..=3 {
+        let mut fixture = Fixture::new();
+        let (f, i) = (fixture.catalogue.id("f"), fixture.catalogue.id("i"));
+        // The cut-off is in the middle of the second bucket.
+        for (at, ts) in [10, 1_499, 1_500].into_iter().enumerate() {
+            fixture.write(&Write::one(1, &[f], &[(ts, &[float(1.0)])]));
+            if at + 1 == flushed_writes {
+                fixture.flush();
+            }
+        }
+        let version = fixture.next_version();
+        fixture.store.expire(version, 1_500);
+        // A later write is kept, and does not bring back the other columns of its row.
+        fixture.write(&Write::one(1, &[i], &[(1_499, &[int(2)])]));
+        holds(&mut fixture, |fixture| {
+            let expected = [row(1, 1_499, &[NULL, int(2)]), row(1, 1_500, &[float(1.0), NULL])];
+            assert_eq!(fixture.all(&[f, i]), expected, "flushed_writes={flushed_writes}");
+        });
+    }
 }
 
 #[test]

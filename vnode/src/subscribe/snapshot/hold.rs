@@ -71,6 +71,7 @@ impl Hold {
         let Some(hold_ns) = group_state.hold_ns else { return false };
         let is_committed = group_state.snapshot.is_none() && group_state.resume_point() >= self.delivered;
         // A consumer that never commits must not fill the disk.
-        is_committed || now_ns.saturating_sub(caught_up_ns.max(hold_ns)) > HOLD_IDLE_NS
+        let is_idle = |now_ns: i64| now_ns.saturating_sub(caught_up_ns.max(hold_ns)) > HOLD_IDLE_NS;
+        is_committed || (is_idle(now_ns) && replica.clock.expiry_now_ns().is_some_and(is_idle))
     }
 }

@@ -122,8 +122,11 @@ impl Rows {
         let Some(owner) = owner_from(view, &state, self.next.0) else { return Ok(false) };
         let first = if owner == self.next.0 { self.next.1 } else { TableUid(0) };
         let mut uids = tables_from(view, &state, owner, first);
+        // The group never gets a row that is left out here, so only a trusted clock may hide any.
+        let replica = &view.shared.replica;
+        let first_kept = |now_ns| *replica.database().options.accepted_ticks(now_ns).start();
         let mut time =
-            view.shared.replica.clamp_to_keep(TimeRange { first: i64::MIN, last_inclusive: i64::MAX });
+            TimeRange { first: replica.clock.expiry_now_ns().map_or(i64::MIN, first_kept), ..TimeRange::ALL };
         // A table that is resumed in the middle needs its own time range.
         if let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table)) {
             uids.truncate(1);

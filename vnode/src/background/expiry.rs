@@ -1,0 +1,191 @@
+//! Deletes by age: rows that are past KEEP, and WAL segments that are past WAL_RETENTION_PERIOD.
+//!
+//! Neither can be undone, so both need a trusted clock and options that are confirmed to be current. Rows expire through
+//! the log: the leader proposes a cut-off, and every replica applies it. Each replica deletes its own segments, because
+//! their boundaries differ between replicas.
+//!
+//! The confirmation can take seconds, so it runs beside the task that flushes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use model::{Code, DatabaseInfo, Error, Result};
+use tokio::sync::Mutex;
+
+use crate::blocking::blocking;
+use crate::checkpoint::Checkpoints;
+use crate::options::OptionsSource;
+use crate::propose::expire::{Expiration, cut_off, removes_files};
+use crate::replica::Replica;
+
+/// The longest wait for the options, and for the record to commit.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+const NS_PER_S: i64 = 1_000_000_000;
+
+/// Runs the expiry of one vnode.
+pub(crate) struct Expiry {
+    replica: Arc<Replica>,
+    checkpoints: Arc<Checkpoints>,
+    options: Option<Arc<dyn OptionsSource>>,
+    /// Held during a run.
+    running: Arc<Mutex<()>>,
+    /// Whether the last run failed, so that a lasting failure is logged once.
+    is_failing: AtomicBool,
+}
+
+impl Expiry {
+    pub(crate) fn new(
+        replica: Arc<Replica>,
+        checkpoints: Arc<Checkpoints>,
+        options: Option<Arc<dyn OptionsSource>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            replica,
+            checkpoints,
+            options,
+            running: Arc::default(),
+            is_failing: AtomicBool::new(false),
+        })
+    }
+
+    /// Starts a run in the background if something is due and none is running.
+    pub(super) fn start(self: &Arc<Self>) {
+        if self.due_rows().is_none() && !self.checkpoints.has_expired_log(&self.replica) {
+            return;
+        }
+        let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
+        let expiry = Arc::clone(self);
+        tokio::spawn(async move {
+            let done = expiry.expire().await;
+            expiry.report(done);
+            // Once `stop` has the lock, this task must no longer hold the vnode's files.
+            drop(expiry);
+            drop(running);
+        });
+    }
+
+    /// Waits for the running expiry. The vnode must be closing, and its maintenance task must have ended.
+    pub(crate) async fn stop(&self) {
+        drop(self.running.lock().await);
+    }
+
+    /// Deletes what is due. A failure is logged, and the timer tries again.
+    pub(crate) async fn run(&self) {
+        let _running = self.running.lock().await;
+        let done = self.expire().await;
+        self.report(done);
+    }
+
+    /// Deletes what is due, for TRIM DATABASE. Also fails if only the doubt about the clock keeps a file.
+    pub(crate) async fn trim(&self) -> Result<()> {
+        let _running = self.running.lock().await;
+        self.expire().await?;
+        let Replica { clock, state, .. } = &*self.replica;
+        let first_kept = cut_off(&self.replica.database().options, clock.now_ns());
+        let is_held = clock.expiry_now_ns().is_none() && removes_files(&state.read(), first_kept);
+        if is_held { Err(self.paused()) } else { Ok(()) }
+    }
+
+    /// TRIM DATABASE .. WAL. Also fails if only the doubt about the clock keeps an old, flushed record.
+    pub(crate) async fn trim_log(&self) -> Result<()> {
+        let period_s = self.confirmed().await?.options.wal.retention_period_s;
+        self.checkpoints.trim_log(&self.replica, period_s).await?;
+        let Replica { clock, group, .. } = &*self.replica;
+        if period_s <= 0 || clock.expiry_now_ns().is_some() {
+            return Ok(());
+        }
+        let (log, kept_from_ns) =
+            (group.log(), clock.now_ns().saturating_sub(period_s.saturating_mul(NS_PER_S)));
+        let first = log.first_version();
+        let first_kept = blocking(move || log.version_at_time(kept_from_ns).map_err(Error::internal)).await?;
+        let is_held = first < first_kept && Some(first) <= self.checkpoints.last();
+        if is_held { Err(self.paused()) } else { Ok(()) }
+    }
+
+    /// The caller holds `running`.
+    async fn expire(&self) -> Result<()> {
+        // The clock is read first. The rows were then expired at a time when the confirmed KEEP was in force, or an ALTER
+        // has since made them so.
+        let (rows, has_expired_log) = (self.due_rows(), self.checkpoints.has_expired_log(&self.replica));
+        if rows.is_none() && !has_expired_log {
+            return Ok(());
+        }
+        let database = self.confirmed().await?;
+        // The WAL comes first, because on a full disk it frees the space for the record.
+        let mut log = Ok(());
+        if has_expired_log {
+            log = self.checkpoints.expire_log(&self.replica, database.options.wal.retention_period_s).await;
+        }
+        let Some(rows) = rows else { return log };
+        let first_kept = cut_off(&database.options, rows.now_ns);
+        log.and(self.expire_rows(Expiration { first_kept, ..rows }).await)
+    }
+
+    /// The expiration by this node's copy of KEEP, if this replica leads and it would remove a file.
+    fn due_rows(&self) -> Option<Expiration> {
+        let replica = &self.replica;
+        let now_ns = replica.clock.expiry_now_ns()?;
+        let first_kept = cut_off(&replica.database().options, now_ns);
+        if !removes_files(&replica.state.read(), first_kept) || *replica.closing.borrow() {
+            return None;
+        }
+        Some(Expiration { term: replica.group.serving_term().ok()?, now_ns, first_kept })
+    }
+
+    async fn expire_rows(&self, expiration: Expiration) -> Result<()> {
+        let replica = &self.replica;
+        let logged = replica.proposer.pipelined(|state, context, _| expiration.checked(state, context));
+        match self.bounded(logged, Code::OutcomeUnknown).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(version)) => tracing::info!(vgroup = %replica.vgroup, %version, "rows past KEEP deleted"),
+            // Only the files can make room for the record, and there is no replica to disagree with.
+            Err(error) if error.code() == Code::NoDiskSpace && self.is_only_replica() => {
+                let mut state = replica.state.write();
+                let first_kept = expiration.first_kept(&replica.database().options);
+                if removes_files(&state, first_kept) {
+                    state.store.remove_files_before(first_kept);
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        self.checkpoints.remove_obsolete(replica).await
+    }
+
+    fn is_only_replica(&self) -> bool {
+        let status = self.replica.group.status();
+        let status = status.borrow();
+        status.voters.len() == 1 && status.learners.is_empty()
+    }
+
+    /// The database, with every change that was acknowledged before the call.
+    async fn confirmed(&self) -> Result<Arc<DatabaseInfo>> {
+        let Some(options) = &self.options else { return Ok(self.replica.database()) };
+        let current = self.bounded(options.current(self.replica.vgroup), Code::Unreachable).await;
+        current.map_err(|error| error.about("cannot confirm KEEP and WAL_RETENTION_PERIOD with the mnode"))
+    }
+
+    /// Waits for `work`, but not beyond [`WAIT_MAX`] or the closing of the vnode.
+    async fn bounded<T>(&self, work: impl Future<Output = Result<T>>, timed_out: Code) -> Result<T> {
+        let mut closing = self.replica.closing.subscribe();
+        tokio::select! {
+            biased;
+            _ = closing.wait_for(|closing| *closing) => Err(Error::of(Code::ShuttingDown)),
+            done = tokio::time::timeout(WAIT_MAX, work) => done.unwrap_or_else(|_| Err(Error::of(timed_out))),
+        }
+    }
+
+    fn paused(&self) -> Error {
+        Error::with(Code::ExpiryPaused, format_args!("vgroup={}", self.replica.vgroup))
+    }
+
+    fn report(&self, done: Result<()>) {
+        let was_failing = self.is_failing.swap(done.is_err(), Ordering::Relaxed);
+        if let Err(error) = done
+            && !was_failing
+            && error.code() != Code::ShuttingDown
+        {
+            tracing::warn!(vgroup = %self.replica.vgroup, %error, "cannot delete expired rows or WAL segments, will retry");
+        }
+    }
+}

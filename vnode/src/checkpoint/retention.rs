@@ -1,0 +1,98 @@
+//! Deletes the WAL segments that a checkpoint covers.
+//!
+//! The size limit protects the disk and always applies. WAL_RETENTION_PERIOD applies only after the caller has confirmed
+//! it, and while the clock is trusted.
+
+use model::Result;
+use wal::{RetainOutcome, Retention};
+
+use super::Checkpoints;
+use crate::replica::Replica;
+
+impl Checkpoints {
+    /// Rolls the open segment if it is due, and applies the size limit.
+    pub(super) async fn tick_log(&self, replica: &Replica) -> Result<()> {
+        update_keep_version(replica);
+        let by_size = Retention { period_s: -1, ..self.wal_retention(replica) };
+        if !replica.group.needs_upkeep(by_size) || self.is_behind_floor(replica) {
+            return Ok(());
+        }
+        let _retention = self.retention.lock().await;
+        // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
+        let rolled = replica.group.roll_if_due().await;
+        let retained = replica.group.retain(by_size).await;
+        rolled.and(retained.map(|retained| note_deleted(replica, retained)))
+    }
+
+    /// Whether [`expire_log`](Self::expire_log) has a segment to delete.
+    pub(crate) fn has_expired_log(&self, replica: &Replica) -> bool {
+        let by_age = Retention { size_kb: 0, ..self.wal_retention(replica) };
+        replica.group.has_expired(by_age) && !self.is_behind_floor(replica) && !is_cut_off(replica)
+    }
+
+    /// Deletes the segments that are past the retention period, if that is still the confirmed one.
+    pub(crate) async fn expire_log(&self, replica: &Replica, confirmed_period_s: i64) -> Result<()> {
+        let _retention = self.retention.lock().await;
+        if self.is_behind_floor(replica) {
+            return Ok(());
+        }
+        update_keep_version(replica);
+        let retained = replica.group.retain(self.confirmed_retention(replica, confirmed_period_s)).await?;
+        note_deleted(replica, retained);
+        Ok(())
+    }
+
+    /// Like [`expire_log`](Self::expire_log), but ignores the keep version and the holds of groups without an owner.
+    pub(crate) async fn trim_log(&self, replica: &Replica, confirmed_period_s: i64) -> Result<()> {
+        if self.is_behind_floor(replica) {
+            self.store(replica).await?;
+        }
+        let _retention = self.retention.lock().await;
+        let held = replica.state.read().held_from(i64::MAX);
+        let trimmed =
+            replica.group.trim_below(held, self.confirmed_retention(replica, confirmed_period_s)).await?;
+        note_deleted(replica, trimmed);
+        Ok(())
+    }
+
+    fn confirmed_retention(&self, replica: &Replica, confirmed_period_s: i64) -> Retention {
+        let retention = self.wal_retention(replica);
+        if retention.period_s == confirmed_period_s {
+            retention
+        } else {
+            Retention { period_s: -1, ..retention }
+        }
+    }
+
+    /// The WAL retention that is in force now, by this node's copy of the options.
+    pub(super) fn wal_retention(&self, replica: &Replica) -> Retention {
+        let wal = replica.database().options.wal;
+        let retention = Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib };
+        match replica.clock.expiry_now_ns() {
+            Some(now_ns) => self.grace.apply(retention, now_ns),
+            None => retention.without_age(),
+        }
+    }
+}
+
+/// A replica that hears from no leader may have missed a keep version.
+fn is_cut_off(replica: &Replica) -> bool {
+    let status = replica.group.status();
+    let status = status.borrow();
+    status.leader.is_none() && status.voters.len() > 1
+}
+
+fn update_keep_version(replica: &Replica) {
+    // No hold times out while the clock is in doubt.
+    let now_ns = replica.clock.expiry_now_ns().unwrap_or(i64::MIN);
+    let keep = replica.state.read().retain_from(now_ns);
+    replica.group.set_keep_version(keep);
+}
+
+fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
+    if deleted.segments > 0 {
+        let RetainOutcome { segments, bytes, first } = deleted;
+        tracing::info!(vgroup = %replica.vgroup, segments, bytes, %first, "WAL segments deleted");
+        replica.state.write().prune(first);
+    }
+}

@@ -1,0 +1,103 @@
+//! The methods of a [`Vnode`] for DELETE and table DDL, which a node of a cluster may resend.
+
+use futures::future::BoxFuture;
+use model::{Origin, Result, Version};
+
+use super::Vnode;
+use crate::propose::{self, Answer, Context, DeleteOutcome, DeleteRequest, Once, Overlay, TableDdl};
+use crate::record::ChangeAttempt;
+use crate::state::VnodeState;
+
+impl Vnode {
+    /// Creates, drops or alters tables of this vnode. Returns `None` if nothing changed.
+    ///
+    /// # Errors
+    /// See the variants of [`TableDdl`].
+    #[inline(never)]
+    pub fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(self.propose_ddl(Once::new(None), ddl, origin))
+    }
+
+    /// Like [`Vnode::define`], but at most once for each id. A resend of an applied change gets its first answer, also
+    /// from a sealed vnode. Once a resend is answered, no earlier attempt is applied any more.
+    ///
+    /// # Errors
+    /// Also [`Code::OutcomeUnknown`](model::Code::OutcomeUnknown) if the id is too old to be recognized. Any error of a
+    /// resend but that and [`Code::NotLeader`](model::Code::NotLeader) means that no attempt was applied.
+    #[inline(never)]
+    pub fn define_once(
+        &self,
+        attempt: ChangeAttempt,
+        ddl: TableDdl,
+        origin: Origin,
+    ) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(self.propose_ddl(Once::new(Some(attempt)), ddl, origin))
+    }
+
+    /// Deletes rows. The range is first narrowed to the existing rows, and consumers see the narrowed range.
+    ///
+    /// # Errors
+    /// The table does not exist.
+    #[inline(never)]
+    pub fn delete(&self, request: DeleteRequest) -> BoxFuture<'_, Result<DeleteOutcome>> {
+        Box::pin(self.answer_delete(Once::new(None), request))
+    }
+
+    /// Like [`Vnode::delete`], but at most once for each id.
+    ///
+    /// # Errors
+    /// See also [`Vnode::define_once`].
+    #[inline(never)]
+    pub fn delete_once(
+        &self,
+        attempt: ChangeAttempt,
+        request: DeleteRequest,
+    ) -> BoxFuture<'_, Result<DeleteOutcome>> {
+        Box::pin(self.answer_delete(Once::new(Some(attempt)), request))
+    }
+
+    async fn propose_ddl(&self, mut once: Once, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
+        let must_sync = ddl.assigns_column_ids();
+        let check = |state: &VnodeState, context: &Context, overlay: &mut Overlay| {
+            let checked = propose::ddl::tables(state, context, overlay, ddl);
+            once.record(state, context, checked.map(|checked| checked.map(|it| it.with_origin(origin))), 0)
+        };
+        let proposer = &self.replica.proposer;
+        let proposed =
+            if must_sync { proposer.durable(check).await } else { proposer.exclusive(check).await };
+        once.answer(proposed).map(|answer| answer.version)
+    }
+
+    async fn answer_delete(&self, mut once: Once, request: DeleteRequest) -> Result<DeleteOutcome> {
+        let proposed = self.propose_delete(&mut once, request).await;
+        let Answer { version, affected_rows } = once.answer(proposed)?;
+        let version = version.unwrap_or_else(|| self.replica.state.read().applied());
+        Ok(DeleteOutcome { version, affected_rows })
+    }
+
+    async fn propose_delete(&self, once: &mut Once, request: DeleteRequest) -> Result<Option<Version>> {
+        let (DeleteRequest { target, range, origin, fence }, proposer) = (request, &self.replica.proposer);
+        self.read_barrier().await?;
+        let context = proposer.context(self.serving_term()?);
+        let plan = propose::delete::plan(&self.replica.state.read(), &context, target);
+        // An error waits for the check of the id: the table may have been dropped since the first attempt.
+        let counted = match plan {
+            Ok(plan) => self.planner.count_rows(&plan, range).await.map(|found| (plan, found)),
+            Err(error) => Err(error),
+        };
+        let (is_resend, rows) = (once.is_resend(), counted.as_ref().map_or(0, |(_, found)| found.rows));
+        let check = |state: &VnodeState, context: &Context| {
+            let checked = counted.and_then(|(plan, found)| {
+                context.check_not_sealed(state)?;
+                context.check_fence(state, fence)?;
+                plan.checked(found.range.unwrap_or(range), origin)
+            });
+            once.record(state, context, checked, rows)
+        };
+        if is_resend {
+            proposer.exclusive(|state, context, _| check(state, context)).await
+        } else {
+            proposer.pipelined(|state, context, _| check(state, context)).await
+        }
+    }
+}
