@@ -3,39 +3,92 @@
 use std::sync::Arc;
 
 use mnode::{Catalog, Metadata};
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, Version};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// The latest metadata that the mnode has pushed to this node. Reading it never waits for the mnode.
 #[derive(Clone, Debug)]
-pub struct CatalogCache(watch::Receiver<Arc<Metadata>>);
+pub struct CatalogCache {
+    updates: watch::Receiver<Arc<Metadata>>,
+    /// `None` without a cluster, where the cache is always current.
+    freshness: Option<watch::Receiver<Freshness>>,
+}
+
+/// What a node of a cluster knows about the age of its metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Freshness {
+    /// The newest version that a peer has reported.
+    pub newest: Version,
+    /// Until then, the mnode leader acknowledges no change without waiting for this node.
+    pub confirmed_until: Option<Instant>,
+}
+
+impl Freshness {
+    /// Whether the node is in contact with the mnode leader.
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        self.confirmed_until.is_some_and(|until| Instant::now() < until)
+    }
+}
 
 impl CatalogCache {
-    /// A cache that follows `updates`.
+    /// A cache that follows `updates`, which come straight from the only mnode.
     #[must_use]
     pub const fn new(updates: watch::Receiver<Arc<Metadata>>) -> Self {
-        Self(updates)
+        Self { updates, freshness: None }
+    }
+
+    /// A cache that can fall behind the other nodes.
+    #[must_use]
+    pub const fn in_cluster(
+        updates: watch::Receiver<Arc<Metadata>>,
+        freshness: watch::Receiver<Freshness>,
+    ) -> Self {
+        Self { updates, freshness: Some(freshness) }
     }
 
     /// A consistent snapshot of the catalog, users and settings.
     #[must_use]
     pub fn metadata(&self) -> Arc<Metadata> {
-        Arc::clone(&self.0.borrow())
+        Arc::clone(&self.updates.borrow())
     }
 
     /// A snapshot of the databases, super tables and topics.
     #[must_use]
     pub fn catalog(&self) -> Arc<Catalog> {
-        Arc::clone(self.0.borrow().catalog())
+        Arc::clone(self.updates.borrow().catalog())
     }
 
     /// Whether an update has arrived since the last call on this clone.
     pub fn take_change(&mut self) -> bool {
-        self.0.borrow_and_update().has_changed()
+        self.updates.borrow_and_update().has_changed()
     }
 
     /// Waits for an update and takes it, as [`Self::take_change`] does.
     pub async fn changed(&mut self) -> Result<()> {
-        self.0.changed().await.map_err(|_| Error::of(Code::ShuttingDown))
+        self.updates.changed().await.map_err(shutting_down)
     }
+
+    pub(crate) fn version(&self) -> Version {
+        self.updates.borrow().version()
+    }
+
+    pub(crate) fn freshness(&self) -> Option<Freshness> {
+        self.freshness.as_ref().map(|freshness| *freshness.borrow())
+    }
+
+    pub(crate) async fn reached(&self, version: Version) -> Result<()> {
+        let mut updates = self.updates.clone();
+        updates.wait_for(|metadata| metadata.version() >= version).await.map(drop).map_err(shutting_down)
+    }
+
+    pub(crate) async fn await_freshness(&self, holds: fn(&Freshness) -> bool) -> Result<()> {
+        let Some(mut freshness) = self.freshness.clone() else { return Ok(()) };
+        freshness.wait_for(holds).await.map(drop).map_err(shutting_down)
+    }
+}
+
+fn shutting_down(_: watch::error::RecvError) -> Error {
+    Error::of(Code::ShuttingDown)
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Weak;
 
 use async_trait::async_trait;
-use model::{DnodeId, Version};
+use model::{ClockStatus, DnodeId, Result, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::load::{DnodeLoad, MemoryMeter};
@@ -18,8 +18,17 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     /// This node.
     fn id(&self) -> DnodeId;
 
-    /// Whether `dnode` answers this node's heartbeats. Does no I/O.
+    /// Whether `dnode` answers this node's heartbeats, directly or through a relay. Does no I/O.
     fn is_online(&self, dnode: DnodeId) -> bool;
+
+    /// The node through which this one reaches `dnode`, if their direct link is broken. Does no I/O.
+    fn relay_of(&self, dnode: DnodeId) -> Option<DnodeId>;
+
+    /// Fails with the reason while this node cannot serve clients. Does no I/O.
+    fn check_ready(&self) -> Result<()>;
+
+    /// Ends the grace period that follows a jump of the clock of `dnode`, and returns whether one was running.
+    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool>;
 
     /// The leader of a Raft group: 1 for the mnode, else a vgroup's id. Does no I/O.
     fn leader(&self, group: u32) -> Option<DnodeId>;
@@ -41,6 +50,8 @@ pub struct DnodeReport {
     pub dnode: DnodeId,
     /// When its process started, in nanoseconds since the epoch.
     pub started_ns: i64,
+    /// Whether it trusts its clock.
+    pub clock: ClockStatus,
     /// Its replicas, in group order.
     pub replicas: Vec<ReplicaReport>,
 }

@@ -90,20 +90,29 @@ pub fn divide_write(
     layout: &DatabaseInfo,
     request: &WriteRequest,
 ) -> Result<Vec<(VgroupId, Arc<WriteRequest>)>> {
-    let mut parts = BTreeMap::new();
-    for block in &request.blocks {
-        divide_block(layout, block, &mut parts)?;
-    }
     let WriteRequest { replicated, mark, as_of_ns, ref new_children, fence, .. } = *request;
-    let part = |blocks| WriteRequest {
-        blocks,
+    let new_part = || WriteRequest {
+        blocks: Vec::new(),
         replicated,
         mark,
         as_of_ns,
         new_children: new_children.clone(),
         fence,
+        generated: Vec::new(),
     };
-    Ok(parts.into_iter().map(|(vgroup, blocks)| (vgroup, Arc::new(part(blocks)))).collect())
+    let mut parts: BTreeMap<VgroupId, WriteRequest> = BTreeMap::new();
+    for (index, block) in request.blocks.iter().enumerate() {
+        let mut shares = BTreeMap::new();
+        divide_block(layout, block, &mut shares)?;
+        for (vgroup, blocks) in shares {
+            let part = parts.entry(vgroup).or_insert_with(new_part);
+            if request.is_generated(index) {
+                part.generated.extend(part.blocks.len()..part.blocks.len() + blocks.len());
+            }
+            part.blocks.extend(blocks);
+        }
+    }
+    Ok(parts.into_iter().map(|(vgroup, part)| (vgroup, Arc::new(part))).collect())
 }
 
 /// Adds the rows of `block`, which may come straight from a client, to the vgroups that hold their tables.

@@ -7,11 +7,12 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `components`: everything that a node gives to an engine.
-//! 2. [`layout`], `router`: divide requests among vgroups, and follow splits.
+//! 2. [`layout`], `router`, `admission`: divide requests among vgroups, follow splits, and refuse stale answers.
 //! 3. [`relay`]: passes MQTT messages between nodes.
 //! 4. `leaders`, `vnode_client`, `mnode_client`, `snapshots`, `cluster_view`: the traits and their messages.
 //! 5. `catalog_cache`, `load`, `clock`: this node's metadata, resource use and time.
 
+mod admission;
 mod catalog_cache;
 mod clock;
 mod cluster_view;
@@ -25,7 +26,8 @@ mod router;
 mod snapshots;
 mod vnode_client;
 
-pub use catalog_cache::CatalogCache;
+pub use admission::Admission;
+pub use catalog_cache::{CatalogCache, Freshness};
 pub use clock::SystemClock;
 pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
 pub use components::Components;
@@ -37,8 +39,8 @@ pub use snapshots::{
     DATA_FORMAT, FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots, keep_minutes,
 };
 pub use vnode_client::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
-    VnodeClient, VnodeStatus,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, TableLookup,
+    TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 
 #[cfg(test)]

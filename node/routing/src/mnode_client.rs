@@ -26,7 +26,7 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// Verifies a user's password, and returns the [`mnode::User::credential_version`] that it belongs to.
     async fn authenticate(&self, user: &str, password: &str) -> Result<Version>;
 
-    /// Applies a change with the privileges of `user`. The catalog cache shows it before this returns.
+    /// Applies a change once, with the privileges of `user`. The catalog cache shows it before this returns.
     async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()>;
 
     /// Replaces a consumer's set of topics.
@@ -70,7 +70,7 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// The rows of SHOW SUBSCRIPTIONS that `user` may see.
     async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>>;
 
-    /// The rows of SHOW TRANSACTIONS that `user` may see.
+    /// The rows of SHOW TRANSACTIONS that `user` may see, from this node's replica. Needs no leader.
     async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>>;
 
     /// Records an executor's report, and waits for its orders.
@@ -135,43 +135,4 @@ pub enum MetadataChange {
     CreateView(mnode::ViewSpec),
     DropView { database: String, name: String, if_exists: bool },
     Stream(mnode::StreamChange),
-}
-
-impl MetadataChange {
-    /// Whether a second attempt gives the same state and the same answer, even if the first one was applied.
-    pub const fn is_idempotent(&self) -> bool {
-        match self {
-            Self::CreateDatabase(spec) => spec.if_not_exists,
-            Self::CreateStable(spec) => spec.if_not_exists,
-            Self::CreateTopic(spec) => spec.if_not_exists,
-            Self::CreateView(spec) => spec.or_replace,
-            Self::DropTopic(spec) => spec.if_exists,
-            Self::DropConsumerGroup(spec) => spec.if_exists,
-            Self::DropDatabase { if_exists, .. }
-            | Self::DropStable { if_exists, .. }
-            | Self::DropView { if_exists, .. }
-            | Self::DropUser { if_exists, .. }
-            | Self::DropToken { if_exists, .. } => *if_exists,
-            Self::AlterUserPassword { .. }
-            | Self::AlterUserEnable { .. }
-            | Self::Grant { .. }
-            | Self::Revoke { .. }
-            | Self::AlterConfig { .. } => true,
-            Self::Cluster(change) => {
-                matches!(change, ClusterChange::BalanceVgroups | ClusterChange::BalanceLeaders { .. })
-            }
-            Self::Integration(change) => {
-                matches!(change, IntegrationChange::Create { if_not_exists: true, .. })
-            }
-            Self::Mqtt(change) => change.is_idempotent(),
-            Self::Rules(change) => change.is_idempotent(),
-            Self::Stream(change) => change.is_idempotent(),
-            Self::AlterDatabase { .. }
-            | Self::AlterStable { .. }
-            | Self::ReloadTopic(_)
-            | Self::CreateUser { .. }
-            | Self::CreateToken(_)
-            | Self::AlterToken { .. } => false,
-        }
-    }
 }

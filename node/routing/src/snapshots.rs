@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 /// The format of the data directories and snapshots that this version writes. Raise it when an older version could
 /// misread what is stored.
-pub const DATA_FORMAT: u32 = 9;
+pub const DATA_FORMAT: u32 = 10;
 
 /// The KEEP of `database` as a backup records it in [`Group::keep_minutes`].
 #[must_use]

@@ -12,8 +12,8 @@ use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, Since, SubscribeRequest};
 use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, KeepVersion, TableDdl, VnodeCounts,
-    VnodePositions, WriteOutcome, WriteRequest,
+    CommitRequest, DeleteOutcome, DeleteRequest, Digest, Fence, GroupOffsets, KeepVersion, TableDdl,
+    VnodeCounts, VnodePositions, WriteOutcome, WriteRequest,
 };
 
 /// A client of the vnode that serves one vgroup. A method that takes a batch returns one item for each, in order.
@@ -30,6 +30,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// Deletes rows.
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome>;
+
+    /// Generates timestamps for rows that will be written later. Returns the ticks of all requests in order.
+    async fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> Result<Vec<i64>>;
 
     /// Looks up child and normal tables by name.
     async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>>;
@@ -90,6 +93,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// The data files that queries currently read.
     async fn data_files(&self) -> Result<Vec<FileMeta>>;
+
+    /// The digest of each replica's rows at one version, in the order of the placement. Reads all rows of every replica.
+    async fn check(&self) -> Result<Vec<ReplicaDigest>>;
 
     /// Runs a maintenance task to completion.
     async fn maintain(&self, task: Maintenance) -> Result<()>;
@@ -177,6 +183,15 @@ pub struct VnodeStatus {
     pub keep_version: Option<KeepVersion>,
     /// Corruption that a consumer has found in the retained WAL.
     pub log_damage: Option<Error>,
+}
+
+/// One replica's answer to [`VnodeClient::check`].
+#[derive(Clone, Debug)]
+pub struct ReplicaDigest {
+    /// The node that holds the replica.
+    pub dnode: DnodeId,
+    /// Its digest, or why there is none.
+    pub digest: Result<Digest>,
 }
 
 /// A task for [`VnodeClient::maintain`].

@@ -14,8 +14,8 @@ use rand::{Rng as _, TryRngCore as _};
 use routing::{FileRange, Snapshot, SnapshotContents, Snapshots};
 use serde::{Deserialize, Serialize};
 
-use super::links::Lane;
-use super::peers::{Peers, Retry};
+use super::connection::Lane;
+use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::snapshots::LocalSnapshots;
 use crate::local::vnodes::Vnodes;
@@ -64,7 +64,7 @@ impl ClusterSnapshots {
 #[async_trait]
 impl Snapshots for ClusterSnapshots {
     async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
-        self.peers.on_leader(group, Retry::Always, |leader| self.take_on(leader, group)).await
+        self.peers.on_leader(group, |leader| self.take_on(leader, group)).await
     }
 }
 

@@ -12,10 +12,9 @@ use serde::{Deserialize, Serialize};
 use wal::Watermark;
 
 use super::host::{Host, HostRequest};
-use super::peers::Retry;
 use super::wire::{PeerHandler, Service, decode, encode};
 
-/// What a vgroup's leader is asked. Each is idempotent.
+/// What a vgroup's leader is asked. Each may be repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Order {
     Ready,
@@ -30,6 +29,13 @@ enum Order {
     SetOwner(OwnerChange),
 }
 
+impl Order {
+    /// Whether it could undo a newer order if it arrived late.
+    const fn needs_fence(&self) -> bool {
+        matches!(self, Self::Stable(..) | Self::Topic(_) | Self::DropGroup(..) | Self::SetOwner(_))
+    }
+}
+
 /// The leader's side.
 #[derive(Debug)]
 pub(super) struct ControlService(pub Host);
@@ -37,12 +43,17 @@ pub(super) struct ControlService(pub Host);
 #[async_trait]
 impl PeerHandler for ControlService {
     async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let (vgroup, order) = decode(&body)?;
-        execute(&self.0, vgroup, &order).await
+        let (vgroup, order, issued_at) = decode(&body)?;
+        execute(&self.0, vgroup, &order, issued_at).await
     }
 }
 
-async fn execute(Host { peers, vnodes, .. }: &Host, vgroup: VgroupId, order: &Order) -> Result<Bytes> {
+async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option<Version>) -> Result<Bytes> {
+    let Host { peers, vnodes, .. } = host;
+    let _turn = match issued_at {
+        Some(issued_at) => Some(host.orders.admit(vgroup, issued_at).await?),
+        None => None,
+    };
     match order {
         Order::Ready => encode(&vnodes.ready(vgroup).await?),
         Order::TransferLeader(to) => encode(&vnodes.transfer_leader(vgroup, *to).await?),
@@ -69,6 +80,16 @@ async fn execute(Host { peers, vnodes, .. }: &Host, vgroup: VgroupId, order: &Or
     }
 }
 
+/// The version that this node's mnode replica has applied. Fails unless it leads, because its orders are then outdated.
+fn version_as_leader(host: &Host) -> Result<Version> {
+    let leading = host.peers.mnode.get().ok().and_then(|mnode| {
+        let applied = mnode.positions().applied;
+        let serving_term = mnode.status().borrow().serving_term;
+        serving_term.map(|_| applied)
+    });
+    leading.ok_or_else(|| Error::text(Code::OutcomeUnknown, "this node no longer leads the mnode"))
+}
+
 /// The mnode's side. The host is set once the mnode is open, because it needs the metadata.
 #[derive(Debug, Default)]
 pub(super) struct ClusterControl(pub OnceLock<Host>);
@@ -83,12 +104,17 @@ impl ClusterControl {
         let peers = &host.peers;
         peers.await_metadata(peers.metadata_version()).await?;
         let attempt = |dnode| async move {
+            let issued_at = match order.needs_fence().then(|| version_as_leader(host)).transpose() {
+                Ok(issued_at) => issued_at,
+                // The inner error is not retried.
+                Err(deposed) => return Ok(Err(deposed)),
+            };
             if dnode == peers.id() {
-                return execute(host, vgroup, order).await;
+                return execute(host, vgroup, order, issued_at).await.map(Ok);
             }
-            peers.call(dnode, Service::Control, encode(&(vgroup, order))?).await
+            peers.call(dnode, Service::Control, encode(&(vgroup, order, issued_at))?).await.map(Ok)
         };
-        decode(&peers.on_leader(vgroup.0, Retry::Always, attempt).await?)
+        decode(&peers.on_leader(vgroup.0, attempt).await??)
     }
 
     /// Succeeds if a majority does. The others download their replicas later.
@@ -119,6 +145,10 @@ impl VnodeControl for ClusterControl {
 
     fn is_online(&self, dnode: DnodeId) -> bool {
         self.0.get().is_some_and(|host| host.peers.network.is_reachable(dnode))
+    }
+
+    fn may_lead(&self, dnode: DnodeId) -> bool {
+        self.0.get().is_some_and(|host| host.peers.network.may_lead(dnode))
     }
 
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {

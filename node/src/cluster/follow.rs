@@ -9,10 +9,11 @@ use model::{Clock, Code, DnodeId, Result};
 use routing::{ClusterView as _, MNODE_GROUP};
 use tokio::time::sleep;
 
+use super::connection::Lane;
 use super::control::ClusterControl;
 use super::host::Host;
-use super::links::{Lane, Links};
-use super::peers::{Peers, Retry};
+use super::links::Links;
+use super::peers::Peers;
 use super::rebuild::may_rebuild;
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
@@ -52,7 +53,7 @@ impl MnodeOpener {
     /// Replaces a replica that is too far behind the leader's log.
     async fn install_snapshot(&self, peers: &Peers) -> Result<()> {
         let download = |leader| self.download(&peers.links, leader, false);
-        let staged = peers.on_leader(MNODE_GROUP, Retry::Always, download).await?;
+        let staged = peers.on_leader(MNODE_GROUP, download).await?;
         if let Some(mnode) = peers.mnode.replace(None) {
             mnode.close().await?;
         }
@@ -97,7 +98,7 @@ impl MnodeOpener {
             tracing::debug!(%error, "the damaged metadata replica did not close cleanly");
         }
         let download = |leader| self.download(&peers.links, leader, true);
-        let staged = peers.on_leader(MNODE_GROUP, Retry::Always, download).await?;
+        let staged = peers.on_leader(MNODE_GROUP, download).await?;
         let dir = self.options.dir.clone();
         blocking(move || staged.install(&dir)).await?;
         host.reporter.set_damage(MNODE_GROUP, None);

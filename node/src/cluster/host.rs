@@ -12,10 +12,13 @@ use mnode::VnodeControl as _;
 use model::{Code, DatabaseInfo, DnodeId, Error, Result, Version, VgroupId};
 use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
+use super::freshness::check_ready;
+use super::order_fence::OrderFence;
 use super::peers::{LEADER_TIMEOUT, Peers};
+use super::route::Route;
 use super::snapshot::{self, SnapshotRequest};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::report::Reporter;
@@ -43,6 +46,7 @@ pub(super) enum HostRequest {
         voters: Vec<DnodeId>,
     },
     Load,
+    ConfirmClock,
 }
 
 /// The node that hosts replicas.
@@ -51,12 +55,27 @@ pub(super) struct Host {
     pub peers: Arc<Peers>,
     pub vnodes: Arc<Vnodes>,
     pub reporter: Arc<Reporter>,
+    pub orders: Arc<OrderFence>,
     exports: Arc<Semaphore>,
+    /// Whether every replica on disk has been tried since the start.
+    pub opened: watch::Receiver<bool>,
 }
 
 impl Host {
-    pub fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>, reporter: Reporter) -> Self {
-        Self { peers, vnodes, reporter: Arc::new(reporter), exports: Arc::new(Semaphore::new(EXPORTS_MAX)) }
+    pub fn new(
+        peers: Arc<Peers>,
+        vnodes: Arc<Vnodes>,
+        reporter: Reporter,
+        opened: watch::Receiver<bool>,
+    ) -> Self {
+        Self {
+            peers,
+            vnodes,
+            reporter: Arc::new(reporter),
+            orders: Arc::default(),
+            exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
+            opened,
+        }
     }
 
     /// Sends `request` to `dnode`, which may be this node.
@@ -66,6 +85,14 @@ impl Host {
         }
         self.peers.await_metadata(self.peers.metadata_version()).await?;
         self.serve(request).await
+    }
+
+    /// Like [`Self::ask`], for what a node must answer also while its metadata is out of date.
+    async fn ask_now(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
+        if dnode == self.peers.id() {
+            return self.serve(request).await;
+        }
+        self.peers.call_after(Version::ZERO, dnode, Service::Host, encode(&request)?).await
     }
 
     pub fn report(&self) -> DnodeReport {
@@ -79,6 +106,7 @@ impl Host {
             match request {
                 HostRequest::Report => return encode(&host.report()),
                 HostRequest::Load => return encode(&host.reporter.load().await?),
+                HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
                 HostRequest::Create { database, vgroup, voters } => {
                     if host.is_creating(vgroup) {
                         host.vnodes.create_vnode(&database, vgroup, &voters).await?;
@@ -168,16 +196,33 @@ impl ClusterView for Host {
         self.peers.network.is_reachable(dnode)
     }
 
+    fn relay_of(&self, dnode: DnodeId) -> Option<DnodeId> {
+        match self.peers.links.route(dnode) {
+            Route::Through(relay) if self.is_online(dnode) => Some(relay),
+            _ => None,
+        }
+    }
+
+    fn check_ready(&self) -> Result<()> {
+        check_ready(&self.peers)?;
+        if *self.opened.borrow() {
+            return Ok(());
+        }
+        Err(Error::text(Code::NotLeader, "the node has not opened its replicas yet")
+            .hint("it opens them once a majority of the mnodes is running"))
+    }
+
+    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
+        decode(&self.ask_now(dnode, HostRequest::ConfirmClock).await?)
+    }
+
     fn leader(&self, group: u32) -> Option<DnodeId> {
         self.peers.network.leader_of(group)
     }
 
     async fn reports(&self) -> Vec<DnodeReport> {
         let ask = |dnode| async move {
-            let reply = timeout(
-                REPORT_TIMEOUT,
-                self.peers.call(dnode, Service::Host, encode(&HostRequest::Report).ok()?),
-            );
+            let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::Report));
             decode::<DnodeReport>(&reply.await.ok()?.ok()?).ok()
         };
         let others = join_all(self.peers.links.identity().peers.into_keys().map(ask)).await;
@@ -187,12 +232,7 @@ impl ClusterView for Host {
     }
 
     async fn loads(&self) -> Vec<DnodeLoad> {
-        let ask = |dnode| async move {
-            if dnode == self.id() {
-                return self.reporter.load().await;
-            }
-            decode(&self.peers.call(dnode, Service::Host, encode(&HostRequest::Load)?).await?)
-        };
+        let ask = |dnode| async move { decode::<DnodeLoad>(&self.ask_now(dnode, HostRequest::Load).await?) };
         let peers = self.peers.links.identity().peers.into_keys();
         let mut dnodes = Vec::from_iter(peers.filter(|&dnode| self.is_online(dnode)).chain([self.id()]));
         dnodes.sort_unstable();

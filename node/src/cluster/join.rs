@@ -17,8 +17,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::connection::{Connection, Connector};
 use super::credentials::Claim;
-use super::links::{Connection, Connector};
+use super::links::Links;
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode};
 
@@ -65,18 +66,22 @@ pub(super) enum Attempt {
     Refused(Error),
 }
 
-/// Asks `endpoints`, and the nodes that they name, until the mnode leader answers.
+/// Asks `endpoints`, and the nodes that they name, until the mnode leader answers. A node that has joined passes its `links`.
 pub(super) fn register<'a>(
     connector: &'a Connector,
-    cluster: Option<u64>,
+    links: Option<&'a Links>,
     registration: &'a Registration,
     endpoints: impl IntoIterator<Item = String>,
 ) -> BoxFuture<'a, Attempt> {
-    let endpoints = Vec::from_iter(endpoints);
+    let (endpoints, cluster) = (Vec::from_iter(endpoints), links.map(|links| links.cluster));
     Box::pin(async move {
         let ask = |endpoint: String| async move {
-            let connection =
-                connector.connect(&endpoint, Claim { cluster, from: registration.dnode, to: None })?;
+            let connection = match links.and_then(|links| links.relayed(&endpoint)) {
+                Some(relayed) => relayed,
+                None => {
+                    connector.connect(&endpoint, Claim { cluster, from: registration.dnode, to: None })?
+                }
+            };
             let reply =
                 timeout(CALL_TIMEOUT, connection.call(Service::Join, Version::ZERO, encode(registration)?))
                     .await;

@@ -8,7 +8,7 @@ use model::{DnodeId, Result, VgroupId};
 use routing::{LeaderHandler, Leaders, PendingWrite};
 use vnode::{WriteId, WriteRequest};
 
-use super::peers::{Peers, Retry};
+use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::leaders::LocalLeaders;
 use crate::local::vnodes::Vnodes;
@@ -39,7 +39,7 @@ impl Leaders for ClusterLeaders {
             }
             self.peers.call(leader, Service::Leader, encode(&(vgroup, &request[..]))?).await
         };
-        self.peers.on_leader(vgroup.0, Retry::Always, attempt).await
+        self.peers.on_leader(vgroup.0, attempt).await
     }
 
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {

@@ -1,166 +1,53 @@
-//! The addresses of the other nodes, and the connections to them.
+//! The addresses of the other nodes, and the connections and routes to them.
 
 use std::collections::BTreeMap;
-use std::error::Error as _;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::{StreamExt as _, stream};
 use model::{Code, DnodeId, Error, Result, Version};
-use parking_lot::RwLock;
-use proto::MESSAGE_BYTES_MAX;
-use proto::peer::peer_client::PeerClient;
-use proto::peer::{Request, Response};
-use tonic::metadata::AsciiMetadataValue;
-use tonic::service::Interceptor;
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{ConnectError, Status};
+use parking_lot::{Mutex, RwLock};
+use routing::Freshness;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
-use super::credentials::{Claim, ClusterSecret, HEADER};
-use super::wire::{Service, decode};
+use super::connection::{Connection, Connector, Lane, body_of};
+use super::credentials::Claim;
+use super::route::Route;
+use super::wire::Service;
 use crate::local::identity::Identity;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Replaces connections that a partition has left hanging. Raft's heartbeats detect failures much sooner.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(8);
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// The most that HTTP/2 allows, so that stalled streams do not block the others.
-const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
-
-/// Turns `HOST:PORT` into an endpoint, with TLS if the cluster uses it.
-pub type Dialer = Arc<dyn Fn(&str) -> Result<Endpoint> + Send + Sync>;
-
-/// Makes the channel to an endpoint. It connects at first use, and again after a failure.
-pub type ChannelFactory = Arc<dyn Fn(&Endpoint) -> Channel + Send + Sync>;
-
-/// A channel whose calls carry this node's credentials.
-pub(crate) type PeerChannel = InterceptedService<Channel, Signer>;
-
-#[derive(Clone, Debug)]
-pub(crate) struct Signer(AsciiMetadataValue);
-
-impl Interceptor for Signer {
-    fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, Status> {
-        request.metadata_mut().insert(HEADER, self.0.clone());
-        Ok(request)
-    }
-}
-
-/// Opens connections to peers.
-#[derive(Clone)]
-pub(super) struct Connector {
-    pub secret: ClusterSecret,
-    pub dialer: Dialer,
-    pub channels: ChannelFactory,
-    /// This node's advertised address.
-    pub origin: String,
-}
-
-impl Connector {
-    /// Connects at first use, and again after a failure.
-    pub fn connect(&self, endpoint: &str, claim: Claim) -> Result<Connection> {
-        let target = (self.dialer)(endpoint)?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-            .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-        let signer = Signer(self.secret.sign(claim, &self.origin)?);
-        let channel = InterceptedService::new((self.channels)(&target), signer);
-        Ok(Connection { endpoint: endpoint.into(), channel })
-    }
-}
-
-/// One HTTP/2 connection to a peer.
-#[derive(Clone, Debug)]
-pub(super) struct Connection {
-    endpoint: Arc<str>,
-    pub channel: PeerChannel,
-}
-
-impl Connection {
-    pub async fn call(&self, service: Service, metadata: Version, body: Bytes) -> Result<Bytes> {
-        let request = Request { service: service as u32, metadata_version: metadata.0, body };
-        let mut client = self.client();
-        let calling: BoxFuture<'_, _> = Box::pin(client.call(request));
-        body_of(calling.await.map_err(|status| self.error_of(&status))?.into_inner())
-    }
-
-    pub async fn stream(
-        &self,
-        service: Service,
-        metadata: Version,
-        requests: BoxStream<'static, Bytes>,
-    ) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let first = Request { service: service as u32, metadata_version: metadata.0, body: Bytes::new() };
-        let requests =
-            stream::iter([first]).chain(requests.map(|body| Request { body, ..Request::default() }));
-        let mut client = self.client();
-        // Boxed, because the compiler cannot otherwise prove that the callers' futures are `Send`.
-        let opening: BoxFuture<'_, _> = Box::pin(client.stream(requests));
-        let responses = opening.await.map_err(|status| self.error_of(&status))?;
-        let connection = self.clone();
-        let unwrap = move |response: Result<Response, Status>| {
-            response.map_err(|status| connection.error_of(&status)).and_then(body_of)
-        };
-        Ok(responses.into_inner().map(unwrap).boxed())
-    }
-
-    fn client(&self) -> PeerClient<PeerChannel> {
-        PeerClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
-    }
-
-    /// [`Code::Unreachable`] only if the request was not sent.
-    fn error_of(&self, status: &Status) -> Error {
-        let causes = || std::iter::successors(status.source(), |&cause| cause.source());
-        let cause = causes().last().map_or_else(|| status.message().to_owned(), ToString::to_string);
-        let peer = &self.endpoint;
-        if !status.details().is_empty() {
-            proto::status::from_status(status).about(format_args!("peer={peer}"))
-        } else if status.code() == tonic::Code::Unimplemented {
-            Error::with(Code::ClusterMismatch, format_args!("peer={peer} runs without a cluster secret"))
-                .hint("restart it with TIDEMARK_CLUSTER_SECRET or cluster_secret_file")
-        } else if causes().any(|cause| cause.is::<ConnectError>()) {
-            Error::with(Code::Unreachable, format_args!("peer={peer} cause={cause}"))
-                .hint("check that the node runs, its advertised address, and that all nodes agree on TLS")
-        } else {
-            Error::text(Code::OutcomeUnknown, format!("lost the connection: peer={peer} cause={cause}"))
-        }
-    }
-}
-
-fn body_of(response: Response) -> Result<Bytes> {
-    if response.error.is_empty() { Ok(response.body) } else { Err(decode(&response.error)?) }
-}
-
-/// Each peer has a connection for each lane, so that bulk transfers do not delay Raft.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Lane {
-    Raft,
-    Requests,
-    Bulk,
-}
+/// How long the mnode leader's answer to a Raft message confirms the sender's metadata. Before the leader acknowledges a
+/// change, each node has it, has been told of it, or has lost its lease.
+pub(super) const LEASE: Duration = Duration::from_secs(1);
 
 /// This node's address book.
 pub(super) struct Links {
     pub cluster: u64,
     pub id: DnodeId,
     pub connector: Connector,
-    links: RwLock<BTreeMap<DnodeId, [Connection; 3]>>,
+    /// The answers to Raft's messages tell which metadata the peers have.
+    pub freshness: watch::Sender<Freshness>,
+    links: RwLock<BTreeMap<DnodeId, Arc<Link>>>,
+}
+
+/// The way to one peer at one address.
+#[derive(Debug)]
+pub(super) struct Link {
+    lanes: [Connection; 3],
+    route: watch::Sender<Route>,
+    created_at: Instant,
+    answered_at: Mutex<Option<Instant>>,
+    /// When this node last answered a Raft message of the peer.
+    leased_at: Mutex<Option<Instant>>,
 }
 
 impl Links {
     pub fn new(identity: &Identity, connector: Connector) -> Self {
-        let links =
-            Self { cluster: identity.cluster, id: identity.dnode, connector, links: RwLock::default() };
+        let (freshness, links) = (watch::Sender::default(), RwLock::default());
+        let links = Self { cluster: identity.cluster, id: identity.dnode, connector, freshness, links };
         for (peer, endpoint) in &identity.peers {
             links.set(*peer, endpoint);
         }
@@ -174,7 +61,7 @@ impl Links {
         }
         let connect = || self.connector.connect(endpoint, self.claim(Some(peer)));
         match (|| Ok::<_, Error>([connect()?, connect()?, connect()?]))() {
-            Ok(lanes) => drop(self.links.write().insert(peer, lanes)),
+            Ok(lanes) => drop(self.links.write().insert(peer, Arc::new(Link::new(lanes)))),
             Err(error) => tracing::warn!(dnode = %peer, endpoint, %error, "cannot use the address of a peer"),
         }
     }
@@ -184,17 +71,31 @@ impl Links {
     }
 
     pub fn endpoint(&self, peer: DnodeId) -> Option<Arc<str>> {
-        self.links.read().get(&peer).map(|[connection, ..]| Arc::clone(&connection.endpoint))
+        self.links.read().get(&peer).map(|link| Arc::clone(link.endpoint()))
     }
 
     pub fn peers(&self) -> Vec<DnodeId> {
         self.links.read().keys().copied().collect()
     }
 
+    pub fn all(&self) -> BTreeMap<DnodeId, Arc<Link>> {
+        self.links.read().clone()
+    }
+
+    pub fn link(&self, peer: DnodeId) -> Result<Arc<Link>> {
+        let unknown =
+            || Error::with(Code::Unreachable, format_args!("the address of dnode {peer} is unknown"));
+        self.links.read().get(&peer).cloned().ok_or_else(unknown)
+    }
+
+    pub fn route(&self, peer: DnodeId) -> Route {
+        self.links.read().get(&peer).map_or(Route::Direct, |link| link.route())
+    }
+
     /// This node's identity with the addresses as they are now.
     pub fn identity(&self) -> Identity {
         let links = self.links.read();
-        let peers = links.iter().map(|(peer, [connection, ..])| (*peer, connection.endpoint.to_string()));
+        let peers = links.iter().map(|(peer, link)| (*peer, link.endpoint().to_string()));
         Identity { cluster: self.cluster, dnode: self.id, peers: peers.collect() }
     }
 
@@ -202,19 +103,107 @@ impl Links {
         Claim { cluster: Some(self.cluster), from: Some(self.id), to }
     }
 
+    /// The connection to a peer by its current route.
     pub fn connection(&self, to: DnodeId, lane: Lane) -> Result<Connection> {
-        let found = self.links.read().get(&to).and_then(|lanes| lanes.get(lane as usize).cloned());
-        found.ok_or_else(|| {
-            Error::with(Code::Unreachable, format_args!("the address of dnode {to} is unknown"))
+        self.connection_by(self.route(to), to, lane)
+    }
+
+    pub fn connection_by(&self, route: Route, to: DnodeId, lane: Lane) -> Result<Connection> {
+        let link = self.link(to)?;
+        Ok(match route {
+            Route::Direct => link.lane(lane).clone(),
+            Route::Through(relay) => link.lane(lane).through(relay, self.link(relay)?.lane(lane), lane),
         })
+    }
+
+    /// The connection to the peer at `endpoint`, if that is reached through a relay.
+    pub fn relayed(&self, endpoint: &str) -> Option<Connection> {
+        let is_relayed = |link: &Link| &**link.endpoint() == endpoint && link.route() != Route::Direct;
+        let (peer, _) = self.all().into_iter().find(|(_, link)| is_relayed(link))?;
+        self.connection(peer, Lane::Requests).ok()
+    }
+}
+
+impl Link {
+    fn new(lanes: [Connection; 3]) -> Self {
+        Self {
+            lanes,
+            route: watch::Sender::default(),
+            created_at: Instant::now(),
+            answered_at: Mutex::default(),
+            leased_at: Mutex::default(),
+        }
+    }
+
+    const fn lane(&self, lane: Lane) -> &Connection {
+        let [raft, requests, bulk] = &self.lanes;
+        match lane {
+            Lane::Raft => raft,
+            Lane::Requests => requests,
+            Lane::Bulk => bulk,
+        }
+    }
+
+    const fn endpoint(&self) -> &Arc<str> {
+        &self.lane(Lane::Raft).endpoint
+    }
+
+    pub fn route(&self) -> Route {
+        *self.route.borrow()
+    }
+
+    pub fn set_route(&self, route: Route) {
+        self.route.send_replace(route);
+    }
+
+    /// When the last Raft message that the peer has answered was sent. Its answer may have waited for a paused process.
+    pub fn answered_at(&self) -> Option<Instant> {
+        *self.answered_at.lock()
+    }
+
+    fn note_answer(&self, sent_at: Instant) {
+        let mut answered_at = self.answered_at.lock();
+        *answered_at = (*answered_at).max(Some(sent_at));
+    }
+
+    pub fn grant_lease(&self) {
+        *self.leased_at.lock() = Some(Instant::now());
+    }
+
+    pub fn lease_end(&self) -> Option<Instant> {
+        self.leased_at.lock().map(|at| at + LEASE)
+    }
+
+    pub fn silence(&self) -> Duration {
+        self.answered_at().unwrap_or(self.created_at).elapsed()
     }
 }
 
 #[async_trait]
 impl raft::Transport for Links {
     async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes> {
-        self.connection(to, Lane::Raft)?.call(Service::Raft, Version::ZERO, message).await
+        let (link, sent_at) = (self.link(to)?, Instant::now());
+        let mut route = link.route.subscribe();
+        let current = *route.borrow_and_update();
+        let connection = self.connection_by(current, to, Lane::Raft)?;
+        let response = tokio::select! {
+            biased;
+            response = connection.exchange(Service::Raft, Version::ZERO, message) => response?,
+            _ = route.changed() => return Err(rerouted(to)),
+        };
+        // Before the peer counts as heard: a node that was cut off must first learn what it has missed.
+        let version = Version(response.metadata_version);
+        if version > self.freshness.borrow().newest {
+            self.freshness.send_modify(|freshness| freshness.newest = freshness.newest.max(version));
+        }
+        link.note_answer(sent_at);
+        body_of(response)
     }
+}
+
+/// The error of a call that was in flight when its route was given up.
+pub(super) fn rerouted(peer: DnodeId) -> Error {
+    Error::text(Code::OutcomeUnknown, format!("the route to dnode {peer} has changed"))
 }
 
 impl fmt::Debug for Links {

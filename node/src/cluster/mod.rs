@@ -4,15 +4,19 @@
 //!
 //! 1. `node`: starts and stops the rest.
 //! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
-//! 3. `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
-//! 4. `server`, `discovery`, `snapshot`, `peers`: the gRPC services, directory transfer, and calls that find leaders.
-//! 5. `links`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
+//! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
+//! 4. `server`, `discovery`, `snapshot`, `freshness`, `peers`: the gRPC services, directory transfer, the age of the
+//!    metadata, and calls that find leaders.
+//! 5. `relay`, `prober`: route around broken links.
+//! 6. `links`, `connection`, `route`, `credentials`, `wire`, `rebuild`, `mnode_slot`, `order_fence`: connections and the types below them.
 
 mod backup;
+mod connection;
 mod control;
 mod credentials;
 mod discovery;
 mod follow;
+mod freshness;
 mod host;
 mod join;
 mod leaders;
@@ -21,18 +25,23 @@ mod mnode;
 mod mnode_slot;
 mod mqtt;
 mod node;
+mod options;
+mod order_fence;
 mod peers;
+mod prober;
 mod query;
 mod rebuild;
 mod reconcile;
 mod registrar;
+mod relay;
+mod route;
 mod server;
 mod snapshot;
 mod vnode;
 mod wire;
 
+pub use connection::{ChannelFactory, Dialer};
 pub use credentials::{ClusterSecret, PeerGuard};
 pub use discovery::Discovery;
-pub use links::{ChannelFactory, Dialer};
 pub use node::{ClusterNode, ClusterOptions};
 pub use server::PeerService;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -20,27 +21,32 @@ use tonic::transport::Endpoint;
 use wal::Disk;
 
 use super::backup::ClusterSnapshots;
+use super::connection::{ChannelFactory, Connector, Dialer};
 use super::control::{ClusterControl, ControlService};
 use super::credentials::{ClusterSecret, PeerGuard};
 use super::follow::MnodeOpener;
+use super::freshness::watch_freshness;
 use super::host::Host;
 use super::join::{Attempt, JoinService, Registered, Registration, register};
 use super::leaders::ClusterLeaders;
-use super::links::{ChannelFactory, Connector, Dialer, Links};
+use super::links::Links;
 use super::mnode::{ClusterMnode, MnodeService};
 use super::mnode_slot::MnodeSlot;
+use super::options::ConfirmedOptions;
 use super::peers::Peers;
+use super::prober::find_routes;
 use super::query::QueryPeers;
 use super::reconcile::Reconciler;
 use super::registrar::Registrar;
 use super::server::{Dispatcher, PeerService};
 use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
+use crate::local::clock_file::ClockKeeper;
 use crate::local::data_dir::DataDir;
 use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
-use crate::local::vnodes::Vnodes;
+use crate::local::vnodes::{Member, Vnodes};
 
 /// How long a node without metadata waits for the cluster, whose other nodes may be starting too.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -75,12 +81,14 @@ pub struct ClusterNode {
     leaders: Arc<ClusterLeaders>,
     endpoint: String,
     clock: Arc<SystemClock>,
+    clock_keeper: ClockKeeper,
     /// Whether a peer answered at startup, or there is none.
     expects_quorum: bool,
-    opened: watch::Receiver<bool>,
     dropped: watch::Receiver<Option<Error>>,
     stopping: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
+    /// Tasks that hold nothing half done. They run until the groups are closed.
+    monitors: Mutex<JoinSet<()>>,
 }
 
 impl ClusterNode {
@@ -103,13 +111,17 @@ impl ClusterNode {
                 options;
             join.retain(|address| *address != endpoint);
             let connector = Connector { secret, dialer, channels, origin: endpoint.clone() };
+            let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
             let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
             // Before this node sends Raft messages: a copy of another node's directory is refused here.
             let expects_quorum = registrar.announce().await?;
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
+            network.compare_clocks(Arc::<SystemClock>::clone(&clock));
             network.set_peers(links.identity().peers.into_keys().collect());
+            let (mut monitors, routed) = (JoinSet::new(), Arc::clone(&links));
+            monitors.spawn(async move { find_routes(&routed).await });
 
             let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
             let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };
@@ -120,17 +132,31 @@ impl ClusterNode {
                 checkpoint_records: mnode_checkpoint_records.unwrap_or(defaults.checkpoint_records),
                 ..defaults
             };
-            let member = Some((links.id, Arc::clone(&network)));
+            let confirmed = Arc::new(ConfirmedOptions::default());
+            let member = Some(Member {
+                network: Arc::clone(&network),
+                options: Arc::<ConfirmedOptions>::clone(&confirmed),
+            });
             let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
             let control = Arc::new(ClusterControl::default());
-            let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
+            let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
             let mnode = open_metadata(&opener, &links, &registrar).await?;
 
             let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
-            let peers = Arc::new(Peers { links, network, mnode: MnodeSlot::default(), metadata });
+            let peers = Arc::new(Peers {
+                links,
+                network,
+                mnode: MnodeSlot::default(),
+                metadata,
+                is_behind: AtomicBool::new(false),
+            });
             peers.mnode.replace(Some(mnode.clone()));
-            let host = Host::new(peers, vnodes, reporter);
+            confirmed.0.get_or_init(|| Arc::downgrade(&peers));
+            let watched = Arc::clone(&peers);
+            monitors.spawn(async move { watch_freshness(&watched).await });
+            let (set_opened, opened) = watch::channel(false);
+            let host = Host::new(peers, vnodes, reporter, opened);
             opener.control.0.get_or_init(|| host.clone());
 
             let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
@@ -139,8 +165,7 @@ impl ClusterNode {
             let leaders = Arc::new(ClusterLeaders::new(Arc::clone(&host.peers), Arc::clone(&host.vnodes)));
             let dispatcher = dispatcher(&host, &joins, &mqtt_relay, &leaders);
             let (stopping, stop) = watch::channel(false);
-            let ((set_opened, opened), (set_dropped, dropped)) =
-                (watch::channel(false), watch::channel(None));
+            let (set_dropped, dropped) = watch::channel(None);
             let (set_current, mut current) = watch::channel(false);
             let stopped =
                 |mut stop: watch::Receiver<bool>| async move { drop(stop.wait_for(|stop| *stop).await) };
@@ -169,11 +194,12 @@ impl ClusterNode {
                 leaders,
                 endpoint,
                 clock,
+                clock_keeper,
                 expects_quorum,
-                opened,
                 dropped,
                 stopping,
                 tasks: Mutex::new(tasks),
+                monitors: Mutex::new(monitors),
             })
         })
     }
@@ -213,12 +239,20 @@ impl ClusterNode {
         self.host.peers.mnode.get()
     }
 
+    /// This node's replica of a vgroup, whether or not it leads.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`] if none is open here.
+    pub fn vnode(&self, vgroup: model::VgroupId) -> Result<Arc<vnode::Vnode>> {
+        self.host.vnodes.get(vgroup)
+    }
+
     /// Waits for a short while until this node has current metadata and has opened its replicas. Peers must be able to
     /// call it by now. The first node of a stopped cluster does not wait.
     #[inline(never)]
     pub fn settle(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let mut opened = self.opened.clone();
+            let mut opened = self.host.opened.clone();
             let settled = async { drop(opened.wait_for(|opened| *opened).await) };
             if !self.expects_quorum || timeout(SETTLE_TIMEOUT, settled).await.is_err() {
                 tracing::warn!("this node serves its vgroups once a majority of the mnodes is running");
@@ -276,6 +310,9 @@ impl ClusterNode {
             };
             let vnodes = self.host.vnodes.close().await;
             self.host.peers.network.stop();
+            let mut monitors = std::mem::take(&mut *self.monitors.lock());
+            monitors.shutdown().await;
+            self.clock_keeper.close().await;
             mnode.and(vnodes)
         })
     }

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,10 +15,12 @@ use raft::Network;
 use rand::Rng as _;
 use routing::{CatalogCache, MNODE_GROUP};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::links::{Lane, Links, PeerChannel};
+use super::connection::{Lane, PeerChannel};
+use super::links::{Link, Links, rerouted};
 use super::mnode_slot::MnodeSlot;
+use super::route::Route;
 use super::wire::Service;
 
 /// How long a request waits for its group to have a leader.
@@ -26,15 +29,8 @@ const RETRY_PAUSES: RangeInclusive<Duration> = Duration::from_millis(5)..=Durati
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a waiting call asks the failure detector about its peer.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Which failures [`Peers::on_leader`] retries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Retry {
-    /// Only those after which the request is known not to have been applied.
-    IfNotApplied,
-    /// Also [`Code::OutcomeUnknown`]. For reads and idempotent changes.
-    Always,
-}
+/// How often a node is asked to confirm new metadata. A change of its route interrupts the first attempt.
+const PUBLISH_ATTEMPTS: usize = 3;
 
 /// This node's view of the other nodes.
 #[derive(Debug)]
@@ -44,6 +40,8 @@ pub(crate) struct Peers {
     pub(super) mnode: MnodeSlot,
     /// Follows the local mnode replica across reopenings.
     pub(super) metadata: watch::Sender<Arc<Metadata>>,
+    /// Whether the metadata has been behind a peer's for some seconds.
+    pub(super) is_behind: AtomicBool,
 }
 
 impl Peers {
@@ -56,7 +54,7 @@ impl Peers {
     }
 
     pub fn catalog_cache(&self) -> CatalogCache {
-        CatalogCache::new(self.metadata.subscribe())
+        CatalogCache::in_cluster(self.metadata.subscribe(), self.links.freshness.subscribe())
     }
 
     pub const fn network(&self) -> &Arc<Network> {
@@ -65,18 +63,29 @@ impl Peers {
 
     /// Fails with [`Code::Unreachable`] if the request was not sent, and with [`Code::OutcomeUnknown`] if it may have been.
     pub fn call(&self, to: DnodeId, service: Service, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        self.call_after(self.metadata_version(), to, service, body)
+    }
+
+    /// Like [`Self::call`], but the callee waits only until it has the metadata of `version`.
+    pub fn call_after(
+        &self,
+        version: Version,
+        to: DnodeId,
+        service: Service,
+        body: Bytes,
+    ) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(async move {
             self.check_reachable(to)?;
             let connection = self.links.connection(to, Lane::Requests)?;
             tokio::select! {
                 biased;
-                reply = connection.call(service, self.metadata_version(), body) => reply,
-                error = lost(Arc::clone(&self.network), to) => Err(error),
+                reply = connection.call(service, version, body) => reply,
+                error = self.lost(to, connection.route) => Err(error),
             }
         })
     }
 
-    /// Like [`Self::call`]. The responses end with an error if the peer becomes unreachable.
+    /// Like [`Self::call`]. The responses end with an error if the peer becomes unreachable or its route changes.
     pub fn stream(
         &self,
         to: DnodeId,
@@ -86,7 +95,7 @@ impl Peers {
         Box::pin(async move {
             self.check_reachable(to)?;
             let connection = self.links.connection(to, Lane::Requests)?;
-            let mut lost = Box::pin(lost(Arc::clone(&self.network), to));
+            let mut lost = Box::pin(self.lost(to, connection.route));
             let responses = tokio::select! {
                 biased;
                 responses = connection.stream(service, self.metadata_version(), requests) => responses?,
@@ -112,10 +121,12 @@ impl Peers {
 
     /// Runs `attempt` with the leader of `group`, which may be this node, and retries for [`LEADER_TIMEOUT`] while there
     /// is none. It does not interrupt an attempt.
+    ///
+    /// It also retries after an unknown outcome, and an earlier attempt can arrive after a later one. So a change must
+    /// carry an id, an epoch or a sequence number by which the leader applies it once.
     pub async fn on_leader<T, F: Future<Output = Result<T>>>(
         &self,
         group: u32,
-        retry: Retry,
         mut attempt: impl FnMut(DnodeId) -> F,
     ) -> Result<T> {
         let mut search = LeaderSearch::new(group);
@@ -123,7 +134,7 @@ impl Peers {
             let error = match self.candidate(group, search.hint, search.round)? {
                 None => Error::not_leader(group, None),
                 Some(dnode) => match attempt(dnode).await {
-                    Err(error) if is_retried(&error, retry) => error,
+                    Err(error) if is_retried(&error) => error,
                     outcome => return outcome,
                 },
             };
@@ -162,22 +173,35 @@ impl Peers {
         }
     }
 
-    /// Waits until every reachable node has this node's metadata. A node that takes too long catches up by itself.
+    /// Waits until every other node has this node's metadata, or no longer takes its own for current.
     pub fn publish_metadata(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let version = self.metadata_version();
-            let wait = |dnode| async move {
-                let reached = match dnode == self.id() {
-                    true => self.await_metadata(version).await,
-                    false => self.call(dnode, Service::Host, Bytes::new()).await.map(drop),
-                };
-                if let Err(error) = reached {
-                    tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
+            if let Err(error) = self.await_metadata(version).await {
+                tracing::debug!(%version, %error, "the catalog cache lags behind the mnode");
+            }
+            let wait = |(dnode, link): (DnodeId, Arc<Link>)| async move {
+                // Later leases come with the new version.
+                let lease_end = link.lease_end();
+                let Err(error) = self.await_metadata_on(dnode, version).await else { return };
+                tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
+                if let Some(lease_end) = lease_end {
+                    sleep_until(lease_end).await;
                 }
             };
-            let dnodes = self.links.identity().peers.into_keys().chain([self.id()]);
-            join_all(dnodes.map(wait)).await;
+            join_all(Vec::from_iter(self.links.all().into_iter().map(wait))).await;
         })
+    }
+
+    async fn await_metadata_on(&self, dnode: DnodeId, version: Version) -> Result<()> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            match self.call_after(version, dnode, Service::Host, Bytes::new()).await {
+                Err(error) if error.code() == Code::OutcomeUnknown && attempts < PUBLISH_ATTEMPTS => {}
+                reached => return reached.map(drop),
+            }
+        }
     }
 
     /// Waits until this node's catalog cache has `version`.
@@ -197,6 +221,22 @@ impl Peers {
     pub fn metadata_version(&self) -> Version {
         let cached = self.metadata.borrow().version();
         self.mnode.get().map_or(cached, |mnode| mnode.watch_metadata().borrow().version().max(cached))
+    }
+
+    /// Returns once the failure detector gives up on `peer`, or `route` is no longer the way to it.
+    fn lost(&self, peer: DnodeId, route: Route) -> impl Future<Output = Error> + Send + use<> {
+        let (network, links) = (Arc::clone(&self.network), Arc::clone(&self.links));
+        async move {
+            loop {
+                sleep(LIVENESS_INTERVAL).await;
+                if !network.is_reachable(peer) {
+                    return Error::text(Code::OutcomeUnknown, format!("dnode {peer} stopped answering"));
+                }
+                if links.route(peer) != route {
+                    return rerouted(peer);
+                }
+            }
+        }
     }
 
     fn check_reachable(&self, to: DnodeId) -> Result<()> {
@@ -243,20 +283,6 @@ impl LeaderSearch {
     }
 }
 
-fn is_retried(error: &Error, retry: Retry) -> bool {
-    match error.code() {
-        Code::NotLeader | Code::Unreachable => true,
-        Code::OutcomeUnknown | Code::ShuttingDown => retry == Retry::Always,
-        _ => false,
-    }
-}
-
-/// Returns once the failure detector gives up on `peer`.
-async fn lost(network: Arc<Network>, peer: DnodeId) -> Error {
-    loop {
-        sleep(LIVENESS_INTERVAL).await;
-        if !network.is_reachable(peer) {
-            return Error::text(Code::OutcomeUnknown, format!("dnode {peer} stopped answering"));
-        }
-    }
+fn is_retried(error: &Error) -> bool {
+    matches!(error.code(), Code::NotLeader | Code::Unreachable | Code::OutcomeUnknown | Code::ShuttingDown)
 }

@@ -8,10 +8,9 @@ use model::{DnodeId, Error, Result, VgroupId};
 use query::distributed::{Dnodes, WorkerConnection};
 use query::source::VnodeSource;
 use routing::{Location, VnodeClient as _};
-use tonic::body::Body;
-use tower::ServiceExt as _;
 
 use super::peers::Peers;
+use super::route::Route;
 use crate::local::vnodes::Vnodes;
 
 /// How often a running query asks the failure detector about a node.
@@ -36,13 +35,19 @@ impl Dnodes for QueryPeers {
     }
 
     fn connection(&self, dnode: DnodeId) -> Result<WorkerConnection> {
-        Ok(WorkerConnection::new(self.peers.channel(dnode)?.map_response(|response| response.map(Body::new))))
+        Ok(WorkerConnection::new(self.peers.channel(dnode)?))
     }
 
     async fn lost(&self, dnode: DnodeId) {
+        let used = self.peers.links.route(dnode);
         loop {
             tokio::time::sleep(LIVENESS_INTERVAL).await;
-            if !self.peers.network().is_reachable(dnode) {
+            // A query cannot be resumed, so it stays on its relay when the direct link is repaired.
+            let route = self.peers.links.route(dnode);
+            let has_relay =
+                || !matches!(used, Route::Through(relay) if !self.peers.network().is_reachable(relay));
+            let is_usable = route == used || (route == Route::Direct && has_relay());
+            if !is_usable || !self.peers.network().is_reachable(dnode) {
                 return;
             }
         }

@@ -32,6 +32,7 @@ mod tests {
             let report = |&(dnode, role, note): &(u32, _, &str)| DnodeReport {
                 dnode: DnodeId(dnode),
                 started_ns: 0,
+                clock: model::ClockStatus::default(),
                 replicas: vec![ReplicaReport { group: 5, role, note: note.into(), ..Default::default() }],
             };
             may_rebuild(DnodeId(2), 5, &[1, 2, 3].map(DnodeId), &Vec::from_iter(others.iter().map(report)))

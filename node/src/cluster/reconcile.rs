@@ -15,10 +15,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use vnode::Vnode;
 
+use super::connection::Lane;
 use super::follow::apply_options;
 use super::host::Host;
-use super::links::Lane;
-use super::peers::Retry;
 use super::rebuild::may_rebuild;
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
@@ -87,7 +86,7 @@ fn wanted(metadata: &Metadata, vgroup: VgroupId, dnode: DnodeId) -> Option<Wante
     })
 }
 
-/// Start it only when the metadata is known to be current: old options would delete rows by an old KEEP.
+/// Start it only when the metadata is known to be current: an old placement could remove a replica that is needed.
 #[derive(Debug)]
 pub(super) struct Reconciler {
     host: Host,
@@ -318,7 +317,7 @@ impl Reconciler {
                 snapshot::download(connection, request, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
             };
             tokio::select! {
-                staged = peers.on_leader(vgroup.0, Retry::Always, attempt) => staged,
+                staged = peers.on_leader(vgroup.0, attempt) => staged,
                 () = self.stopped() => Err(Error::of(Code::ShuttingDown)),
             }
         })

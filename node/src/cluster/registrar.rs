@@ -107,8 +107,7 @@ impl Registrar {
 
     /// Also takes over the addresses in the answers.
     async fn attempt(&self, endpoints: Vec<String>) -> Attempt {
-        let attempt =
-            register(&self.links.connector, Some(self.links.cluster), &self.registration, endpoints).await;
+        let attempt = register(&self.links.connector, Some(&self.links), &self.registration, endpoints).await;
         match &attempt {
             Attempt::Registered(registered) => {
                 registered.endpoints.iter().for_each(|(id, e)| self.links.set(*id, e))

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use futures::{StreamExt as _, TryFutureExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 use model::{DnodeId, Error, Result, Version};
 use proto::MESSAGE_BYTES_MAX;
 use proto::peer::peer_server::{Peer, PeerServer};
@@ -21,19 +21,27 @@ use tonic::server::NamedService;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Status, Streaming};
 
+use super::connection::RELAY_PATH;
 use super::credentials::{Claim, PeerGuard};
+use super::links::Links;
 use super::peers::Peers;
+use super::relay;
 use super::wire::{PeerHandler, Service, encode, malformed};
 
 /// The gRPC service that peers call, behind its [`PeerGuard`]. The type is opaque, so that only this crate compiles
 /// the generated server.
 #[derive(Clone, Debug)]
-pub struct PeerService(InterceptedService<PeerServer<Dispatcher>, PeerGuard>);
+pub struct PeerService {
+    own: InterceptedService<PeerServer<Dispatcher>, PeerGuard>,
+    /// For the calls that this node relays.
+    links: Arc<Links>,
+}
 
 impl PeerService {
     pub(super) fn new(dispatcher: Dispatcher, guard: PeerGuard) -> Self {
+        let links = Arc::clone(&dispatcher.peers.links);
         let server = PeerServer::new(dispatcher).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Self(InterceptedService::new(server, guard))
+        Self { own: InterceptedService::new(server, guard), links }
     }
 }
 
@@ -47,12 +55,15 @@ impl tower::Service<http::Request<Body>> for PeerService {
     type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        tower::Service::<http::Request<Body>>::poll_ready(&mut self.0, cx)
+        tower::Service::<http::Request<Body>>::poll_ready(&mut self.own, cx)
     }
 
     #[inline(never)]
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        Box::pin(self.0.call(request).map_ok(|response| response.map(Body::new)))
+        if request.uri().path().starts_with(RELAY_PATH) {
+            return Box::pin(relay::forward(Arc::clone(&self.links), request).map(Ok));
+        }
+        Box::pin(self.own.call(request).map_ok(|response| response.map(Body::new)))
     }
 }
 
@@ -86,11 +97,21 @@ impl Peer for Dispatcher {
     async fn call(&self, request: tonic::Request<Request>) -> Result<tonic::Response<Response>, Status> {
         let claim = request.extensions().get().copied();
         let request = request.into_inner();
+        let caller =
+            claim.and_then(|claim: Claim| claim.from).filter(|_| request.service == Service::Raft as u32);
         let reply = async {
             let (from, handler) = self.admit(claim, &request).await?;
             handler.call(from, request.body).await
         };
-        response(reply.await).map(tonic::Response::new)
+        let reply = response(reply.await)?;
+        // Before the version is read, so that a change either is reported or waits for this lease.
+        if let Some(link) = caller.and_then(|caller| self.peers.links.link(caller).ok()) {
+            link.grant_lease();
+        }
+        Ok(tonic::Response::new(Response {
+            metadata_version: self.peers.metadata.borrow().version().0,
+            ..reply
+        }))
     }
 
     async fn stream(
@@ -111,9 +132,9 @@ impl Peer for Dispatcher {
 }
 
 fn response(reply: Result<Bytes>) -> Result<Response, Status> {
-    let failed = |error: Error| Ok(Response { body: Bytes::new(), error: encode(&error)? });
+    let failed = |error: Error| Ok(Response { error: encode(&error)?, ..Response::default() });
     reply
-        .map(|body| Response { body, error: Bytes::new() })
+        .map(|body| Response { body, ..Response::default() })
         .or_else(failed)
         .map_err(|error| to_status(&error))
 }

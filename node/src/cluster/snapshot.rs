@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use wal::disk::{Access, DirEntry, DiskFile};
 use wal::{Disk, SegmentState};
 
-use super::links::Connection;
+use super::connection::Connection;
 use super::wire::{Service, decode, encode, malformed};
 use crate::local::scratch::{Scratch, blocking, io_error};
 

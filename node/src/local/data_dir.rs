@@ -4,6 +4,7 @@
 //! DIR/LOCK      held (flock) by the one server that uses the directory; holds its pid
 //! DIR/FORMAT    one line: tidemark data format N
 //! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
+//! DIR/CLOCK     the last reading of the clock, and what is left of its grace period
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
 //! DIR/tmp/      spill files, and replicas that are being sent, received, split or removed; emptied at startup
@@ -27,6 +28,7 @@ use super::scratch::Scratch;
 
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
+pub(super) const CLOCK_FILE: &str = "CLOCK";
 /// Where `tidemark restore` prepares its files in an existing directory.
 const RESTORE_DIR: &str = ".restoring";
 const SCRATCH_DIR: &str = "tmp";
@@ -74,6 +76,11 @@ impl DataDir {
     /// The file that names the node's cluster.
     pub(crate) fn identity(&self) -> PathBuf {
         self.path.join(IDENTITY_FILE)
+    }
+
+    /// The file with the record of the clock.
+    pub(super) fn clock_file(&self) -> PathBuf {
+        self.path.join(CLOCK_FILE)
     }
 
     /// Where queries spill.
@@ -185,6 +192,11 @@ pub fn cluster_root<'a>(disk: &Arc<dyn Disk>, path: &'a Path) -> Result<Option<&
     let Some(root) = path.ancestors().find(|dir| is_data_dir(dir)) else { return Ok(None) };
     let identity = Identity::read(&**disk, &root.join(IDENTITY_FILE))?;
     Ok(identity.filter(|own| own.peers.keys().any(|peer| *peer != own.dnode)).map(|_| root))
+}
+
+/// The cluster that the data directory `path` belongs to.
+pub(crate) fn cluster_id(disk: &dyn Disk, path: &Path) -> Result<Option<u64>> {
+    Ok(Identity::read(disk, &path.join(IDENTITY_FILE))?.map(|identity| identity.cluster))
 }
 
 /// Whether `file` is among the temporary copies of the data directory `path`, which may be incomplete.

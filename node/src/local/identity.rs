@@ -14,6 +14,8 @@ use std::path::Path;
 use model::{Code, DnodeId, Error, Result};
 use wal::Disk;
 
+use super::checked_text;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub cluster: u64,
@@ -32,21 +34,16 @@ impl Identity {
             Error::with(Code::Damaged, format_args!("path={}", file.display()))
                 .hint("if its vgroups have other replicas, empty the data directory and start with --join")
         };
-        std::str::from_utf8(&bytes).ok().and_then(Self::parse).map(Some).ok_or_else(damaged)
+        checked_text::open(&bytes).and_then(Self::parse).map(Some).ok_or_else(damaged)
     }
 
     /// Blocks.
     pub fn write(&self, disk: &dyn Disk, file: &Path) -> Result<()> {
-        let text = self.to_string();
-        let checked = format!("{text}crc32 {:08x}\n", crc32fast::hash(text.as_bytes()));
+        let checked = checked_text::seal(&self.to_string());
         wal::write_file_atomic(disk, file, checked.as_bytes()).map_err(|e| io("write", file, e))
     }
 
-    fn parse(checked: &str) -> Option<Self> {
-        let (text, sum) = checked.rsplit_once("crc32 ")?;
-        u32::from_str_radix(sum.trim_end(), 16)
-            .ok()
-            .filter(|sum| *sum == crc32fast::hash(text.as_bytes()))?;
+    fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let cluster = lines.next()?.strip_prefix("cluster ")?.parse().ok()?;
         let dnode = DnodeId(lines.next()?.strip_prefix("dnode ")?.parse().ok()?);

@@ -147,7 +147,6 @@ impl MnodeClient for LocalMnode {
     }
 
     async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
-        self.0.read_barrier().await?;
         Ok(self.0.pending_ddl(user))
     }
 

@@ -5,9 +5,11 @@
 //! 1. `node`: opens and closes a node without a cluster.
 //! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
 //! 3. `control`, `convert`: apply the mnode's changes to the vnodes.
-//! 4. `vnodes`, `vnode_client`, `write_meter`: the open vnodes and their clients.
-//! 5. [`data_dir`], `identity`, [`permissions`], `scratch`: the files and directories.
+//! 4. `vnodes`, `vnode_client`, `write_meter`, `clock_file`: the open vnodes, their clients, and the stored clock.
+//! 5. [`data_dir`], `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
+mod checked_text;
+pub(crate) mod clock_file;
 mod control;
 mod convert;
 pub mod data_dir;

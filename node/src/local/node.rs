@@ -9,6 +9,7 @@ use model::{Clock, Code, Error, Result, VgroupId};
 use routing::{Components, SystemClock};
 use wal::Disk;
 
+use super::clock_file::ClockKeeper;
 use super::data_dir::DataDir;
 use super::identity::Identity;
 use super::leaders::LocalLeaders;
@@ -24,6 +25,7 @@ pub struct LocalNode {
     vnodes: Arc<Vnodes>,
     view: Arc<SingleNode>,
     clock: Arc<SystemClock>,
+    clock_keeper: ClockKeeper,
 }
 
 impl LocalNode {
@@ -42,6 +44,7 @@ impl LocalNode {
         Box::pin(async move {
             check_alone(&*disk, &data_dir)?;
             data_dir.check_mnode()?;
+            let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
             let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
             let vnodes = Arc::new(Vnodes::new(
@@ -51,7 +54,7 @@ impl LocalNode {
                 storage_bytes,
                 None,
             ));
-            let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
+            let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
             // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
             vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
@@ -68,7 +71,7 @@ impl LocalNode {
             // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
             mnode.start().await;
             let view = Arc::new(SingleNode { reporter, mnode: mnode.clone() });
-            Ok(Self { mnode, vnodes, view, clock })
+            Ok(Self { mnode, vnodes, view, clock, clock_keeper })
         })
     }
 
@@ -108,6 +111,7 @@ impl LocalNode {
         Box::pin(async move {
             let mnode = self.mnode.close().await;
             let vnodes = self.vnodes.close().await;
+            self.clock_keeper.close().await;
             mnode.and(vnodes)
         })
     }

@@ -5,10 +5,12 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use mnode::Mnode;
-use model::{Clock, DnodeId, Error, Result, VgroupId};
+use model::{Clock as _, Code, DnodeId, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
-use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport};
+use routing::{
+    ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport, SystemClock,
+};
 use vnode::Vnode;
 
 use super::scratch::blocking;
@@ -17,7 +19,7 @@ use super::vnodes::{Slot, Vnodes};
 #[derive(Debug)]
 pub(crate) struct Reporter {
     vnodes: Arc<Vnodes>,
-    clock: Arc<dyn Clock>,
+    clock: Arc<SystemClock>,
     started_ns: i64,
     /// The role of each group at the last report, and when it was first seen.
     roles: Mutex<BTreeMap<u32, (Option<Role>, i64)>>,
@@ -27,9 +29,13 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    pub fn new(vnodes: Arc<Vnodes>, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(vnodes: Arc<Vnodes>, clock: Arc<SystemClock>) -> Self {
         let (roles, damage, memory_meter) = Default::default();
         Self { vnodes, started_ns: clock.now_ns(), clock, roles, damage, memory_meter }
+    }
+
+    pub fn clock(&self) -> &SystemClock {
+        &self.clock
     }
 
     pub fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {
@@ -73,7 +79,12 @@ impl Reporter {
         }
         *roles =
             replicas.iter().map(|replica| (replica.group, (replica.role, replica.role_since_ns))).collect();
-        DnodeReport { dnode: self.vnodes.dnode(), started_ns: self.started_ns, replicas }
+        DnodeReport {
+            dnode: self.vnodes.dnode(),
+            started_ns: self.started_ns,
+            clock: self.clock.status(),
+            replicas,
+        }
     }
 }
 
@@ -134,6 +145,21 @@ impl ClusterView for SingleNode {
 
     fn is_online(&self, dnode: DnodeId) -> bool {
         dnode == DnodeId::FIRST
+    }
+
+    fn relay_of(&self, _dnode: DnodeId) -> Option<DnodeId> {
+        None
+    }
+
+    fn check_ready(&self) -> Result<()> {
+        Ok(())
+    }
+
+    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
+        if dnode != DnodeId::FIRST {
+            return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
+        }
+        Ok(self.reporter.clock.end_grace())
     }
 
     fn leader(&self, group: u32) -> Option<DnodeId> {

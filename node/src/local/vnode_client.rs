@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
-use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
+use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use routing::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
-    VnodeClient, VnodeStatus,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, TableLookup,
+    TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
@@ -76,6 +76,10 @@ impl VnodeClient for LocalVnode {
 
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
         self.0.delete(request).await
+    }
+
+    async fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> Result<Vec<i64>> {
+        self.0.reserve_times(requests).await
     }
 
     async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
@@ -200,6 +204,12 @@ impl VnodeClient for LocalVnode {
 
     async fn data_files(&self) -> Result<Vec<FileMeta>> {
         Ok(self.unless_following()?.data_files())
+    }
+
+    /// Only for a node without a cluster.
+    async fn check(&self) -> Result<Vec<ReplicaDigest>> {
+        let version = self.0.begin_check().await?;
+        Ok(vec![ReplicaDigest { dnode: DnodeId::FIRST, digest: self.0.digest(version).await }])
     }
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
 use routing::{VnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
-use vnode::{Vnode, VnodeMemory, VnodeOptions};
+use vnode::{OptionsSource, Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
 
 use super::data_dir::{DataDir, unknown_vgroup};
@@ -26,6 +26,13 @@ pub(crate) enum Slot {
     Restoring(Error),
 }
 
+/// What the vnodes of a cluster node need from it.
+#[derive(Debug)]
+pub(crate) struct Member {
+    pub network: Arc<Network>,
+    pub options: Arc<dyn OptionsSource>,
+}
+
 /// The vnodes of this node, by vgroup.
 #[derive(Debug)]
 pub(crate) struct Vnodes {
@@ -36,7 +43,7 @@ pub(crate) struct Vnodes {
     clock: Arc<dyn Clock>,
     memory: Arc<VnodeMemory>,
     /// `None` without a cluster.
-    member: Option<(DnodeId, Arc<Network>)>,
+    member: Option<Member>,
 }
 
 impl Vnodes {
@@ -46,7 +53,7 @@ impl Vnodes {
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         storage_bytes: usize,
-        member: Option<(DnodeId, Arc<Network>)>,
+        member: Option<Member>,
     ) -> Self {
         let memory = Arc::new(VnodeMemory::new(storage_bytes));
         Self { slots: RwLock::default(), locks: Mutex::default(), data_dir, disk, clock, memory, member }
@@ -73,7 +80,7 @@ impl Vnodes {
     }
 
     pub fn dnode(&self) -> DnodeId {
-        self.member.as_ref().map_or(DnodeId::FIRST, |(dnode, _)| *dnode)
+        self.member.as_ref().map_or(DnodeId::FIRST, |member| member.network.node())
     }
 
     pub fn get(&self, vgroup: VgroupId) -> Result<Arc<Vnode>> {
@@ -127,13 +134,14 @@ impl Vnodes {
         voters: &'a [DnodeId],
     ) -> BoxFuture<'a, Result<Arc<Vnode>>> {
         Box::pin(async move {
-            let network = self.member.as_ref().map(|(_, network)| Arc::clone(network));
+            let network = self.member.as_ref().map(|member| Arc::clone(&member.network));
             let options = VnodeOptions {
                 vgroup,
                 database: Arc::clone(database),
                 dir: self.data_dir.vnode(vgroup),
                 memory: Arc::clone(&self.memory),
                 replication: Replication { network, initial_voters: voters.to_vec() },
+                current_options: self.member.as_ref().map(|member| Arc::clone(&member.options)),
             };
             Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await
         })

@@ -2,20 +2,24 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, OwnerCommit,
-    PendingDdl, SubscriptionRow,
+    ChangeId, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply,
+    OwnerCommit, PendingDdl, SubscriptionRow,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
 use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
+use rand::rngs::OsRng;
+use rand::{Rng as _, TryRngCore as _};
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
@@ -23,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use super::MnodeService;
 use super::protocol::{Reply, Request, Watch};
 use crate::cluster::mnode_slot::MnodeSlot;
-use crate::cluster::peers::{Peers, Retry};
+use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::mnode_client::LocalMnode;
 
@@ -37,7 +41,7 @@ const ISOLATION_CHECKS: u32 = 4;
 const ISOLATION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Sends requests to the mnode leader, which may be this node. What the local replica can grant needs no leader: logins,
-/// and a known consumer's right to read and commit.
+/// a known consumer's right to read and commit, and the list of pending DDL.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterMnode {
     peers: Arc<Peers>,
@@ -50,16 +54,53 @@ impl ClusterMnode {
         Self { service: MnodeService::new(Arc::clone(&peers), mnode.clone()), peers, mnode }
     }
 
-    async fn call<T: DeserializeOwned>(&self, retry: Retry, request: Request) -> Result<T> {
-        let body = &encode(&request)?;
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.service.answer(body).await
-            } else {
-                self.peers.call(leader, Service::Mnode, body.clone()).await
-            }
+    /// Waits until this node's catalog cache has every change that was acknowledged before the call.
+    pub(crate) async fn read_barrier(&self) -> Result<()> {
+        self.call(Request::ReadBarrier).await
+    }
+
+    /// Sends a read, a report, or a change that carries an epoch.
+    async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
+        self.accept(&self.send(None, request).await?).await
+    }
+
+    /// Sends a change that the mnode applies once.
+    async fn change(&self, request: Request) -> Result<()> {
+        let id = ChangeId {
+            random: OsRng.unwrap_err().random(),
+            after: self.peers.metadata_version(),
+            attempt: 0,
         };
-        self.accept(&self.peers.on_leader(MNODE_GROUP, retry, attempt).await?).await
+        self.accept(&self.send(Some(id), request).await?).await
+    }
+
+    fn send(&self, mut id: Option<ChangeId>, request: Request) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let is_unknown = &AtomicBool::new(false);
+            let attempt = |leader| {
+                let body = encode(&(id, &request));
+                id = id.map(|id| ChangeId { attempt: id.attempt + 1, ..id });
+                async move {
+                    let body = body?;
+                    let reply = if leader == self.peers.id() {
+                        self.service.answer(&body).await
+                    } else {
+                        self.peers.call(leader, Service::Mnode, body).await
+                    };
+                    if reply.as_ref().is_err_and(|error| error.code() == Code::OutcomeUnknown) {
+                        is_unknown.store(true, Ordering::Relaxed);
+                    }
+                    reply
+                }
+            };
+            match self.peers.on_leader(MNODE_GROUP, attempt).await {
+                // The mnode's own answers are inside the reply, so this error says nothing about the earlier attempt.
+                Err(error) if is_unknown.load(Ordering::Relaxed) && error.code() != Code::OutcomeUnknown => {
+                    Err(Error::with(Code::OutcomeUnknown, error.message()))
+                }
+                reply => reply,
+            }
+        })
     }
 
     async fn accept<T: DeserializeOwned>(&self, reply: &[u8]) -> Result<T> {
@@ -71,7 +112,7 @@ impl ClusterMnode {
     }
 
     async fn report(&self, request: Request) {
-        if !matches!(timeout(REPORT_WAIT, self.call(Retry::Always, request)).await, Ok(Ok(()))) {
+        if !matches!(timeout(REPORT_WAIT, self.call(request)).await, Ok(Ok(()))) {
             tracing::debug!("a consumer report did not reach the mnode leader");
         }
     }
@@ -88,16 +129,15 @@ impl MnodeClient for ClusterMnode {
     }
 
     async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()> {
-        let retry = if change.is_idempotent() { Retry::Always } else { Retry::IfNotApplied };
-        self.call(retry, Request::Execute { user: user.to_owned(), origin, change }).await
+        self.change(Request::Execute { user: user.to_owned(), origin, change }).await
     }
 
     async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {
-        self.call(Retry::Always, Request::Subscribe { consumer, topics }).await
+        self.change(Request::Subscribe { consumer, topics }).await
     }
 
     async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()> {
-        self.call(Retry::Always, Request::Unsubscribe(consumer)).await
+        self.change(Request::Unsubscribe(consumer)).await
     }
 
     async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String> {
@@ -105,7 +145,7 @@ impl MnodeClient for ClusterMnode {
             Ok(owner) if owner == asking_user => Ok(owner),
             _ => {
                 let request = Request::ConsumerOwner { asking_user: asking_user.to_owned(), consumer };
-                self.call(Retry::Always, request).await
+                self.call(request).await
             }
         }
     }
@@ -123,11 +163,11 @@ impl MnodeClient for ClusterMnode {
             return Ok(vec![Ok(()); topics.len()]);
         }
         let request = Request::CheckConsume { user: user.to_owned(), consumer, topics: topics.to_vec() };
-        self.call(Retry::Always, request).await
+        self.call(request).await
     }
 
     async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply> {
-        self.call(Retry::Always, Request::Heartbeat(heartbeat)).await
+        self.call(Request::Heartbeat(heartbeat)).await
     }
 
     async fn report_commits(&self, commits: &[OwnerCommit]) {
@@ -141,11 +181,11 @@ impl MnodeClient for ClusterMnode {
     }
 
     async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
-        self.call(Retry::Always, Request::Release { consumer, topic, epoch }).await
+        self.call(Request::Release { consumer, topic, epoch }).await
     }
 
     async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment> {
-        self.call(Retry::Always, Request::Assignment(consumer)).await
+        self.call(Request::Assignment(consumer)).await
     }
 
     fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream {
@@ -158,31 +198,31 @@ impl MnodeClient for ClusterMnode {
     }
 
     async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
-        self.call(Retry::Always, Request::Consumers { user: user.to_owned() }).await
+        self.call(Request::Consumers { user: user.to_owned() }).await
     }
 
     async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
-        self.call(Retry::Always, Request::Subscriptions { user: user.to_owned() }).await
+        self.call(Request::Subscriptions { user: user.to_owned() }).await
     }
 
     async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
-        self.call(Retry::Always, Request::PendingDdl { user: user.to_owned() }).await
+        Ok(self.mnode.get()?.pending_ddl(user))
     }
 
     async fn executor_sync(&self, report: Report) -> Result<Orders> {
-        self.call(Retry::Always, Request::ExecutorSync(report)).await
+        self.call(Request::ExecutorSync(report)).await
     }
 
     async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>> {
-        self.call(Retry::Always, Request::CheckIntegration { id, check }).await
+        self.call(Request::CheckIntegration { id, check }).await
     }
 
     async fn executors(&self) -> Result<Executors> {
-        self.call(Retry::Always, Request::Executors).await
+        self.call(Request::Executors).await
     }
 
     async fn streams(&self) -> Result<Vec<Stream>> {
-        self.call(Retry::Always, Request::Streams).await
+        self.call(Request::Streams).await
     }
 
     /// Not forwarded: only the leader runs streams, so a deposed one must not take a stream from its successor.
@@ -248,7 +288,7 @@ impl Watcher {
             };
             Ok((next_reply(&mut replies).await?, leader, replies))
         };
-        let (first, leader, replies) = client.peers.on_leader(MNODE_GROUP, Retry::Always, attempt).await?;
+        let (first, leader, replies) = client.peers.on_leader(MNODE_GROUP, attempt).await?;
         self.open = Some((leader, replies));
         Ok(first)
     }

@@ -7,8 +7,8 @@ use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
 use routing::{MetadataChange, WatchMode};
 use serde::{Deserialize, Serialize};
 
-/// A call of the [`MnodeClient`](routing::MnodeClient) method of the same name. It has no `Debug`, because it can
-/// hold a password.
+/// A call of the [`MnodeClient`](routing::MnodeClient) method of the same name. It is sent behind an optional
+/// [`mnode::ChangeId`]. It has no `Debug`, because it can hold a password.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     Execute { user: String, origin: Origin, change: MetadataChange },
@@ -23,7 +23,7 @@ pub(super) enum Request {
     Assignment(ConsumerId),
     Consumers { user: String },
     Subscriptions { user: String },
-    PendingDdl { user: String },
+    ReadBarrier,
     ExecutorSync(Report),
     CheckIntegration { id: IntegrationId, check: Check },
     Executors,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use mnode::ChangeId;
 use model::{Code, DnodeId, Error, Result};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
@@ -37,8 +38,12 @@ impl MnodeService {
     /// Answers an encoded [`Request`] with an encoded [`Reply`].
     pub(super) fn answer<'a>(&'a self, request: &'a [u8]) -> BoxFuture<'a, Result<Bytes>> {
         Box::pin(async move {
-            let mnode = self.local()?;
-            match decode(request)? {
+            let (id, request): (Option<ChangeId>, Request) = decode(request)?;
+            let mnode = match id {
+                Some(id) => LocalMnode(self.local()?.0.identified(id)),
+                None => self.local()?,
+            };
+            match request {
                 Request::Execute { user, origin, change } => {
                     mnode.0.read_barrier().await.map_err(redirect_at_shutdown)?;
                     let result =
@@ -77,7 +82,7 @@ impl MnodeService {
                 Request::Assignment(consumer) => self.reply(mnode.assignment(consumer).await),
                 Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
                 Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
-                Request::PendingDdl { user } => self.reply(mnode.pending_ddl(&user).await),
+                Request::ReadBarrier => self.reply(mnode.0.read_barrier().await),
                 Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
                 Request::CheckIntegration { id, check } => {
                     self.reply(mnode.check_integration(id, check).await)

@@ -10,17 +10,16 @@ use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, 
 use query::distributed::encode_table_list_request;
 use query::source::{TableListRequest, TimeRange};
 use routing::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
-    VnodeClient, VnodeStatus,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, TableLookup,
+    TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use serde::de::DeserializeOwned;
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Since, SubscribeRequest};
-use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableChange, TableDdl, WriteRequest,
-};
+use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl, WriteRequest};
 
+use super::change::{Change, ChangeIds};
 use super::compaction;
 use super::failover::is_leader_lost;
 use super::pipeline::Pipeline;
@@ -28,7 +27,7 @@ use super::reader::ClusterReader;
 use super::request::Call;
 use super::router::no_vgroup;
 use super::service::catch_up;
-use crate::cluster::peers::{Peers, Retry};
+use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::vnode_client::LocalVnode;
 use crate::local::vnodes::Vnodes;
@@ -41,15 +40,29 @@ pub(super) struct ClusterVnode {
     pub peers: Arc<Peers>,
     pub vnodes: Arc<Vnodes>,
     pub writes: Arc<Pipeline>,
+    pub changes: Arc<ChangeIds>,
     /// False if the vgroup was already split when this client was made. The children may not know its pipeline.
     pub takes_writes: bool,
 }
 
 impl ClusterVnode {
-    /// Runs `local` if this node leads, and otherwise sends `call` to the leader.
+    /// Sends a read, or a change that the vnode recognizes by its content.
     async fn on_leader<T, F>(
         &self,
-        retry: Retry,
+        call: impl Fn() -> Result<Call> + Sync,
+        local: impl Fn(Arc<LocalVnode>) -> F + Sync,
+    ) -> Result<T>
+    where
+        T: DeserializeOwned + Send,
+        F: Future<Output = Result<T>> + Send,
+    {
+        self.send(None, call, local).await
+    }
+
+    /// Runs `local` if this node leads, and otherwise sends `call` to the leader. `change` learns of each failed attempt.
+    async fn send<T, F>(
+        &self,
+        change: Option<&Change>,
         call: impl Fn() -> Result<Call> + Sync,
         local: impl Fn(Arc<LocalVnode>) -> F + Sync,
     ) -> Result<T>
@@ -59,13 +72,17 @@ impl ClusterVnode {
     {
         let (call, local) = (&call, &local);
         let attempt = |leader| async move {
-            if leader == self.peers.id() {
+            let outcome = if leader == self.peers.id() {
                 local(self.vnodes.client(self.vgroup)?).await
             } else {
                 self.call(leader, &call()?).await
+            };
+            if let (Some(change), Err(error)) = (change, &outcome) {
+                change.note(error);
             }
+            outcome
         };
-        self.peers.on_leader(self.vgroup.0, retry, attempt).await
+        self.peers.on_leader(self.vgroup.0, attempt).await
     }
 
     async fn call<T: DeserializeOwned>(&self, to: DnodeId, call: &Call) -> Result<T> {
@@ -110,21 +127,33 @@ impl VnodeClient for ClusterVnode {
     }
 
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
-        let retry = if is_idempotent(&ddl) { Retry::Always } else { Retry::IfNotApplied };
-        let ddl = &ddl;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.define(ddl.clone(), origin).await };
-        self.on_leader(retry, || Ok(Call::Define(ddl.clone(), origin)), local).await
+        let (change, ddl) = (&self.changes.next_change(), &ddl);
+        let local = |vnode: Arc<LocalVnode>| async move {
+            vnode.0.define_once(change.attempt(), ddl.clone(), origin).await.map(drop)
+        };
+        let call = || Ok(Call::Define(change.attempt(), ddl.clone(), origin));
+        change.conclude(self.send(Some(change), call, local).await)
     }
 
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        let request = &request;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.delete(request.clone()).await };
-        self.on_leader(Retry::Always, || Ok(Call::Delete(request.clone())), local).await
+        let (change, request) = (&self.changes.next_change(), &request);
+        let local = |vnode: Arc<LocalVnode>| async move {
+            vnode.0.delete_once(change.attempt(), request.clone()).await
+        };
+        let call = || Ok(Call::Delete(change.attempt(), request.clone()));
+        change.conclude(self.send(Some(change), call, local).await)
+    }
+
+    async fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> Result<Vec<i64>> {
+        let requests = &requests;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.reserve_times(requests.clone()).await };
+        // A repeated request only leaves a gap.
+        self.on_leader(|| Ok(Call::ReserveTimes(requests.clone())), local).await
     }
 
     async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
         let call = || Ok(Call::LookupTables(names.iter().map(|&name| name.to_owned()).collect()));
-        self.on_leader(Retry::Always, call, |vnode| async move { vnode.lookup_tables(names).await }).await
+        self.on_leader(call, |vnode| async move { vnode.lookup_tables(names).await }).await
     }
 
     fn try_lookup_table(&self, name: &str) -> TableLookup {
@@ -138,23 +167,18 @@ impl VnodeClient for ClusterVnode {
     async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
         let call = || Ok(Call::SimilarTableName(name.to_owned()));
         let local = |vnode: Arc<LocalVnode>| async move { vnode.similar_table_name(name).await };
-        self.report(self.on_leader(Retry::Always, call, local)).await
+        self.report(self.on_leader(call, local)).await
     }
 
     async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.list_tables(first, limit).await };
-        self.on_leader(Retry::Always, || Ok(Call::ListTables { first, limit }), local).await
+        self.on_leader(|| Ok(Call::ListTables { first, limit }), local).await
     }
 
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
         let request = &request;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
-        self.on_leader(
-            Retry::Always,
-            || Ok(Call::SelectChildren(encode_table_list_request(request)?.into())),
-            local,
-        )
-        .await
+        self.on_leader(|| Ok(Call::SelectChildren(encode_table_list_request(request)?.into())), local).await
     }
 
     async fn locate(&self) -> Result<Location> {
@@ -167,7 +191,7 @@ impl VnodeClient for ClusterVnode {
             }
             Ok(Location::Remote(leader))
         };
-        self.peers.on_leader(self.vgroup.0, Retry::Always, attempt).await
+        self.peers.on_leader(self.vgroup.0, attempt).await
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
@@ -179,67 +203,86 @@ impl VnodeClient for ClusterVnode {
         let commits = &commits;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.commit(commits.clone()).await };
         // A repeated commit is recognized by its sequence number.
-        self.on_leader(Retry::Always, || Ok(Call::Commit(commits.clone())), local).await
+        self.on_leader(|| Ok(Call::Commit(commits.clone())), local).await
     }
 
     async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>> {
         let call = || Ok(Call::Offsets { group: group.to_owned(), topics: topics.to_vec() });
-        self.on_leader(Retry::Always, call, |vnode| async move { vnode.offsets(group, topics).await }).await
+        self.on_leader(call, |vnode| async move { vnode.offsets(group, topics).await }).await
     }
 
     async fn since(&self, time_ns: i64) -> Result<Since> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.since(time_ns).await };
-        self.on_leader(Retry::Always, || Ok(Call::Since(time_ns)), local).await
+        self.on_leader(|| Ok(Call::Since(time_ns)), local).await
     }
 
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
         let groups = &groups;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.progress(groups.clone()).await };
-        self.report(self.on_leader(Retry::Always, || Ok(Call::Progress(groups.clone())), local)).await
+        self.report(self.on_leader(|| Ok(Call::Progress(groups.clone())), local)).await
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.topic_sources(topics).await };
-        self.report(self.on_leader(Retry::Always, || Ok(Call::TopicSources(topics.to_vec())), local)).await
+        self.report(self.on_leader(|| Ok(Call::TopicSources(topics.to_vec())), local)).await
     }
 
     async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.has_topic_table(topic).await };
-        self.on_leader(Retry::Always, || Ok(Call::HasTopicTable(topic)), local).await
+        self.on_leader(|| Ok(Call::HasTopicTable(topic)), local).await
     }
 
     async fn log_end(&self) -> Result<Version> {
-        self.on_leader(Retry::Always, || Ok(Call::LogEnd), |vnode| async move { vnode.log_end().await }).await
+        self.on_leader(|| Ok(Call::LogEnd), |vnode| async move { vnode.log_end().await }).await
     }
 
     async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.read_changes(request).await };
-        self.on_leader(Retry::Always, || Ok(Call::ReadChanges(request)), local).await
+        self.on_leader(|| Ok(Call::ReadChanges(request)), local).await
     }
 
     async fn await_changes(&self, from: Version) -> Result<()> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.await_changes(from).await };
-        self.on_leader(Retry::Always, || Ok(Call::AwaitChanges(from)), local).await
+        self.on_leader(|| Ok(Call::AwaitChanges(from)), local).await
     }
 
     async fn change_lag(&self, from: Version) -> Result<u64> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.change_lag(from).await };
-        self.report(self.on_leader(Retry::Always, || Ok(Call::ChangeLag(from)), local)).await
+        self.report(self.on_leader(|| Ok(Call::ChangeLag(from)), local)).await
     }
 
     async fn fence(&self, fence: Fence) -> Result<()> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.fence(fence).await };
-        self.on_leader(Retry::Always, || Ok(Call::Fence(fence)), local).await
+        self.on_leader(|| Ok(Call::Fence(fence)), local).await
     }
 
     async fn status(&self) -> Result<VnodeStatus> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.status().await };
-        self.report(self.on_leader(Retry::Always, || Ok(Call::Status), local)).await
+        self.report(self.on_leader(|| Ok(Call::Status), local)).await
     }
 
     async fn data_files(&self) -> Result<Vec<FileMeta>> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.data_files().await };
-        self.on_leader(Retry::Always, || Ok(Call::DataFiles), local).await
+        self.on_leader(|| Ok(Call::DataFiles), local).await
+    }
+
+    async fn check(&self) -> Result<Vec<ReplicaDigest>> {
+        // A repeated attempt only logs another marker.
+        let begin = |vnode: Arc<LocalVnode>| async move { vnode.0.begin_check().await };
+        let version: Version = self.on_leader(|| Ok(Call::BeginCheck), begin).await?;
+        let ask = |dnode| async move {
+            let digest = async {
+                if dnode == self.peers.id() {
+                    self.vnodes.get(self.vgroup)?.digest(version).await
+                } else {
+                    self.call(dnode, &Call::Digest(version)).await
+                }
+            };
+            ReplicaDigest { dnode, digest: digest.await }
+        };
+        let metadata = self.peers.metadata();
+        let dnodes = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?.replicas.clone();
+        Ok(join_all(Vec::from_iter(dnodes.into_iter().map(ask))).await)
     }
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {
@@ -265,17 +308,6 @@ impl VnodeClient for ClusterVnode {
             }
         })
         .await
-    }
-}
-
-/// Whether applying `ddl` twice gives the same result and the same answer as applying it once.
-fn is_idempotent(ddl: &TableDdl) -> bool {
-    match ddl {
-        TableDdl::Create(tables) => tables.iter().all(|table| table.if_not_exists),
-        TableDdl::Drop(tables) => tables.iter().all(|table| table.if_exists),
-        TableDdl::Alter { change, .. } => {
-            matches!(change, TableChange::SetTags(_) | TableChange::Options { .. })
-        }
     }
 }
 

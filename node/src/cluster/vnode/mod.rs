@@ -3,6 +3,7 @@
 //! [`ClusterRouter`] hands out one client for each vgroup. The client calls the local vnode if that leads, and otherwise
 //! the leader's [`VnodeService`]. Writes, topic readers and compactions use streams, and the rest are single calls.
 
+mod change;
 mod client;
 mod compaction;
 mod failover;

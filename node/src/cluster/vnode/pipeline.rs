@@ -22,7 +22,7 @@ use super::write_queue::{
     Attempt, LocalOutcome, Permit, Resend, Ticket, WRITES_MAX, Write, WriteQueue, needs_resend,
 };
 use super::write_stream::{self, WriteSender};
-use crate::cluster::peers::{Peers, Retry};
+use crate::cluster::peers::Peers;
 use crate::local::vnodes::Vnodes;
 
 /// The memory for writes that wait for a leader or travel to it. A larger write goes alone.
@@ -282,7 +282,7 @@ impl Pipeline {
             });
             Ok(Link::Remote(sender))
         };
-        self.peers.on_leader(self.vgroup.0, Retry::Always, attempt).await
+        self.peers.on_leader(self.vgroup.0, attempt).await
     }
 
     /// Moves the writes, in order, to the vgroups that hold their tables after the split.

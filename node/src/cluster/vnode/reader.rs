@@ -10,7 +10,7 @@ use vnode::subscribe::{Read, SubscribeRequest};
 
 use super::failover::{BACKOFF, TIMEOUT, is_leader_lost};
 use super::topic_stream::{LeaderReader, RemoteReader};
-use crate::cluster::peers::{Peers, Retry};
+use crate::cluster::peers::Peers;
 use crate::local::vnodes::Vnodes;
 
 /// After a leader change, it continues with the message after the last one that it returned.
@@ -46,7 +46,7 @@ impl ClusterReader {
             };
             Ok(source)
         };
-        let source = peers.on_leader(vgroup.0, Retry::Always, attempt).await?;
+        let source = peers.on_leader(vgroup.0, attempt).await?;
         self.cursor.seen = 0;
         Ok(self.source.insert(source))
     }

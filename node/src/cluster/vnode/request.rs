@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use vnode::changes::ChangesRequest;
 use vnode::subscribe::SubscribeRequest;
-use vnode::{CommitRequest, DeleteRequest, Fence, TableDdl};
+use vnode::{ChangeAttempt, CommitRequest, DeleteRequest, Fence, TableDdl};
 
 use super::failover::Messages;
 use crate::cluster::peers::Peers;
@@ -18,8 +18,9 @@ use crate::cluster::wire::{Service, encode};
 /// A call, sent with its vgroup. The reply is what the `VnodeClient` method of the same name returns.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Call {
-    Define(TableDdl, Origin),
-    Delete(DeleteRequest),
+    Define(ChangeAttempt, TableDdl, Origin),
+    Delete(ChangeAttempt, DeleteRequest),
+    ReserveTimes(Vec<vnode::TimesRequest>),
     LookupTables(Vec<String>),
     SimilarTableName(String),
     ListTables {
@@ -45,6 +46,10 @@ pub(super) enum Call {
     Since(i64),
     Status,
     DataFiles,
+    /// Logs the version at which the replicas are compared.
+    BeginCheck,
+    /// For any replica.
+    Digest(Version),
     /// For any replica, once it has applied the versions before `log_end`.
     Maintain {
         task: Maintenance,

@@ -9,6 +9,7 @@ use model::{Code, Error, Result, VgroupId};
 use parking_lot::RwLock;
 use routing::{VnodeClient, VnodeRouter};
 
+use super::change::ChangeIds;
 use super::client::ClusterVnode;
 use super::pipeline::Pipeline;
 use crate::cluster::peers::Peers;
@@ -20,13 +21,19 @@ pub(crate) struct ClusterRouter(Arc<Routes>);
 pub(super) struct Routes {
     peers: Arc<Peers>,
     vnodes: Arc<Vnodes>,
+    changes: Arc<ChangeIds>,
     /// Created on first use, and shared so that the writes to a vgroup have one order.
     clients: RwLock<BTreeMap<VgroupId, Arc<ClusterVnode>>>,
 }
 
 impl ClusterRouter {
     pub(crate) fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>) -> Self {
-        Self(Arc::new(Routes { peers, vnodes, clients: RwLock::default() }))
+        Self(Arc::new(Routes {
+            peers,
+            vnodes,
+            changes: Arc::new(ChangeIds::random()),
+            clients: RwLock::default(),
+        }))
     }
 }
 
@@ -78,7 +85,8 @@ impl Routes {
         let writes =
             Pipeline::new(Arc::clone(&peers), Arc::clone(&vnodes), routes, layout.id, vgroup, predecessors);
         let takes_writes = layout.vgroups.contains(&vgroup);
-        let client = Arc::new(ClusterVnode { vgroup, peers, vnodes, writes: Arc::new(writes), takes_writes });
+        let (writes, changes) = (Arc::new(writes), Arc::clone(&self.changes));
+        let client = Arc::new(ClusterVnode { vgroup, peers, vnodes, writes, changes, takes_writes });
         clients.insert(vgroup, Arc::clone(&client));
         Ok(client)
     }

@@ -39,8 +39,11 @@ impl PeerHandler for VnodeService {
         let (vgroup, call): (VgroupId, Call) = decode(&body)?;
         let vnode = self.vnodes.client(vgroup)?;
         match call {
-            Call::Define(ddl, origin) => encode(&vnode.define(ddl, origin).await?),
-            Call::Delete(request) => encode(&vnode.delete(request).await?),
+            Call::Define(attempt, ddl, origin) => {
+                encode(&vnode.0.define_once(attempt, ddl, origin).await.map(drop)?)
+            }
+            Call::Delete(attempt, request) => encode(&vnode.0.delete_once(attempt, request).await?),
+            Call::ReserveTimes(requests) => encode(&vnode.reserve_times(requests).await?),
             Call::LookupTables(names) => {
                 encode(&vnode.lookup_tables(&Vec::from_iter(names.iter().map(String::as_str))).await?)
             }
@@ -62,6 +65,8 @@ impl PeerHandler for VnodeService {
             Call::Fence(fence) => encode(&vnode.fence(fence).await?),
             Call::Status => encode(&vnode.status().await?),
             Call::DataFiles => encode(&vnode.data_files().await?),
+            Call::BeginCheck => encode(&vnode.0.begin_check().await?),
+            Call::Digest(version) => encode(&vnode.0.digest(version).await?),
             Call::Maintain { task, log_end } => {
                 encode(&catch_up(&self.vnodes, vgroup, log_end).await?.maintain(task).await?)
             }
