@@ -48,6 +48,8 @@ pub struct ChildRows {
 pub struct Row {
     /// `None` until the server assigns one.
     pub tick: Option<i64>,
+    /// Whether the server has assigned `tick`. The vgroup's leader may still move it.
+    pub is_generated: bool,
     /// Values by their column's position in the schema, ascending.
     pub cells: Vec<(usize, Value)>,
 }
@@ -57,7 +59,8 @@ impl Bound {
     #[must_use]
     pub fn of_system_rows(rows: SystemRows, checked_ns: i64) -> Self {
         let SystemRows { stable: CheckedStable { database, stable }, table, tag, rows } = rows;
-        let row = |values: Vec<Value>| Row { tick: None, cells: (1..).zip(values).collect() };
+        let row =
+            |values: Vec<Value>| Row { tick: None, is_generated: false, cells: (1..).zip(values).collect() };
         let child = ChildRows { name: table, tags: vec![tag], rows: rows.into_iter().map(row).collect() };
         Self { database, stable, checked_ns, mark: 0, child }
     }
@@ -161,7 +164,7 @@ impl<'a> Binder<'a> {
                 let default = point.default_ns.filter(|_| tick.is_none());
                 let default =
                     default.map(|ns| self.accept(Some(self.precision.ticks_from_ns(ns)))).transpose()?;
-                Ok(Some(Row { tick: tick.or(default), cells }))
+                Ok(Some(Row { tick: tick.or(default), is_generated: false, cells }))
             }
         }
     }

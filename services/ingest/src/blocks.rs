@@ -1,6 +1,7 @@
 //! Turns the rows of many messages into one write request.
 //!
 //! A block has one set of columns, because a NULL would erase what an earlier message stored at the same timestamp.
+//! Its timestamps are all generated or all from payloads, because the leader may move only the former.
 //! A table's rows stay in arrival order: a row never joins a block before that of the table's previous row.
 
 use std::collections::HashMap;
@@ -38,8 +39,8 @@ pub(crate) fn request<'a>(
     let mut request = WriteRequest::default();
     let (mut tables, mut blocks): (Vec<Table>, Vec<Block<'a>>) = Default::default();
     let mut table_indexes: HashMap<(TableUid, &str), usize> = HashMap::new();
-    // The last block for each super table and set of columns.
-    let mut open: HashMap<(TableUid, Vec<usize>), usize> = HashMap::new();
+    // The last block for each super table, kind of timestamp and set of columns.
+    let mut open: HashMap<(TableUid, bool, Vec<usize>), usize> = HashMap::new();
     for Bound { stable, checked_ns, mark, child, .. } in all {
         request.mark = *mark;
         request.as_of_ns = Some(request.as_of_ns.map_or(*checked_ns, |ns| ns.min(*checked_ns)));
@@ -52,9 +53,9 @@ pub(crate) fn request<'a>(
         }
         let Some(table) = tables.get_mut(index) else { continue };
         for row in &child.rows {
-            let key = || (stable.uid, positions(row).collect());
+            let key = || (stable.uid, row.is_generated, positions(row).collect());
             let candidate = match blocks.last() {
-                Some(last) if last.has_columns_of(stable, row) => Some(blocks.len() - 1),
+                Some(last) if last.takes(stable, row) => Some(blocks.len() - 1),
                 _ => open.get(&key()).copied(),
             };
             let block =
@@ -64,6 +65,7 @@ pub(crate) fn request<'a>(
                 block.rows.push((index, row));
             } else {
                 open.insert(key(), block);
+                request.generated.extend(row.is_generated.then_some(block));
                 blocks.push(Block { stable, rows: vec![(index, row)] });
             }
         }
@@ -78,9 +80,11 @@ fn positions(row: &Row) -> impl Iterator<Item = usize> {
 }
 
 impl Block<'_> {
-    fn has_columns_of(&self, stable: &StableInfo, row: &Row) -> bool {
+    fn takes(&self, stable: &StableInfo, row: &Row) -> bool {
         self.stable.uid == stable.uid
-            && self.rows.first().is_some_and(|(_, first)| positions(first).eq(positions(row)))
+            && self.rows.first().is_some_and(|(_, first)| {
+                first.is_generated == row.is_generated && positions(first).eq(positions(row))
+            })
     }
 
     fn finish(mut self, tables: &[Table], precision: Precision) -> Result<WriteBlock> {
@@ -150,4 +154,44 @@ fn primitives<'a, T: ArrowPrimitiveType, V: Copy + TryInto<T::Native> + 'a>(
 ) -> ArrayRef {
     let native = |value: Option<&V>| -> Option<T::Native> { (*value?).try_into().ok() };
     Arc::new(PrimitiveArray::<T>::from_iter(values.map(native)))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{DatabaseId, DatabaseInfo, TableSchema, VgroupId};
+
+    use super::*;
+    use crate::bind::ChildRows;
+
+    /// Rows of one table, as (tick, whether it is generated).
+    fn bound(name: &str, rows: &[(i64, bool)]) -> Bound {
+        let columns = vec![("ts".into(), DataType::Timestamp), ("v".into(), DataType::Int)];
+        let schema = Arc::new(TableSchema::new(columns, vec![("k".into(), DataType::Int)]));
+        let stable =
+            StableInfo { uid: TableUid(7), name: "s".into(), schema, create_time_ns: 0, comment: None };
+        let database = DatabaseInfo {
+            id: DatabaseId(1),
+            name: "d".into(),
+            options: model::DatabaseOptions::default(),
+            vgroups: vec![VgroupId(2)],
+            create_time_ns: 0,
+            splits: model::Splits::default(),
+        };
+        let row = |&(tick, is_generated): &(i64, bool)| Row {
+            tick: Some(tick),
+            is_generated,
+            cells: vec![(1, Value::Int(0))],
+        };
+        let child =
+            ChildRows { name: name.into(), tags: vec![Value::Null], rows: rows.iter().map(row).collect() };
+        Bound { database: Arc::new(database), stable: Arc::new(stable), checked_ns: 0, mark: 0, child }
+    }
+
+    #[test]
+    fn generated_timestamps_get_their_own_blocks() {
+        let all = [bound("a", &[(1, false), (2, true), (3, true), (4, false)]), bound("b", &[(1, true)])];
+        let request = request(Precision::Ms, all.iter()).unwrap();
+        assert_eq!(Vec::from_iter(request.blocks.iter().map(WriteBlock::rows)), [1, 3, 1]);
+        assert_eq!(request.generated, [1]);
+    }
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::tables::{Table, name_taken};
+use super::time_queue::TimeQueue;
 use crate::bind::Bound;
 use crate::blocks;
 use crate::receipt::Ticket;
@@ -21,6 +22,7 @@ const BATCH_BYTES: usize = 2 << 20;
 pub(super) struct Lane {
     /// Bounds all lanes of the database together, in bytes.
     pub memory: Arc<Semaphore>,
+    pub times: Arc<TimeQueue>,
     state: Mutex<State>,
 }
 
@@ -53,7 +55,7 @@ impl Reservation {
 
 impl Lane {
     pub fn new(memory: Arc<Semaphore>) -> Self {
-        Self { memory, state: Mutex::default() }
+        Self { memory, times: Arc::default(), state: Mutex::default() }
     }
 
     /// Queues a job. `prepare` runs under the lock that fixes the job's place.

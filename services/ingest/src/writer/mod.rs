@@ -1,12 +1,15 @@
 //! Binds series to their tables, and writes the rows of many callers together.
 //!
 //! The caller's task checks a message against its super table and extends that (`evolve`), so a bad or slow message
-//! affects only that caller. The rows then join the queue of their vgroup (`tables`, `lane`).
+//! affects only that caller. The rows then join the queue of their vgroup (`tables`, `lane`), with the
+//! timestamps that this node proposes (`times`, `time_queue`).
 
 mod evolve;
 mod lane;
 mod tables;
 mod tags;
+mod time_queue;
+mod times;
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,7 +31,7 @@ pub struct RowWriter {
 }
 
 impl RowWriter {
-    /// A node needs exactly one, because it assigns unique timestamps.
+    /// A node needs exactly one, because it keeps the rows of each table in order.
     #[must_use]
     pub fn new(engine: Arc<Engine>, settings: IngestSettings) -> Self {
         Self { engine, settings, tables: Tables::default() }

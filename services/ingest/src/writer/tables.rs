@@ -1,13 +1,9 @@
-//! The child tables that this node writes to, and the timestamps that it assigns in them.
-//!
-//! An assigned timestamp is the receive time, or the next free tick if the table's last one is not earlier. So a burst
-//! runs ahead of the clock, by at most [`LEAD_MAX_NS`]. Each node of a cluster has its own residue of ticks.
+//! The child tables that this node writes to.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arrow::array::AsArray as _;
 use arrow::compute::cast;
@@ -20,15 +16,16 @@ use model::{
 use parking_lot::Mutex;
 use query::ast::ObjectName;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+use vnode::TimesRequest;
 
 use super::RowWriter;
 use super::lane::{Job, Lane, Reservation};
+use super::times::{LEAD_MAX_NS, TableTimes};
 use crate::bind::{Bound, Row};
 use crate::limits::bad_payload;
 use crate::receipt::Ticket;
 
-/// A publisher waits rather than get a timestamp further ahead of the clock.
-const LEAD_MAX_NS: i64 = 60_000_000_000;
 /// How far ahead a restarted server looks for its own timestamps. Concurrent publishers can exceed the lead a little.
 const RECOVERED_LEAD_NS: i64 = LEAD_MAX_NS + 10_000_000_000;
 /// The most concurrent queries for those timestamps.
@@ -37,17 +34,20 @@ const RECOVERIES_MAX: usize = 16;
 const QUEUE_BYTES_MAX: u32 = 32 << 20;
 /// Above this many tables in a database, the idle ones are forgotten.
 const TABLES_KEPT: usize = 100_000;
-/// The distance between two timestamps of one node in a nanosecond database.
-const STEP_NS: i64 = 1_000;
 
 pub(super) struct Tables {
     databases: Mutex<BTreeMap<DatabaseId, Database>>,
     recoveries: Semaphore,
+    started: Instant,
 }
 
 impl Default for Tables {
     fn default() -> Self {
-        Self { databases: Mutex::default(), recoveries: Semaphore::new(RECOVERIES_MAX) }
+        Self {
+            databases: Mutex::default(),
+            recoveries: Semaphore::new(RECOVERIES_MAX),
+            started: Instant::now(),
+        }
     }
 }
 
@@ -65,17 +65,9 @@ pub struct Table {
     lane: Arc<Lane>,
     /// The super table that it is known to belong to, or can be created in. 0 if that is unknown.
     owner: AtomicU64,
-    /// The last assigned timestamp.
-    last_tick: AtomicI64,
-    /// Whether `last_tick` covers the readings that were queued before the server started.
+    times: TableTimes,
+    /// Whether `times` covers the readings that were queued before the server started.
     knows_queued_times: AtomicBool,
-}
-
-/// The ticks that this node may assign: those that leave `residue` when divided by `step`.
-#[derive(Clone, Copy)]
-struct Share {
-    step: i64,
-    residue: i64,
 }
 
 impl Table {
@@ -94,30 +86,9 @@ impl Table {
         self.owner.store(0, Ordering::Relaxed);
     }
 
-    /// Whether [`Self::set_queued_times`] has been called.
+    /// Whether [`RowWriter::set_queued_times`] has been called.
     pub fn knows_queued_times(&self) -> bool {
         self.knows_queued_times.load(Ordering::Acquire)
-    }
-
-    /// Records the last timestamp that was assigned before the server started.
-    pub fn set_queued_times(&self, last_tick: i64) {
-        self.last_tick.fetch_max(last_tick, Ordering::Relaxed);
-        self.knows_queued_times.store(true, Ordering::Release);
-    }
-
-    /// Gives each row a timestamp. The caller holds the lane's lock, so they rise in queue order.
-    fn assign(&self, rows: &mut [Row], received: i64, share: Share) {
-        let mut last = self.last_tick.load(Ordering::Relaxed);
-        for row in rows {
-            let earliest = received.max(last.saturating_add(1));
-            let next = earliest.saturating_add(share.residue.saturating_sub(earliest).rem_euclid(share.step));
-            // A timestamp from the payload counts if the next assigned one could hit it.
-            let tick = *row.tick.get_or_insert(next);
-            if tick <= next {
-                last = last.max(tick);
-            }
-        }
-        self.last_tick.fetch_max(last, Ordering::Relaxed);
     }
 }
 
@@ -140,8 +111,7 @@ impl RowWriter {
         ticket: Ticket,
     ) -> Result<()> {
         let precision = bound.database.options.precision;
-        let (received, share) = (precision.ticks_from_ns(received_ns), self.share(precision));
-        self.limit_lead(&table, precision, share, &bound.child.rows, received_ns).await;
+        self.limit_lead(&table, precision, &bound.child.rows).await;
         let bytes = size_of::<Job>() + bound.child.bytes();
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUE_BYTES_MAX);
         let lane = Arc::clone(&table.lane);
@@ -153,55 +123,69 @@ impl RowWriter {
             }
         };
         let job = Job { table, bound, _reservation: reservation, ticket, memory };
-        lane.push(&self.engine, job, |job| job.table.assign(&mut job.bound.child.rows, received, share));
+        lane.push(&self.engine, job, |job| {
+            job.table.times.assign(&mut job.bound.child.rows, precision, received_ns)
+        });
         Ok(())
     }
 
-    /// Assigns the missing timestamps of rows that reach the table through a queue.
-    pub async fn assign_times(
-        &self,
-        table: &Table,
-        precision: Precision,
-        rows: &mut [Row],
+    /// Assigns the missing timestamps of rows that reach the table `name` through a queue, and so keep them. In a cluster,
+    /// the table's leader reserves them.
+    ///
+    /// # Errors
+    /// The leader cannot be reached.
+    #[inline(never)]
+    pub fn assign_times<'a>(
+        &'a self,
+        (database, name): (&'a Arc<DatabaseInfo>, &'a str),
+        table: &'a Table,
+        rows: &'a mut [Row],
         received_ns: i64,
-    ) {
-        let share = self.share(precision);
-        self.limit_lead(table, precision, share, rows, received_ns).await;
-        table.lane.lock(|| table.assign(rows, precision.ticks_from_ns(received_ns), share));
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let precision = database.options.precision;
+            self.limit_lead(table, precision, rows).await;
+            table.lane.lock(|| table.times.assign(rows, precision, received_ns));
+            if !self.engine.is_clustered() || !rows.iter().any(|row| row.is_generated) {
+                return Ok(());
+            }
+            let ticks = rows.iter().filter(|row| row.is_generated).filter_map(|row| row.tick).collect();
+            let request = TimesRequest { table: name.to_owned(), as_of_ns: received_ns, ticks };
+            let reserved = table.lane.times.reserve(&self.engine, database, request).await?;
+            for (row, tick) in rows.iter_mut().filter(|row| row.is_generated).zip(reserved) {
+                row.tick = Some(tick);
+            }
+            Ok(())
+        })
+    }
+
+    /// Records the last timestamp that was assigned to queued readings before the server started.
+    pub fn set_queued_times(&self, table: &Table, precision: Precision, last_tick: i64) {
+        self.continue_after(table, precision, last_tick);
+        table.knows_queued_times.store(true, Ordering::Release);
+    }
+
+    fn continue_after(&self, table: &Table, precision: Precision, last_tick: i64) {
+        let lead_ns =
+            precision.convert(last_tick, Precision::Ns).saturating_sub(self.engine.clock().now_ns());
+        table.times.continue_after(last_tick, self.elapsed_ns().saturating_add(lead_ns));
     }
 
     /// Waits until the rows can get timestamps within [`LEAD_MAX_NS`] of the clock.
-    async fn limit_lead(
-        &self,
-        table: &Table,
-        precision: Precision,
-        share: Share,
-        rows: &[Row],
-        received_ns: i64,
-    ) {
-        let received = precision.ticks_from_ns(received_ns);
+    async fn limit_lead(&self, table: &Table, precision: Precision, rows: &[Row]) {
         let untimed = rows.iter().filter(|row| row.tick.is_none()).count();
-        let ticks = i64::try_from(untimed).unwrap_or(i64::MAX).saturating_mul(share.step);
-        let last = table.last_tick.load(Ordering::Relaxed).max(received).saturating_add(ticks);
-        let lead_ns = precision.convert(last.saturating_sub(received), Precision::Ns);
-        if untimed > 0 && lead_ns > LEAD_MAX_NS {
-            let due_ns = received_ns.saturating_add(lead_ns - LEAD_MAX_NS);
-            let wait_ns = due_ns.saturating_sub(self.engine.clock().now_ns()).clamp(0, LEAD_MAX_NS);
-            tokio::time::sleep(Duration::from_nanos(wait_ns.unsigned_abs())).await;
+        if untimed == 0 {
+            return;
+        }
+        let nodes = self.engine.metadata().dnodes().count();
+        let wait = table.times.admit(untimed, nodes, precision, self.elapsed_ns());
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
         }
     }
 
-    fn share(&self, precision: Precision) -> Share {
-        let id = self.engine.cluster().id();
-        if precision == Precision::Ns {
-            return Share { step: STEP_NS, residue: i64::from(id.0) % STEP_NS };
-        }
-        let (mut step, mut residue) = (1, 0);
-        for other in self.engine.metadata().dnodes().filter(|dnode| dnode.id != id) {
-            step += 1;
-            residue += i64::from(other.id < id);
-        }
-        Share { step, residue }
+    fn elapsed_ns(&self) -> i64 {
+        i64::try_from(self.tables.started.elapsed().as_nanos()).unwrap_or(i64::MAX)
     }
 
     /// The entry of a table, without any check.
@@ -223,7 +207,7 @@ impl RowWriter {
         let table = Arc::new(Table {
             lane,
             owner: 0.into(),
-            last_tick: database.forgotten_tick.into(),
+            times: TableTimes::after(database.forgotten_tick),
             knows_queued_times: false.into(),
         });
         database.tables.insert(name.to_owned(), Arc::clone(&table));
@@ -253,9 +237,8 @@ impl RowWriter {
     fn inspect<'a>(&'a self, bound: &'a Bound, table: &'a Table) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let found = self.look_up(bound).await?;
-            table
-                .last_tick
-                .fetch_max(self.last_stored(&bound.database, found.as_deref()).await?, Ordering::Relaxed);
+            let last_tick = self.last_stored(&bound.database, found.as_deref()).await?;
+            self.continue_after(table, bound.database.options.precision, last_tick);
             table.set_owner(bound.stable.uid);
             Ok(())
         })
@@ -275,7 +258,8 @@ impl RowWriter {
         Box::pin(async move { self.tables.recoveries.acquire().await.map_err(Error::internal) })
     }
 
-    /// The table's latest timestamp in [`Self::recovered_range_ns`], or 0.
+    /// The table's latest timestamp in [`Self::recovered_range_ns`], or 0. Its vnode does not know the timestamps that were
+    /// assigned to queued readings on a single node, or by an earlier release.
     #[inline(never)]
     pub fn last_stored<'a>(
         &'a self,
@@ -316,8 +300,7 @@ impl Database {
 
     /// Forgets the tables that are not in use and not ahead of the clock.
     fn sweep(&mut self, now: i64) {
-        self.tables
-            .retain(|_, table| Arc::strong_count(table) > 1 || table.last_tick.load(Ordering::Relaxed) > now);
+        self.tables.retain(|_, table| Arc::strong_count(table) > 1 || table.times.last_tick() > now);
         self.forgotten_tick = self.forgotten_tick.max(now);
         self.sweep_above = TABLES_KEPT.max(self.tables.len() * 2);
     }

@@ -187,10 +187,11 @@ impl Store {
         }
         let row = |reading: &Reading| Row {
             tick: reading.ts_ns.map(|ns| precision.ticks_from_ns(ns)),
+            is_generated: false,
             cells: Vec::new(),
         };
         let mut rows = Vec::from_iter(readings.iter().map(row));
-        self.writer.assign_times(&table, precision, &mut rows, received_ns).await;
+        self.writer.assign_times((&database, &device.name), &table, &mut rows, received_ns).await?;
         let assigned =
             |row: &Row| row.tick.map_or(received_ns, |tick| precision.convert(tick, Precision::Ns));
         Ok(readings
@@ -212,7 +213,7 @@ impl Store {
             let queued_ns = latest_queued_time_ns(engine, &log, device, range_ns).await?;
             last = stored.max(precision.ticks_from_ns(queued_ns));
         }
-        table.set_queued_times(last);
+        self.writer.set_queued_times(table, precision, last);
         Ok(())
     }
 }

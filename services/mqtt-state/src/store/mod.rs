@@ -17,8 +17,8 @@ use engine::Engine;
 use futures::future::BoxFuture;
 use ingest::{Bound, Destination, Receipt, RowWriter, Series, Stored, json};
 use mnode::MqttDevice;
-use model::Result;
 use model::mqtt::Message;
+use model::{Code, Result};
 use parking_lot::Mutex;
 use routing::relay::MqttRelay;
 use system_logs::SystemLogs;
@@ -70,21 +70,34 @@ impl MqttStore {
     ) -> BoxFuture<'a, Stored> {
         Box::pin(async move {
             let (receipt, stored) = Receipt::new(messages.len());
+            let cache = self.0.engine.cache();
+            // An old catalog may lack the mapping that a message is meant for.
+            if let Err(error) = cache.admit().await {
+                (0..messages.len()).for_each(|index| receipt.fail(index, error.clone()));
+                return stored;
+            }
             let (device, mut rest) = (device.map(Arc::as_ref), messages.as_slice());
             while !rest.is_empty() {
                 let (first, routes) = (messages.len() - rest.len(), self.0.routes());
                 let length = self.0.queued_run_length(device.is_some(), &routes, rest);
                 let run = rest.split_off(..length.max(1)).unwrap_or_default();
-                if let Some(device) = device.filter(|_| length > 0)
-                    && self.0.queue_run(device, run, &receipt, first).await.is_ok()
-                {
-                    continue;
+                if let Some(device) = device.filter(|_| length > 0) {
+                    match self.0.queue_run(device, run, &receipt, first).await {
+                        Ok(()) => continue,
+                        Err(error) if matches!(error.code(), Code::MqttPayload | Code::MqttTooLarge) => {}
+                        // Each message would wait as long for the same error.
+                        Err(error) => {
+                            let error = cache.explain_now(error);
+                            (first..first + run.len()).for_each(|index| receipt.fail(index, error.clone()));
+                            continue;
+                        }
+                    }
                 }
-                // A run that has failed comes here too, so that each message gets its own result.
+                // A run with a bad message comes here too, so that each message gets its own result.
                 for (index, message) in (first..).zip(run) {
                     if let Err(error) = self.0.queue_message(device, &routes, message, &receipt, index).await
                     {
-                        receipt.fail(index, error);
+                        receipt.fail(index, cache.explain_now(error));
                     }
                 }
             }

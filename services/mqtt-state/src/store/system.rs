@@ -66,7 +66,7 @@ impl Store {
         let child = ChildRows {
             name: table_name(&stable.name, &message.topic),
             tags: vec![Value::Text(message.topic.clone())],
-            rows: vec![Row { tick, cells }],
+            rows: vec![Row { tick, is_generated: false, cells }],
         };
         Bound { database, stable, checked_ns: self.engine.clock().now_ns(), mark: 0, child }
     }

@@ -44,7 +44,7 @@ impl Store {
         if bound.database.name != DATABASE {
             return Ok((self.writer.table(bound).await?, None));
         }
-        // In `_mqtt`, names are hashes and timestamps do not run ahead.
+        // In `_mqtt`, names are hashes, so no other table has them.
         let (table, mut reservation) = (self.writer.cached_table(&bound.database, &bound.child.name)?, None);
         if !table.has_owner(bound.stable.uid) {
             reservation = Box::pin(self.admit_topic(bound, &table)).await?;

@@ -1,0 +1,109 @@
+//! The timestamps that this node proposes for the rows of one table that have none.
+//!
+//! A proposal is the receive time, or the next free tick if the last one is not earlier. So a burst runs ahead of the
+//! clock. The vgroup's leader moves a proposal behind the timestamps that came through other nodes.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use model::Precision;
+use vnode::GENERATED_AHEAD_MAX_NS;
+
+use crate::bind::Row;
+
+/// A publisher waits rather than get a timestamp further ahead of the clock.
+pub(super) const LEAD_MAX_NS: i64 = 60_000_000_000;
+/// The least distance between two proposals, so that programs that read microseconds can tell them apart.
+const STEP_MIN_NS: i64 = 1_000;
+
+pub(super) struct TableTimes {
+    last_tick: AtomicI64,
+    /// The elapsed time at which the table is no longer ahead, if every node writes as much to it as this one. A jump of
+    /// the clock does not change it, and so stalls no publisher.
+    caught_up_ns: AtomicI64,
+}
+
+impl TableTimes {
+    pub fn after(last_tick: i64) -> Self {
+        Self { last_tick: last_tick.into(), caught_up_ns: 0.into() }
+    }
+
+    pub fn last_tick(&self) -> i64 {
+        self.last_tick.load(Ordering::Relaxed)
+    }
+
+    /// Takes over a timestamp from before the server's start, which the clock reaches at `caught_up_ns`.
+    pub fn continue_after(&self, last_tick: i64, caught_up_ns: i64) {
+        self.last_tick.fetch_max(last_tick, Ordering::Relaxed);
+        self.caught_up_ns.fetch_max(caught_up_ns, Ordering::Relaxed);
+    }
+
+    /// Counts `rows` without timestamps, and returns how long they must wait. Each of the `nodes` gets an equal share of
+    /// the table's ticks, so the lead is limited without a call between them.
+    pub fn admit(&self, rows: usize, nodes: usize, precision: Precision, elapsed_ns: i64) -> Duration {
+        let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let row_ns = precision.ns_per_tick().saturating_mul(count(nodes.max(1))).max(STEP_MIN_NS);
+        let cost_ns = row_ns.saturating_mul(count(rows));
+        let lead_ns = |before: i64| {
+            before.saturating_sub(elapsed_ns).max(0).saturating_add(cost_ns).min(2 * LEAD_MAX_NS)
+        };
+        let add = |before| Some(elapsed_ns.saturating_add(lead_ns(before)));
+        let (Ok(before) | Err(before)) =
+            self.caught_up_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        Duration::from_nanos((lead_ns(before) - LEAD_MAX_NS).max(0).unsigned_abs())
+    }
+
+    /// Gives each row a timestamp. The caller holds the lane's lock, so they rise in queue order.
+    pub fn assign(&self, rows: &mut [Row], precision: Precision, received_ns: i64) {
+        let (received, step) =
+            (precision.ticks_from_ns(received_ns), precision.ticks_from_ns(STEP_MIN_NS).max(1));
+        let mut last = self.last_tick();
+        if last > precision.ticks_from_ns(received_ns.saturating_add(GENERATED_AHEAD_MAX_NS)) {
+            last = 0;
+            self.last_tick.store(last, Ordering::Relaxed);
+        }
+        for row in rows {
+            let next = received.max(last.saturating_add(step));
+            row.is_generated = row.tick.is_none();
+            // A timestamp from the payload counts if the next assigned one could hit it.
+            let tick = *row.tick.get_or_insert(next);
+            if tick <= next {
+                last = last.max(tick);
+            }
+        }
+        self.last_tick.fetch_max(last, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: i64 = 1_000_000;
+
+    /// The ticks, with generated ones negated.
+    fn assign<const N: usize>(times: &TableTimes, received_ms: i64, ticks: [Option<i64>; N]) -> [i64; N] {
+        let mut rows = ticks.map(|tick| Row { tick, is_generated: false, cells: Vec::new() });
+        times.assign(&mut rows, Precision::Ms, received_ms * MS);
+        rows.map(|row| row.tick.unwrap() * if row.is_generated { -1 } else { 1 })
+    }
+
+    #[test]
+    fn proposals_avoid_the_times_of_payloads_and_leave_a_wrong_clock_behind() {
+        let times = TableTimes::after(0);
+        assert_eq!(assign(&times, 100, [Some(100), None, Some(900), None]), [100, -101, 900, -102]);
+        assert_eq!(assign(&times, 50, [None]), [-103]);
+        assert_eq!(assign(&times, 86_400_000, [None]), [-86_400_000]);
+        assert_eq!(assign(&times, 200, [None, None]), [-200, -201]);
+    }
+
+    #[test]
+    fn each_node_waits_once_it_has_used_its_share_of_the_lead() {
+        let times = TableTimes::after(0);
+        let admit = |rows, elapsed_ms| times.admit(rows, 3, Precision::Ms, elapsed_ms * MS).as_millis();
+        assert_eq!(
+            [admit(20_000, 0), admit(100, 0), admit(100, 600), admit(100_000, 600)],
+            [0, 300, 0, 60_000]
+        );
+    }
+}
