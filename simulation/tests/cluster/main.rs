@@ -1,53 +1,166 @@
-//! A cluster of four nodes on paused time: the real Raft, vnode and mnode code over simulated disks and a simulated
-//! network. Clients write and read while nodes lose power, links fail, replicas are wiped and the vgroup moves.
+//! A cluster of four real nodes on paused time, over simulated connections, disks and clocks. Clients write, delete,
+//! read, consume and change the schema and KEEP. Meanwhile nodes lose power, links break in one or both directions,
+//! clocks jump, replicas are wiped, and vgroups move and split.
 //!
-//! `oracle` states what must hold. A seed fixes the faults and delays. Disk work runs on a real thread, so a replay may
-//! interleave differently. `CLUSTER_SEEDS=n` runs more seeds, and `CLUSTER_SEED=n` runs one and prints its faults.
+//! `oracle` states what must hold, and `scenarios` aims at single moments. A seed fixes the choices of the simulation.
+//! The nodes draw their own ids and pauses, and their disk work runs on a real thread, so a replay may differ.
+//!
+//! `CLUSTER_SEEDS=n` runs more seeds, and `CLUSTER_SEED=n` runs one and prints its faults. `CLUSTER_LOG` filters the log
+//! of one test, such as `cluster=debug` for every request or `info` for the nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "a test")]
 
-mod clients;
-mod links;
-mod no_vnodes;
+mod client;
+mod cluster;
+mod consumers;
+mod faults;
+mod interfaces;
+mod network;
 mod oracle;
-mod replica;
+mod scenarios;
+mod schema;
 mod volume;
+mod workload;
 mod world;
 
-use oracle::{Counts, Violation};
-use world::{Planted, World};
+use std::cell::Cell;
+use std::sync::{Arc, Once};
 
-const SEEDS: u64 = 4;
+use model::Result;
+use rand::SeedableRng as _;
+use rand_chacha::ChaCha8Rng;
+use tokio::time::Instant;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::FormatTime;
+
+use crate::client::Client;
+use crate::cluster::{Cluster, DNODES, Planted};
+use crate::consumers::Consumers;
+use crate::faults::{Fault, Faults};
+use crate::oracle::{Counts, Violation};
+use crate::schema::Wal;
+use crate::workload::Workload;
+
+const SEEDS: u64 = 2;
+const LASTING_FAULTS: usize = 3;
+const STORM_FAULTS: usize = 20;
+
+thread_local! {
+    /// tokio catches the panics of a node's tasks.
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
+}
+
+#[derive(Debug)]
+struct Outcome {
+    violation: Option<Violation>,
+    counts: Counts,
+}
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-fn run(seed: u64, planted: Option<Planted>) -> Result<Counts, Violation> {
+/// Prints the seconds of paused time since it was made.
+struct Stopwatch(Instant);
+
+impl FormatTime for Stopwatch {
+    fn format_time(&self, writer: &mut Writer<'_>) -> std::fmt::Result {
+        write!(writer, "{:>8.3}", self.0.elapsed().as_secs_f64())
+    }
+}
+
+fn install_hooks() {
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        HAS_PANICKED.set(true);
+        print_panic(panic);
+    }));
+    let faults_only = || number("CLUSTER_SEED").map(|_| "cluster=info".to_owned());
+    if let Some(filter) = std::env::var("CLUSTER_LOG").ok().or_else(faults_only) {
+        let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
+        log.with_timer(Stopwatch(Instant::now())).init();
+    }
+}
+
+/// Plays `story` on new machines, until it ends or the oracle objects.
+fn run(seed: u64, planted: Option<Planted>, story: impl AsyncFnOnce(&mut Faults) -> Result<()>) -> Outcome {
+    static HOOKS: Once = Once::new();
+    let dir = tempfile::tempdir().unwrap();
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     // With one thread for disk work, a power loss falls between two pieces of it.
     let runtime = runtime.enable_time().start_paused(true).max_blocking_threads(1).build().unwrap();
-    runtime.block_on(async { Box::pin(World::new(seed, planted).run()).await })
+    runtime.block_on(async {
+        HOOKS.call_once(install_hooks);
+        let cluster = Cluster::new(seed, planted, dir.path().to_owned());
+        let mut faults = Faults { cluster: Arc::clone(&cluster), random: ChaCha8Rng::seed_from_u64(seed) };
+        let played = tokio::select! {
+            biased;
+            () = world::until_violation(&cluster) => Ok(()),
+            played = Box::pin(story(&mut faults)) => played,
+        };
+        if let Err(error) = played {
+            cluster.report(Violation::ScenarioFailed(error));
+        }
+        cluster.shut_down().await;
+        if HAS_PANICKED.take() {
+            cluster.report(Violation::Panicked);
+        }
+        let oracle = cluster.oracle.lock();
+        Outcome { violation: oracle.violation.clone(), counts: oracle.counts }
+    })
+}
+
+fn run_random(seed: u64) -> Outcome {
+    run(seed, None, async |faults: &mut Faults| {
+        let (cluster, wal) =
+            (Arc::clone(&faults.cluster), [Wal::UntilFlushed, Wal::Retained][usize::from(seed % 2 == 1)]);
+        world::set_up(&cluster, wal).await?;
+        let consumers = match wal {
+            Wal::Retained => {
+                Some(Consumers::start(&Client::on(&cluster, DNODES[0])?, &mut faults.random).await?)
+            }
+            Wal::UntilFlushed => None,
+        };
+        let workload = Workload::start(&cluster, &mut faults.random);
+        for _ in 0..LASTING_FAULTS {
+            world::lasting_fault(faults).await?;
+        }
+        world::storm(faults, STORM_FAULTS).await;
+        faults.inject(Fault::Heal).await;
+        workload.stop().await;
+        world::recover(faults).await;
+        if let Some(consumers) = consumers {
+            consumers.finish().await;
+        }
+        Ok(())
+    })
 }
 
 #[test]
 fn acknowledged_writes_survive_and_reads_are_current() {
     let seeds =
         number("CLUSTER_SEED").map_or(0..number("CLUSTER_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    for seed in seeds {
-        match run(seed, None) {
-            Ok(counts) => {
-                println!("seed {seed}: {counts:?}");
-                assert!(counts.writes > 0 && counts.reads > 0, "seed {seed} did nothing");
-            }
-            Err(violation) => panic!(
-                "{violation:?}; replay: CLUSTER_SEED={seed} cargo test --workspace --test cluster acknowledged -- --nocapture"
-            ),
-        }
-    }
+    let fails = |seed: &u64| {
+        let Outcome { violation, counts } = run_random(*seed);
+        println!("seed {seed}: {counts:?}");
+        violation.iter().for_each(|violation| println!("seed {seed} failed: {violation:?}"));
+        assert!(violation.is_some() || (counts.writes > 0 && counts.reads > 0), "seed {seed} did nothing");
+        violation.is_some()
+    };
+    let failed = Vec::from_iter(seeds.filter(fails));
+    let replay = "CLUSTER_SEED=n cargo test --workspace --test cluster acknowledged -- --nocapture";
+    assert!(failed.is_empty(), "seeds {failed:?} failed; replay: {replay}");
 }
 
+/// Runs only the storms, which end at the first violation.
 fn assert_caught(planted: Planted, is_expected: impl Fn(&Violation) -> bool) {
-    let caught = (0..200).find_map(|seed| Some((seed, run(seed, Some(planted)).err().filter(&is_expected)?)));
+    async fn storm(faults: &mut Faults) -> Result<()> {
+        world::set_up(&faults.cluster, Wal::UntilFlushed).await?;
+        let _workload = Workload::start(&faults.cluster, &mut faults.random);
+        world::storm(faults, STORM_FAULTS).await;
+        Ok(())
+    }
+    let violation = |seed| run(seed, Some(planted), storm).violation.filter(&is_expected);
+    let caught = (0..100).find_map(|seed| Some((seed, violation(seed)?)));
     println!("{planted:?}: {caught:?}");
     assert!(caught.is_some(), "{planted:?} goes unnoticed");
 }
@@ -56,12 +169,12 @@ fn assert_caught(planted: Planted, is_expected: impl Fn(&Violation) -> bool) {
 fn an_acknowledgement_before_the_fsync_is_caught() {
     // The mnode stores its commit index, so it notices the lost records before a client can.
     assert_caught(Planted::SyncDoesNothing, |violation| match violation {
-        Violation::CannotOpen { error, .. } => error.message().contains("ends before committed records"),
-        other => matches!(other, Violation::MissingWrite { .. }),
+        Violation::CannotOpen { error, .. } => error.to_string().contains("ends before committed records"),
+        other => matches!(other, Violation::Lost { .. }),
     });
 }
 
 #[test]
 fn a_read_without_a_barrier_is_caught() {
-    assert_caught(Planted::ReadSkipsBarrier, |violation| matches!(violation, Violation::MissingWrite { .. }));
+    assert_caught(Planted::ReadSkipsBarrier, |violation| matches!(violation, Violation::Lost { .. }));
 }

@@ -1,62 +1,206 @@
-//! The storage of one replica: a simulated disk, and a real directory under the same paths for the vnode's checkpoint,
-//! which redb writes itself. A power loss therefore never tears a checkpoint; the vnode's own tests cover that.
+//! The data directory of one node: real files, and a [`SimDisk`] that repeats every change to know what was synced.
+//!
+//! The files must be real, because the node looks at its directories directly and redb updates a vnode's checkpoint
+//! itself. A power loss therefore never tears a checkpoint, and never undoes a change to a whole directory. The tests
+//! of `vnode` and `wal` cover those.
 
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IoSlice};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tempfile::TempDir;
-use wal::{Disk, StdDisk};
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
+use wal::disk::{Access, DirEntry, DiskFile, DiskLock};
+use wal::{Disk, SegmentState, StdDisk};
 use wal_sim::SimDisk;
 
-/// The directories of a volume.
-#[derive(Clone, Copy, Debug)]
-pub enum Dir {
-    Replica,
-    Export,
-    Staged,
+const CHECKPOINT: &str = "checkpoint.redb";
+/// A start empties it.
+const SCRATCH: &str = "tmp";
+
+/// What a sync of a file does.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Syncs {
+    #[default]
+    Work,
+    Fail,
+    DoNothing,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Volume {
-    pub disk: SimDisk,
-    root: Arc<TempDir>,
+    pub root: PathBuf,
+    shadow: SimDisk,
+    syncs: Arc<Mutex<Syncs>>,
 }
 
 impl Volume {
-    pub fn new() -> Self {
-        let volume = Self { disk: SimDisk::new(), root: Arc::new(tempfile::tempdir().unwrap()) };
-        for dir in [Dir::Replica, Dir::Export, Dir::Staged] {
-            std::fs::create_dir(volume.path(dir)).unwrap();
-        }
-        volume
+    pub fn new(root: PathBuf) -> Self {
+        std::fs::create_dir(&root).unwrap();
+        Self { root, shadow: SimDisk::new(), syncs: Arc::default() }
     }
 
-    pub fn path(&self, dir: Dir) -> PathBuf {
-        self.root.path().join(format!("{dir:?}"))
+    pub fn set_syncs(&self, syncs: Syncs) {
+        *self.syncs.lock() = syncs;
     }
 
-    /// Replaces the directory `to` of `onto` with a durable copy of `from`.
-    pub fn copy(&self, from: Dir, onto: &Self, to: Dir) {
-        let (from, to) = (self.path(from), onto.path(to));
-        onto.disk.remove_dir_all(&to).unwrap();
-        for (path, content) in self.disk.files() {
-            if let Ok(name) = path.strip_prefix(&from) {
-                onto.disk.put(&to.join(name), &content);
+    /// What a power loss leaves, without the directory `wiped`, as a new volume at `root`. The tasks of the old node
+    /// keep this volume, which nobody reads again. Nothing else may run meanwhile.
+    pub fn after_power_loss(&self, seed: u64, wiped: Option<&str>, root: PathBuf) -> Self {
+        let (directories, files) = walk(&self.root);
+        let is_kept = |path: &&PathBuf| {
+            ![Some(SCRATCH), wiped].into_iter().flatten().any(|lost| path.starts_with(self.root.join(lost)))
+        };
+        let shadowed = BTreeSet::from_iter(self.shadow.files().into_iter().map(|(path, _)| path));
+        self.shadow.crash(seed);
+        let mut contents = BTreeMap::from_iter(self.shadow.files());
+        for path in files {
+            if !shadowed.contains(&path) || (path.ends_with(CHECKPOINT) && contents.contains_key(&path)) {
+                contents.insert(path.clone(), std::fs::read(path).unwrap());
             }
         }
-        for entry in StdDisk.list(&from).unwrap() {
-            std::fs::copy(from.join(&entry.name), to.join(&entry.name)).unwrap();
+        let after = Self::new(root);
+        let moved = |path: &Path| after.root.join(path.strip_prefix(&self.root).unwrap());
+        directories.iter().filter(is_kept).for_each(|dir| std::fs::create_dir_all(moved(dir)).unwrap());
+        for (path, content) in &contents {
+            if is_kept(&path) && moved(path).parent().is_some_and(Path::is_dir) {
+                std::fs::write(moved(path), content).unwrap();
+                // The node writes the files beside its replicas partly without the disk.
+                if shadowed.contains(path) || path.parent() != Some(self.root.as_path()) {
+                    after.shadow.put(&moved(path), content);
+                }
+            }
+        }
+        after
+    }
+
+    /// Finds damage that a node would hide by downloading the replica again.
+    pub fn verify(&self) -> Result<()> {
+        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        for segment in wal::verify(&disk, &self.root).map_err(Error::internal)? {
+            if let SegmentState::Bad(error) = segment.state {
+                return Err(Error::with(Code::Damaged, error));
+            }
+        }
+        mnode::stored_state(&disk, &self.root.join("mnode"))?;
+        let vnodes = self.root.join("vnode");
+        for entry in disk.list(&vnodes).unwrap_or_default() {
+            let files = vnode::verify_files(&disk, &vnodes.join(entry.name))?;
+            files.into_iter().find_map(|file| file.fault).map_or(Ok(()), Err)?;
+        }
+        Ok(())
+    }
+
+    fn file(&self, real: Arc<dyn DiskFile>, shadow: Option<Arc<dyn DiskFile>>) -> Arc<dyn DiskFile> {
+        Arc::new(File { real, shadow, syncs: Arc::clone(&self.syncs) })
+    }
+
+    /// The simulated disk knows only files, so they move one by one and at once durably.
+    fn rename_directory(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let (directories, files) = walk(to);
+        let before = |path: &Path| from.join(path.strip_prefix(to).unwrap());
+        directories.iter().try_for_each(|dir| self.shadow.sync_dir(&before(dir)))?;
+        files.iter().try_for_each(|file| unless_missing(self.shadow.rename(&before(file), file)))?;
+        directories.iter().try_for_each(|dir| self.shadow.sync_dir(dir))
+    }
+}
+
+/// The directories below `root` with itself, and their files.
+fn walk(root: &Path) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let (mut unlisted, mut directories, mut files) = (vec![root.to_owned()], Vec::new(), Vec::new());
+    while let Some(dir) = unlisted.pop() {
+        for entry in StdDisk.list(&dir).unwrap() {
+            if entry.is_dir { &mut unlisted } else { &mut files }.push(dir.join(entry.name));
+        }
+        directories.push(dir);
+    }
+    (directories, files)
+}
+
+/// The shadow lacks files that were created without the disk.
+fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+impl Disk for Volume {
+    fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.file(StdDisk.open(path, access)?, self.shadow.open(path, access).ok()))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.file(StdDisk.create(path)?, Some(self.shadow.create(path)?)))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        StdDisk.rename(from, to)?;
+        if to.is_dir() {
+            self.rename_directory(from, to)
+        } else {
+            unless_missing(self.shadow.rename(from, to))
         }
     }
 
-    /// What a power loss leaves. The tasks of the old replica keep this volume, which nobody reads again.
-    pub async fn after_power_loss(self, seed: u64) -> Self {
-        let crash = move || {
-            let after = Self::new();
-            self.disk.crash(seed);
-            self.copy(Dir::Replica, &after, Dir::Replica);
-            after
-        };
-        tokio::task::spawn_blocking(crash).await.unwrap()
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        StdDisk.remove(path).and_then(|()| unless_missing(self.shadow.remove(path)))
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.shadow.sync_dir(dir)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
+        StdDisk.list(dir)
+    }
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        std::fs::create_dir_all(dir)
+    }
+
+    fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
+        StdDisk.remove_dir_all(dir).and_then(|()| self.shadow.remove_dir_all(dir))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
+        StdDisk.lock(path)
+    }
+}
+
+#[derive(Debug)]
+struct File {
+    real: Arc<dyn DiskFile>,
+    shadow: Option<Arc<dyn DiskFile>>,
+    syncs: Arc<Mutex<Syncs>>,
+}
+
+impl DiskFile for File {
+    fn len(&self) -> io::Result<u64> {
+        self.real.len()
+    }
+
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
+        self.real.read_at(buf, offset)
+    }
+
+    fn write_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
+        self.shadow.as_ref().map(|shadow| shadow.write_at(bufs, offset)).transpose()?;
+        self.real.write_at(bufs, offset)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let syncs = *self.syncs.lock();
+        match syncs {
+            Syncs::Work => self.shadow.as_ref().map_or(Ok(()), |shadow| shadow.sync()),
+            Syncs::Fail => Err(io::Error::from_raw_os_error(5)),
+            Syncs::DoNothing => Ok(()),
+        }
+    }
+
+    fn reserve(&self, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn release(&self) -> io::Result<()> {
+        Ok(())
     }
 }

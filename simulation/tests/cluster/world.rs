@@ -1,343 +1,170 @@
-//! The nodes, the faults that hit them, and a minimal host that opens, downloads and deletes replicas.
+//! The parts of every run: forming the cluster, expecting service during a fault, and recovering at the end.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::DnodeId;
-use parking_lot::Mutex;
-use raft::{Network, Replication, Role};
-use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-use tokio::time::{Instant, sleep};
-use wal::Disk;
-use wal_sim::{Op, SimFault};
+use futures::future::{join_all, try_join_all};
+use model::{Code, DnodeId, Error, Result};
+use rand::Rng as _;
+use routing::{MNODE_GROUP, MetadataChange};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::clients::{self, Shared};
-use crate::links::Links;
-use crate::oracle::{Counts, Violation};
-use crate::replica::{self, Kind, Replica};
-use crate::volume::{Dir, Volume};
+use crate::client::Client;
+use crate::cluster::{Cluster, DNODES};
+use crate::faults::{Fault, Faults};
+use crate::oracle::Violation;
+use crate::schema::{self, Kind, METER, Wal};
 
-const NODES: [DnodeId; 4] = [DnodeId(1), DnodeId(2), DnodeId(3), DnodeId(4)];
-/// The mnode's voters, and the vgroup's first ones.
-const FIRST_VOTERS: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
-const KINDS: [Kind; 2] = [Kind::Mnode, Kind::Vnode];
-const FAULTS: usize = 20;
-const RECOVERY_MAX: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(50);
+const WAIT_MAX: Duration = Duration::from_secs(30);
+/// How long a connected majority may take to serve again.
+const OUTAGE_MAX: Duration = Duration::from_secs(30);
+/// A node that takes longer to write to and read every group does not serve.
+const PROBE_MAX: Duration = Duration::from_secs(3);
+/// It covers the longest pause between two attempts to restore a replica.
+const RECOVERY_MAX: Duration = Duration::from_secs(120);
 
-/// Bugs that the simulation must notice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Planted {
-    SyncDoesNothing,
-    ReadSkipsBarrier,
+/// Fails with `what` unless `condition` holds.
+pub fn ensure(condition: bool, what: &str) -> Result<()> {
+    if condition { Ok(()) } else { Err(Error::text(Code::Conflict, format!("expected: {what}"))) }
 }
 
-pub struct World {
-    random: ChaCha8Rng,
-    planted: Option<Planted>,
-    started: Instant,
-    links: Arc<Mutex<Links>>,
-    shared: Arc<Shared>,
-    /// The nodes that have power.
-    running: BTreeMap<DnodeId, Arc<Network>>,
-    /// A replica without a volume must be downloaded.
-    volumes: BTreeMap<(Kind, DnodeId), Volume>,
-    vgroup: Vec<DnodeId>,
-    /// Where the vgroup is moving.
-    target: Option<Vec<DnodeId>>,
+pub async fn wait_until(what: &str, condition: impl Fn() -> bool) -> Result<()> {
+    let deadline = Instant::now() + WAIT_MAX;
+    while !condition() {
+        ensure(Instant::now() < deadline, what)?;
+        sleep(POLL).await;
+    }
+    Ok(())
 }
 
-impl World {
-    pub fn new(seed: u64, planted: Option<Planted>) -> Self {
-        let volumes =
-            KINDS.into_iter().flat_map(|kind| FIRST_VOTERS.map(|node| ((kind, node), Volume::new())));
-        Self {
-            random: ChaCha8Rng::seed_from_u64(seed),
-            planted,
-            started: Instant::now(),
-            links: Links::new(seed),
-            shared: Arc::default(),
-            running: BTreeMap::new(),
-            volumes: volumes.collect(),
-            vgroup: FIRST_VOTERS.to_vec(),
-            target: None,
+/// Starts the nodes in the order of their ids, and creates the database.
+pub async fn set_up(cluster: &Arc<Cluster>, wal: Wal) -> Result<()> {
+    for dnode in DNODES {
+        cluster.power_on(dnode, &DNODES[..1]);
+        wait_until("the node joins", || cluster.node(dnode).is_some()).await?;
+    }
+    let voters = || cluster.leader(MNODE_GROUP)?.status(MNODE_GROUP).map(|status| status.voters.len());
+    let client = Client::on(cluster, DNODES[0])?;
+    let are_online = || DNODES.into_iter().all(|dnode| client.node.components.cluster.is_online(dnode));
+    wait_until("three mnodes vote", || voters() == Some(3) && are_online()).await?;
+    client
+        .execute("CREATE DATABASE", MetadataChange::CreateDatabase(Box::new(schema::database(wal))))
+        .await?;
+    client.execute("CREATE STABLE", MetadataChange::CreateStable(schema::stable(METER.into(), None))).await?;
+    wait_until("all replicas open", || cluster.is_whole()).await
+}
+
+/// Writes to and reads every group through one node.
+async fn probe(cluster: &Arc<Cluster>, dnode: DnodeId) -> Result<()> {
+    let client = Client::on(cluster, dnode)?;
+    let mut targets = vec![(Kind::Stable, client.next_slot())];
+    for &vgroup in &client.layout()?.vgroups {
+        targets.push((Kind::Row, client.next_slot_in(vgroup)?));
+    }
+    let client = &client;
+    let write_and_read = |(kind, number)| async move {
+        client.write(kind, number).await?;
+        client.read(kind, number).await
+    };
+    let probes = timeout(PROBE_MAX, try_join_all(targets.into_iter().map(write_and_read))).await;
+    probes.map_err(|_| Error::text(Code::OutcomeUnknown, "no answer in time"))?.map(drop)
+}
+
+/// Waits until all nodes serve, except perhaps one of those that `fault` involves.
+pub async fn expect_service(cluster: &Arc<Cluster>, fault: Fault) {
+    let (deadline, suspects) = (Instant::now() + OUTAGE_MAX, fault.suspects());
+    loop {
+        let outcomes = DNODES.into_iter().zip(join_all(DNODES.map(|dnode| probe(cluster, dnode))).await);
+        let failures = Vec::from_iter(outcomes.filter_map(|(dnode, outcome)| Some((dnode, outcome.err()?))));
+        match &failures[..] {
+            [] => return,
+            [(dnode, _)] if suspects.contains(dnode) => return,
+            _ if Instant::now() > deadline => return cluster.report(Violation::NotServed(failures)),
+            _ => sleep(Duration::from_millis(500)).await,
         }
     }
+}
 
-    pub async fn run(mut self) -> Result<Counts, Violation> {
-        self.set_up().await?;
-        let with_barrier = self.planted != Some(Planted::ReadSkipsBarrier);
-        let client = |kind| {
-            tokio::spawn(clients::run(Arc::clone(&self.shared), kind, self.random.random(), with_barrier))
-        };
-        let clients = KINDS.map(client);
-        for _ in 0..FAULTS {
-            self.inject_fault().await;
-            sleep(Duration::from_millis(self.random.random_range(50..3_000))).await;
-            if self.random.random() {
-                self.flush();
-            }
-            self.host().await?;
-        }
-        clients.iter().for_each(tokio::task::JoinHandle::abort);
-        self.recover().await?;
-        let oracle = self.shared.oracle.lock();
-        oracle.violation.clone().map_or(Ok(oracle.counts), Err)
+/// One fault of a whole cluster, sometimes during a split, that lasts until the majority has served.
+pub async fn lasting_fault(faults: &mut Faults) -> Result<()> {
+    let (fault, vgroup) = (faults.choose_single(), faults.choose_vgroup());
+    let (with_split, lead_ms) = (faults.random.random_ratio(1, 3), faults.random.random_range(0..100));
+    if with_split {
+        faults.inject(Fault::Split(vgroup)).await;
+        sleep(Duration::from_millis(lead_ms)).await;
     }
+    faults.inject(fault).await;
+    sleep(Duration::from_millis(faults.random.random_range(2_000..6_000))).await;
+    expect_service(&faults.cluster, fault).await;
+    faults.inject(Fault::Heal).await;
+    sleep(Duration::from_secs(1)).await;
+    let cluster = Arc::clone(&faults.cluster);
+    wait_until("the cluster is whole again", move || cluster.is_whole()).await
+}
 
-    async fn set_up(&mut self) -> Result<(), Violation> {
-        self.power_on();
-        for (kind, node) in self.volumes.keys().copied().collect::<Vec<_>>() {
-            self.open(kind, node, &FIRST_VOTERS).await?;
-        }
-        sleep(Duration::from_secs(3)).await;
-        match self.shared.leaders(Kind::Vnode).pop() {
-            Some((_, Replica::Vnode(vnode))) => replica::create_stable(&vnode).await.unwrap(),
-            _ => return Err(Violation::NoRecovery("the new vgroup has no leader".into())),
-        }
-        Ok(())
+/// Faults that overlap and follow each other quickly.
+pub async fn storm(faults: &mut Faults, count: usize) {
+    for _ in 0..count {
+        let fault = faults.choose_any();
+        faults.inject(fault).await;
+        sleep(Duration::from_millis(faults.random.random_range(50..3_500))).await;
     }
+}
 
-    fn trace(&self, what: std::fmt::Arguments<'_>) {
-        if std::env::var_os("CLUSTER_SEED").is_some() {
-            println!("{:>8.3} {what}", self.started.elapsed().as_secs_f64());
+/// Ends all faults, and waits until every node serves and the replicas of every group are equal.
+pub async fn recover(faults: &mut Faults) {
+    faults.inject(Fault::Heal).await;
+    let (cluster, deadline) = (&faults.cluster, Instant::now() + RECOVERY_MAX);
+    while let Err(error) = check_recovered(cluster).await {
+        if Instant::now() > deadline {
+            return cluster.report(Violation::NoRecovery(format!("{error}{}", describe(cluster))));
         }
-    }
-
-    async fn inject_fault(&mut self) {
-        let kind = KINDS[self.random.random_range(0..KINDS.len())];
-        let other = NODES[self.random.random_range(0..NODES.len())];
-        let leader = self.shared.leaders(kind).pop();
-        // Most faults hit a leader.
-        let node = leader
-            .as_ref()
-            .map(|(node, _)| *node)
-            .filter(|_| self.random.random_ratio(2, 3))
-            .unwrap_or(other);
-        let fault = self.random.random_range(0..13);
-        let name = match fault {
-            0 | 1 => self.cut(NODES.into_iter().flat_map(|peer| [(node, peer), (peer, node)]), "isolate"),
-            2 => self.cut(NODES.map(|peer| (peer, node)), "cut messages to"),
-            3 => self.cut([(node, other)], "cut one link from"),
-            4 => {
-                self.links.lock().is_lossy = true;
-                "lose and delay messages"
-            }
-            5 => self.power_off(&[node]).await,
-            6 => self.power_off(&NODES).await,
-            7 => self.wipe(kind, node).await,
-            8 => self.start_move(),
-            9 => {
-                if let Some((_, leader)) = leader {
-                    tokio::spawn(async move { leader.transfer_leader(other).await });
-                }
-                "transfer leadership"
-            }
-            _ => self.heal(),
-        };
-        self.trace(format_args!("{name}: dnode {node}, {kind:?}"));
-    }
-
-    fn cut(
-        &self,
-        directions: impl IntoIterator<Item = (DnodeId, DnodeId)>,
-        name: &'static str,
-    ) -> &'static str {
-        self.links.lock().cut = directions.into_iter().collect();
-        name
-    }
-
-    fn heal(&mut self) -> &'static str {
-        self.power_on();
-        let mut links = self.links.lock();
-        links.cut.clear();
-        links.is_lossy = false;
-        "heal"
-    }
-
-    fn flush(&self) {
-        for (_, replica) in self.shared.replicas(Kind::Vnode) {
-            if let Replica::Vnode(vnode) = replica {
-                // Other faults may make it fail.
-                tokio::spawn(async move { vnode.flush().await.and(vnode.trim_wal().await) });
-            }
-        }
-    }
-
-    fn start_move(&mut self) -> &'static str {
-        let left_out = NODES.into_iter().choose(&mut self.random);
-        self.target.get_or_insert_with(|| NODES.into_iter().filter(|node| Some(*node) != left_out).collect());
-        "move the vgroup"
-    }
-
-    /// Raft tolerates one lost replica of three.
-    async fn wipe(&mut self, kind: Kind, node: DnodeId) -> &'static str {
-        if self.target.is_none()
-            && self.hosts(kind).iter().all(|host| self.volumes.contains_key(&(kind, *host)))
-        {
-            self.delete(kind, node).await;
-        }
-        "wipe"
-    }
-
-    fn power_on(&mut self) {
-        for node in NODES {
-            self.running
-                .entry(node)
-                .or_insert_with(|| Links::connect(&self.links, node))
-                .set_peers(NODES.into());
-        }
-    }
-
-    /// The disks stop syncing a moment before the nodes stop, so anything acknowledged ahead of its fsync is lost.
-    async fn power_off(&mut self, nodes: &[DnodeId]) -> &'static str {
-        let keys: Vec<_> = self.volumes.keys().copied().filter(|(_, node)| nodes.contains(node)).collect();
-        for disk in keys.iter().map(|key| &self.volumes[key].disk) {
-            if self.planted == Some(Planted::SyncDoesNothing) {
-                disk.skip(Op::Sync);
-            } else {
-                (0..500).for_each(|nth| disk.fail_nth(Op::Sync, nth, SimFault::Errno(5)));
-            }
-        }
-        sleep(Duration::from_millis(self.random.random_range(0..400))).await;
-        let networks: Vec<_> = nodes.iter().filter_map(|node| self.links.lock().disconnect(*node)).collect();
-        self.running.retain(|node, _| !nodes.contains(node));
-        let replicas: Vec<_> = keys.iter().filter_map(|key| self.shared.open.lock().remove(key)).collect();
-        for key in keys {
-            let after = self.volumes[&key].clone().after_power_loss(self.random.random()).await;
-            self.volumes.insert(key, after);
-        }
-        tokio::spawn(async move {
-            futures::future::join_all(replicas.into_iter().map(Replica::stop)).await;
-            networks.iter().for_each(|network| network.stop());
-        });
-        if nodes.len() > 1 {
-            self.power_on();
-        }
-        if nodes.len() > 1 { "power loss on all nodes" } else { "power loss" }
-    }
-
-    fn hosts(&self, kind: Kind) -> BTreeSet<DnodeId> {
-        match kind {
-            Kind::Mnode => FIRST_VOTERS.into(),
-            Kind::Vnode => self.vgroup.iter().chain(self.target.iter().flatten()).copied().collect(),
-        }
-    }
-
-    /// One round of what the hosts and the mnode's driver do. Fails with the first violation so far.
-    async fn host(&mut self) -> Result<(), Violation> {
-        for (kind, node) in KINDS.into_iter().flat_map(|kind| NODES.map(|node| (kind, node))) {
-            if !self.hosts(kind).contains(&node) {
-                self.delete(kind, node).await;
-            } else if self.running.contains_key(&node) {
-                let status = self.shared.open.lock().get(&(kind, node)).map(Replica::status);
-                if !self.volumes.contains_key(&(kind, node))
-                    || status.is_some_and(|status| status.needs_snapshot)
-                {
-                    self.download(kind, node).await;
-                }
-                self.open(kind, node, &[]).await?;
-            }
-        }
-        if let (Some(target), Some((_, Replica::Vnode(leader)))) =
-            (&self.target, self.shared.leaders(Kind::Vnode).pop())
-            && leader.set_members(target, &[]).await.is_ok()
-        {
-            self.trace(format_args!("the vgroup is on {target:?}"));
-            self.vgroup = self.target.take().unwrap();
-            self.shared.oracle.lock().counts.moves += 1;
-        }
-        self.shared.oracle.lock().violation.clone().map_or(Ok(()), Err)
-    }
-
-    async fn open(&mut self, kind: Kind, node: DnodeId, initial_voters: &[DnodeId]) -> Result<(), Violation> {
-        let is_open = self.shared.open.lock().contains_key(&(kind, node));
-        if let Some(volume) = self.volumes.get(&(kind, node)).filter(|_| !is_open) {
-            let replication = Replication {
-                network: self.running.get(&node).cloned(),
-                initial_voters: initial_voters.to_vec(),
-            };
-            let opened = Replica::open(kind, volume, replication).await;
-            let replica =
-                opened.map_err(|error| Violation::CannotOpen { kind, node, error: Box::new(error) })?;
-            self.shared.open.lock().insert((kind, node), replica);
-        }
-        Ok(())
-    }
-
-    async fn close(&self, kind: Kind, node: DnodeId) {
-        let replica = self.shared.open.lock().remove(&(kind, node));
-        if let Some(replica) = replica {
-            replica.stop().await;
-        }
-    }
-
-    async fn delete(&mut self, kind: Kind, node: DnodeId) {
-        self.close(kind, node).await;
-        self.volumes.remove(&(kind, node));
-    }
-
-    async fn download(&mut self, kind: Kind, node: DnodeId) {
-        let leaders = self
-            .shared
-            .replicas(kind)
-            .into_iter()
-            .filter(|(_, replica)| replica.status().role == Role::Leader);
-        let Some((from, leader)) = leaders.choose(&mut self.random) else {
-            return;
-        };
-        let old = self.volumes.get(&(kind, node)).cloned();
-        let source = self.volumes[&(kind, from)].clone();
-        if let Err(error) = leader.export(&source.path(Dir::Export), old.is_none()).await {
-            return self.trace(format_args!("{kind:?} {from} cannot export: {error}"));
-        }
-        let staged = old.clone().unwrap_or_else(Volume::new);
-        source.copy(Dir::Export, &staged, Dir::Staged);
-        self.close(kind, node).await;
-        let disk: Arc<dyn Disk> = Arc::new(staged.disk.clone());
-        if old.is_none()
-            || raft::adopt_snapshot(&disk, &staged.path(Dir::Staged), &staged.path(Dir::Replica)).unwrap()
-        {
-            self.trace(format_args!("dnode {node} has a snapshot of {kind:?} {from}"));
-            let new = Volume::new();
-            staged.copy(Dir::Staged, &new, Dir::Replica);
-            self.volumes.insert((kind, node), new);
-            self.shared.oracle.lock().counts.snapshots += usize::from(old.is_some());
-        }
-    }
-
-    /// Ends all faults, and waits until both groups accept a write and their replicas are equal.
-    async fn recover(&mut self) -> Result<(), Violation> {
-        self.heal();
-        let deadline = Instant::now() + RECOVERY_MAX;
-        for kind in KINDS {
-            while !self.has_converged(kind).await {
-                self.host().await?;
-                if Instant::now() > deadline {
-                    let open = self.shared.open.lock();
-                    let statuses: Vec<_> =
-                        open.iter().map(|(key, replica)| (key, replica.status())).collect();
-                    return Err(Violation::NoRecovery(format!("target {:?}: {statuses:?}", self.target)));
-                }
-                sleep(Duration::from_millis(500)).await;
-            }
-        }
-        Ok(())
-    }
-
-    async fn has_converged(&self, kind: Kind) -> bool {
-        let Some((node, leader)) = self.shared.leaders(kind).pop() else { return false };
-        if self.target.is_some() || !self.shared.write(kind, &leader).await {
-            return false;
-        }
-        self.shared.read(kind, node, &leader, true).await;
+        tracing::debug!(%error, "not recovered yet");
         sleep(Duration::from_millis(500)).await;
-        let mut contents = Vec::new();
-        for (_, replica) in self.shared.replicas(kind) {
-            contents.extend(replica.numbers().await);
+    }
+}
+
+async fn check_recovered(cluster: &Arc<Cluster>) -> Result<()> {
+    ensure(cluster.is_whole(), "the cluster is whole")?;
+    let leader = cluster.leader(MNODE_GROUP).ok_or_else(|| Error::not_leader(MNODE_GROUP, None))?;
+    let client = Client::new(cluster, leader);
+    client.restore_keep().await?;
+    try_join_all(DNODES.map(|dnode| probe(cluster, dnode))).await?;
+    for &vgroup in &client.layout()?.vgroups {
+        let replicas = client.read_replicas(vgroup).await?;
+        client.check(vgroup).await?;
+        ensure(replicas.len() == 3 && replicas.iter().all(|rows| *rows == replicas[0]), "equal vnodes")?;
+    }
+    let stables = client.read_stables().await?;
+    ensure(cluster.nodes().iter().all(|node| schema::stables(&node.metadata()) == stables), "equal metadata")
+}
+
+/// The placement and the state of every replica.
+fn describe(cluster: &Cluster) -> String {
+    let mut groups = vec![(MNODE_GROUP, String::new())];
+    for (vgroup, placement) in cluster.metadata().iter().flat_map(|metadata| metadata.placements()) {
+        let mnode::Placement { replicas, target, creating, .. } = placement;
+        groups.push((vgroup.0, format!("replicas={replicas:?} target={target:?} creating={creating}")));
+    }
+    let describe_group = |(group, placement): (u32, String)| {
+        let statuses = DNODES.map(|dnode| (dnode, cluster.node(dnode).map(|node| node.status(group))));
+        let lines = statuses.map(|(dnode, status)| format!("\n  dnode {dnode}: {status:?}"));
+        format!("\ngroup {group} {placement}{}", lines.concat())
+    };
+    groups.into_iter().map(describe_group).collect()
+}
+
+/// Watches the terms, and returns at the first violation.
+pub async fn until_violation(cluster: &Cluster) {
+    while cluster.oracle.lock().violation.is_none() {
+        let vgroups =
+            cluster.metadata().map(|metadata| Vec::from_iter(metadata.placements().map(|(id, _)| id.0)));
+        for group in vgroups.into_iter().flatten().chain([MNODE_GROUP]) {
+            for (term, node) in cluster.leaders(group) {
+                cluster.oracle.lock().note_leader(group, term, node.boot.dnode);
+            }
         }
-        contents.len() == self.hosts(kind).len() && contents.iter().all(|numbers| *numbers == contents[0])
+        sleep(2 * POLL).await;
     }
 }

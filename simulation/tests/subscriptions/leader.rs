@@ -83,6 +83,7 @@ impl World {
                 | Event::Catalog
                 | Event::Settings
                 | Event::Intent(_)
+                | Event::Repeated { .. }
                 | Event::IntentDone { .. } => {}
             }
         }

@@ -1,0 +1,211 @@
+//! Faults at the moments that random runs reach only now and then. Each ends with the checks of a recovery.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join;
+use mnode::ClusterChange;
+use model::{DnodeId, Error, Result, VgroupId};
+use routing::MNODE_GROUP;
+use tokio::time::{sleep, timeout};
+
+use crate::client::Client;
+use crate::cluster::{Cluster, DNODES};
+use crate::faults::{Fault, Faults, YEAR_MS};
+use crate::run;
+use crate::schema::{Kind, LONG_KEEP_MINUTES, Wal};
+use crate::workload::{create_and_look_up, delete_and_rewrite, short_keep, write_old_rows};
+use crate::world::{ensure, expect_service, recover, set_up, wait_until};
+
+/// Longer than the interval at which a vnode applies KEEP.
+const EXPIRY_TIME: Duration = Duration::from_secs(5);
+
+/// A vgroup on the three mnodes, whose leader does not lead the mnode.
+struct Cast {
+    vgroup: VgroupId,
+    mnode_leader: DnodeId,
+    leader: DnodeId,
+    /// It leads neither.
+    follower: DnodeId,
+}
+
+async fn cast(faults: &mut Faults) -> Result<Cast> {
+    let cluster = Arc::clone(&faults.cluster);
+    let leader_of = |group| cluster.leader(group).map(|node| node.boot.dnode);
+    let mnode_leader = leader_of(MNODE_GROUP).ok_or_else(|| Error::not_leader(MNODE_GROUP, None))?;
+    let (metadata, mnodes) = (cluster.metadata().unwrap(), &DNODES[..3]);
+    let is_on_mnodes = |replicas: &[DnodeId]| replicas.iter().all(|dnode| mnodes.contains(dnode));
+    let vgroup = metadata.placements().find(|(_, placement)| is_on_mnodes(&placement.replicas)).unwrap().0;
+    let mut others = mnodes.iter().copied().filter(|dnode| *dnode != mnode_leader);
+    let (leader, follower) = others.next().zip(others.next()).unwrap();
+    faults.inject(Fault::TransferLeader { group: vgroup.0, to: leader }).await;
+    wait_until("the leadership moves", || leader_of(vgroup.0) == Some(leader)).await?;
+    // The heartbeats tell the others.
+    sleep(Duration::from_millis(500)).await;
+    Ok(Cast { vgroup, mnode_leader, leader, follower })
+}
+
+/// The WAL is retained, so that no snapshot repairs a replica before it is checked.
+fn play(scenario: impl AsyncFnOnce(&mut Faults, &Arc<Cluster>, Cast) -> Result<()>) {
+    let outcome = run(0, None, async |faults: &mut Faults| {
+        let cluster = Arc::clone(&faults.cluster);
+        set_up(&cluster, Wal::Retained).await?;
+        let cast = cast(faults).await?;
+        scenario(faults, &cluster, cast).await?;
+        recover(faults).await;
+        Ok(())
+    });
+    assert!(outcome.violation.is_none(), "{outcome:?}");
+}
+
+#[test]
+fn a_replica_that_misses_a_longer_keep_keeps_its_rows() {
+    play(async |faults, cluster, Cast { vgroup, mnode_leader, follower, .. }| {
+        let client = Client::on(cluster, mnode_leader)?;
+        let ancient = write_old_rows(&client).await?;
+        let (keep_minutes, expiry_ms) = short_keep(cluster.now_ms() + 10_000);
+        client.shorten_keep(keep_minutes).await?;
+        sleep(EXPIRY_TIME).await;
+
+        faults.inject(Fault::Isolate(follower)).await;
+        client.restore_keep().await?;
+        ensure(cluster.now_ms() + 1_000 < expiry_ms, "KEEP is restored before the rows at the edge expire")?;
+        sleep(Duration::from_millis((expiry_ms - cluster.now_ms()).cast_unsigned()) + EXPIRY_TIME).await;
+
+        // What did expire is gone from every replica, and the longer KEEP does not bring it back.
+        recover(faults).await;
+        let replicas = client.read_replicas(vgroup).await?;
+        let has_ancient = replicas.iter().flatten().any(|number| ancient.contains(number));
+        ensure(replicas.len() == 3 && !has_ancient, "the ancient rows have expired")
+    });
+}
+
+#[test]
+fn a_clock_that_is_a_year_ahead_deletes_no_rows() {
+    play(async |faults, cluster, Cast { leader, follower, .. }| {
+        write_old_rows(&Client::on(cluster, leader)?).await?;
+        for dnode in [follower, leader] {
+            faults.inject(Fault::WrongClock { dnode, error_ms: YEAR_MS }).await;
+            sleep(EXPIRY_TIME).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_cluster_that_starts_a_year_ahead_deletes_no_rows() {
+    play(async |faults, cluster, Cast { leader, .. }| {
+        write_old_rows(&Client::on(cluster, leader)?).await?;
+        for dnode in DNODES {
+            faults.inject(Fault::PowerLoss(dnode)).await;
+            cluster.set_clock_error(dnode, YEAR_MS);
+        }
+        DNODES.into_iter().for_each(|dnode| cluster.power_on(dnode, &DNODES));
+        wait_until("the cluster starts", || cluster.is_whole()).await?;
+        sleep(2 * EXPIRY_TIME).await;
+        Ok(())
+    });
+}
+
+/// The deletion reaches the leader, and its answer does not come back.
+async fn lose_the_answer(faults: &mut Faults, kind: Kind, number: i64, nodes: [DnodeId; 3]) -> Result<()> {
+    let [leader, deleter, observer] = nodes;
+    let deleter = Client::on(&faults.cluster, deleter)?;
+    // It also opens the connection.
+    deleter.write(kind, number).await?;
+    faults.inject(Fault::BreakDirection { from: leader, to: deleter.dnode() }).await;
+    let heal = async {
+        sleep(Duration::from_secs(4)).await;
+        faults.inject(Fault::Heal).await;
+    };
+    join(delete_and_rewrite(&deleter, observer, kind, number), heal).await.0?;
+    let now = deleter.cluster.oracle.lock().moment();
+    ensure(deleter.cluster.oracle.lock().was_present(number + 1, now), "the slot is written again")
+}
+
+#[test]
+fn a_resent_delete_spares_a_later_row() {
+    play(async |faults, cluster, Cast { vgroup, mnode_leader, leader, follower }| {
+        let number = Client::on(cluster, leader)?.next_slot_in(vgroup)?;
+        lose_the_answer(faults, Kind::Row, number, [leader, follower, mnode_leader]).await
+    });
+}
+
+#[test]
+fn a_resent_drop_spares_a_later_super_table() {
+    play(async |faults, cluster, Cast { mnode_leader, leader, .. }| {
+        let number = Client::on(cluster, leader)?.next_slot();
+        // The mnode's leader needs nothing from a node that leads no vgroup.
+        let deleter = DNODES[3];
+        for vgroup in Client::on(cluster, leader)?.layout()?.vgroups.clone() {
+            faults.inject(Fault::TransferLeader { group: vgroup.0, to: mnode_leader }).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        lose_the_answer(faults, Kind::Stable, number, [mnode_leader, deleter, leader]).await
+    });
+}
+
+#[test]
+fn a_connected_majority_serves_across_a_broken_link() {
+    play(async |faults, cluster, Cast { mnode_leader, leader, .. }| {
+        let fault = Fault::BreakLink(mnode_leader, leader);
+        faults.inject(fault).await;
+        // Now the vgroup's leader has older metadata than its callers.
+        Client::on(cluster, mnode_leader)?.shorten_keep(LONG_KEEP_MINUTES - 1).await?;
+        expect_service(cluster, fault).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_node_without_the_mnode_leader_denies_no_new_table() {
+    play(async |faults, cluster, Cast { mnode_leader, .. }| {
+        let client = Client::on(cluster, mnode_leader)?;
+        for vgroup in client.layout()?.vgroups.clone() {
+            faults.inject(Fault::TransferLeader { group: vgroup.0, to: mnode_leader }).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        for fault in [Fault::BreakLink(mnode_leader, DNODES[3]), Fault::Isolate(DNODES[3])] {
+            faults.inject(fault).await;
+            create_and_look_up(client.clone()).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_node_without_the_mnode_leader_uses_no_old_schema() {
+    play(async |faults, cluster, Cast { vgroup, mnode_leader, follower, .. }| {
+        let (client, reader) = (Client::on(cluster, mnode_leader)?, Client::on(cluster, follower)?);
+        faults.inject(Fault::BreakLink(mnode_leader, follower)).await;
+        client.add_column().await?;
+        let number = client.next_slot_in(vgroup)?;
+        client.write(Kind::Row, number).await?;
+        // It may refuse or wait, and the oracle checks an answer.
+        let _ = timeout(Duration::from_secs(10), reader.read(Kind::Row, number)).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_split_finishes_across_a_broken_link() {
+    play(async |faults, cluster, Cast { vgroup, mnode_leader, leader, .. }| {
+        let client = Client::on(cluster, mnode_leader)?;
+        client.write(Kind::Row, client.next_slot_in(vgroup)?).await?;
+        let (parent, fault) =
+            (cluster.node(leader).unwrap().server.vnode(vgroup)?, Fault::BreakLink(mnode_leader, leader));
+        let break_link = async {
+            let sealed = async {
+                while parent.sealed_at().is_none() {
+                    sleep(Duration::from_millis(1)).await;
+                }
+            };
+            ensure(timeout(Duration::from_secs(10), sealed).await.is_ok(), "the vgroup is sealed")?;
+            faults.inject(fault).await;
+            expect_service(cluster, fault).await;
+            Ok(())
+        };
+        // The statement may fail while the split goes on.
+        join(break_link, client.change_cluster(ClusterChange::SplitVgroup(vgroup))).await.0
+    });
+}
