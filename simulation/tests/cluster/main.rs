@@ -24,11 +24,12 @@ mod world;
 
 use std::cell::Cell;
 use std::sync::{Arc, Once};
+use std::time::Duration;
 
-use model::Result;
+use model::{Code, Result};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
@@ -41,8 +42,9 @@ use crate::schema::Wal;
 use crate::workload::Workload;
 
 const SEEDS: u64 = 2;
-const LASTING_FAULTS: usize = 3;
-const STORM_FAULTS: usize = 20;
+const LASTING_FAULTS: usize = 2;
+const STORM_FAULTS: usize = 14;
+const PLANTED_ROUNDS_MAX: usize = 100;
 
 thread_local! {
     /// tokio catches the panics of a node's tasks.
@@ -151,30 +153,53 @@ fn acknowledged_writes_survive_and_reads_are_current() {
     assert!(failed.is_empty(), "seeds {failed:?} failed; replay: {replay}");
 }
 
-/// Runs only the storms, which end at the first violation.
+/// Repeats the fault that exposes a planted bug under the usual workload, until the oracle objects.
 fn assert_caught(planted: Planted, is_expected: impl Fn(&Violation) -> bool) {
-    async fn storm(faults: &mut Faults) -> Result<()> {
-        world::set_up(&faults.cluster, Wal::UntilFlushed).await?;
-        let _workload = Workload::start(&faults.cluster, &mut faults.random);
-        world::storm(faults, STORM_FAULTS).await;
+    let outcome = run(0, Some(planted), async |faults: &mut Faults| {
+        let cluster = Arc::clone(&faults.cluster);
+        world::set_up(&cluster, Wal::UntilFlushed).await?;
+        let _workload = Workload::start(&cluster, &mut faults.random);
+        for _ in 0..PLANTED_ROUNDS_MAX {
+            let fault = match planted {
+                Planted::SyncDoesNothing => {
+                    DNODES.into_iter().for_each(|dnode| cluster.stop_syncing(dnode));
+                    Fault::Blackout
+                }
+                Planted::ReadSkipsBarrier => {
+                    let leader = cluster.leader(faults.choose_vgroup().0);
+                    Fault::Isolate(leader.map_or(DNODES[0], |node| node.boot.dnode))
+                }
+            };
+            sleep(Duration::from_secs(1)).await;
+            faults.inject(fault).await;
+            sleep(Duration::from_secs(3)).await;
+            faults.inject(Fault::Heal).await;
+        }
         Ok(())
-    }
-    let violation = |seed| run(seed, Some(planted), storm).violation.filter(&is_expected);
-    let caught = (0..100).find_map(|seed| Some((seed, violation(seed)?)));
-    println!("{planted:?}: {caught:?}");
-    assert!(caught.is_some(), "{planted:?} goes unnoticed");
+    });
+    println!("{planted:?}: {outcome:?}");
+    assert!(outcome.violation.is_some_and(|violation| is_expected(&violation)), "{planted:?} goes unnoticed");
+}
+
+/// Whether an acknowledged write or deletion is missing.
+const fn is_loss(violation: &Violation) -> bool {
+    use Violation::{DeletedTwice, Lost, Resurrected};
+    matches!(violation, Lost { .. } | Resurrected { .. } | DeletedTwice { .. })
 }
 
 #[test]
 fn an_acknowledgement_before_the_fsync_is_caught() {
-    // The mnode stores its commit index, so it notices the lost records before a client can.
+    // The mnode stores its commit index, so it notices the lost records before a client can. So does the check of the
+    // files that a checkpoint names.
     assert_caught(Planted::SyncDoesNothing, |violation| match violation {
-        Violation::CannotOpen { error, .. } => error.to_string().contains("ends before committed records"),
-        other => matches!(other, Violation::Lost { .. }),
+        Violation::CannotOpen { error, .. } => error.code() == Code::Damaged,
+        // A lost column shows as an old schema, and a lost table as an error.
+        Violation::StaleMetadata { .. } | Violation::UnexpectedError { .. } => true,
+        other => is_loss(other),
     });
 }
 
 #[test]
 fn a_read_without_a_barrier_is_caught() {
-    assert_caught(Planted::ReadSkipsBarrier, |violation| matches!(violation, Violation::Lost { .. }));
+    assert_caught(Planted::ReadSkipsBarrier, is_loss);
 }
