@@ -1,10 +1,11 @@
-//! `tidemark wal`, `verify` and `restore`: the commands that work on a data directory instead of a server.
+//! `tidemark wal`, `verify`, `restore` and `recover`: the commands that work on a data directory instead of a server.
 //!
 //! They use the storage crates, but not the engine. Each layer imports only those below it:
 //!
-//! 1. `restore`, `verify`, `wal`: one command each.
+//! 1. `recover`, `restore`, `verify`, `wal`: one command each.
 //! 2. `replicas`: what the mnode's files say about the other replicas of a log.
 
+mod recover;
 mod replicas;
 mod restore;
 mod verify;
@@ -12,6 +13,7 @@ mod wal;
 
 use tool_common::CommandFuture;
 
+pub use self::recover::{RecoverArgs, run as recover};
 pub use self::restore::RestoreArgs;
 pub use self::verify::{VerifyArgs, run as verify};
 pub use self::wal::{WalArgs, run as wal};

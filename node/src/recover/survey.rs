@@ -1,0 +1,139 @@
+//! What the surviving data directories hold.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use mnode::{LostVgroup, MnodeState};
+use model::backup::{MNODE_GROUP, directory_of};
+use model::{Code, Error, Result, VgroupId};
+use wal::{Disk, LastRecord, StdDisk};
+
+use crate::local::data_dir::{self, Lock};
+
+/// The newest surviving replica of a group.
+#[derive(Clone, Debug)]
+pub struct Replica {
+    /// The data directory that holds it.
+    pub data_dir: PathBuf,
+    /// The last record of its WAL. Whatever the group acknowledged after it is missing.
+    pub last: Option<LastRecord>,
+}
+
+/// A vgroup that can be recovered.
+#[derive(Clone, Debug)]
+pub struct SurvivingVgroup {
+    /// The name of its database.
+    pub database: String,
+    /// Where it comes from.
+    pub replica: Replica,
+}
+
+/// What a recovery would give. The directories stay locked while it exists.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Survey {
+    /// Where the metadata comes from.
+    pub mnode: Replica,
+    /// The vgroups that have a replica.
+    pub vgroups: BTreeMap<VgroupId, SurvivingVgroup>,
+    /// The vgroups that have none.
+    pub lost: Vec<LostVgroup>,
+    /// Replicas that belong to no database in the metadata, and are left out.
+    pub unused: BTreeMap<VgroupId, Replica>,
+    /// The topics of each consumer group.
+    pub groups: BTreeMap<String, Vec<String>>,
+    _locks: Vec<Lock>,
+}
+
+impl Survey {
+    /// Locks and reads the data directories of stopped nodes.
+    ///
+    /// # Errors
+    /// [`Code::DataDirLocked`] if one is in use; [`Code::ClusterMismatch`] unless all belong to one cluster;
+    /// [`Code::Damaged`] without readable metadata; I/O errors.
+    pub fn of(data_dirs: &[PathBuf]) -> Result<Self> {
+        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        let locks = lock_all(&disk, data_dirs)?;
+        let mut replicas = newest_replicas(&disk, data_dirs)?;
+        let no_metadata = || {
+            Error::text(Code::Damaged, "none of the data directories holds the metadata")
+                .hint("add the directory of another node, or restore a backup")
+        };
+        let mnode = replicas.remove(&VgroupId(MNODE_GROUP)).ok_or_else(no_metadata)?;
+        let dir = mnode.data_dir.join(directory_of(MNODE_GROUP));
+        let state = mnode::stored_state(&disk, &dir).map_err(|error| unusable(&dir, error))?;
+        let mut state = state.ok_or_else(no_metadata)?;
+        let lost = state.keep_vgroups(&replicas.keys().copied().collect(), 0);
+        // A replacement can have the id of a vgroup that the metadata does not know.
+        let replacements = BTreeSet::from_iter(lost.iter().filter_map(|lost| lost.replacement));
+        let (mut vgroups, mut unused) = (BTreeMap::new(), BTreeMap::new());
+        for (vgroup, replica) in replicas {
+            match state.catalog().database_of(vgroup).filter(|_| !replacements.contains(&vgroup)) {
+                Some(database) => {
+                    vgroups.insert(vgroup, SurvivingVgroup { database: database.info.name.clone(), replica });
+                }
+                None => drop(unused.insert(vgroup, replica)),
+            }
+        }
+        Ok(Self { mnode, vgroups, lost, unused, groups: consumer_groups(&state), _locks: locks })
+    }
+}
+
+fn lock_all(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<Vec<Lock>> {
+    let (mut locks, mut first) = (Vec::new(), None);
+    for dir in data_dirs {
+        let refused = |problem: &str| {
+            Error::text(Code::ClusterMismatch, format!("the directory {problem}: path={}", dir.display()))
+                .hint("give the data directories of the stopped nodes of one cluster")
+        };
+        let cluster = data_dir::cluster_id(&**disk, dir)?.ok_or_else(|| refused("belongs to no cluster"))?;
+        if *first.get_or_insert(cluster) != cluster {
+            return Err(refused("belongs to another cluster than the first one"));
+        }
+        data_dir::verify_format(dir)?;
+        locks.extend(data_dir::lock_around(dir)?);
+    }
+    Ok(locks)
+}
+
+/// By Raft's rule for elections. If a majority of a group has survived, its newest replica has every acknowledged record.
+fn newest_replicas(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<BTreeMap<VgroupId, Replica>> {
+    let rank = |replica: &Replica| replica.last.map(|last| (last.term, last.version));
+    let mut newest: BTreeMap<VgroupId, Replica> = BTreeMap::new();
+    for data_dir in data_dirs {
+        let mnode = data_dir.join(directory_of(MNODE_GROUP)).is_dir().then_some(VgroupId(MNODE_GROUP));
+        for group in data_dir::vnode_folders(data_dir)?.into_iter().chain(mnode) {
+            let dir = data_dir.join(directory_of(group.0));
+            let last = wal::last_record(disk, &dir.join("wal")).map_err(|error| {
+                let code = if error.is_damage() { Code::Damaged } else { Code::Io };
+                unusable(&dir, Error::text(code, format!("cannot read the WAL: {error}")).caused_by(error))
+            })?;
+            let replica = Replica { data_dir: data_dir.clone(), last };
+            if newest.get(&group).is_none_or(|other| rank(other) < rank(&replica)) {
+                newest.insert(group, replica);
+            }
+        }
+    }
+    Ok(newest)
+}
+
+fn consumer_groups(state: &MnodeState) -> BTreeMap<String, Vec<String>> {
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (key, _) in state.groups() {
+        let topic = state.catalog().topic_by_id(key.topic).map(|topic| topic.name.clone());
+        groups.entry(key.group.clone()).or_default().extend(topic);
+    }
+    groups
+}
+
+/// Names the replica directory `dir` in an error, and says how to do without it if it is damaged.
+pub(super) fn unusable(dir: &Path, error: Error) -> Error {
+    let error = error.about(format_args!("replica={}", dir.display()));
+    match error.code() {
+        Code::Damaged => {
+            error.hint("move that directory elsewhere to recover without it, or restore a backup")
+        }
+        _ => error,
+    }
+}

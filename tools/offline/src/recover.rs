@@ -1,0 +1,90 @@
+//! `tidemark recover`: creates a data directory from the surviving nodes of a cluster.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use backup::Staging;
+use clap::Args;
+use model::Result;
+use node::recover::{Replica, Survey};
+use tool_admin::backup::{counted, time_text};
+use tool_common::print::print_line;
+
+/// `tidemark recover`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Use it only if the lost nodes cannot come back: acknowledged changes may be missing.\n\
+                  Stop all nodes first. Their directories are left unchanged. See docs/disaster-recovery.md."
+)]
+pub struct RecoverArgs {
+    /// Data directories of all surviving nodes
+    #[arg(value_name = "SURVIVOR", required = true)]
+    survivors: Vec<PathBuf>,
+    /// Data directory to create; it must be missing or empty
+    #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
+    data_dir: Option<PathBuf>,
+    /// Only print what would be recovered and what may be missing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Runs `tidemark recover`.
+pub fn run(args: &RecoverArgs) -> Result<ExitCode> {
+    let survey = Survey::of(&args.survivors)?;
+    describe(&survey).iter().try_for_each(|line| print_line(line))?;
+    let Some(target) = args.data_dir.as_ref().filter(|_| !args.dry_run) else {
+        return print_line("dry run: nothing was recovered").map(|()| ExitCode::SUCCESS);
+    };
+    let staging = Staging::new(target)?;
+    let report = survey.recover(staging.path())?;
+    staging.publish()?;
+    print_line(&format!(
+        "recovered {} with {} into {}",
+        counted(report.databases, "database"),
+        counted(report.vgroups, "vgroup"),
+        target.display(),
+    ))?;
+    report.notes.iter().try_for_each(|line| print_line(line))?;
+    print_line("the old nodes must not run again: their cluster would take writes that this one never sees")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// What is there and what may be missing, one line each.
+fn describe(survey: &Survey) -> Vec<String> {
+    let mut lines = vec![format!("metadata: {}", position(&survey.mnode))];
+    for (vgroup, found) in &survey.vgroups {
+        lines.push(format!("vgroup {vgroup} of database {}: {}", found.database, position(&found.replica)));
+    }
+    for lost in &survey.lost {
+        let effect = match lost.replacement {
+            Some(new) => {
+                format!("its tables, rows and offsets are missing, and the empty vgroup {new} replaces it")
+            }
+            None => "it was split, so only its unread messages and offsets are missing".to_owned(),
+        };
+        lines.push(format!("vgroup {} of database {}: NO REPLICA; {effect}", lost.vgroup, lost.database));
+    }
+    for (vgroup, replica) in &survey.unused {
+        lines.push(format!("vgroup {vgroup}: LEFT OUT, because no database has it; {}", position(replica)));
+    }
+    lines.push("writes, deletes, schema changes and grants after these versions may be missing".to_owned());
+    for (group, topics) in &survey.groups {
+        lines.push(format!(
+            "consumer group {group} on {}: offsets committed after these versions may be missing, so messages can repeat",
+            topics.join(", ")
+        ));
+    }
+    lines
+}
+
+fn position(Replica { data_dir, last }: &Replica) -> String {
+    let dir = data_dir.display();
+    match last {
+        Some(last) if last.time_ns > 0 => {
+            format!("last version {} at {} in {dir}", last.version, time_text(last.time_ns))
+        }
+        // The first records of a group have no time.
+        Some(last) => format!("last version {} in {dir}", last.version),
+        None => format!("no record in {dir}"),
+    }
+}
