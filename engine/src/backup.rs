@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use model::{Clock as _, Code, Error, Result};
+use model::{Clock as _, ClockAgreement, Code, Error, Result};
 use routing::FileRange;
 
 use crate::auth::secret::random_bytes;
@@ -23,16 +23,23 @@ impl Engine {
     /// Takes the snapshots of a backup.
     ///
     /// # Errors
-    /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::BackupLimit`], or the error of a vgroup that is
-    /// offline or damaged.
+    /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::BackupLimit`], [`Code::ClockUncertain`], or the
+    /// error of a vgroup that is offline or damaged.
     #[inline(never)]
     pub fn begin_backup<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Arc<Backup>>> {
         Box::pin(async move {
             self.require_backup_privilege(session)?;
+            // The time of the backup decides what `restore --until` may return.
+            if let ClockAgreement::Outvoted { offset_ms } = self.clock.status().agreement {
+                let detail = format!("dnode={} offset_ms={offset_ms}", self.cluster.id());
+                return Err(Error::with(Code::ClockUncertain, detail)
+                    .hint("correct the clock of this node, or take the backup through another node"));
+            }
             let permit = Arc::clone(&self.backups.permits).try_acquire_owned();
             let permit = permit
                 .map_err(|_| Error::with(Code::BackupLimit, format_args!("backups_max={BACKUPS_MAX}")))?;
-            let capture = Box::pin(capture(&self.backups.snapshots, self.clock.now_ns())).await?;
+            let mut capture = Box::pin(capture(&self.backups.snapshots, self.clock.now_ns())).await?;
+            capture.listing.skipped_ns = self.clock.skipped_ns();
             let id = u64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()).max(1);
             tracing::info!(user = %session.user, files = capture.files.len(), "backup started");
             let last_read_ns = Arc::new(AtomicI64::new(self.clock.now_ns()));

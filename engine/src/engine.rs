@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Clock as _, Origin, Result, SqlDialect, Zone};
+use model::{Clock as _, Error, Origin, Result, SqlDialect, Zone};
 use query::parser::ParseOptions;
 use routing::{
     CatalogCache, ClusterView, Components, MemoryMeter, MemoryUse, MetadataChange, MnodeClient, SystemClock,
@@ -186,6 +186,21 @@ impl Engine {
     /// This node's current copy of the metadata.
     pub fn metadata(&self) -> Arc<mnode::Metadata> {
         self.cache.metadata()
+    }
+
+    /// Waits until [`Self::metadata`] is as new as that of any node that this one has heard from.
+    ///
+    /// # Errors
+    /// [`model::Code::NotLeader`] if it does not catch up within seconds.
+    #[inline(never)]
+    pub fn await_metadata(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.cache.admit().await.map(drop) })
+    }
+
+    /// Makes a refusal retryable if it may come from out-of-date metadata. Statements and writes do this themselves.
+    #[must_use]
+    pub fn retry_if_stale(&self, error: Error) -> Error {
+        self.cache.explain_now(error)
     }
 
     /// The gRPC service that runs the query tasks of other nodes. `None` without a cluster.

@@ -23,6 +23,9 @@ pub struct Session {
     pub origin: Origin,
     /// Set in a stream's session. All its writes and deletes carry it.
     pub(crate) fence: Option<vnode::Fence>,
+    /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them
+    /// behind the last generated timestamp of their table.
+    pub generates_times: bool,
     state: Arc<State>,
 }
 
@@ -62,7 +65,7 @@ impl Session {
             is_logged_out: false.into(),
             logged_out: Notify::new(),
         };
-        Self { user, origin: Origin::Client, fence: None, state: Arc::new(state) }
+        Self { user, origin: Origin::Client, fence: None, generates_times: false, state: Arc::new(state) }
     }
 
     /// Checks that the session has not ended.

@@ -63,7 +63,7 @@ impl Engine {
         request: IngestRequest,
         first: &'a RecordBatch,
     ) -> BoxFuture<'a, Result<Ingest>> {
-        Box::pin(async move {
+        Box::pin(self.cache.guard(async move {
             let IngestRequest { table, creates, if_exists, mut tags } = request;
             let database =
                 Arc::clone(&writable(&self.cache.metadata(), &session.user, cx.database_of(&table)?)?.info);
@@ -109,7 +109,7 @@ impl Engine {
             }
             self.execute_parsed(session, cx, create).await?;
             Ok(Ingest { template, created: Some(definition) })
-        })
+        }))
     }
 
     /// Writes a batch. A table that this load created is widened for longer strings.

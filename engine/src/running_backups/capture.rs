@@ -115,6 +115,7 @@ fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, taken_ns: i64) -> Capture {
         release: env!("CARGO_PKG_VERSION").to_owned(),
         format: DATA_FORMAT,
         taken_ns,
+        skipped_ns: None,
         groups,
         files: snapshots.iter().flat_map(|snapshot| snapshot.contents().files.clone()).collect(),
     };

@@ -14,7 +14,7 @@ use query::engine::QueryRequest;
 use query::plan::{OutputColumn, Relations, no_table, relations_named};
 use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
 use rand::Rng as _;
-use routing::Location;
+use routing::{Admission, Location};
 use tokio::time::{Instant, sleep};
 
 pub use self::listing::Listing;
@@ -40,6 +40,13 @@ pub enum Purpose {
     Delete,
     /// For the definition of a topic.
     Topic,
+}
+
+async fn explain_failure(admission: Option<Admission<'_>>, error: Error) -> Error {
+    match admission {
+        Some(admission) => admission.explain(error).await,
+        None => error,
+    }
 }
 
 impl Engine {
@@ -76,13 +83,25 @@ impl Engine {
     ) -> Result<T> {
         let (mut deadline, mut backoff) =
             (None, Backoff::new(RETRY_PAUSE_MIN..=RETRY_PAUSE_MAX, rand::rng().random()));
+        // System tables must show what is wrong with a node whose metadata is out of date.
+        let is_system = |name: &ObjectName| cx.database_of(name).is_ok_and(system::is_system);
+        let needs_catalog = !relations_named(query).iter().all(is_system);
         loop {
+            let admission = if needs_catalog { Some(self.cache.admit().await?) } else { None };
             // This waits for leaders by itself, so its errors are final.
-            let mut relations = self.relations(session, cx, query, Purpose::Read).await?;
+            let mut relations = match self.relations(session, cx, query, Purpose::Read).await {
+                Ok(relations) => relations,
+                Err(error) => return Err(explain_failure(admission, error).await),
+            };
             relations.split_vnodes(self.queries.parallelism);
-            let error = match attempt(query.clone(), relations).await {
+            let outcome = match admission.map_or(Ok(()), |admission| admission.check()) {
+                Ok(()) => attempt(query.clone(), relations).await,
+                Err(outdated) => Err(outdated),
+            };
+            let error = match outcome {
+                Ok(value) => return Ok(value),
                 Err(error) if is_transient(&error) => error,
-                outcome => return outcome,
+                Err(error) => return Err(explain_failure(admission, error).await),
             };
             let now = Instant::now();
             if now >= *deadline.get_or_insert(now + RETRY_TIMEOUT) {
@@ -131,10 +150,10 @@ impl Engine {
         cx: &'a StatementContext,
         query: Query,
     ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
-        Box::pin(async move {
+        Box::pin(self.cache.guard(async move {
             let relations = self.relations(session, cx, &query, Purpose::Read).await?;
             self.planned_columns(session, cx, query, relations).await
-        })
+        }))
     }
 
     /// As [`Self::query_columns`], for a query whose tables are already resolved.

@@ -53,7 +53,7 @@ impl Engine {
         })
     }
 
-    async fn vnode_with_leader(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+    pub(super) async fn vnode_with_leader(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
         let vnode = self.vnode(vgroup)?;
         match vnode.log_end().await {
             Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => Err(error),

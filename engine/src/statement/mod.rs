@@ -1,5 +1,7 @@
 //! Parses one SQL statement and dispatches it.
 
+mod check;
+mod clock;
 mod cluster;
 mod delete;
 mod describe;
@@ -15,7 +17,7 @@ mod view_impact;
 
 use futures::future::BoxFuture;
 use model::Result;
-use query::ast::Statement;
+use query::ast::{Show, Statement};
 use query::parser;
 use routing::Maintenance;
 
@@ -23,6 +25,27 @@ use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::hooks::ServiceStatement;
 use crate::session::{Session, StatementContext};
+
+/// False for what an operator needs on a node whose metadata is out of date, and for queries, which are admitted at each
+/// attempt.
+const fn needs_admission(statement: &Statement) -> bool {
+    !matches!(
+        statement,
+        Statement::Query(_)
+            | Statement::Explain { .. }
+            | Statement::KillQuery(_)
+            | Statement::ConfirmClock(_)
+            | Statement::SetDialect(_)
+            | Statement::Show(
+                Show::SystemTable(_)
+                    | Show::Vgroups { .. }
+                    | Show::Vnodes { .. }
+                    | Show::Transaction(_)
+                    | Show::Compacts
+                    | Show::ClusterAlive
+            )
+    )
+}
 
 impl Engine {
     /// Runs one statement.
@@ -88,7 +111,10 @@ impl Engine {
             }
             let watch = self.watch_impact(session, cx, &statement).await;
             let views = self.dependent_views(session, cx, &statement);
-            let mut outcome = self.dispatch(session, cx, statement).await;
+            let mut outcome = match needs_admission(&statement) {
+                true => self.cache.guard(self.dispatch(session, cx, statement)).await,
+                false => self.dispatch(session, cx, statement).await,
+            };
             if let Some(watch) = watch {
                 outcome = self.report_impact(session, watch, outcome).await;
             }
@@ -124,6 +150,8 @@ impl Engine {
                 Statement::FlushDatabase(name) => self.maintain(session, &name, Maintenance::Flush).await,
                 Statement::TrimDatabase(name) => self.maintain(session, &name, Maintenance::Trim).await,
                 Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
+                Statement::CheckDatabase(name) => self.check_replicas(session, &name).await,
+                Statement::ConfirmClock(dnode) => self.confirm_clock(session, dnode).await,
                 Statement::Compact(compact) => self.compact(session, cx, &compact),
                 Statement::KillCompact(id) => self.kill_compact(session, id),
                 Statement::KillQuery(id) => self.kill_query(session, &id),

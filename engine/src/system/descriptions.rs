@@ -121,7 +121,7 @@ impl Engine {
         database: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<TableDescription>>> {
-        Box::pin(async move {
+        Box::pin(self.cache.guard(async move {
             self.require_read_or_write(session, database)?;
             let found = self.find(database, name).await?;
             let catalog = self.cache.catalog();
@@ -130,6 +130,6 @@ impl Engine {
                 Found::Stable { stable, .. } => Some(TableDescription::of_stable(database, &stable)),
                 Found::Table(found) => TableDescription::of_table(database, &found.table),
             }))
-        })
+        }))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
 use mnode::Metadata;
 use model::{Code, DnodeId, Error, Result, VgroupId};
@@ -17,6 +18,25 @@ impl Engine {
     /// Whether this node belongs to a cluster, even if it is the only member.
     pub fn is_clustered(&self) -> bool {
         self.cache.metadata().cluster_id().is_some()
+    }
+
+    /// Whether a load balancer should send requests to this node. Does no I/O.
+    ///
+    /// # Errors
+    /// The reason why not. It names no database or user.
+    pub fn check_ready(&self) -> Result<()> {
+        if self.shutting_down().now_or_never().is_some() {
+            return Err(Error::text(Code::ShuttingDown, "the node is stopping"));
+        }
+        self.cluster.check_ready()?;
+        // One vgroup that is down is down through every node, and must not take all of them out of service.
+        let catalog = self.cache.catalog();
+        let mut vgroups = catalog.databases().flat_map(|database| &database.info.vgroups).peekable();
+        if vgroups.peek().is_some() && !vgroups.any(|&vgroup| self.is_available(vgroup)) {
+            return Err(Error::text(Code::NotLeader, "no vgroup is available")
+                .hint("SHOW VNODES and SHOW DNODES give the reason"));
+        }
+        Ok(())
     }
 
     /// The status of each vgroup, from its leader.

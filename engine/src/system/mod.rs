@@ -1,6 +1,7 @@
 //! The tables of `information_schema` and `performance_schema`, built when a query names them. They hold only what the
 //! user may see.
 
+mod clocks;
 mod cluster_statistics;
 mod columns;
 mod compactions;
@@ -84,6 +85,7 @@ impl Engine {
                 "ins_compacts" => self.ins_compacts(session),
                 "ins_compact_details" => self.ins_compact_details(session),
                 "ins_dnodes" => self.ins_dnodes(session).await,
+                "ins_clocks" => self.ins_clocks().await,
                 "ins_mnodes" => self.ins_mnodes().await,
                 "ins_cluster" => self.ins_cluster(),
                 "ins_variables" => self.ins_variables(),

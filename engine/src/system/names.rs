@@ -4,6 +4,7 @@ use super::empty;
 
 /// The tables that can have rows.
 const TABLES: &[&str] = &[
+    "ins_clocks",
     "ins_cluster",
     "ins_columns",
     "ins_compact_details",

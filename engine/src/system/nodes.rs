@@ -59,6 +59,13 @@ impl Engine {
                 (None, false) => ("offline", "does not answer"),
                 (None, true) => ("offline", "its replicas are being replaced"),
             };
+            let relay = report.and_then(|_| self.cluster.relay_of(dnode.id));
+            let notes = [
+                note.to_owned(),
+                relay.map(|relay| format!("reached through dnode {relay}")).unwrap_or_default(),
+                report.map(|report| report.clock.note()).unwrap_or_default(),
+            ];
+            let note = Vec::from_iter(notes.into_iter().filter(|note| !note.is_empty())).join("; ");
             table.push([
                 dnode.id.0.into(),
                 dnode.endpoint.into(),
@@ -99,10 +106,10 @@ impl Engine {
         table
     }
 
-    /// The REPLICA option for a database that the server creates for itself.
-    pub fn system_database_replicas(&self) -> u8 {
-        let online = self.dnodes().iter().filter(|dnode| self.cluster.is_online(dnode.id)).count();
-        if online >= 3 { 3 } else { 1 }
+    /// The REPLICA option for a database that a service or a protocol creates: 3 if that many dnodes can take a replica.
+    pub fn default_replicas(&self) -> u8 {
+        let is_usable = |dnode: &&Dnode| !dnode.leaving && self.cluster.is_online(dnode.id);
+        if self.dnodes().iter().filter(is_usable).count() >= 3 { 3 } else { 1 }
     }
 
     /// All dnodes in id order.

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use mnode::Access;
-use model::{DatabaseId, DnodeId, VgroupId};
+use model::{ClockStatus, DatabaseId, DnodeId, VgroupId};
 use routing::{DnodeLoad, MNODE_GROUP};
 use vnode::VnodeCounts;
 
@@ -35,6 +35,8 @@ pub struct NodeOverview {
     pub started_ns: Option<i64>,
     /// Whether it is being dropped.
     pub is_leaving: bool,
+    /// `None` if it does not answer.
+    pub clock: Option<ClockStatus>,
     /// Only for super users, and only if it answers.
     pub load: Option<DnodeLoad>,
 }
@@ -84,6 +86,7 @@ impl Engine {
                 endpoint: dnode.endpoint,
                 started_ns: topology.report(dnode.id).map(|report| report.started_ns),
                 is_leaving: dnode.leaving,
+                clock: topology.report(dnode.id).map(|report| report.clock),
                 load: loads.iter().find(|load| is_super && load.dnode == dnode.id).cloned(),
             });
             let databases = self.visible_databases(session, Access::any);

@@ -1,6 +1,7 @@
 //! The engine without a socket, over vnode clients that behave like remote ones.
 
 mod consumer;
+mod health;
 mod recording;
 mod remote_vnodes;
 mod schemaless;
@@ -72,12 +73,16 @@ impl Fixture {
 
     /// The first column of the result.
     async fn try_sql(&self, session: &Session, sql: &str) -> Result<Vec<String>> {
+        self.column(session, sql, 0).await
+    }
+
+    async fn column(&self, session: &Session, sql: &str, index: usize) -> Result<Vec<String>> {
         let cx = self.engine.context(Some("d".into()), Zone::UTC);
         let mut values = Vec::new();
         if let Outcome::Rows(rows) = self.engine.execute(session, &cx, sql).await? {
             for batch in rows.query.collect().await? {
                 values.extend(
-                    (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(0), row).unwrap()),
+                    (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(index), row).unwrap()),
                 );
             }
         }

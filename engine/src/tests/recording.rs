@@ -99,6 +99,7 @@ forward! {
     begin_write(request: [Arc<WriteRequest>]) -> PendingWrite;
     define(ddl: [TableDdl], origin: [Origin]) -> ();
     delete(request: [DeleteRequest]) -> DeleteOutcome;
+    reserve_times(requests: [Vec<vnode::TimesRequest>]) -> Vec<i64>;
     lookup_tables(names: [&[&str]]) -> Vec<Option<Arc<TableInfo>>>;
     similar_table_name(name: [&str]) -> Option<String>;
     list_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
@@ -117,6 +118,7 @@ forward! {
     change_lag(from: [Version]) -> u64;
     fence(fence: [vnode::Fence]) -> ();
     data_files() -> Vec<vnode::store::FileMeta>;
+    check() -> Vec<ReplicaDigest>;
     status() -> VnodeStatus;
     maintain(task: [Maintenance]) -> ();
     compact(time: [TimeRange], progress: [&Arc<CompactionProgress>]) -> ();

@@ -78,7 +78,7 @@ impl Engine {
         database: &'a str,
         blocks: Vec<(VgroupId, WriteBlock)>,
     ) -> BoxFuture<'a, Result<StartedWrite>> {
-        Box::pin(async move {
+        Box::pin(self.cache.guard(async move {
             let metadata = self.cache.metadata();
             let info = &writable(&metadata, &session.user, database)?.info;
             let mut by_vgroup: BTreeMap<VgroupId, Vec<WriteBlock>> = BTreeMap::new();
@@ -99,7 +99,7 @@ impl Engine {
             let parts =
                 parts.map(|(vgroup, blocks)| VgroupWrite { database: Arc::clone(info), vgroup, blocks });
             self.begin_parts(session, parts.collect(), self.clock.now_ns()).await
-        })
+        }))
     }
 
     /// Routes all parts before it queues the first. Every vgroup checks timestamps against the same `as_of_ns`.
@@ -117,7 +117,9 @@ impl Engine {
         while let Some((vnode, VgroupWrite { database, vgroup, blocks })) = parts.next() {
             let replicated = session.origin.is_replication();
             let (as_of_ns, fence) = (Some(as_of_ns), session.fence);
-            let request = WriteRequest { blocks, replicated, as_of_ns, fence, ..WriteRequest::default() };
+            let generated = if session.generates_times { (0..blocks.len()).collect() } else { Vec::new() };
+            let request =
+                WriteRequest { blocks, replicated, as_of_ns, fence, generated, ..WriteRequest::default() };
             match self.begin_part(&database, vnode, Arc::new(request)).await {
                 Ok(write) => pending.push((vgroup, write)),
                 Err(error) => {
@@ -162,7 +164,7 @@ impl Engine {
         database: &'a str,
         table: &'a str,
     ) -> BoxFuture<'a, Result<WriteTarget>> {
-        Box::pin(async move {
+        Box::pin(self.cache.guard(async move {
             self.require_write(session, database)?;
             match self.find(database, table).await? {
                 Some(Found::Stable { database, stable }) => {
@@ -177,7 +179,7 @@ impl Engine {
                 },
                 None => Err(self.no_such_table(database, &ObjectName::new(Some(database), table)).await),
             }
-        })
+        }))
     }
 
     /// Writes a plan made at `as_of_ns` and returns the number of rows. After a failure, `is_server_timed` tells

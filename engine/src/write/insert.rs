@@ -121,6 +121,7 @@ impl Engine {
         upcoming: impl Fn(&InsertContext<'_>) -> Vec<ObjectName>,
     ) -> Result<T> {
         let context = self.insert_context(cx);
+        let admission = self.cache.admit().await?;
         let metadata = self.cache.metadata();
         let mut names = Names {
             engine: self,
@@ -137,12 +138,15 @@ impl Engine {
             let parsed = parse(&context, &mut names);
             let not_found = names.not_found.take();
             if names.to_fetch.is_empty() && names.confirm(parsed.is_ok()).await? {
-                return match (parsed, not_found) {
+                admission.check()?;
+                let error = match (parsed, not_found) {
+                    (Ok(parsed), _) => return Ok(parsed),
                     (Err(error), Some(name)) => {
-                        Err(self.suggest_table(cx.database_of(&name)?, &name, error).await)
+                        self.suggest_table(cx.database_of(&name)?, &name, error).await
                     }
-                    (parsed, _) => parsed,
+                    (Err(error), None) => error,
                 };
+                return Err(admission.explain(error).await);
             }
             // Confirmation fails at most once, and every other round fetches another name, so the loop ends.
             names.fetch(upcoming(&context)).await?;

@@ -47,6 +47,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<SchemalessOutcome>> {
         Box::pin(async move {
             options.check()?;
+            self.cache.guard(async { self.require_write(session, &options.database) }).await?;
             Writer::new(self, session, options, decoder).run().await
         })
     }

@@ -182,6 +182,7 @@ impl<'a> Writer<'a> {
         let mut started = Vec::with_capacity(parts.len());
         for (vnode, VgroupPart { vgroup, blocks, tag_ids, points }) in vnodes.into_iter().zip(parts) {
             let request = WriteRequest {
+                generated: Vec::new(),
                 blocks,
                 replicated: self.session.origin.is_replication(),
                 mark: 0,

@@ -1,6 +1,6 @@
 //! The statements.
 
-use model::{DatabaseChange, DatabaseOptions, SqlDialect};
+use model::{DatabaseChange, DatabaseOptions, DnodeId, SqlDialect};
 
 use super::{
     AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
@@ -42,6 +42,10 @@ pub enum Statement {
     FlushDatabase(String),
     /// TRIM DATABASE
     TrimDatabase(String),
+    /// CHECK DATABASE
+    CheckDatabase(String),
+    /// CONFIRM CLOCK, for one dnode or for all.
+    ConfirmClock(Option<DnodeId>),
     /// COMPACT DATABASE or COMPACT VGROUPS
     Compact(Compact),
     /// KILL COMPACT

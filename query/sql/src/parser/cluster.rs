@@ -3,7 +3,7 @@
 use model::{Code, DnodeId, Error, Place, Result, VgroupId};
 
 use super::{NEAR_BYTES_MAX, NameKind, Parser, clip};
-use crate::ast::{ClusterStatement, DnodeName, DropMode};
+use crate::ast::{ClusterStatement, DnodeName, DropMode, Statement};
 use crate::lexer::TokenKind;
 
 const DEFAULT_PORT: u16 = 6030;
@@ -35,6 +35,14 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         }))
+    }
+
+    /// `CONFIRM CLOCK [ON DNODE id]`
+    pub(super) fn confirm_clock(&mut self) -> Result<Statement> {
+        self.bump();
+        self.expect_word("CLOCK")?;
+        let dnode = if self.at_word("ON") { Some(self.on_dnode()?) } else { None };
+        Ok(Statement::ConfirmClock(dnode))
     }
 
     fn drop_dnode(&mut self) -> Result<ClusterStatement> {

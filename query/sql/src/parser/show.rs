@@ -32,6 +32,7 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["FUNCTIONS"], Show::Functions),
     (&["STREAMS"], Show::Streams { database: None }),
     (&["CLUSTER"], Show::SystemTable("ins_cluster")),
+    (&["CLOCKS"], Show::SystemTable("ins_clocks")),
     (&["DNODES"], Show::SystemTable("ins_dnodes")),
     (&["MNODES"], Show::SystemTable("ins_mnodes")),
     (&["VNODES"], Show::SystemTable("ins_vnodes")),

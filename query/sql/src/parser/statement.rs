@@ -108,6 +108,12 @@ impl Parser<'_> {
                 self.expect_word("DATABASE")?;
                 self.name(NameKind::Database).map(Statement::FlushDatabase)
             }
+            "CHECK" => {
+                self.bump();
+                self.expect_word("DATABASE")?;
+                self.name(NameKind::Database).map(Statement::CheckDatabase)
+            }
+            "CONFIRM" => self.confirm_clock(),
             "COMPACT" => self.compact(),
             "TRIM" => self.trim_database(),
             "RELOAD" => self.reload_topic(),

@@ -36,6 +36,9 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         Statement::TrimDatabaseWal(name) => {
             format!("Trim the WAL of the database {name}. Consumers cannot read what it removes.")
         }
+        Statement::ConfirmClock(_) => {
+            "Trust the clock after a jump. Data that has expired by this clock will be deleted.".to_owned()
+        }
         Statement::AlterDatabase { name, changes } => return changes.iter().find_map(|c| of_option(name, c)),
         Statement::AlterTable { name, change, .. } => return of_table_change(&full(name), change),
         Statement::DropView { name, .. } => format!("Drop the view {}.", full(name)),
@@ -66,6 +69,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         | Statement::Use(_)
         | Statement::SetDialect(_)
         | Statement::FlushDatabase(_)
+        | Statement::CheckDatabase(_)
         | Statement::Compact(_)
         | Statement::CreateStable { .. }
         | Statement::CreateTable { .. }

@@ -1,7 +1,7 @@
 use model::{Code, DnodeId, VgroupId};
 
 use super::{parse, refused};
-use crate::ast::{ClusterStatement as Cluster, DnodeName, DropMode, Statement};
+use crate::ast::{ClusterStatement as Cluster, DnodeName, DropMode, Show, Statement};
 
 fn cluster(sql: &str) -> Cluster {
     match parse(sql) {
@@ -66,6 +66,21 @@ fn every_statement_is_parsed() {
 }
 
 #[test]
+fn replicas_and_clocks_are_checked_without_new_reserved_words() {
+    for (sql, statement) in [
+        ("check database Power", Statement::CheckDatabase("power".into())),
+        ("CHECK DATABASE check", Statement::CheckDatabase("check".into())),
+        ("CONFIRM CLOCK", Statement::ConfirmClock(None)),
+        ("CONFIRM CLOCK ON DNODE 2", Statement::ConfirmClock(Some(DnodeId(2)))),
+        ("SHOW CLOCKS", Statement::Show(Show::SystemTable("ins_clocks"))),
+        ("SHOW clocks.VGROUPS", Statement::Show(Show::Vgroups { database: Some("clocks".into()) })),
+    ] {
+        assert_eq!(parse(sql).unwrap(), statement, "{sql}");
+    }
+    parse("SELECT check, confirm, clock FROM clocks").unwrap();
+}
+
+#[test]
 fn malformed_statements_are_refused() {
     for (sql, code) in [
         ("CREATE DNODE", Code::IncompleteSql),
@@ -77,6 +92,10 @@ fn malformed_statements_are_refused() {
         ("REDISTRIBUTE VGROUP 5 DNODE 1 DNODE 2 DNODE 3 DNODE 4", Code::RedistributeDnodes),
         ("BALANCE VGROUP LEADER ON 5 DATABASE d", Code::Syntax),
         ("SPLIT VGROUP -1", Code::Syntax),
+        ("CHECK TABLE t", Code::Syntax),
+        ("CHECK DATABASE", Code::IncompleteSql),
+        ("CONFIRM CLOCK 2", Code::Syntax),
+        ("CONFIRM CLOCK ON DNODE", Code::IncompleteSql),
     ] {
         assert_eq!(refused(sql).0, code, "{sql}");
     }

@@ -1,4 +1,4 @@
-//! Problems of nodes, disks, memory and vgroups.
+//! Problems of nodes, clocks, disks, memory and vgroups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +33,8 @@ pub(super) fn find(cluster: &ClusterOverview) -> Vec<Problem> {
         problems.push(problem.detail("Consumers and schema changes wait."));
     }
     for node in &cluster.nodes {
-        problems
-            .extend([offline(node, cluster), low_disk(node), memory_pressure(node)].into_iter().flatten());
+        let found = [offline(node, cluster), doubtful_clock(node), low_disk(node), memory_pressure(node)];
+        problems.extend(found.into_iter().flatten());
     }
     // One entry for each database and fault, because a lost node affects many vgroups alike.
     let mut faults: BTreeMap<(Fault, &str), Vec<(&VgroupOverview, String)>> = BTreeMap::new();
@@ -61,6 +61,22 @@ fn offline(node: &NodeOverview, cluster: &ClusterOverview) -> Option<Problem> {
         node.endpoint,
         counted(count as u64, "replica")
     )))
+}
+
+fn doubtful_clock(node: &NodeOverview) -> Option<Problem> {
+    let clock = node.clock?;
+    let (tone, remedy) = if clock.agreement.offset_ms() != 0 {
+        (Tone::Bad, "Correct the wrong clock. SHOW CLOCKS compares them.")
+    } else if clock.grace_left_ms > 0 {
+        (
+            Tone::Warning,
+            "If SHOW CLOCKS shows the right time, run CONFIRM CLOCK. Otherwise correct the clock.",
+        )
+    } else {
+        return None;
+    };
+    let title = format!("The clock of dnode {} is in doubt", node.id);
+    Some(Problem::new(tone, title, "#nodes", remedy).detail(clock.note()))
 }
 
 /// A small share of a large disk is still much space, so both the share and the size must be low.

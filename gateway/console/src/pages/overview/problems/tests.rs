@@ -1,6 +1,6 @@
 use engine::{ClusterOverview, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview};
 use model::rules::Severity;
-use model::{Code, DnodeId, Error, VgroupId};
+use model::{ClockAgreement, ClockStatus, Code, DnodeId, Error, VgroupId};
 use routing::{DiskSpace, DnodeLoad, MemoryUse};
 use services::AlarmCount;
 
@@ -18,6 +18,7 @@ fn healthy() -> Facts {
         endpoint: format!("n{id}:6030"),
         started_ns: Some(0),
         is_leaving: false,
+        clock: Some(ClockStatus::default()),
         load: Some(DnodeLoad {
             dnode: id,
             time_ns: 0,
@@ -43,7 +44,7 @@ fn healthy() -> Facts {
 
 fn kill(facts: &mut Facts, index: usize) {
     let node = &mut facts.cluster.nodes[index];
-    (node.started_ns, node.load) = (None, None);
+    (node.started_ns, node.clock, node.load) = (None, None, None);
     for replica in facts.cluster.vgroups.iter_mut().map(|vgroup| &mut vgroup.replicas[index]) {
         (replica.status, replica.lag) = ("offline", None);
     }
@@ -76,6 +77,18 @@ fn deliberate_and_passing_states_are_no_problems() {
         ..healthy()
     };
     assert_eq!(listed(&facts), [""; 0]);
+}
+
+#[test]
+fn a_wrong_clock_is_worse_than_a_grace_period() {
+    let mut facts = healthy();
+    let agreement = ClockAgreement::Outvoted { offset_ms: 60_000 };
+    facts.cluster.nodes[0].clock = Some(ClockStatus { grace_left_ms: 1, ..ClockStatus::default() });
+    facts.cluster.nodes[1].clock = Some(ClockStatus { agreement, ..ClockStatus::default() });
+    assert_eq!(
+        listed(&facts),
+        ["bad: The clock of dnode 2 is in doubt", "warning: The clock of dnode 1 is in doubt"]
+    );
 }
 
 #[test]
