@@ -14,6 +14,7 @@ use routing::{Components, MNODE_GROUP};
 use rule_state::{RuleState, StateLeader};
 use streams::Streams;
 use system_logs::SystemLogs;
+use tokio::time::timeout;
 
 const CLEANUP_PERIOD_MIN: Duration = Duration::from_secs(1);
 
@@ -80,7 +81,8 @@ impl Services {
             let run = async {
                 let mut last_ns = engine.started_ns();
                 loop {
-                    clock.sleep_until(last_ns.saturating_add(period_ns)).await;
+                    // The timeout keeps the period if the wall clock is set back.
+                    let _ = timeout(period, clock.sleep_until(last_ns.saturating_add(period_ns))).await;
                     last_ns = clock.now_ns();
                     if cluster.leader(MNODE_GROUP) == Some(cluster.id()) {
                         self.integrations.clean_up().await;

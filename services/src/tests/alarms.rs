@@ -95,6 +95,20 @@ async fn only_cleared_alarms_expire() {
 }
 
 #[tokio::test]
+async fn no_alarm_expires_after_a_clock_jump_until_the_clock_is_confirmed() {
+    let f = Fixture::new().await;
+    f.alarm(1, 1, raise("{}")).await;
+    f.alarm(1, 2, CLEAR).await;
+    f.engine.clock().jump_ns(400 * DAY_NS);
+    f.services.rules.clean_up().await;
+    assert_eq!(f.alarmed_devices().await, ["t1"]);
+
+    f.sql("CONFIRM CLOCK").await;
+    f.services.rules.clean_up().await;
+    assert!(f.alarmed_devices().await.is_empty());
+}
+
+#[tokio::test]
 async fn privileges_are_those_on_the_database() {
     let f = Fixture::new().await;
     let user = log_in(&f.engine, "u", PASSWORD).await;

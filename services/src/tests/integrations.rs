@@ -118,6 +118,30 @@ async fn an_expired_backlog_is_skipped_on_enable() {
 }
 
 #[tokio::test]
+async fn a_clock_jump_drops_no_backlog_and_no_dead_letter() {
+    const JUMP_NS: i64 = 8 * 86_400 * 1_000_000_000;
+    let (fixture, id) = with_integration().await;
+    let Fixture { engine, services, .. } = &fixture;
+    let (error, message) = ("refused".to_owned(), "{}".to_owned());
+    let kind =
+        EventKind::DeadLetter { topic: "t".into(), vgroup: 2, version: 7, attempts: 1, error, message };
+    let letter = Event { integration: id, server: "e".into(), kind };
+    services.integrations.record_events(&engine.executor_session(), vec![letter]).await.unwrap();
+    fixture.sql("DISABLE INTEGRATION h").await;
+    fixture.sql("INSERT INTO a VALUES (NOW + 1s, 2)").await;
+
+    engine.clock().jump_ns(JUMP_NS);
+    services.integrations.clean_up().await;
+    assert_eq!(fixture.sql("SHOW DEAD LETTERS FROM h").await.len(), 1);
+    assert!(lag(&fixture).await.is_some_and(|versions| versions > 0));
+
+    fixture.sql("CONFIRM CLOCK").await;
+    services.integrations.clean_up().await;
+    assert!(fixture.sql("SHOW DEAD LETTERS FROM h").await.is_empty());
+    assert_eq!(lag(&fixture).await, None);
+}
+
+#[tokio::test]
 async fn events_are_paged_newest_first_and_outlive_the_integration() {
     let (fixture, id) = with_integration().await;
     let Fixture { engine, services, root, .. } = &fixture;

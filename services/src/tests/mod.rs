@@ -4,6 +4,7 @@ mod alarms;
 mod integrations;
 mod mqtt_catalog;
 mod rule_calls;
+mod streams;
 
 use std::sync::Arc;
 use std::time::Duration;

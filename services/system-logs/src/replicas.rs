@@ -1,4 +1,4 @@
-//! Replicates the databases that the rule engine has had to create while a node was offline.
+//! Replicates the databases that the server has had to create while a node was offline.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ async fn add_replicas(engine: &Engine, database: &str) {
     // The server chose the name, which has only letters, digits and underscores.
     let sql = format!("ALTER DATABASE {database} REPLICA {REPLICAS}");
     while lacks_replicas(engine, database) {
-        if engine.system_database_replicas() < REPLICAS {
+        if engine.default_replicas() < REPLICAS {
             tokio::time::sleep(POLL).await;
         } else if let Err(error) = engine.run_as_system(&sql).await {
             tracing::warn!(database, %error, "cannot add replicas, will retry");

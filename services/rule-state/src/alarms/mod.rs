@@ -139,7 +139,9 @@ impl RuleState {
         if ALARMS.find(&self.engine.metadata())?.is_none() {
             return Ok(());
         }
-        let cutoff_ns = self.engine.clock().now_ns().saturating_sub(RETENTION_NS);
+        // No alarm is old while the clock is in doubt.
+        let now_ns = self.engine.clock().expiry_now_ns();
+        let cutoff_ns = now_ns.map_or(i64::MIN, |now_ns| now_ns.saturating_sub(RETENTION_NS));
         let catalog = self.engine.cache().catalog();
         let known = Vec::from_iter(catalog.databases().map(|database| number_of(&database.info)));
         // A database with a higher id was created after `catalog` was read.

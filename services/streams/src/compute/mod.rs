@@ -10,11 +10,13 @@
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
 //!    out windows of the `history`, and the `remainder` of a window whose first rows have expired.
 //!
-//! `ranges`, `dirty`, `piece`, `watermark`, `history`, `schedule`, `search`, `scope`, `gather` and `diff` do no I/O.
+//! `ranges`, `dirty`, `piece`, `watermark`, `history`, `schedule`, `search`, `scope`, `gather`, `diff` and
+//! `clock_guard` do no I/O.
 
 mod backfill;
 mod boundaries;
 mod children;
+mod clock_guard;
 mod context;
 mod count;
 mod definition;
@@ -40,13 +42,14 @@ use std::sync::Arc;
 
 use backfill::Pass;
 use children::Children;
+use clock_guard::{ClockGuard, Verdict};
 use context::Context;
 use definition::{Definition, find_target};
 use engine::Engine;
 use futures::future::BoxFuture;
 use job::Report;
 use model::stream::{Stream, StreamProgress};
-use model::{Error, Result, VgroupId, Zone};
+use model::{DatabaseOptions, Error, Result, VgroupId, Zone};
 use piece::Piece;
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
@@ -82,6 +85,7 @@ pub(crate) struct Computation {
     has_orphans: bool,
     /// Whether a result was not stored since the target's schema last changed.
     has_skipped: bool,
+    clock_guard: ClockGuard,
     backfill: Option<Pass>,
     steps_since_backfill: u32,
 }
@@ -126,6 +130,7 @@ impl Computation {
                 queue: VecDeque::new(),
                 has_orphans: false,
                 has_skipped: false,
+                clock_guard: ClockGuard::default(),
                 backfill: stream.progress.backfill.clone().map(Pass::at),
                 steps_since_backfill: 0,
             })
@@ -242,6 +247,11 @@ impl Computation {
         }
         let source_database =
             Arc::clone(&engine.cache().catalog().database(&self.stream.source_database)?.info);
+        let keep_ms = |options: &DatabaseOptions| options.keep_minutes[2].saturating_mul(60_000);
+        let keep_ms = keep_ms(&source_database.options).min(keep_ms(&target_database.options));
+        if self.clock_guard.before_step(&engine.clock().status(), keep_ms)? == Verdict::Recompute {
+            self.recompute_results();
+        }
         let storable = target_database.options.accepted_ticks(statement.now_ns);
         let definition = Arc::clone(&self.definition);
         let mut cx = Context {

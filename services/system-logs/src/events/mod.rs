@@ -5,6 +5,7 @@ mod writer;
 
 use std::sync::atomic::Ordering;
 
+use engine::StatementContext;
 use engine::service::SystemStable;
 use futures::future::BoxFuture;
 use model::DataType::{BigInt, Bool, Timestamp, Varchar};
@@ -61,12 +62,18 @@ const STABLES: [SystemStable; 2] = [
 /// The distance between two timestamps of one node. The remainder is its id, so that nodes do not overwrite each
 /// other's rows.
 const TIME_STEP_NS: i64 = 1_000;
+/// Ten seconds, which no burst of events reaches.
+const STEPS_AHEAD_MAX: i64 = 10_000_000;
 
 impl SystemLogs {
     /// The current time, made unique.
     pub fn next_event_time_ns(&self) -> i64 {
         let last_step = &self.last_event_step;
-        last_step.fetch_max(self.engine.clock().now_ns() / TIME_STEP_NS, Ordering::Relaxed);
+        let now = self.engine.clock().now_ns() / TIME_STEP_NS;
+        // After the clock was set back, the times follow it.
+        if last_step.fetch_max(now, Ordering::Relaxed) > now.saturating_add(STEPS_AHEAD_MAX) {
+            last_step.store(now, Ordering::Relaxed);
+        }
         let step = last_step.fetch_add(1, Ordering::Relaxed);
         step.saturating_mul(TIME_STEP_NS)
             .saturating_add(i64::from(self.engine.cluster().id().0) % TIME_STEP_NS)
@@ -83,7 +90,7 @@ impl SystemLogs {
             if self.has_event_tables()? {
                 return Ok(());
             }
-            let replica = self.engine.system_database_replicas();
+            let replica = self.engine.default_replicas();
             let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
             let database = format!(
                 "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
@@ -93,17 +100,19 @@ impl SystemLogs {
                 // A user may have taken the name first.
                 self.has_event_tables()?;
             }
+            self.replicate_when_online(DATABASE.to_owned());
             Ok(())
         })
     }
 
-    /// Dead letters hold users' rows, so they are kept for less time than the database's KEEP.
+    /// Dead letters hold users' rows, so they are kept for less time than the database's KEEP. `now_ns` comes from
+    /// [`model::Clock::expiry_now_ns`].
     #[inline(never)]
-    pub fn expire_dead_letters(&self) -> BoxFuture<'_, Result<()>> {
+    pub fn expire_dead_letters(&self, now_ns: i64) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             if self.has_event_tables()? {
-                let (session, cx) =
-                    (self.engine.executor_session(), self.engine.context(Some(DATABASE.into()), Zone::UTC));
+                let session = self.engine.executor_session();
+                let cx = StatementContext { now_ns, ..self.engine.context(Some(DATABASE.into()), Zone::UTC) };
                 self.engine
                     .execute(&session, &cx, &format!("DELETE FROM {DEAD_LETTERS} WHERE ts < NOW - 7d"))
                     .await?;

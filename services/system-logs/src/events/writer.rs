@@ -22,6 +22,15 @@ const BATCH_ROWS: usize = 64;
 /// How long a statement waits for its event to be stored.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Whether the leader may move the times of events.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Times {
+    /// They were taken earlier, to place the events before others.
+    Fixed,
+    /// They follow those of the events that are already stored, whatever the clocks of the nodes show.
+    Latest,
+}
+
 type Column = (&'static str, ArrayRef);
 
 /// The cells of one row in either table.
@@ -58,7 +67,7 @@ impl SystemLogs {
             let kind = EventKind::Lifecycle { event: event.to_owned(), error: None };
             let events =
                 [(time_ns, Event { integration: id, server: self.engine.endpoint().to_owned(), kind })];
-            if let Err(error) = self.store_events_in_time(&events).await {
+            if let Err(error) = self.store_events_in_time(&events, Times::Fixed).await {
                 tracing::warn!(integration = %id, event, %error, "cannot record a lifecycle event");
             }
         })
@@ -77,7 +86,7 @@ impl SystemLogs {
                     Event { integration, server: self.engine.endpoint().to_owned(), kind },
                 ));
             }
-            if let Err(error) = self.store_events_in_time(&events).await {
+            if let Err(error) = self.store_events_in_time(&events, Times::Latest).await {
                 tracing::warn!(%error, "cannot record error events");
             }
         })
@@ -88,29 +97,35 @@ impl SystemLogs {
     pub fn record_events(&self, events: Vec<Event>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let timed = Vec::from_iter(events.into_iter().map(|event| (self.next_event_time_ns(), event)));
-            self.store_events(&timed).await
+            self.store_events(&timed, Times::Latest).await
         })
     }
 
-    async fn store_events_in_time(&self, events: &[(i64, Event)]) -> Result<()> {
-        let stored = tokio::time::timeout(RECORD_TIMEOUT, Box::pin(self.store_events(events))).await;
+    async fn store_events_in_time(&self, events: &[(i64, Event)], times: Times) -> Result<()> {
+        let stored = tokio::time::timeout(RECORD_TIMEOUT, Box::pin(self.store_events(events, times))).await;
         stored.unwrap_or_else(|_| Err(Error::text(Code::Overloaded, "the write timed out")))
     }
 
     /// Stores each event at its time in nanoseconds.
-    async fn store_events(&self, events: &[(i64, Event)]) -> Result<()> {
+    async fn store_events(&self, events: &[(i64, Event)], times: Times) -> Result<()> {
         let rows = events.iter().map(|(time_ns, event)| Row::of(*time_ns, event));
         let (events, dead_letters): (Vec<_>, Vec<_>) = rows.partition(|row| row.kind.is_some());
         for rows in dead_letters.chunks(BATCH_ROWS) {
-            self.insert_event_rows(DEAD_LETTERS, rows, dead_letter_columns(rows)).await?;
+            self.insert_event_rows(DEAD_LETTERS, rows, dead_letter_columns(rows), times).await?;
         }
         for rows in events.chunks(BATCH_ROWS) {
-            self.insert_event_rows(EVENTS, rows, event_columns(rows)).await?;
+            self.insert_event_rows(EVENTS, rows, event_columns(rows), times).await?;
         }
         Ok(())
     }
 
-    async fn insert_event_rows(&self, stable: &str, rows: &[Row<'_>], columns: Vec<Column>) -> Result<()> {
+    async fn insert_event_rows(
+        &self,
+        stable: &str,
+        rows: &[Row<'_>],
+        columns: Vec<Column>,
+        times: Times,
+    ) -> Result<()> {
         self.ensure_event_tables().await?;
         let tables = rows.iter().map(|row| format!("{stable}_{}", row.integration.replace('-', "")));
         let common: [Column; 4] = [
@@ -121,7 +136,8 @@ impl SystemLogs {
         ];
         let (names, arrays) =
             common.into_iter().chain(columns).map(|(name, array)| (name.to_owned(), array)).unzip();
-        let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
+        let (mut session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
+        session.generates_times = times == Times::Latest;
         let table = ObjectName::new(Some(DATABASE), stable);
         self.engine.insert_arrays(&session, &cx, table, Some(names), Binding::new(arrays)?).await.map(drop)
     }

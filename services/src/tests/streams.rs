@@ -1,0 +1,41 @@
+//! Streams under a wrong clock.
+
+use std::time::Duration;
+
+use super::Fixture;
+use crate::StreamSupervisor;
+
+const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;
+
+impl Fixture {
+    async fn await_rows(&self, sql: &str, expected: &[&str]) {
+        let matched = async {
+            while self.sql(sql).await != expected {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), matched).await.expect(sql);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn windows_that_a_wrong_clock_hid_are_computed_after_its_correction() {
+    let f = Fixture::new().await;
+    f.sql("ALTER DATABASE d KEEP 30d").await;
+    f.sql(
+        "CREATE STREAM sums TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO results AS \
+         SELECT _wstart AS ts, SUM(v) AS total FROM s PARTITION BY tbname INTERVAL(1m)",
+    )
+    .await;
+    f.sql("INSERT INTO a USING s TAGS (1) VALUES (NOW - 1h, 1)").await;
+
+    // The stream passes the row while KEEP hides it.
+    f.engine.clock().jump_ns(YEAR_NS);
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.await_rows("SELECT `lag` FROM information_schema.ins_streams", &["0"]).await;
+
+    f.engine.clock().jump_ns(-YEAR_NS);
+    f.sql("INSERT INTO a VALUES (NOW, 2)").await;
+    f.await_rows("SELECT total FROM results ORDER BY ts", &["1", "2"]).await;
+    supervisor.stop().await;
+}
