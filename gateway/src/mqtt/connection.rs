@@ -122,7 +122,10 @@ impl Connection {
         if self.socket.input().is_empty() {
             return false;
         }
-        let may_publish = |topic: &str| self.state.mqtt.may_publish(&self.peer.client, topic);
+        let may_publish = |topic: &str| {
+            let granted = self.state.mqtt.may_publish(&self.peer.client, topic);
+            granted.map_err(|error| self.state.engine.retry_if_stale(error))
+        };
         let used = self.session.receive(self.socket.input(), now, may_publish, effects);
         self.socket.consume(used);
         used > 0

@@ -166,8 +166,14 @@ async fn log_in(state: &State, address: SocketAddr, login: MqttLogin<'_>) -> Res
         if state.settings.ip_limits {
             state.failed_logins.lock().record(address.ip(), Instant::now());
         }
-        if error.code() == Code::AuthFailure { Reason::BadCredentials } else { Reason::NotAuthorized }
-            .of(&error)
+        // Some clients do not connect again after wrong credentials.
+        let error = state.engine.retry_if_stale(error);
+        let reason = match error.code() {
+            code if code.may_retry() => Reason::Unavailable,
+            Code::AuthFailure => Reason::BadCredentials,
+            _ => Reason::NotAuthorized,
+        };
+        reason.of(&error)
     })
 }
 

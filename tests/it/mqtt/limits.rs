@@ -22,12 +22,17 @@ fn a_full_disk_fails_publishes_until_there_is_room() {
     let [mut v3, mut v5, mut subscriber] = [Version::V311, Version::V5, Version::V5]
         .map(|version| Client::connect(&server, version, &Login::root()));
     // The log has one line a minute for each client, so a slow start must not use up that of `v5`.
-    let mut first = Client::connect(&server, Version::V5, &Login::root().with_id("first"));
-    wait_until("the first write", || first.publish("a", "before") == Some(0));
+    let is_stored = |payload: &str| {
+        Client::connect(&server, Version::V5, &Login::root().with_id("other")).publish("a", payload)
+            == Some(0)
+    };
+    wait_until("the first write", || is_stored("before"));
     subscriber.subscribe("a", 1);
 
     server.limit_file_bytes_now(Some(0));
-    assert_eq!(v5.publish("a", "refused"), Some(0x83));
+    // A client would drop the message after a PUBACK, whatever its code.
+    v5.send_publish(&Publish::new("a", "refused"));
+    assert!(matches!(v5.next(), Reply::Disconnect(0x83)));
     // The device learns the code, and only the log names the file.
     let (number, _) = v5.reason.strip_prefix("error[0x").unwrap().split_once(']').unwrap();
     let code = model::Code::from_number(u16::from_str_radix(number, 16).unwrap()).unwrap();
@@ -39,7 +44,7 @@ fn a_full_disk_fails_publishes_until_there_is_room() {
     assert_eq!(v3.publish("a", "refused"), None);
 
     server.limit_file_bytes_now(None);
-    wait_until("a write succeeds", || v5.publish("a", "after") == Some(0));
+    wait_until("a write succeeds", || is_stored("after"));
     assert_eq!(subscriber.receive().text(), "after");
     assert!(stored_messages(&server) >= 2);
 }

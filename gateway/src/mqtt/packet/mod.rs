@@ -3,8 +3,8 @@
 mod decode;
 mod encode;
 
-use model::Error;
 use model::mqtt::Message;
+use model::{Error, ErrorKind};
 
 pub(super) use self::decode::{Frame, connect_version};
 pub(super) use self::encode::{Grant, Output};
@@ -118,7 +118,7 @@ pub(super) enum Reason {
 impl Reason {
     /// A refusal that explains itself with `text`.
     pub fn because(self, text: impl Into<String>) -> Refusal {
-        Refusal { reason: self, text: text.into(), withheld: None }
+        Refusal { reason: self, text: text.into(), withheld: None, is_transient: false }
     }
 
     /// A refusal that explains itself with the code, message and hint of `error`. For a failure of the server, the client
@@ -129,7 +129,9 @@ impl Reason {
         }
         let code = error.code();
         let text = format!("error[{:#06x}]: {}", code.number(), code.message());
-        Refusal { reason: self, text, withheld: Some(error.to_string().into()) }
+        // A damaged replica is rebuilt or repaired, after which the same message succeeds.
+        let is_transient = error.may_retry() || code.kind() == ErrorKind::Damaged;
+        Refusal { reason: self, text, withheld: Some(error.to_string().into()), is_transient }
     }
 
     /// The value of the label `reason` in metrics.
@@ -163,6 +165,8 @@ pub(super) struct Refusal {
     text: String,
     /// The whole error, if the client gets only a part.
     withheld: Option<Box<str>>,
+    /// Whether the server failed, and the same packet may succeed later.
+    pub is_transient: bool,
 }
 
 impl Refusal {

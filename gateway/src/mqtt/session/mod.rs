@@ -272,13 +272,16 @@ impl Session {
         self.rate.take(now.instant);
         let valid = check_topic(topic).and_then(|()| self.settings.check_levels(topic));
         valid.map_err(|error| Reason::InvalidTopic.of(&error))?;
-        may_publish(topic).map_err(|error| Reason::NotAuthorized.of(&error))
+        may_publish(topic).map_err(|error| {
+            if error.may_retry() { Reason::Failed } else { Reason::NotAuthorized }.of(&error)
+        })
     }
 
-    /// Whether a refused message closes the connection, because no acknowledgement can report it.
+    /// Whether a refused message closes the connection: no acknowledgement can report the refusal, or the client should
+    /// send the message again. MQTT 5 clients discard a message after any acknowledgement, whatever its reason code.
     fn closes(&self, ack: Ack, refusal: &Refusal) -> bool {
         match refusal.reason {
-            _ if self.output.version == Version::V5 && ack != Ack::None => false,
+            _ if self.output.version == Version::V5 && ack != Ack::None => refusal.is_transient,
             Reason::NotAuthorized => false,
             Reason::InvalidPayload => !self.settings.ack_bad_payload,
             Reason::InvalidTopic => true,

@@ -19,7 +19,11 @@ impl Fixture {
     }
 
     fn receive(&mut self, input: &[u8]) -> usize {
-        let may_publish = |topic: &str| if topic == "x" { Err(Error::of(Code::MqttDenied)) } else { Ok(()) };
+        let may_publish = |topic: &str| match topic {
+            "x" => Err(Error::of(Code::MqttDenied)),
+            "?" => Err(Error::of(Code::NotLeader)),
+            _ => Ok(()),
+        };
         self.session.receive(input, self.now, may_publish, &mut self.effects)
     }
 
@@ -59,7 +63,7 @@ fn answers_wait_for_the_store_and_keep_their_order() {
     assert_eq!(f.effects.to_store.len(), 3);
     assert!(f.answers(&[]).is_empty() && f.effects.to_forward.is_empty());
     assert_eq!(f.answers(&[None]), [[0x40, 1, 0], [0x40, 2, 0x87]]);
-    assert_eq!(f.answers(&[Some(Code::NoDiskSpace), None]), [[0x40, 3, 0x83], [0x40, 4, 0]]);
+    assert_eq!(f.answers(&[Some(Code::StableExists), None]), [[0x40, 3, 0x83], [0x40, 4, 0]]);
     assert_eq!(f.effects.to_forward.len(), 2);
 }
 
@@ -72,10 +76,39 @@ fn mqtt_3_acknowledges_nothing_after_a_failure_but_forwards_what_was_stored() {
 }
 
 #[test]
+fn a_transient_failure_disconnects_a_publisher_without_an_acknowledgement() {
+    let retryable = Code::ALL.iter().copied().filter(|code| code.may_retry());
+    for code in retryable.chain([Code::Damaged]) {
+        for (version, qos, answer) in
+            [(Version::V5, 1, 0x40), (Version::V5, 2, 0x50), (Version::V311, 1, 0x40)]
+        {
+            let mut f = Fixture::new(version, MqttSettings::default());
+            f.receive(&[1, 2, 3].map(|id| publish(qos, id, b'a')).concat());
+            assert_eq!(f.answers(&[None, Some(code), None]), [[answer, 1, 0]], "{code:?}");
+            assert_eq!(f.closed(), Some(Reason::Failed), "{code:?}");
+        }
+    }
+    // Nobody would send a QoS 0 message again.
+    let mut f = Fixture::new(Version::V5, MqttSettings::default());
+    f.receive(&publish(0, 0, b'a'));
+    assert_eq!((f.answers(&[Some(Code::NotLeader)]), f.closed()), (vec![], None));
+}
+
+#[test]
+fn a_message_whose_grant_is_unknown_is_not_acknowledged() {
+    for version in [Version::V5, Version::V311] {
+        let mut f = Fixture::new(version, MqttSettings::default());
+        f.receive(&[publish(1, 1, b'a'), publish(1, 2, b'?'), publish(1, 3, b'a')].concat());
+        assert_eq!(f.answers(&[None]), [[0x40, 1, 0]]);
+        assert_eq!((f.closed(), f.effects.to_store.len()), (Some(Reason::Failed), 1));
+    }
+}
+
+#[test]
 fn a_duplicate_of_a_failed_qos_2_message_is_not_confirmed() {
     let mut f = Fixture::new(Version::V5, MqttSettings::default());
     f.receive(&[publish(2, 7, b'a'), publish(2, 7, b'a')].concat());
-    assert_eq!(f.answers(&[Some(Code::NoDiskSpace)]), [[0x50, 7, 0x83]; 2]);
+    assert_eq!(f.answers(&[Some(Code::StableExists)]), [[0x50, 7, 0x83]; 2]);
     f.receive(&publish(2, 7, b'a'));
     assert_eq!((f.effects.to_store.len(), f.answers(&[None])), (2, vec![[0x50, 7, 0]]));
 }
