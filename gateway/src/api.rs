@@ -1,14 +1,15 @@
 //! What the REST APIs of integrations and of rule chains share: the session, JSON bodies, pages and errors.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::FromRequestParts;
+use axum::extract::{FromRequestParts, State};
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use engine::Session;
+use engine::{Engine, Session};
 use gateway_http::{Authorization, Gateway, Params, Peer, describe, status_of};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
@@ -96,6 +97,7 @@ impl FromRequestParts<Gateway> for User {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Failure> {
+        gateway.engine.await_metadata().await?;
         let peer = parts.extensions.get().map(|Peer(address)| *address);
         let authorization = Authorization::of(&parts.headers).map_err(Error::from)?;
         Ok(Self(gateway.engine.authenticate(authorization.credentials(), peer).await?))
@@ -148,6 +150,18 @@ impl IntoResponse for Failure {
         };
         let number = format!("{:#06x}", code.number());
         let body = json!({ "status": status.as_u16(), "message": describe(&self.0), "errorCode": number });
-        gateway_http::json(status, body.to_string())
+        let mut response = gateway_http::json(status, body.to_string());
+        response.extensions_mut().insert(self.0);
+        response
+    }
+}
+
+/// Answers 503 instead of a refusal that may come from out-of-date metadata.
+pub(crate) async fn retry_if_stale(State(engine): State<Arc<Engine>>, mut response: Response) -> Response {
+    match response.extensions_mut().remove::<Error>() {
+        Some(error) if matches!(response.status(), StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) => {
+            Failure(engine.retry_if_stale(error)).into_response()
+        }
+        _ => response,
     }
 }

@@ -32,7 +32,9 @@ impl AgentRequest {
             None => Authorization::of(&head.headers)?,
         };
         let peer = head.extensions.get().map(|Peer(address)| *address);
-        let session = gateway.engine.authenticate(authorization.credentials(), peer).await?;
+        // Agents drop a batch after a 401, and the user may be newer than this node's metadata.
+        let session = gateway.engine.authenticate(authorization.credentials(), peer).await;
+        let session = session.map_err(|error| gateway.engine.retry_if_stale(error))?;
         Ok(Self { gateway, session, params, headers: head.headers, body })
     }
 

@@ -6,8 +6,8 @@
 //! Each module imports only those after it:
 //!
 //! 1. `routes`: the route table of the HTTP port.
-//! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `integrations`, `rules`, `monitoring`: one
-//!    module for each protocol.
+//! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `integrations`, `rules`, `monitoring`,
+//!    `readiness`: one module for each protocol.
 //! 3. `ingest`, `api`: what the protocols of metric agents share, and what the JSON APIs share.
 
 mod api;
@@ -19,6 +19,7 @@ mod monitoring;
 mod mqtt;
 mod opentsdb;
 mod prometheus;
+mod readiness;
 mod rest;
 mod routes;
 mod rules;

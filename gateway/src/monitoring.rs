@@ -11,7 +11,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use engine::ClusterStatistics;
+use engine::{ClusterStatistics, Engine};
 use gateway_http::{Authorization, Gateway, Peer, refusal, status_of};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -31,11 +31,14 @@ const COUNTERS: &[&str] = &[
     "tidemark_flush_failures_total",
     "tidemark_grpc_requests_total",
     "tidemark_http_refused_connections_total",
+    "tidemark_peer_relayed_calls_total",
+    "tidemark_peer_route_changes_total",
     "tidemark_queries_total",
     "tidemark_query_failures_total",
     "tidemark_query_retries_total",
     "tidemark_query_spilled_bytes_total",
     "tidemark_rebalances_total",
+    "tidemark_replica_mismatches_total",
     "tidemark_stream_errors_total",
     "tidemark_subscribe_gaps_total",
     "tidemark_subscribe_skipped_versions_total",
@@ -97,6 +100,7 @@ async fn scrape(
     match statistics(&gateway, peer, &headers).await {
         Ok(statistics) => {
             record_disabled(&statistics.integrations);
+            record_health(&gateway.engine);
             exposition(&render(statistics))
         }
         Err(error) => refusal(status_of(&error), &error),
@@ -115,6 +119,16 @@ async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) ->
     }
     let session = gateway.engine.authenticate(Authorization::of(headers)?.credentials(), Some(peer)).await?;
     gateway.services.statistics(Some(&session)).await
+}
+
+/// This node's readiness and clock.
+fn record_health(engine: &Engine) {
+    let clock = engine.clock().status();
+    gauge!("tidemark_ready").set(u8::from(engine.check_ready().is_ok()));
+    gauge!("tidemark_expiry_paused").set(u8::from(clock.is_expiry_paused()));
+    gauge!("tidemark_clock_grace_seconds").set(clock.grace_left_ms as f64 / 1e3);
+    gauge!("tidemark_clock_offset_seconds").set(clock.agreement.offset_ms() as f64 / 1e3);
+    counter!("tidemark_clock_jumps_total").absolute(clock.jumps);
 }
 
 /// Uses the process's recorder, because the executor records the other states of this metric there.

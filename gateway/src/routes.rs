@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::from_fn;
+use axum::middleware::{from_fn, map_response_with_state};
 use axum::response::Response;
 use axum::routing::get;
 use futures::future::BoxFuture;
@@ -15,7 +15,7 @@ use services::Services;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::monitoring;
+use crate::{monitoring, readiness};
 
 /// Serves the protocols and `mount` on `connections`, until the engine's shutdown has begun and the requests in progress
 /// have ended.
@@ -29,15 +29,18 @@ pub fn serve(
 ) -> BoxFuture<'static, ()> {
     let (engine, settings) = (Arc::clone(&services.engine), Arc::new(settings));
     let Mount { routes, background } = mount;
+    let api = crate::integrations::routes()
+        .merge(crate::rules::routes())
+        .route_layer(map_response_with_state(Arc::clone(&engine), crate::api::retry_if_stale));
     let router = Router::new()
         .merge(monitoring::routes())
+        .merge(readiness::routes())
         .merge(routes)
         .merge(crate::influxdb::routes())
-        .merge(crate::integrations::routes())
+        .merge(api)
         .merge(crate::opentsdb::routes())
         .merge(crate::prometheus::routes())
         .merge(crate::rest::routes())
-        .merge(crate::rules::routes())
         .merge(crate::ws::routes())
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
@@ -52,7 +55,8 @@ pub fn serve(
     })
 }
 
-/// Serves only `/metrics` and `/ping`, without credentials, for a process that has no engine. It does not end by itself.
+/// Serves only `/metrics`, `/ping` and `/ready`, without credentials, for a process that has no engine. It does not end by
+/// itself.
 #[inline(never)]
 pub fn serve_metrics(
     settings: Settings,
@@ -63,6 +67,7 @@ pub fn serve_metrics(
     let router = Router::new()
         .route("/metrics", get(async || monitoring::exposition("")))
         .route("/ping", get(StatusCode::NO_CONTENT))
+        .route("/ready", get(async || readiness::answer(Ok(()))))
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method);
     let router = check_origins(router, Arc::clone(&settings));

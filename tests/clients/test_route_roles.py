@@ -186,7 +186,7 @@ def test_administration_needs_more_than_grants(clients, route, role):
 
 
 def test_open_routes_reveal_no_names(clients, http):
-    for path in ["/ping", "/health", "/-/ping", "/metrics"]:
+    for path in ["/ping", "/health", "/-/ping", "/ready", "/metrics"]:
         response = requests.get(f"http://{http}{path}")
         assert response.ok and "plant" not in response.text and "nobody" not in response.text
     assert requests.get(f"http://{http}/query?q=SHOW+DATABASES").status_code == 401

@@ -4,8 +4,9 @@ use model::{Code, DatabaseOptions, Error, Precision, Result};
 use query::ast::{Show, Statement};
 use query::parser::is_system_database;
 
-pub(super) fn parse(text: &str) -> Result<Statement> {
-    match statement(text.trim().trim_end_matches(';').trim_end()) {
+/// InfluxQL's CREATE DATABASE gets `replica` as its REPLICA option.
+pub(super) fn parse(text: &str, replica: u8) -> Result<Statement> {
+    match statement(text.trim().trim_end_matches(';').trim_end(), replica) {
         Some(Statement::CreateDatabase { name, .. }) if is_system_database(&name) => {
             Err(Error::with(Code::DatabaseExists, name)
                 .hint("this is a system database: choose another name"))
@@ -18,14 +19,15 @@ pub(super) fn parse(text: &str) -> Result<Statement> {
     }
 }
 
-fn statement(text: &str) -> Option<Statement> {
+fn statement(text: &str, replica: u8) -> Option<Statement> {
     if let Some(what) = after_keyword(text, "SHOW") {
         let show = Show::Databases { user: true, system: false };
         return what.eq_ignore_ascii_case("DATABASES").then_some(Statement::Show(show));
     }
     let name = identifier(after_keyword(after_keyword(text, "CREATE")?, "DATABASE")?)?;
     // InfluxDB stores nanoseconds. With a coarser precision, its clients' points would overwrite each other.
-    let options = Box::new(DatabaseOptions { precision: Precision::Ns, ..DatabaseOptions::default() });
+    let options =
+        Box::new(DatabaseOptions { precision: Precision::Ns, replica, ..DatabaseOptions::default() });
     Some(Statement::CreateDatabase { if_not_exists: true, name, options })
 }
 
@@ -64,12 +66,12 @@ mod tests {
             let name: String = (0..5).map(|_| alphabet[rng.random_range(0..alphabet.len())]).collect();
             let mut text = format!("create DATABASE \"{}\"", name.replace('\\', r"\\").replace('"', "\\\""));
             assert!(
-                matches!(parse(&text), Ok(Statement::CreateDatabase { name: read, .. }) if read == name),
+                matches!(parse(&text, 1), Ok(Statement::CreateDatabase { name: read, .. }) if read == name),
                 "{text}"
             );
-            assert!(parse(&format!("{text}; DROP DATABASE d")).is_err(), "{text}");
+            assert!(parse(&format!("{text}; DROP DATABASE d"), 1).is_err(), "{text}");
             text.insert_str(text.floor_char_boundary(rng.random_range(0..text.len())), &name);
-            assert!(matches!(parse(&text), Err(_) | Ok(Statement::CreateDatabase { .. })), "{text}");
+            assert!(matches!(parse(&text, 1), Err(_) | Ok(Statement::CreateDatabase { .. })), "{text}");
         }
     }
 }

@@ -31,7 +31,9 @@ type SeriesByTable = HashMap<String, TimeSeries>;
 
 /// Takes a compressed `ReadRequest` and returns a compressed `ReadResponse`.
 pub(super) async fn answer(engine: &Engine, session: &Session, database: &str, body: Bytes) -> Result<Bytes> {
-    let database = engine.readable_database(session, database)?;
+    engine.await_metadata().await?;
+    let database =
+        engine.readable_database(session, database).map_err(|error| engine.retry_if_stale(error))?;
     let body = snappy::decompress(engine, body, REQUEST_BYTES_MAX).await?;
     let selectors =
         tokio::task::spawn_blocking(move || selectors(&body)).await.map_err(Error::internal)??;

@@ -48,7 +48,7 @@ pub(super) async fn connect(connection: &Connection, request: &Request) -> Resul
         .authenticate(engine, given(&args.bearer_token), Credentials::Password { user, password })
         .await?;
     if let Some(database) = given(&args.db).map(|name| name.trim_matches('`')) {
-        engine.check_use(&session, database)?;
+        engine.check_use(&session, database).map_err(|error| engine.retry_if_stale(error))?;
         *connection.database.lock() = Some(database.to_owned());
     }
     *connection.zone.lock() = zone;

@@ -3,6 +3,8 @@
 mod flight;
 mod listener;
 mod metrics;
+#[cfg(target_os = "linux")]
+mod readiness;
 mod rest;
 mod schemaless;
 mod websocket;

@@ -128,11 +128,12 @@ fn an_executor_needs_the_servers_secret_and_serves_metrics_on_request() {
     let mut line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let address = line.trim_end().strip_prefix("ready executor=north http=");
-    let statuses =
-        address.map(|address| ["GET /metrics", "GET /ping"].map(|request| http(address, "", request, "").0));
+    let statuses = address.map(|address| {
+        ["GET /metrics", "GET /ping", "GET /ready"].map(|request| http(address, "", request, "").0)
+    });
     child.kill().unwrap();
     child.wait().unwrap();
-    assert_eq!(statuses, Some([200, 204]), "{line}");
+    assert_eq!(statuses, Some([200, 204, 200]), "{line}");
     assert!(!server.scratch().join("tidemark-data").exists());
 }
 
