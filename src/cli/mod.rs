@@ -13,7 +13,7 @@ use tool_admin::{BackupArgs, ChainArgs, IntegrationArgs};
 use tool_bench::BenchArgs;
 use tool_common::{CommandFuture, connect, is_broken_pipe, print_error};
 use tool_demo::DemoArgs;
-use tool_offline::{RestoreArgs, VerifyArgs, WalArgs};
+use tool_offline::{RecoverArgs, RestoreArgs, VerifyArgs, WalArgs};
 use tool_shell::{SqlArgs, SubscribeArgs};
 use tool_transfer::{ExportArgs, ImportArgs, ReplicateArgs};
 
@@ -77,6 +77,9 @@ enum Command {
     /// Create a data directory from a backup
     #[command(disable_help_flag = true)]
     Restore(RestoreArgs),
+    /// Create a data directory from the surviving nodes of a cluster that has lost its majority
+    #[command(disable_help_flag = true)]
+    Recover(RecoverArgs),
     /// Manage integrations, which forward topics to other systems
     #[command(disable_help_flag = true)]
     Integration(IntegrationArgs),
@@ -159,6 +162,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
         Command::Export(args) => block_on(tool_transfer::export(args)),
         Command::Backup(args) => block_on(tool_admin::backup(args)),
         Command::Restore(args) => block_on(tool_offline::restore(args)),
+        Command::Recover(args) => tool_offline::recover(&args),
         Command::Integration(args) => block_on(tool_admin::integration(args)),
         Command::Chain(args) => block_on(tool_admin::chain(args)),
         Command::Demo(args) => block_on(tool_demo::demo(args)),

@@ -54,6 +54,9 @@ pub struct ServeArgs {
     /// End sessions that are unused for this long; 0 for never [default: 86400000]
     #[arg(long, value_name = "MS")]
     pub session_idle_timeout_ms: Option<u64>,
+    /// Delete nothing by age for this long after the clock has jumped; 0 for no wait [default: 86400000]
+    #[arg(long, value_name = "MS")]
+    pub clock_grace_ms: Option<u64>,
     /// Read sealed WAL segments with pread or mmap; with mmap a disk error can crash the server [default: pread]
     #[arg(long, value_name = "MODE")]
     pub wal_read_mode: Option<String>,

@@ -14,7 +14,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::args::ServeArgs;
 use super::config::{Config, Layer, Origin, Roles};
-use super::held_clock::HeldClock;
+use super::held_clock::{ClockChange, HeldClock};
 use super::running::Server;
 
 /// Loads the settings, and applies those that must precede the process's second thread.
@@ -57,7 +57,8 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
         blocking_threads: super::descriptors::blocking_threads(),
         integrations: super::executor::limits(&config.executor.settings),
     };
-    let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
+    let clock = if args.held_clock { SystemClock::held() } else { SystemClock::default() };
+    let clock = Arc::new(clock.with_grace(Duration::from_millis(config.clock_grace_ms.value)));
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     node::local::permissions::restrict_new_files();
     let mut server = tokio::select! {
@@ -83,8 +84,8 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
             _ = terminate.recv() => break Ok(()),
             _ = interrupt.recv() => break Ok(()),
             () = stdout_abandoned(), if args.stop_with_parent => break Ok(()),
-            by = asked(&mut held) => if let Some(held) = &mut held
-                && let Err(error) = held.advance(server.engine().clock(), &server.mnode()?, by).await
+            change = asked(&mut held) => if let Some(held) = &mut held
+                && let Err(error) = held.apply(server.engine().clock(), &server.mnode()?, change).await
             {
                 break Err(error);
             },
@@ -95,7 +96,7 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
 }
 
 /// What the test that holds the clock asks for next.
-async fn asked(held: &mut Option<HeldClock>) -> Duration {
+async fn asked(held: &mut Option<HeldClock>) -> ClockChange {
     match held {
         Some(held) => held.asked().await,
         None => std::future::pending().await,
@@ -118,6 +119,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         query_spill_bytes: args.query_spill_bytes.map(|bytes| bytes as u64),
         result_idle_timeout_ms: args.result_idle_timeout_ms,
         session_idle_timeout_ms: args.session_idle_timeout_ms,
+        clock_grace_ms: args.clock_grace_ms,
         wal_read_mode: args.wal_read_mode.clone(),
         log: None,
         http_body_bytes_max: args.http_body_bytes_max,

@@ -11,7 +11,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use model::{Code, Error, Result};
+use model::{CLOCK_GRACE, Code, Error, Result};
 use query::engine::EngineSettings;
 use wal::ReadMode;
 
@@ -93,6 +93,8 @@ pub struct Config {
     pub result_idle_timeout_ms: Setting<u64>,
     /// Sessions that are unused for this long end. 0 turns that off.
     pub session_idle_timeout_ms: Setting<u64>,
+    /// How long nothing is deleted by age after the clock has jumped. 0 turns that off.
+    pub clock_grace_ms: Setting<u64>,
     /// How sealed WAL segments are read.
     pub wal_read_mode: Setting<ReadMode>,
     /// Filter of the log on stderr, as `tracing` writes it.
@@ -145,6 +147,7 @@ impl Config {
             query_spill_bytes: Setting::by_default(query::memory::SPILL_BYTES_DEFAULT),
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
             session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
+            clock_grace_ms: Setting::by_default(u64::try_from(CLOCK_GRACE.as_millis()).unwrap_or(u64::MAX)),
             wal_read_mode: Setting::by_default(ReadMode::default()),
             log: Setting::by_default("info,openraft=error".to_owned()),
             http_body_bytes_max: Setting::by_default(64 << 20),
@@ -171,6 +174,7 @@ impl Config {
             lay(&mut config.query_spill_bytes, origin, layer.query_spill_bytes);
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
             lay(&mut config.session_idle_timeout_ms, origin, layer.session_idle_timeout_ms);
+            lay(&mut config.clock_grace_ms, origin, layer.clock_grace_ms);
             lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
             lay(&mut config.log, origin, layer.log);
             lay(&mut config.http_body_bytes_max, origin, layer.http_body_bytes_max);
@@ -340,6 +344,7 @@ impl fmt::Display for Config {
         print(f, "query_spill_bytes", &self.query_spill_bytes, ToString::to_string)?;
         print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
         print(f, "session_idle_timeout_ms", &self.session_idle_timeout_ms, ToString::to_string)?;
+        print(f, "clock_grace_ms", &self.clock_grace_ms, ToString::to_string)?;
         print(f, "wal_read_mode", &self.wal_read_mode, quoted)?;
         print(f, "log", &self.log, quoted)?;
         print(f, "http_body_bytes_max", &self.http_body_bytes_max, ToString::to_string)?;
