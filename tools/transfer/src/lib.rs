@@ -4,11 +4,13 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `replicate`, `import`, `export`: one command each.
-//! 2. `export_schema`: the schema that an export stores beside its rows for a later import.
+//! 2. `export_schema`, `replicas`: the schema that an export stores beside its rows for a later import, and the replicas
+//!    of a new database.
 
 mod export;
 mod export_schema;
 mod import;
+mod replicas;
 mod replicate;
 
 use std::process::ExitCode;

@@ -87,10 +87,15 @@ impl Import<'_> {
         let job = self.plan_and_report(&table)?;
         load::check_first_row(&job)?;
         if existing.is_none() {
+            let dnodes = target.dnodes().await?;
+            let options = database.options(dnodes.replicas());
             if !args.dry_run {
-                target.create_database(database).await?;
+                target.create_database(&options).await?;
             }
-            report::new_database(args, database);
+            report::new_database(args, &options);
+            if dnodes.replicas() == 1 && !args.dry_run {
+                dnodes.note_single_replica(&args.into.database);
+            }
         }
         if !args.dry_run {
             target.create_table(&table).await?;

@@ -12,7 +12,7 @@ use super::message::{list, printable};
 use super::parse::calendar::DateOrder;
 use super::plan::Plan;
 use super::read::{Format, Input};
-use super::table::{Database, Table};
+use super::table::Table;
 
 const COLUMNS_SHOWN_MAX: usize = 50;
 
@@ -69,8 +69,8 @@ fn created(args: &ImportArgs) -> &'static str {
     if args.dry_run { "would create" } else { "created" }
 }
 
-pub(super) fn new_database(args: &ImportArgs, database: Database) {
-    note(&format!("{} database {}: {}", created(args), args.into.database, database.options()));
+pub(super) fn new_database(args: &ImportArgs, options: &str) {
+    note(&format!("{} database {}: {options}", created(args), args.into.database));
 }
 
 pub(super) fn new_table(args: &ImportArgs, table: &Table) {

@@ -57,10 +57,11 @@ impl Database {
     pub const KEEP_S_DEFAULT: i64 = 3_650 * 86_400;
 
     /// The options in the syntax of CREATE DATABASE.
-    pub fn options(self) -> String {
+    pub fn options(self, replicas: u8) -> String {
+        let replica = if replicas == 1 { String::new() } else { format!(" REPLICA {replicas}") };
         match self.keep_s {
-            Self::KEEP_S_DEFAULT => format!("PRECISION '{}'", self.precision),
-            keep_s => format!("PRECISION '{}' KEEP {}", self.precision, keep_s / 86_400),
+            Self::KEEP_S_DEFAULT => format!("PRECISION '{}'{replica}", self.precision),
+            keep_s => format!("PRECISION '{}' KEEP {}{replica}", self.precision, keep_s / 86_400),
         }
     }
 

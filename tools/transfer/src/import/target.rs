@@ -9,6 +9,7 @@ use tool_common::parse_duration;
 
 use super::args::{ImportArgs, Into};
 use super::table::{Database, Table};
+use crate::replicas::Dnodes;
 
 /// The table of `--into` on the server.
 pub(super) struct Target<'a> {
@@ -82,12 +83,12 @@ impl<'a> Target<'a> {
         Ok(rows.and_then(|rows| rows.iter().next()?.get::<i64>(0).ok()?.try_into().ok()))
     }
 
-    pub async fn create_database(&self, database: Database) -> Result<()> {
-        let sql = format!(
-            "CREATE DATABASE IF NOT EXISTS {} {}",
-            quote_name(&self.into.database),
-            database.options()
-        );
+    pub async fn dnodes(&self) -> Result<Dnodes> {
+        Dnodes::of(&self.connection).await
+    }
+
+    pub async fn create_database(&self, options: &str) -> Result<()> {
+        let sql = format!("CREATE DATABASE IF NOT EXISTS {} {options}", quote_name(&self.into.database));
         self.connection.sql(&sql).await.map(drop)
     }
 

@@ -24,6 +24,7 @@ use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::connect::{self, TlsArgs};
 use tool_common::note;
 
+use crate::replicas::Dnodes;
 use run::Replication;
 use source::Source;
 use source_schema::SourceSchema;
@@ -291,6 +292,9 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
         created => drop(created?),
     }
     let found = show_create_database(to, into).await?;
+    if wanted.contains(" REPLICA 1") && found.contains(" REPLICA 1") {
+        Dnodes::of(to).await?.note_single_replica(into);
+    }
     let precision = |text: &str| {
         let mut words = text.split_whitespace().skip_while(|word| *word != "PRECISION");
         words.nth(1).map(str::to_owned)
