@@ -30,6 +30,6 @@ VOLUME /var/lib/tidemark
 EXPOSE 6030 6041
 # The second request is for a server with TLS, whose certificate need not name the loopback address.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5m \
-    CMD curl -fs --noproxy '*' http://127.0.0.1:6041/ping || curl -fsk --noproxy '*' https://127.0.0.1:6041/ping || exit 1
+    CMD curl -fs --noproxy '*' http://127.0.0.1:6041/ready || curl -fsk --noproxy '*' https://127.0.0.1:6041/ready || exit 1
 ENTRYPOINT ["entrypoint"]
 CMD ["serve"]

@@ -14,6 +14,12 @@ x-node: &node
       condition: service_completed_successfully
   secrets: [cluster_secret]
   restart: unless-stopped
+  # A node is unhealthy while it cannot serve, as when it is cut off from the other two.
+  healthcheck:
+    test: [CMD, curl, -fsS, --noproxy, "*", "http://127.0.0.1:6041/ready"]
+    interval: 5s
+    timeout: 5s
+    start_period: 5m
   # A stop transfers leaderships and flushes every vgroup.
   stop_grace_period: 5m
   # The server budgets half of this. Without a limit, each node would take half of the host's memory.

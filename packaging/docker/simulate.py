@@ -71,9 +71,11 @@ def wait_until(what: str, condition: Callable[[], object]) -> None:
 
 
 def is_healthy(name: str) -> bool:
-    check = re.findall(r"^HEALTHCHECK .*\n +CMD (.*)", DOCKERFILE, re.MULTILINE)[0]
-    command = ["nsenter", f"--net=/run/netns/{name}", "sh", "-c", check]
-    return subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode == 0
+    """Whether the health checks of both the image and the service pass."""
+    image = ["sh", "-c", re.findall(r"^HEALTHCHECK .*\n +CMD (.*)", DOCKERFILE, re.MULTILINE)[0]]
+    checks = [image, SERVICES[name]["healthcheck"]["test"][1:]]
+    commands = [["nsenter", f"--net=/run/netns/{name}", *check] for check in checks]
+    return all(subprocess.run(command, capture_output=True, check=False).returncode == 0 for command in commands)
 
 
 def sql(name: str, statements: str) -> list[dict]:
@@ -105,8 +107,9 @@ def check_cluster() -> None:
     sql("node3", "INSERT INTO d.t VALUES (now, 7)")
     stop(nodes.pop("node1"))
     wait_until("the row can be read without node1", lambda: has_row("node2"))
-    for process in nodes.values():
-        stop(process)
+    stop(nodes.pop("node2"))
+    wait_until("node3 is unhealthy on its own", lambda: not is_healthy("node3"))
+    stop(nodes.pop("node3"))
 
     # `init` must not start a second cluster in the first node's empty volume.
     shutil.rmtree(SCRATCH / "node1")

@@ -19,6 +19,38 @@ groups:
           summary: "Nodes that are offline: {{ $value }}."
           description: SHOW DNODES names them. Another failure may stop the cluster.
 
+      - alert: TidemarkNotReady
+        expr: tidemark_ready == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} runs, but cannot serve requests."
+          description: GET /ready on that node gives the reason.
+
+      - alert: TidemarkLinkBroken
+        expr: tidemark_peer_broken_links > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches a node only through another one."
+          description: SHOW DNODES on that node names both. Check the network between them.
+
+      - alert: TidemarkClockOff
+        expr: abs(tidemark_clock_offset_seconds) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The clock of {{ $labels.instance }} is far from those of other nodes.
+          description: See SHOW CLOCKS, and correct the wrong clock.
+
+      - alert: TidemarkExpiryPaused
+        expr: tidemark_expiry_paused > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} doubts its clock and deletes nothing by age."
+          description: See SHOW CLOCKS. If the time is right, run CONFIRM CLOCK. Otherwise correct it before the grace period ends.
+
       - alert: TidemarkNoMnodeLeader
         expr: max by (job) (tidemark_mnode_leader) == 0
         for: 2m
@@ -59,6 +91,13 @@ groups:
         annotations:
           summary: "Vgroups that are offline on {{ $labels.instance }}: {{ $value }}."
           description: SHOW VGROUPS gives the reason. See docs/recovery.md.
+
+      - alert: TidemarkReplicasDiffer
+        expr: increase(tidemark_replica_mismatches_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: CHECK DATABASE on {{ $labels.instance }} found replicas with different rows.
+          description: The server's log names the vgroup and the dnode. See docs/operations.md.
 
       - alert: TidemarkWalFsyncFailed
         expr: increase(tidemark_wal_fsync_failures_total[10m]) > 0

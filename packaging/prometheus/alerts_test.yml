@@ -12,6 +12,16 @@ tests:
         values: 0x5 1 0x30
       - series: tidemark_mnode_leader{job="tidemark", instance="a"}
         values: 1x5 0 1x30
+      - series: tidemark_ready{job="tidemark", instance="a"}
+        values: 1x5 0 1x30
+      - series: tidemark_peer_broken_links{job="tidemark", instance="a"}
+        values: 0x5 1 0x30
+      - series: tidemark_clock_offset_seconds{job="tidemark", instance="a"}
+        values: 0x5 90 0x30
+      - series: tidemark_expiry_paused{job="tidemark", instance="a"}
+        values: 0x5 1 0x30
+      - series: tidemark_replica_mismatches_total{job="tidemark", instance="a"}
+        values: 0x30
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 50x30
       - series: tidemark_auth_failures_total{job="tidemark", instance="a"}
@@ -68,6 +78,16 @@ tests:
         values: 1x30
       - series: tidemark_mnode_leader{job="tidemark", instance="a"}
         values: 0x30
+      - series: tidemark_ready{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_peer_broken_links{job="tidemark", instance="a"}
+        values: 1x30
+      - series: tidemark_clock_offset_seconds{job="tidemark", instance="a"}
+        values: -3600x30
+      - series: tidemark_expiry_paused{job="tidemark", instance="a"}
+        values: 1x30
+      - series: tidemark_replica_mismatches_total{job="tidemark", instance="a"}
+        values: 0x24 1x5
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 20000x30
       - series: tidemark_auth_failures_total{job="tidemark", instance="a"}
@@ -111,6 +131,11 @@ tests:
           - { labels: '{alertname="TidemarkDown"}', value: 1 }
           - { labels: '{alertname="TidemarkDnodeOffline"}', value: 1 }
           - { labels: '{alertname="TidemarkNoMnodeLeader"}', value: 1 }
+          - { labels: '{alertname="TidemarkNotReady"}', value: 1 }
+          - { labels: '{alertname="TidemarkLinkBroken"}', value: 1 }
+          - { labels: '{alertname="TidemarkClockOff"}', value: 1 }
+          - { labels: '{alertname="TidemarkExpiryPaused"}', value: 1 }
+          - { labels: '{alertname="TidemarkReplicasDiffer"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicaBehind"}', value: 1 }
           - { labels: '{alertname="TidemarkLoginFailures"}', value: 1 }
           - { labels: '{alertname="TidemarkConnectionsRefused"}', value: 1 }
