@@ -1,7 +1,7 @@
 //! Restores to a point in time.
 
 use super::restored::{Backups, consume, now, prepare, stored, write};
-use crate::support::{Server, connect, consumer, read_to_the_end};
+use crate::support::{FakeClock, Server, connect, consumer, read_to_the_end};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_backup_undoes_a_delete_and_later_ddl() {
@@ -22,6 +22,39 @@ async fn one_backup_undoes_a_delete_and_later_ddl() {
     assert_eq!(consume(&connection).await.1, Vec::from_iter(0..100));
     assert!(!restored.sql("SHOW DATABASES").contains("later") && !restored.sql("SHOW USERS").contains("ann"));
     restored.sql("CREATE DATABASE later; CREATE TABLE later.n (ts TIMESTAMP, v INT)");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn times_after_a_clock_was_corrected_are_exact_and_earlier_ones_are_refused() {
+    let (clock, backups) = (FakeClock::new(), Backups::new());
+    let server = clock.start_server();
+    let connection = connect(&server).await;
+    prepare(&server, "VGROUPS 1 WAL_RETENTION_PERIOD 86400");
+    write(&connection, 0..1).await;
+    clock.set_offset_hours(1);
+    write(&connection, 1..2).await;
+    let while_wrong = now();
+    clock.set_offset_hours(0);
+    write(&connection, 2..50).await;
+    let after = now();
+    write(&connection, 50..60).await;
+    server.sql("DELETE FROM d.m");
+    backups.take(&server);
+
+    let since = |time: &str| {
+        server.run("subscribe", &["t", "-g", "g", "--since", time, "--commit", "never", "--timeout", "2s"])
+    };
+    let delivered = String::from_utf8(since(&after).stdout).unwrap().lines().count();
+    let restored = stored(&connect(&backups.restore(Some(&after)).0).await).await;
+    assert_eq!((delivered, restored), (10, Vec::from_iter(0..50)));
+
+    let refusal = backups.refusal(&while_wrong);
+    assert!(refusal.contains("0x6f72") && refusal.contains("clock"), "{refusal}");
+    let output = since(&while_wrong);
+    assert!(
+        !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("0x6f33"),
+        "{output:?}"
+    );
 }
 
 /// Deletes the WAL up to now. Later records are kept.

@@ -6,15 +6,21 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 
+use super::deletes::Deletes;
 use super::history::Event;
 use super::workload::{Workload, contents};
-use super::{await_settled, checker, force_leader, hosts, live_vgroups};
-use crate::support::{Cluster, ClusterOptions, query};
+use super::{assert_replicas_agree, await_settled, checker, force_leader, hosts, live_vgroups, rest};
+use crate::support::{Cluster, ClusterOptions, query, wait_for};
 
 /// Three replicas, and one more node to move them to.
 const NODES: u32 = 4;
 /// After so many faults the history is checked and a new cluster starts. This bounds the data and the splits.
 const FAULTS_PER_CLUSTER: usize = 48;
+/// The KEEP of the workload's database.
+const LONG_KEEP_DAYS: i64 = 36_500;
+/// 2000-01-01, which is before the rows of the workload.
+const CUT_OFF_MS: i64 = 946_684_800_000;
+const DAY_MS: i64 = 86_400_000;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -24,7 +30,10 @@ enum Fault {
     Pause,
     LoseQuorum,
     Isolate,
+    CutConnections,
     CutOneWay,
+    BreakLink,
+    ChangeKeep,
     FullDisk,
     Wipe,
     Flush,
@@ -32,11 +41,27 @@ enum Fault {
     Split,
 }
 
-/// The default run has the first seven kinds of fault, once each.
-const FAULTS_DEFAULT: usize = 7;
-const FAULTS: [Fault; 12] = {
+/// The default run has the first nine kinds of fault, once each.
+const FAULTS_DEFAULT: usize = 9;
+const FAULTS: [Fault; 15] = {
     use Fault::*;
-    [Kill, Pause, Isolate, FullDisk, Wipe, Move, Split, KillAll, Terminate, LoseQuorum, CutOneWay, Flush]
+    [
+        Kill,
+        Pause,
+        Isolate,
+        FullDisk,
+        Wipe,
+        Move,
+        Split,
+        CutOneWay,
+        ChangeKeep,
+        KillAll,
+        Terminate,
+        LoseQuorum,
+        CutConnections,
+        BreakLink,
+        Flush,
+    ]
 };
 
 fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
@@ -58,6 +83,7 @@ async fn no_fault_loses_a_row_or_an_offset() {
 async fn run(seed: u64, faults: usize) {
     let cluster = Cluster::start_with(ClusterOptions { nodes: NODES, ..ClusterOptions::default() }).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
+    let deletes = Deletes::start(&cluster, seed);
     let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
     let mut deck = Vec::from_iter(FAULTS.into_iter().take(faults));
     for number in 0..faults {
@@ -72,6 +98,7 @@ async fn run(seed: u64, faults: usize) {
     }
 
     let Chaos { mut cluster, workload, .. } = chaos;
+    deletes.verify(&cluster.connect_to(1).await).await;
     query(&cluster.connect_to(1).await, &format!("DROP DNODE {NODES}")).await;
     cluster.kill(NODES);
     let mut history = workload.stop().await;
@@ -80,6 +107,7 @@ async fn run(seed: u64, faults: usize) {
         history.contents.insert(id, contents(&cluster.connect_to(id).await).await);
     }
     assert_eq!(checker::check(&history), Ok(()));
+    assert_replicas_agree(&cluster.connect_to(1).await, "d").await;
 }
 
 struct Chaos {
@@ -125,7 +153,7 @@ impl Chaos {
                 workload.record(Event::QuorumRestored);
                 others.iter().for_each(|&id| cluster.restart(id));
             }
-            Fault::Isolate | Fault::CutOneWay => {
+            Fault::Isolate | Fault::CutConnections => {
                 if matches!(fault, Fault::Isolate) {
                     cluster.isolate(victim)
                 } else {
@@ -134,6 +162,21 @@ impl Chaos {
                 hold.await;
                 cluster.heal();
             }
+            Fault::CutOneWay | Fault::BreakLink => {
+                if matches!(fault, Fault::CutOneWay) {
+                    cluster.cut_one_way(victim, other)
+                } else {
+                    cluster.break_link(victim, other)
+                }
+                // Every group still has a connected majority, so clients are served, also after the metadata changes.
+                let create =
+                    format!("CREATE OR REPLACE VIEW d.latest AS SELECT {}", self.rng.random::<u32>());
+                wait_for(&create, || async { rest(cluster.node(other), &create).is_ok() }).await;
+                workload.await_delivery().await;
+                hold.await;
+                cluster.heal();
+            }
+            Fault::ChangeKeep => self.change_keep(victim, other).await,
             Fault::FullDisk => {
                 cluster.set_disk_full(victim, true);
                 hold.await;
@@ -148,6 +191,34 @@ impl Chaos {
             }
             Fault::Move | Fault::Split => self.change_placement(fault, victim, other).await,
         }
+    }
+
+    /// Lowers KEEP, so that some flushed rows expire, and raises it again. `victim` misses one change or both. Whether
+    /// the rows are deleted depends on the timing, but the replicas must agree on it.
+    async fn change_keep(&mut self, victim: u32, other: u32) {
+        let connection = self.cluster.connect_to(other).await;
+        let (table, age_days) = (self.rng.random_range(0..8), self.rng.random_range(100..1_000));
+        let time = CUT_OFF_MS - age_days * DAY_MS;
+        query(&connection, "CREATE STABLE IF NOT EXISTS d.aged (ts TIMESTAMP, v INT) TAGS (g INT)").await;
+        query(&connection, &format!("INSERT INTO d.aged{table} USING d.aged TAGS (0) VALUES ({time}, 0)"))
+            .await;
+        query(&connection, "FLUSH DATABASE d").await;
+        if self.rng.random() {
+            self.cluster.isolate(victim);
+        }
+        self.set_keep(other, (chrono::Utc::now().timestamp_millis() - CUT_OFF_MS) / DAY_MS).await;
+        self.cluster.isolate(victim);
+        tokio::time::sleep(Duration::from_millis(self.rng.random_range(1_000..4_000))).await;
+        self.set_keep(other, LONG_KEEP_DAYS).await;
+        self.cluster.heal();
+    }
+
+    async fn set_keep(&self, id: u32, days: i64) {
+        let (node, alter) = (self.cluster.node(id), format!("ALTER DATABASE d KEEP {days}"));
+        // After an unknown outcome, the repeated statement may fail because it changes nothing.
+        let is_set =
+            || rest(node, "SHOW CREATE DATABASE d").is_ok_and(|sql| sql.contains(&format!("KEEP {days}d")));
+        wait_for(&alter, || async { rest(node, &alter).is_ok() || is_set() }).await;
     }
 
     /// Starts a move or a split at `other`, and kills `victim` while it runs.

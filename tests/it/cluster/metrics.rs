@@ -23,7 +23,7 @@ async fn gauges_show_nodes_roles_and_lag() {
     // The follower gets no records, but can still ask the leader for its position.
     let leader = cluster.leader(2).await;
     let follower = if leader == 3 { 2 } else { 3 };
-    cluster.cut(leader, follower);
+    (1..=3).filter(|&id| id != follower).for_each(|id| cluster.cut(id, follower));
     query(&cluster.connect_to(leader).await, "CREATE TABLE d.n (ts TIMESTAMP, v INT)").await;
     let lag = r#"replication_lag_versions{vgroup="2"}"#;
     wait_for("the follower lags", || async { metric(cluster.node(follower), lag) > Some(0.0) }).await;

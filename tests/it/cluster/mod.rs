@@ -1,28 +1,34 @@
 //! Clusters of real processes: the operator's procedures, and faults under load.
 
 mod chaos;
+mod check;
 mod checker;
+mod clocks;
 mod commands;
 mod consumers;
 mod damage;
+mod deletes;
 mod demo;
 mod failover;
 mod forwarding;
 mod full_disk;
 mod history;
+mod http;
 mod joining;
+mod links;
 mod membership;
 mod metrics;
 mod placement;
+mod protocols;
 mod queries;
+mod recover;
 mod sdk;
 mod workload;
 
-use std::io::{Read as _, Write as _};
-
 use client::{Connection, FromValue};
 
-use crate::support::{Cluster, PATIENCE, Server, query, wait_for};
+use self::http::{get, post, rest};
+use crate::support::{Cluster, Server, query, wait_for};
 
 /// The first column of a result.
 async fn column<T: FromValue>(connection: &Connection, sql: &str) -> Vec<T> {
@@ -81,30 +87,38 @@ async fn force_leader(cluster: &mut Cluster, chosen: u32, databases: &[&str]) {
     cluster.await_healthy().await;
 }
 
-/// The response to a POST by root. Unlike the SDK, this talks to exactly one node.
-fn post(node: &Server, path: &str, body: &str) -> String {
-    let mut stream = std::net::TcpStream::connect(node.http_address()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    let headers = "Host: 127.0.0.1\r\nAuthorization: Basic cm9vdDp0YW9zZGF0YQ==\r\nConnection: close";
-    write!(stream, "POST {path} HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
-        .unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response
+/// Creates the database `d` with three vgroups and the super table `d.m`. Each of three nodes then leads one vgroup.
+async fn balanced_database(cluster: &mut Cluster, options: &str) {
+    let connection = cluster.connect_to(1).await;
+    query(&connection, &format!("CREATE DATABASE d VGROUPS 3 REPLICA 3 {options}")).await;
+    query(&connection, "CREATE STABLE d.m (ts TIMESTAMP, v INT) TAGS (g INT)").await;
+    balance_leaders(cluster).await;
 }
 
-/// The response to a statement over HTTP. `Err` if the statement failed.
-fn rest(node: &Server, sql: &str) -> Result<String, String> {
-    let response = post(node, "/rest/sql", sql);
-    if response.contains(r#"{"code":0,"#) { Ok(response) } else { Err(response) }
+async fn balance_leaders(cluster: &mut Cluster) {
+    cluster.await_healthy().await;
+    query(&cluster.connect_to(1).await, "BALANCE VGROUP LEADER DATABASE d").await;
+    cluster.await_healthy().await;
+}
+
+/// The child tables of `d.m`. With so many, every vgroup has some.
+const CHILDREN: i64 = 24;
+
+/// A statement that writes one row into each child table of `d.m`.
+fn insert_into_all(time: &str) -> String {
+    let clause = |g| format!(" d.c{g} USING d.m TAGS ({g}) (ts, v) VALUES ({time}, {g})");
+    format!("INSERT INTO{}", String::from_iter((0..CHILDREN).map(clause)))
+}
+
+/// Asserts that CHECK DATABASE reaches all three replicas of each vgroup, and that they agree.
+async fn assert_replicas_agree(connection: &Connection, database: &str) {
+    let report = query(connection, &format!("CHECK DATABASE {database}")).await;
+    let statuses = Vec::from_iter(report.iter().map(|row| row.by_name::<String>("status").unwrap()));
+    assert_eq!(statuses, vec!["ok"; 3 * live_vgroups(connection, database).await.len()], "{report:?}");
 }
 
 /// The value of one series of a node's `/metrics`.
 fn metric(node: &Server, series: &str) -> Option<f64> {
-    let mut stream = std::net::TcpStream::connect(node.http_address()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    write!(stream, "GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
+    let response = get(node, "/metrics");
     response.lines().find_map(|line| line.strip_prefix(&format!("tidemark_{series} "))?.parse().ok())
 }

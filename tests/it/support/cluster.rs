@@ -10,7 +10,7 @@ use rcgen::{CertificateParams, KeyPair};
 use rustix::process::Signal;
 
 use super::proxy::{Proxy, ReservedPort};
-use super::{PATIENCE, Server};
+use super::{FakeClock, PATIENCE, Server, Variable};
 
 /// The secret of every test cluster.
 pub const SECRET: &str = "the secret of the test cluster";
@@ -28,6 +28,10 @@ pub struct ClusterOptions {
     pub nodes: u32,
     /// Further arguments of every node.
     pub args: Vec<String>,
+    /// Environment variables of every node.
+    pub variables: Vec<Variable>,
+    /// Give each node a wall clock of its own, which [`Cluster::clock`] needs.
+    pub fake_clocks: bool,
     /// Advertise each node through a proxy, which [`Cluster::cut`] needs.
     pub proxies: bool,
     /// The CA file with which [`Cluster::connect`] uses TLS.
@@ -36,7 +40,14 @@ pub struct ClusterOptions {
 
 impl Default for ClusterOptions {
     fn default() -> Self {
-        Self { nodes: 3, args: Vec::new(), proxies: true, ca_file: None }
+        Self {
+            nodes: 3,
+            args: Vec::new(),
+            variables: Vec::new(),
+            fake_clocks: false,
+            proxies: true,
+            ca_file: None,
+        }
     }
 }
 
@@ -68,14 +79,17 @@ pub struct Replica {
 pub struct Cluster {
     options: ClusterOptions,
     nodes: Vec<Node>,
-    /// Links from one node to another that are cut.
-    cuts: BTreeSet<(u32, u32)>,
+    /// The connections from one node to another whose requests are stalled.
+    stalled_requests: BTreeSet<(u32, u32)>,
+    /// Those whose replies are stalled.
+    stalled_replies: BTreeSet<(u32, u32)>,
     _turn: Turn,
 }
 
 struct Node {
     server: Server,
     proxy: Option<Proxy>,
+    clock: Option<FakeClock>,
     /// Started, and neither stopped nor paused since.
     is_up: bool,
     /// Its arguments without `--join`.
@@ -90,7 +104,9 @@ impl Cluster {
     }
 
     pub async fn start_with(options: ClusterOptions) -> Self {
-        let mut cluster = Self { options, nodes: Vec::new(), cuts: BTreeSet::new(), _turn: Turn::wait() };
+        let (stalled_requests, stalled_replies) = Default::default();
+        let mut cluster =
+            Self { options, nodes: Vec::new(), stalled_requests, stalled_replies, _turn: Turn::wait() };
         for _ in 0..cluster.options.nodes {
             cluster.add_node();
         }
@@ -117,9 +133,13 @@ impl Cluster {
         if !seeds.is_empty() {
             args.extend(["--join".to_owned(), seeds]);
         }
-        let server = Server::try_start(&Vec::from_iter(args.iter().map(String::as_str)), Some(SECRET))
+        let clock = self.options.fake_clocks.then(FakeClock::new);
+        let mut variables = self.options.variables.clone();
+        variables.extend(clock.iter().flat_map(FakeClock::variables));
+        let args = Vec::from_iter(args.iter().map(String::as_str));
+        let server = Server::try_start_with_variables(&args, Some(SECRET), variables)
             .unwrap_or_else(|log| panic!("a new node does not start:\n{log}"));
-        self.nodes.push(Node { server, proxy, is_up: true, _ports: ports, own_args });
+        self.nodes.push(Node { server, proxy, clock, is_up: true, _ports: ports, own_args });
         self.nodes.len() as u32
     }
 
@@ -131,6 +151,11 @@ impl Cluster {
     /// The process of a node. Its `address` bypasses the proxy.
     pub fn node(&self, id: u32) -> &Server {
         &self.nodes[id as usize - 1].server
+    }
+
+    /// The wall clock of a node.
+    pub fn clock(&self, id: u32) -> &FakeClock {
+        self.nodes[id as usize - 1].clock.as_ref().expect("the cluster has fake clocks")
     }
 
     /// The address that a node advertises.
@@ -228,30 +253,49 @@ impl Cluster {
 
     /// Stalls the connections that `from` opens to `to`. Clients still reach both.
     pub fn cut(&mut self, from: u32, to: u32) {
+        self.stall((from, to), (from, to));
+    }
+
+    /// Stalls all bytes that `from` sends to `to`, whichever of them opened the connection. The other direction works.
+    pub fn cut_one_way(&mut self, from: u32, to: u32) {
+        self.stall((from, to), (to, from));
+    }
+
+    /// Stalls everything between two nodes.
+    pub fn break_link(&mut self, a: u32, b: u32) {
+        self.cut(a, b);
+        self.cut(b, a);
+    }
+
+    fn stall(&mut self, requests: (u32, u32), replies: (u32, u32)) {
         assert!(self.options.proxies, "only a proxy can cut a link");
-        self.cuts.insert((from, to));
+        self.stalled_requests.insert(requests);
+        self.stalled_replies.insert(replies);
         self.apply_cuts();
     }
 
     /// Cuts all links between a node and the others.
     pub fn isolate(&mut self, id: u32) {
         for other in (1..=self.nodes.len() as u32).filter(|&other| other != id) {
-            self.cut(id, other);
-            self.cut(other, id);
+            self.break_link(id, other);
         }
     }
 
     /// Restores all links. The bytes that were held back arrive late.
     pub fn heal(&mut self) {
-        self.cuts.clear();
+        self.stalled_requests.clear();
+        self.stalled_replies.clear();
         self.apply_cuts();
     }
 
     fn apply_cuts(&self) {
         for (id, node) in (1..).zip(&self.nodes) {
-            let sources = self.cuts.iter().filter(|(_, to)| *to == id);
-            let pids: BTreeSet<u32> = sources.map(|(from, _)| self.node(*from).pid()).collect();
-            node.proxy.iter().for_each(|proxy| proxy.block(pids.clone()));
+            let callers = |stalled: &BTreeSet<(u32, u32)>| {
+                stalled.iter().filter(|(_, to)| *to == id).map(|(from, _)| self.node(*from).pid()).collect()
+            };
+            if let Some(proxy) = &node.proxy {
+                proxy.block(callers(&self.stalled_requests), callers(&self.stalled_replies));
+            }
         }
     }
 

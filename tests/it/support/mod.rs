@@ -7,6 +7,8 @@ mod clients;
 mod cluster;
 mod data;
 #[cfg(target_os = "linux")]
+mod fake_clock;
+#[cfg(target_os = "linux")]
 pub mod mosquitto;
 pub mod one_table;
 pub mod oracle;
@@ -24,8 +26,10 @@ pub use clients::{fetch, pytest, pytest_with};
 #[cfg(target_os = "linux")]
 pub use cluster::{Cluster, ClusterOptions, SECRET, Turn};
 pub use data::{Csv, Dataset};
+#[cfg(target_os = "linux")]
+pub use fake_clock::FakeClock;
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 #[cfg(target_os = "linux")]
 pub use proxy::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
-pub use server::{PATIENCE, Server, tidemark};
+pub use server::{PATIENCE, Server, Variable, tidemark};

@@ -30,20 +30,21 @@ impl ReservedPort {
     }
 }
 
-/// The processes whose connections are stalled.
+/// The processes on whose connections the bytes of one direction are stalled.
 type Blocked = watch::Receiver<BTreeSet<u32>>;
 
 pub struct Proxy {
     port: ReservedPort,
     target: SocketAddr,
-    blocked: watch::Sender<BTreeSet<u32>>,
+    /// For the bytes to the target, and for those from it.
+    blocked: [watch::Sender<BTreeSet<u32>>; 2],
     listener: Option<JoinHandle<()>>,
 }
 
 impl Proxy {
     /// A proxy that does not listen yet.
     pub fn new(target: SocketAddr) -> Self {
-        Self { port: ReservedPort::new(), target, blocked: watch::Sender::default(), listener: None }
+        Self { port: ReservedPort::new(), target, blocked: Default::default(), listener: None }
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -54,7 +55,8 @@ impl Proxy {
         self.close();
         let listener = std::net::TcpListener::bind(self.port.address).expect("the reserved port");
         listener.set_nonblocking(true).expect("a non-blocking socket");
-        self.listener = Some(RUNTIME.spawn(accept(listener, self.target, self.blocked.subscribe())));
+        let blocked = self.blocked.each_ref().map(watch::Sender::subscribe);
+        self.listener = Some(RUNTIME.spawn(accept(listener, self.target, blocked)));
     }
 
     /// Closes all connections and refuses new ones, as the port of a dead process does.
@@ -65,9 +67,11 @@ impl Proxy {
         }
     }
 
-    /// Holds back all bytes on the connections that these processes open. They are delivered when the block is lifted.
-    pub fn block(&self, pids: BTreeSet<u32>) {
-        self.blocked.send_replace(pids);
+    /// Holds back the bytes from the processes `senders` and to the processes `receivers`, on the connections that they
+    /// open. The bytes are delivered when the block is lifted.
+    pub fn block(&self, senders: BTreeSet<u32>, receivers: BTreeSet<u32>) {
+        self.blocked[0].send_replace(senders);
+        self.blocked[1].send_replace(receivers);
     }
 }
 
@@ -77,7 +81,7 @@ impl Drop for Proxy {
     }
 }
 
-async fn accept(listener: std::net::TcpListener, target: SocketAddr, blocked: Blocked) {
+async fn accept(listener: std::net::TcpListener, target: SocketAddr, blocked: [Blocked; 2]) {
     let listener = TcpListener::from_std(listener).expect("a listener");
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
@@ -86,18 +90,19 @@ async fn accept(listener: std::net::TcpListener, target: SocketAddr, blocked: Bl
     }
 }
 
-async fn forward(mut client: TcpStream, target: SocketAddr, blocked: Blocked) -> std::io::Result<()> {
+async fn forward(
+    mut client: TcpStream,
+    target: SocketAddr,
+    [senders, receivers]: [Blocked; 2],
+) -> std::io::Result<()> {
     let link =
         Link { ports: (client.peer_addr()?.port(), client.local_addr()?.port()), inode: OnceCell::new() };
     let mut server = TcpStream::connect(target).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
-    tokio::try_join!(
-        link.copy(from_client, to_server, blocked.clone()),
-        link.copy(from_server, to_client, blocked)
-    )
-    .map(drop)
+    tokio::try_join!(link.copy(from_client, to_server, senders), link.copy(from_server, to_client, receivers))
+        .map(drop)
 }
 
 /// One proxied connection.

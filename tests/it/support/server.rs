@@ -1,5 +1,6 @@
 //! A `tidemark serve` process of its own, on ports that the system chose, in a folder that goes with it.
 
+use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
@@ -36,11 +37,15 @@ pub struct Server {
     ulimit: Option<String>,
     /// The cluster secret for the next start.
     secret: Option<String>,
+    variables: Vec<Variable>,
     /// Everything that it has written to stderr, over all starts.
     log: Log,
 }
 
 type Log = Arc<Mutex<String>>;
+
+/// An environment variable of a server.
+pub type Variable = (&'static str, OsString);
 
 impl Server {
     /// Starts one in a new folder.
@@ -55,11 +60,20 @@ impl Server {
 
     /// Starts one in a new folder with a cluster secret or without. `Err` is its stderr.
     pub fn try_start(args: &[&str], secret: Option<&str>) -> Result<Self, String> {
+        Self::try_start_with_variables(args, secret, Vec::new())
+    }
+
+    /// Like [`Self::try_start`], with environment variables for every start.
+    pub fn try_start_with_variables(
+        args: &[&str],
+        secret: Option<&str>,
+        variables: Vec<Variable>,
+    ) -> Result<Self, String> {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
         let log = Log::default();
         let Spawned { child, grpc, http, listeners, said } =
-            spawn(&dir.path().join("data"), &args, None, secret, &log)?;
+            spawn(&dir.path().join("data"), &args, None, secret, &variables, &log)?;
         let secret = secret.map(str::to_owned);
         Ok(Self {
             child,
@@ -71,6 +85,7 @@ impl Server {
             args,
             ulimit: None,
             secret,
+            variables,
             log,
         })
     }
@@ -192,6 +207,16 @@ impl Server {
     pub fn kill(&mut self) {
         self.child.kill().expect("the server can be killed");
         self.child.wait().expect("the server can be waited for");
+        self.remove_faketime_files();
+    }
+
+    /// libfaketime leaves these behind when its process is killed.
+    fn remove_faketime_files(&self) {
+        if self.variables.iter().any(|(name, _)| name.starts_with("FAKETIME")) {
+            for prefix in ["faketime_shm", "sem.faketime_sem"] {
+                let _ = std::fs::remove_file(format!("/dev/shm/{prefix}_{}", self.pid()));
+            }
+        }
     }
 
     /// SIGTERM, and how it ended.
@@ -219,8 +244,9 @@ impl Server {
     }
 
     fn spawn_again(&mut self, args: &[String]) -> Result<(), String> {
+        let (ulimit, secret) = (self.ulimit.as_deref(), self.secret.as_deref());
         let Spawned { child, grpc, http, listeners, said } =
-            spawn(&self.data_dir(), args, self.ulimit.as_deref(), self.secret.as_deref(), &self.log)?;
+            spawn(&self.data_dir(), args, ulimit, secret, &self.variables, &self.log)?;
         (self.child, self.grpc, self.http, self.said) = (child, grpc, http, Mutex::new(said));
         self.listeners = listeners;
         Ok(())
@@ -250,6 +276,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+        self.remove_faketime_files();
     }
 }
 
@@ -274,6 +301,7 @@ fn spawn(
     args: &[String],
     ulimit: Option<&str>,
     secret: Option<&str>,
+    variables: &[Variable],
     log: &Log,
 ) -> Result<Spawned, String> {
     let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", "127.0.0.1:0"] };
@@ -294,6 +322,7 @@ fn spawn(
     };
     command.env_remove(SECRET_VARIABLE).envs(secret.map(|secret| (SECRET_VARIABLE, secret)));
     let mut child = command
+        .envs(variables.iter().cloned())
         .args(["serve", "--data-dir"])
         .arg(data_dir)
         .args(grpc)
