@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Instant;
 
-use super::fixture::{Fixture, ROUNDS, verify};
+use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, verify};
 use crate::support::{PATIENCE, Server};
 
 #[test]
@@ -53,6 +53,23 @@ fn format_9_opens_with_all_its_data() {
 }
 
 #[test]
+fn format_10_opens_with_all_its_data() {
+    check_with(&Fixture::named("format-10"), &WITHOUT_EXECUTOR);
+}
+
+#[test]
+fn an_upgraded_directory_deletes_nothing_by_age_until_the_clock_is_confirmed() {
+    let mut server = Fixture::named("format-9").unpack();
+    server.start_again();
+    let expire = "ALTER DATABASE scaled_a KEEP 30; TRIM DATABASE scaled_a";
+    let count = "ALTER DATABASE scaled_a KEEP 36500; SELECT COUNT(*) FROM scaled_a.t";
+    assert!(server.sql_error(expire).contains("CONFIRM CLOCK"));
+    assert_eq!(server.sql(count).lines().last(), Some("202"));
+    server.sql(&format!("CONFIRM CLOCK; {expire}"));
+    assert_eq!(server.sql(count).lines().last(), Some("0"));
+}
+
+#[test]
 fn streams_of_format_8_continue_from_their_checkpoints() {
     let mut server = Fixture::named("format-8").unpack();
     server.start_again();
@@ -71,7 +88,7 @@ fn streams_of_format_8_continue_from_their_checkpoints() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_9() {
+fn new_and_upgraded_directories_are_private_and_of_format_10() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -80,7 +97,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_9() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 9\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 10\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }
@@ -106,7 +123,12 @@ fn migration_on_a_full_disk_is_finished_later() {
 }
 
 fn check(fixture: &Fixture) {
+    check_with(fixture, &["--held-clock"]);
+}
+
+fn check_with(fixture: &Fixture, args: &[&str]) {
     let mut server = fixture.unpack();
+    server.reconfigure(args, None);
     verify(&server).unwrap();
     // The second start reads the snapshot and checkpoints that this version wrote.
     for _ in 0..2 {
@@ -119,6 +141,7 @@ fn check(fixture: &Fixture) {
 
     // New records directly follow the old ones in the logs, and both are replayed.
     let mut server = fixture.unpack();
+    server.reconfigure(args, None);
     server.start_again();
     ROUNDS.iter().for_each(|round| change(&server, round));
     server.kill();

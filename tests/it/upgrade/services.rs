@@ -15,11 +15,13 @@ use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
 use crate::support::{PATIENCE, POLL_INTERVAL, Server, wait_for};
 
 const RELEASE: &str = "b5403cca";
+/// The fixtures that hold the state of services.
+const FIXTURES: [&str; 2] = [RELEASE, "format-10"];
 
 /// A server with a listener and an executor. With the fixture's service id, the executor need not wait for the session
 /// timeout of the one that was killed.
-fn start() -> Server {
-    let mut server = Fixture::named(RELEASE).unpack();
+fn start(fixture: &str) -> Server {
+    let mut server = Fixture::named(fixture).unpack();
     let file = server.scratch().join("tidemark.toml");
     std::fs::write(&file, "[executor]\nservice_id = \"fixture\"\n").unwrap();
     server.reconfigure(&[LISTEN[0], LISTEN[1], "--config", file.to_str().unwrap()], None);
@@ -72,12 +74,16 @@ fn directory_of_b5403cca_gives_the_recorded_answers() {
 }
 
 #[test]
-fn alarms_of_b5403cca_are_updated_acknowledged_and_cleared() {
+fn stored_alarms_are_updated_acknowledged_and_cleared() {
+    FIXTURES.into_iter().for_each(change_alarms);
+}
+
+fn change_alarms(fixture: &str) {
     let alarms = "SELECT originator, `status` FROM _executor.alarms
                   WHERE db_name = 'plant_@' ORDER BY originator, row_key";
     let expected = "acknowledged,CLEARED_ACK active,CLEARED_UNACK cleared,CLEARED_ACK closed,CLEARED_ACK \
                     closed,ACTIVE_UNACK";
-    let mut server = start();
+    let mut server = start(fixture);
     for round in ROUNDS {
         for (verb, originator) in [("CLEAR", "acknowledged"), ("ACK", "cleared")] {
             let filter = format!("db_name = 'plant_@' AND originator = '{originator}'");
@@ -102,8 +108,12 @@ fn alarms_of_b5403cca_are_updated_acknowledged_and_cleared() {
 }
 
 #[test]
-fn rule_nodes_of_b5403cca_continue_from_their_state() {
-    let mut server = start();
+fn rule_nodes_continue_from_their_state() {
+    FIXTURES.into_iter().for_each(continue_rule_nodes);
+}
+
+fn continue_rule_nodes(fixture: &str) {
+    let mut server = start(fixture);
     for round in ROUNDS {
         // The delay emits its message, and the deduplication the last of its two.
         let released = outputs("released", "data");
@@ -136,8 +146,12 @@ fn rule_nodes_of_b5403cca_continue_from_their_state() {
 }
 
 #[test]
-fn mqtt_clients_get_the_retained_messages_attributes_and_offsets_of_b5403cca() {
-    let server = start();
+fn mqtt_clients_get_the_stored_retained_messages_attributes_and_offsets() {
+    FIXTURES.into_iter().for_each(connect_mqtt_clients);
+}
+
+fn connect_mqtt_clients(fixture: &str) {
+    let server = start(fixture);
     for round in ROUNDS {
         let mut root = Client::connect(&server, Version::V5, &Login::root());
         assert_eq!(root.subscribe(&format!("state/{round}/+"), 1), 1);
@@ -171,8 +185,14 @@ fn mqtt_clients_get_the_retained_messages_attributes_and_offsets_of_b5403cca() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mqtt_integrations_of_b5403cca_deliver_their_backlog() {
-    let server = start();
+async fn mqtt_integrations_deliver_their_backlog() {
+    for fixture in FIXTURES {
+        deliver_backlog(fixture).await;
+    }
+}
+
+async fn deliver_backlog(fixture: &str) {
+    let server = start(fixture);
     for round in ROUNDS {
         let receiver = Receiver::start();
         server.sql(&format!(
@@ -188,8 +208,14 @@ async fn mqtt_integrations_of_b5403cca_deliver_their_backlog() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn schemaless_writes_find_the_child_tables_of_b5403cca() {
-    let server = start();
+async fn schemaless_writes_find_the_stored_child_tables() {
+    for fixture in FIXTURES {
+        write_lines(fixture).await;
+    }
+}
+
+async fn write_lines(fixture: &str) {
+    let server = start(fixture);
     for round in ROUNDS {
         let (host, database) = (server.address().to_owned(), format!("plant_{round}"));
         let options = ConnectOptions { host, database, ..ConnectOptions::default() };
