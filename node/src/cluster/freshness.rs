@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result, Version};
-use routing::MNODE_GROUP;
 use tokio::time::{Instant, sleep};
 
 use super::links::LEASE;
@@ -15,16 +14,16 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// A node that lacks a peer's metadata for this long gives up its leaderships, because it refuses that peer's calls.
 const LAG_MAX: Duration = Duration::from_secs(3);
 
-/// Keeps the [`routing::Freshness`] of the catalog cache up to date. Never returns.
+/// Renews the lease of an mnode leader, and notices when this node stays behind. Never returns.
 pub(super) fn watch_freshness(peers: &Peers) -> BoxFuture<'_, ()> {
     Box::pin(async move {
-        let (freshness, mut lag) = (&peers.links.freshness, Lag::default());
+        let mut lag = Lag::default();
         loop {
-            let confirmed_until = leader_heard_at(peers).map(|at| at + LEASE);
-            freshness.send_if_modified(|known| {
-                std::mem::replace(&mut known.confirmed_until, confirmed_until) != confirmed_until
-            });
-            let (own, newest) = (peers.metadata().version(), freshness.borrow().newest);
+            let (own, newest) = (peers.metadata().version(), peers.links.freshness.borrow().newest);
+            // A deposed leader's peers answer too, but they tell it of newer metadata.
+            let lease_end = majority_heard_at(peers).filter(|_| own >= newest).map(|at| at + LEASE);
+            *peers.links.leader_lease_end.lock() = lease_end;
+            peers.links.refresh(Version::ZERO, lease_end);
             let is_behind = lag.update(own, newest, Instant::now()) >= LAG_MAX;
             if peers.is_behind.swap(is_behind, Ordering::Relaxed) != is_behind {
                 match is_behind {
@@ -40,21 +39,18 @@ pub(super) fn watch_freshness(peers: &Peers) -> BoxFuture<'_, ()> {
     })
 }
 
-/// When the mnode leader last answered. If this node leads, when a majority of the mnodes had.
-fn leader_heard_at(peers: &Peers) -> Option<Instant> {
+/// When a majority of the mnodes last answered, if this node leads them.
+fn majority_heard_at(peers: &Peers) -> Option<Instant> {
     let answered_at = |dnode: DnodeId| match dnode == peers.id() {
         true => Some(Instant::now()),
         false => peers.links.link(dnode).ok()?.answered_at(),
     };
-    let leader = peers.network.leader_of(MNODE_GROUP)?;
-    if leader != peers.id() {
-        return answered_at(leader);
-    }
     let status = peers.mnode.get().ok()?.status().borrow().clone();
+    // A new leader may not have applied its predecessor's last changes yet.
+    status.serving_term?;
     let mut times = Vec::from_iter(status.voters.into_iter().map(answered_at));
     times.sort_unstable();
-    // A new leader may not have applied its predecessor's last changes yet.
-    status.serving_term.and(*times.get(times.len().saturating_sub(1) / 2)?)
+    *times.get(times.len().saturating_sub(1) / 2)?
 }
 
 /// Fails unless the node can serve. Without an mnode leader it still can, if it is on the larger side of a partition.

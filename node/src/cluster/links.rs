@@ -16,12 +16,16 @@ use tokio::time::Instant;
 use super::connection::{Connection, Connector, Lane, body_of};
 use super::credentials::Claim;
 use super::route::Route;
-use super::wire::Service;
+use super::wire::{Service, malformed};
 use crate::local::identity::Identity;
 
-/// How long the mnode leader's answer to a Raft message confirms the sender's metadata. Before the leader acknowledges a
-/// change, each node has it, has been told of it, or has lost its lease.
+/// How long the answers of a majority confirm the mnode leader's metadata. No other leader acknowledges a change sooner.
+///
+/// The leader passes what is left of its lease on with each answer to a Raft message. Before it acknowledges a change,
+/// each node has that change, has been told of it, or has lost its lease.
 pub(super) const LEASE: Duration = Duration::from_secs(1);
+/// A lease is extended by at least this much, so that most appends change nothing.
+const LEASE_STEP: Duration = Duration::from_millis(20);
 
 /// This node's address book.
 pub(super) struct Links {
@@ -30,6 +34,8 @@ pub(super) struct Links {
     pub connector: Connector,
     /// The answers to Raft's messages tell which metadata the peers have.
     pub freshness: watch::Sender<Freshness>,
+    /// Set while this node leads the mnode.
+    pub leader_lease_end: Mutex<Option<Instant>>,
     links: RwLock<BTreeMap<DnodeId, Arc<Link>>>,
 }
 
@@ -46,8 +52,14 @@ pub(super) struct Link {
 
 impl Links {
     pub fn new(identity: &Identity, connector: Connector) -> Self {
-        let (freshness, links) = (watch::Sender::default(), RwLock::default());
-        let links = Self { cluster: identity.cluster, id: identity.dnode, connector, freshness, links };
+        let links = Self {
+            cluster: identity.cluster,
+            id: identity.dnode,
+            connector,
+            freshness: watch::Sender::default(),
+            leader_lease_end: Mutex::default(),
+            links: RwLock::default(),
+        };
         for (peer, endpoint) in &identity.peers {
             links.set(*peer, endpoint);
         }
@@ -116,6 +128,28 @@ impl Links {
         })
     }
 
+    /// Notes that a node has the metadata of `version`, and that none newer is acknowledged before `lease_end`.
+    pub fn refresh(&self, version: Version, lease_end: Option<Instant>) {
+        let known = *self.freshness.borrow();
+        if version > known.newest || lease_end > known.confirmed_until.map(|until| until + LEASE_STEP) {
+            self.freshness.send_modify(|known| {
+                known.newest = known.newest.max(version);
+                known.confirmed_until = known.confirmed_until.max(lease_end);
+            });
+        }
+    }
+
+    /// Appends the milliseconds of the lease that this node grants `peer` to the answer to its Raft message.
+    pub fn with_lease(&self, peer: DnodeId, answer: &[u8]) -> Bytes {
+        let now = Instant::now();
+        let left = self.leader_lease_end.lock().map_or(Duration::ZERO, |end| end.duration_since(now));
+        // Also without a lease: after a transfer, the peer still has that of the previous leader.
+        if let Ok(link) = self.link(peer) {
+            *link.leased_at.lock() = Some(now);
+        }
+        [answer, &u16::try_from(left.as_millis()).unwrap_or(0).to_le_bytes()].concat().into()
+    }
+
     /// The connection to the peer at `endpoint`, if that is reached through a relay.
     pub fn relayed(&self, endpoint: &str) -> Option<Connection> {
         let is_relayed = |link: &Link| &**link.endpoint() == endpoint && link.route() != Route::Direct;
@@ -166,10 +200,6 @@ impl Link {
         *answered_at = (*answered_at).max(Some(sent_at));
     }
 
-    pub fn grant_lease(&self) {
-        *self.leased_at.lock() = Some(Instant::now());
-    }
-
     pub fn lease_end(&self) -> Option<Instant> {
         self.leased_at.lock().map(|at| at + LEASE)
     }
@@ -191,14 +221,21 @@ impl raft::Transport for Links {
             response = connection.exchange(Service::Raft, Version::ZERO, message) => response?,
             _ = route.changed() => return Err(rerouted(to)),
         };
-        // Before the peer counts as heard: a node that was cut off must first learn what it has missed.
         let version = Version(response.metadata_version);
-        if version > self.freshness.borrow().newest {
-            self.freshness.send_modify(|freshness| freshness.newest = freshness.newest.max(version));
-        }
+        let answer = body_of(response).and_then(split_lease);
+        let lease = answer.as_ref().ok().map(|(_, lease)| *lease).filter(|lease| !lease.is_zero());
+        // Before the peer counts as heard: a node that was cut off must first learn what it has missed.
+        self.refresh(version, lease.map(|lease| sent_at + lease));
         link.note_answer(sent_at);
-        body_of(response)
+        answer.map(|(answer, _)| answer)
     }
+}
+
+/// Reverses [`Links::with_lease`].
+fn split_lease(body: Bytes) -> Result<(Bytes, Duration)> {
+    let (answer, millis) = body.split_last_chunk().ok_or_else(|| malformed("a Raft answer is too short"))?;
+    let lease = Duration::from_millis(u16::from_le_bytes(*millis).into());
+    Ok((body.slice(..answer.len()), lease.min(LEASE)))
 }
 
 /// The error of a call that was in flight when its route was given up.

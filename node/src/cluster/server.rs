@@ -97,17 +97,12 @@ impl Peer for Dispatcher {
     async fn call(&self, request: tonic::Request<Request>) -> Result<tonic::Response<Response>, Status> {
         let claim = request.extensions().get().copied();
         let request = request.into_inner();
-        let caller =
-            claim.and_then(|claim: Claim| claim.from).filter(|_| request.service == Service::Raft as u32);
         let reply = async {
             let (from, handler) = self.admit(claim, &request).await?;
             handler.call(from, request.body).await
         };
         let reply = response(reply.await)?;
-        // Before the version is read, so that a change either is reported or waits for this lease.
-        if let Some(link) = caller.and_then(|caller| self.peers.links.link(caller).ok()) {
-            link.grant_lease();
-        }
+        // Read after a lease is granted, so that a change either is reported or waits for that lease.
         Ok(tonic::Response::new(Response {
             metadata_version: self.peers.metadata.borrow().version().0,
             ..reply
@@ -139,10 +134,14 @@ fn response(reply: Result<Bytes>) -> Result<Response, Status> {
         .map_err(|error| to_status(&error))
 }
 
+/// Answers Raft's messages.
+pub(super) struct RaftService(pub Arc<Peers>);
+
 #[async_trait]
-impl PeerHandler for raft::Network {
+impl PeerHandler for RaftService {
     async fn call(&self, from: DnodeId, body: Bytes) -> Result<Bytes> {
-        self.handle(from, body).await
+        let answer = self.0.network.handle(from, body).await?;
+        Ok(self.0.links.with_lease(from, &answer))
     }
 }
 
