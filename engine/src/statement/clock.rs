@@ -45,7 +45,9 @@ impl Engine {
                 let (names, done) = (failed.join(","), dnodes.len() - failed.len());
                 let text = format!("skipped dnodes={names} (completed: {done}): {}", error.message());
                 let hint = "run the statement again when SHOW DNODES shows them as ready";
-                return Err(Error::text(error.code(), text).hint(hint).caused_by(error));
+                // To a client, `Unreachable` means that it has lost this node.
+                let code = if error.code() == Code::Unreachable { Code::DnodeOffline } else { error.code() };
+                return Err(Error::text(code, text).hint(hint).caused_by(error));
             }
             Ok(if was_waiting {
                 Outcome::Done
