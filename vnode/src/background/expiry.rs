@@ -83,7 +83,7 @@ impl Expiry {
         self.expire().await?;
         let Replica { clock, state, .. } = &*self.replica;
         let first_kept = cut_off(&self.replica.database().options, clock.now_ns());
-        let is_held = clock.expiry_now_ns().is_none() && removes_files(&state.read(), first_kept);
+        let is_held = self.is_paused_leader() && removes_files(&state.read(), first_kept);
         if is_held { Err(self.paused()) } else { Ok(()) }
     }
 
@@ -92,7 +92,7 @@ impl Expiry {
         let period_s = self.confirmed().await?.options.wal.retention_period_s;
         self.checkpoints.trim_log(&self.replica, period_s).await?;
         let Replica { clock, group, .. } = &*self.replica;
-        if period_s <= 0 || clock.expiry_now_ns().is_some() {
+        if period_s <= 0 || !self.is_paused_leader() {
             return Ok(());
         }
         let (log, kept_from_ns) =
@@ -150,6 +150,11 @@ impl Expiry {
             Err(error) => return Err(error),
         }
         self.checkpoints.remove_obsolete(replica).await
+    }
+
+    /// TRIM runs on every replica, but a follower's clock holds back nothing that a query or a consumer sees.
+    fn is_paused_leader(&self) -> bool {
+        self.replica.group.serving_term().is_ok() && self.replica.clock.expiry_now_ns().is_none()
     }
 
     fn is_only_replica(&self) -> bool {

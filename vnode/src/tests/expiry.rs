@@ -131,7 +131,11 @@ async fn a_follower_deletes_no_row_by_its_own_keep_or_clock() {
     follower.alter(Arc::new(keeping(30)));
     follower.tick().await.unwrap();
     follower.alter(Arc::new(keeping(100)));
+    own_clock.pause_expiry(true);
     own_clock.advance_ns(365 * DAY_NS);
+    follower.tick().await.unwrap();
+    follower.trim_wal().await.unwrap();
+    own_clock.pause_expiry(false);
     follower.tick().await.unwrap();
     own_clock.advance_ns(-365 * DAY_NS);
     cluster.assert_rows(&[row("a", OLD, 1), row("a", 0, 2)]).await;
