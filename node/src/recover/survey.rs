@@ -1,5 +1,6 @@
 //! What the surviving data directories hold.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -51,7 +52,7 @@ impl Survey {
     ///
     /// # Errors
     /// [`Code::DataDirLocked`] if one is in use; [`Code::ClusterMismatch`] unless all belong to one cluster;
-    /// [`Code::Damaged`] without readable metadata; I/O errors.
+    /// [`Code::Damaged`] without readable metadata, or if all newest replicas of a vgroup are damaged; I/O errors.
     pub fn of(data_dirs: &[PathBuf]) -> Result<Self> {
         let disk: Arc<dyn Disk> = Arc::new(StdDisk);
         let locks = lock_all(&disk, data_dirs)?;
@@ -60,7 +61,7 @@ impl Survey {
             Error::text(Code::Damaged, "none of the data directories holds the metadata")
                 .hint("add the directory of another node, or restore a backup")
         };
-        let mnode = replicas.remove(&VgroupId(MNODE_GROUP)).ok_or_else(no_metadata)?;
+        let mnode = replicas.remove(&VgroupId(MNODE_GROUP)).ok_or_else(no_metadata)?.first;
         let dir = mnode.data_dir.join(directory_of(MNODE_GROUP));
         let state = mnode::stored_state(&disk, &dir).map_err(|error| unusable(&dir, error))?;
         let mut state = state.ok_or_else(no_metadata)?;
@@ -68,12 +69,13 @@ impl Survey {
         // A replacement can have the id of a vgroup that the metadata does not know.
         let replacements = BTreeSet::from_iter(lost.iter().filter_map(|lost| lost.replacement));
         let (mut vgroups, mut unused) = (BTreeMap::new(), BTreeMap::new());
-        for (vgroup, replica) in replicas {
+        for (vgroup, newest) in replicas {
             match state.catalog().database_of(vgroup).filter(|_| !replacements.contains(&vgroup)) {
                 Some(database) => {
+                    let replica = newest.intact(&|replica| verify_files(&disk, replica, vgroup))?;
                     vgroups.insert(vgroup, SurvivingVgroup { database: database.info.name.clone(), replica });
                 }
-                None => drop(unused.insert(vgroup, replica)),
+                None => drop(unused.insert(vgroup, newest.first)),
             }
         }
         Ok(Self { mnode, vgroups, lost, unused, groups: consumer_groups(&state), _locks: locks })
@@ -98,9 +100,8 @@ fn lock_all(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<Vec<Lock>> {
 }
 
 /// By Raft's rule for elections. If a majority of a group has survived, its newest replica has every acknowledged record.
-fn newest_replicas(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<BTreeMap<VgroupId, Replica>> {
-    let rank = |replica: &Replica| replica.last.map(|last| (last.term, last.version));
-    let mut newest: BTreeMap<VgroupId, Replica> = BTreeMap::new();
+fn newest_replicas(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<BTreeMap<VgroupId, Newest>> {
+    let mut newest: BTreeMap<VgroupId, Newest> = BTreeMap::new();
     for data_dir in data_dirs {
         let mnode = data_dir.join(directory_of(MNODE_GROUP)).is_dir().then_some(VgroupId(MNODE_GROUP));
         for group in data_dir::vnode_folders(data_dir)?.into_iter().chain(mnode) {
@@ -110,12 +111,45 @@ fn newest_replicas(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<BTreeM
                 unusable(&dir, Error::text(code, format!("cannot read the WAL: {error}")).caused_by(error))
             })?;
             let replica = Replica { data_dir: data_dir.clone(), last };
-            if newest.get(&group).is_none_or(|other| rank(other) < rank(&replica)) {
-                newest.insert(group, replica);
+            match newest.get_mut(&group) {
+                Some(known) => known.offer(replica),
+                None => drop(newest.insert(group, Newest { first: replica, equals: Vec::new() })),
             }
         }
     }
     Ok(newest)
+}
+
+/// The replicas of a group whose WALs end with its newest surviving record.
+struct Newest {
+    first: Replica,
+    equals: Vec<Replica>,
+}
+
+impl Newest {
+    fn offer(&mut self, replica: Replica) {
+        let rank = |replica: &Replica| replica.last.map(|last| (last.term, last.version));
+        match rank(&replica).cmp(&rank(&self.first)) {
+            Ordering::Less => {}
+            Ordering::Equal => self.equals.push(replica),
+            Ordering::Greater => *self = Self { first: replica, equals: Vec::new() },
+        }
+    }
+
+    /// The first that passes `verify`. An older replica never stands in, because it may lack acknowledged rows.
+    fn intact(self, verify: &dyn Fn(&Replica) -> Result<()>) -> Result<Replica> {
+        match verify(&self.first) {
+            Ok(()) => Ok(self.first),
+            Err(error) => self.equals.into_iter().find(|other| verify(other).is_ok()).ok_or(error),
+        }
+    }
+}
+
+/// Compares a replica's data files with their checksums. They are linked, so nothing else would read them.
+fn verify_files(disk: &Arc<dyn Disk>, replica: &Replica, vgroup: VgroupId) -> Result<()> {
+    let dir = replica.data_dir.join(directory_of(vgroup.0));
+    let files = vnode::verify_files(disk, &dir).map_err(|error| unusable(&dir, error))?;
+    files.into_iter().find_map(|file| file.fault).map_or(Ok(()), |fault| Err(unusable(&dir, fault)))
 }
 
 fn consumer_groups(state: &MnodeState) -> BTreeMap<String, Vec<String>> {
@@ -135,5 +169,35 @@ pub(super) fn unusable(dir: &Path, error: Error) -> Error {
             error.hint("move that directory elsewhere to recover without it, or restore a backup")
         }
         _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Version;
+
+    use super::*;
+
+    #[test]
+    fn only_an_equally_new_replica_replaces_a_damaged_one() {
+        let replica = |name: &str, version| Replica {
+            data_dir: name.into(),
+            last: Some(LastRecord { version: Version(version), term: 1, time_ns: 0 }),
+        };
+        let choose = |damaged: &[&str]| {
+            let mut newest = Newest { first: replica("old", 5), equals: Vec::new() };
+            [("a", 9), ("older", 4), ("b", 9)]
+                .into_iter()
+                .for_each(|(name, end)| newest.offer(replica(name, end)));
+            let verify =
+                |replica: &Replica| match damaged.iter().any(|name| replica.data_dir == Path::new(name)) {
+                    true => Err(Error::of(Code::Damaged)),
+                    false => Ok(()),
+                };
+            newest.intact(&verify).map(|replica| replica.data_dir).map_err(|error| error.code())
+        };
+        assert_eq!(choose(&[]), Ok("a".into()));
+        assert_eq!(choose(&["a"]), Ok("b".into()));
+        assert_eq!(choose(&["a", "b"]), Err(Code::Damaged));
     }
 }

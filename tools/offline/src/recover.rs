@@ -1,11 +1,12 @@
 //! `tidemark recover`: creates a data directory from the surviving nodes of a cluster.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use backup::Staging;
 use clap::Args;
-use model::Result;
+use model::{Code, Error, Result};
 use node::recover::{Replica, Survey};
 use tool_admin::backup::{counted, time_text};
 use tool_common::print::print_line;
@@ -30,6 +31,7 @@ pub struct RecoverArgs {
 
 /// Runs `tidemark recover`.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode> {
+    check_paths(&args.survivors, args.data_dir.as_deref())?;
     let survey = Survey::of(&args.survivors)?;
     describe(&survey).iter().try_for_each(|line| print_line(line))?;
     let Some(target) = args.data_dir.as_ref().filter(|_| !args.dry_run) else {
@@ -47,6 +49,37 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode> {
     report.notes.iter().try_for_each(|line| print_line(line))?;
     print_line("the old nodes must not run again: their cluster would take writes that this one never sees")?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Refuses a survivor that is missing or given twice, and a target that would be deleted together with a survivor.
+fn check_paths(survivors: &[PathBuf], target: Option<&Path>) -> Result<()> {
+    let refused = |problem: &str, path: &Path, hint: &str| {
+        Error::text(Code::InvalidParameters, format!("{problem}: path={}", path.display())).hint(hint)
+    };
+    let target = target.and_then(|target| std::path::absolute(target).ok());
+    let around_target =
+        target.as_deref().and_then(|path| path.ancestors().find_map(|dir| dir.canonicalize().ok()));
+    let mut seen = BTreeSet::new();
+    for survivor in survivors {
+        let real = survivor.canonicalize().map_err(|cause| {
+            Error::text(
+                Code::Io,
+                format!("cannot open the directory: path={} cause={cause}", survivor.display()),
+            )
+            .hint("give the data directories of the surviving nodes")
+        })?;
+        if around_target.as_ref().is_some_and(|dir| dir.starts_with(&real)) {
+            return Err(refused(
+                "--data-dir is inside a survivor",
+                survivor,
+                "choose a directory outside it",
+            ));
+        }
+        if !seen.insert(real) {
+            return Err(refused("the directory is given twice", survivor, "give each survivor once"));
+        }
+    }
+    Ok(())
 }
 
 /// What is there and what may be missing, one line each.
@@ -86,5 +119,24 @@ fn position(Replica { data_dir, last }: &Replica) -> String {
         // The first records of a group have no time.
         Some(last) => format!("last version {} in {dir}", last.version),
         None => format!("no record in {dir}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn survivors_must_exist_once_and_not_contain_the_target() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("a")).unwrap();
+        let check = |survivors: &[&str], target: &str| {
+            let survivors = Vec::from_iter(survivors.iter().map(|name| root.path().join(name)));
+            check_paths(&survivors, Some(&root.path().join(target))).map_err(|error| error.code())
+        };
+        assert_eq!(check(&["a"], "ab/new"), Ok(()));
+        assert_eq!(check(&["missing"], "new"), Err(Code::Io));
+        assert_eq!(check(&["a", "a/../a"], "new"), Err(Code::InvalidParameters));
+        assert_eq!(check(&["a"], "a/b/new"), Err(Code::InvalidParameters));
     }
 }
