@@ -7,6 +7,8 @@ use model::{CLOCK_TOLERANCE_NS, ClockAgreement, DnodeId};
 
 /// How long a node that has just started waits for a first answer, before it trusts its own clock.
 const UNCHECKED_TICKS: u64 = 30;
+/// A peer that has been silent for this long no longer supports a clock: that may have jumped since.
+const SUPPORT_TICKS: u64 = 25;
 /// A peer that has been silent for this long no longer disputes a clock: it may never come back.
 const DISPUTE_TICKS: u64 = 600;
 
@@ -17,6 +19,12 @@ pub trait ComparedClock: Send + Sync + fmt::Debug {
 
     /// Takes the result of the latest comparison.
     fn set_agreement(&self, agreement: ClockAgreement);
+
+    /// For how long a grace period still pauses deletion by age on this node.
+    fn grace_left_ns(&self) -> i64;
+
+    /// Takes what is left of a peer's grace period, from its first answer after this node has started.
+    fn hear_of_grace(&self, left_ns: i64);
 }
 
 /// By how much this node's clock was ahead of each peer's at its last answer.
@@ -48,7 +56,8 @@ impl Offsets {
         let is_majority = |count: usize| 2 * count > peers.len() + 1;
         let is_near = |a_ns: i64, b_ns: i64| a_ns.abs_diff(b_ns) <= CLOCK_TOLERANCE_NS.unsigned_abs();
         let far = Vec::from_iter(self.0.values().filter(|offset| !is_near(offset.ahead_ns, 0)));
-        if is_majority(1 + self.0.len() - far.len()) {
+        let agrees = |offset: &&Offset| is_near(offset.ahead_ns, 0) && now - offset.at < SUPPORT_TICKS;
+        if is_majority(1 + self.0.values().filter(agrees).count()) {
             return ClockAgreement::Agreed;
         }
         // Silent peers count here, so that a node does not come to trust its clock by being cut off.
@@ -102,6 +111,11 @@ mod tests {
         assert_eq!(judge(&[None, None], UNCHECKED_TICKS), Agreed);
         assert_eq!(judge(&[Some(60)], DISPUTE_TICKS), Agreed);
         assert_eq!(judge(&[Some(60), Some(60)], DISPUTE_TICKS), Outvoted { offset_ms: -60_000 });
+    }
+
+    #[test]
+    fn a_silent_peer_does_not_support_a_clock() {
+        assert_eq!(judge(&[Some(0), Some(60)], SUPPORT_TICKS), Disputed { offset_ms: -60_000 });
     }
 
     #[test]

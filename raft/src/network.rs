@@ -33,6 +33,8 @@ const HEARTBEAT_TICKS: u64 = 2;
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A peer that has answered no heartbeat for this long is unreachable.
 const REACHABLE_TICKS: u64 = 15;
+/// For this long after its start, a node that has joined takes over the grace periods of its peers.
+const JOINING_TICKS: u64 = 300;
 /// The timeout of a request, plus one second per MiB.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -130,6 +132,7 @@ impl Network {
             (Request::Heartbeat(claims), _) => wire::encode(&HeartbeatReply {
                 answers: self.answer_heartbeat(from, &claims),
                 time_ns: self.read_clock(),
+                grace_left_ns: self.clock.get().map_or(0, |clock| clock.grace_left_ns()),
                 may_lead: self.may_lead(self.node),
             }),
             (Request::Group(group, request), payload) => {
@@ -296,9 +299,13 @@ impl Network {
         let answered_ns = self.read_clock();
         let mut state = self.state.lock();
         state.sending.remove(&to);
-        let Ok(Ok(HeartbeatReply { answers, time_ns, may_lead })) = reply else { return };
+        let Ok(Ok(HeartbeatReply { answers, time_ns, grace_left_ns, may_lead })) = reply else { return };
         let now = state.now;
-        state.answered_at.insert(to, now);
+        let is_first = state.answered_at.insert(to, now).is_none();
+        // Under the lock, so that the answer cannot end the unchecked state before the wait begins.
+        if let Some(clock) = self.clock.get().filter(|_| is_first && now < JOINING_TICKS) {
+            clock.hear_of_grace(grace_left_ns);
+        }
         if let (Some(sent_ns), Some(peer_ns), Some(answered_ns)) = (sent_ns, time_ns, answered_ns) {
             state.offsets.note(to, sent_ns, peer_ns, answered_ns, now);
         }

@@ -53,6 +53,7 @@ pub(crate) struct HeartbeatReply {
     pub(crate) answers: Vec<Answer>,
     /// The node's clock, if it compares clocks.
     pub(crate) time_ns: Option<i64>,
+    pub(crate) grace_left_ns: i64,
     pub(crate) may_lead: bool,
 }
 

@@ -63,9 +63,7 @@ impl ClockStatus {
             (offset_ms.unsigned_abs() / 1_000, if offset_ms > 0 { "ahead of" } else { "behind" });
         match self.agreement {
             ClockAgreement::Outvoted { .. } => {
-                format!(
-                    "the clock is {offset_s} s {side} the majority: the node neither leads nor deletes by age"
-                )
+                format!("the clock is {offset_s} s {side} the majority: this node deletes nothing by age")
             }
             ClockAgreement::Disputed { .. } => {
                 format!("the clock is {offset_s} s {side} another node's: nothing is deleted by age")

@@ -133,6 +133,13 @@ impl ClockWatch {
         (was_paused && self.record.pause_left_ns == 0).then_some(ClockEvent::Resumed)
     }
 
+    /// Pauses deletion for at least `left_ns`, but for no longer than a grace period. Returns whether that adds time.
+    pub fn pause_for(&mut self, left_ns: i64) -> bool {
+        let (before_ns, left_ns) = (self.record.pause_left_ns, left_ns.min(self.grace_ns));
+        self.record.pause_left_ns = before_ns.max(left_ns);
+        left_ns > before_ns
+    }
+
     /// Trusts the last reading. Returns whether that ended a wait.
     pub fn confirm(&mut self) -> bool {
         let was_waiting = self.expiry_now_ns() != Some(self.record.wall_ns);

@@ -14,13 +14,20 @@ use tokio::sync::Notify;
 const READING_NS_MAX: i64 = 1_000_000_000;
 const READINGS_MAX: usize = 3;
 const NS_PER_MS: i64 = 1_000_000;
+/// Smaller changes of the measured offset from the majority are noise.
+const OFFSET_NOISE_MS: u64 = 500;
+/// In `majority_origin_ns`: the system clock is used.
+const OWN_TIME: i64 = i64::MIN;
 
-/// The system clock, watched for jumps. Tests can advance it and make it jump.
+/// The system clock, watched for jumps. While a majority of the nodes outvotes it, it shows their time. Tests can advance
+/// it and make it jump.
 #[derive(Debug)]
 pub struct SystemClock {
     source: Source,
     advanced_ns: AtomicI64,
-    /// Notified when a test moves the clock.
+    /// The majority's time at monotonic time 0, or [`OWN_TIME`]. Further jumps of the system clock do not change it.
+    majority_origin_ns: AtomicI64,
+    /// Notified when the clock is moved.
     moved: Notify,
     is_held: bool,
     state: Mutex<State>,
@@ -42,6 +49,10 @@ enum Origin {
 struct State {
     watch: ClockWatch,
     agreement: ClockAgreement,
+    /// The offset from which `majority_origin_ns` was computed; 0 if it is not set.
+    followed_offset_ms: i64,
+    /// Whether the data directory was empty at the start.
+    is_new: bool,
     last_jump_ns: i64,
     /// See [`Clock::skipped_ns`].
     skipped_ns: Option<Range<i64>>,
@@ -62,11 +73,14 @@ impl SystemClock {
         let state = Mutex::new(State {
             watch,
             agreement: ClockAgreement::Agreed,
+            followed_offset_ms: 0,
+            is_new: true,
             last_jump_ns: 0,
             skipped_ns: None,
             jumps: 0,
         });
-        Self { source, advanced_ns: AtomicI64::new(0), moved: Notify::new(), is_held: false, state }
+        let (advanced_ns, majority_origin_ns) = (AtomicI64::new(0), AtomicI64::new(OWN_TIME));
+        Self { source, advanced_ns, majority_origin_ns, moved: Notify::new(), is_held: false, state }
     }
 
     /// A clock for tests. The mnode's timer does not run with it: the test calls [`mnode::Mnode::tick`].
@@ -123,10 +137,11 @@ impl SystemClock {
         }
     }
 
-    /// Whether the clock is trusted, and if not, why.
+    /// What the system clock shows, whether it is trusted, and if not, why.
     pub fn status(&self) -> ClockStatus {
-        let state = self.observe();
-        ClockStatus { time_ns: self.now_ns(), ..state.status() }
+        let status = self.observe().status();
+        let time_ns = status.time_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst));
+        ClockStatus { time_ns, ..status }
     }
 
     /// Trusts the clock as it is now. Returns whether that ended a grace period. It does not overrule other nodes.
@@ -146,8 +161,29 @@ impl SystemClock {
     /// Continues from the record of an earlier process. `None` if there is data but no record.
     pub fn resume(&self, record: Option<ClockRecord>) {
         let mut state = self.observe();
+        state.is_new = false;
         let event = state.watch.resume(record);
         state.report(event);
+    }
+
+    /// Switches to the majority's time when the system clock is outvoted, and back when it agrees again. Otherwise this
+    /// node would give rows timestamps that are past KEEP, refuse current rows, and hide stored ones.
+    fn follow(&self, state: &mut State) {
+        let origin_ns = match state.agreement {
+            ClockAgreement::Agreed if state.followed_offset_ms != 0 => OWN_TIME,
+            // An unchanged offset may have been measured before another jump of the system clock.
+            ClockAgreement::Outvoted { offset_ms }
+                if offset_ms.abs_diff(state.followed_offset_ms) > OFFSET_NOISE_MS =>
+            {
+                let now = self.source.read();
+                let majority_ns = now.wall_ns.saturating_sub(offset_ms.saturating_mul(NS_PER_MS));
+                majority_ns.saturating_sub(now.monotonic_ns)
+            }
+            _ => return,
+        };
+        state.followed_offset_ms = state.agreement.offset_ms();
+        self.majority_origin_ns.store(origin_ns, Ordering::SeqCst);
+        self.moved.notify_waiters();
     }
 
     /// The state, brought up to date. The clocks are read under the lock, so that the readings arrive in order.
@@ -168,7 +204,11 @@ impl SystemClock {
 
 impl Clock for SystemClock {
     fn now_ns(&self) -> i64 {
-        self.source.wall_ns().saturating_add(self.advanced_ns.load(Ordering::SeqCst))
+        let now_ns = match self.majority_origin_ns.load(Ordering::SeqCst) {
+            OWN_TIME => self.source.wall_ns(),
+            origin_ns => origin_ns.saturating_add(self.source.monotonic_ns()),
+        };
+        now_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst))
     }
 
     fn expiry_now_ns(&self) -> Option<i64> {
@@ -187,8 +227,27 @@ impl raft::ComparedClock for SystemClock {
         self.source.wall_ns()
     }
 
+    fn grace_left_ns(&self) -> i64 {
+        self.observe().watch.record().pause_left_ns
+    }
+
+    /// A new node has no past to judge its clock by, and would delete the data that the others are keeping.
+    fn hear_of_grace(&self, left_ns: i64) {
+        let mut state = self.observe();
+        if state.is_new && state.watch.pause_for(left_ns) {
+            let grace_left_ms = left_ns / NS_PER_MS;
+            tracing::warn!(
+                grace_left_ms,
+                "deletion by age is paused on another node, and so on this new one"
+            );
+        }
+    }
+
     fn set_agreement(&self, agreement: ClockAgreement) {
-        let before = std::mem::replace(&mut self.state.lock().agreement, agreement);
+        let mut state = self.state.lock();
+        let before = std::mem::replace(&mut state.agreement, agreement);
+        self.follow(&mut state);
+        drop(state);
         if std::mem::discriminant(&before) == std::mem::discriminant(&agreement) {
             return;
         }
@@ -296,6 +355,31 @@ mod tests {
         assert_eq!(clock.skipped_ns(), Some(DAY_NS..2 * DAY_NS));
         clock.jump_ns(-DAY_NS);
         assert_eq!(clock.skipped_ns(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_outvoted_clock_shows_the_time_of_the_majority_through_further_jumps() {
+        let clock = SystemClock::simulated(10 * DAY_NS);
+        let outvoted = |days: i64| ClockAgreement::Outvoted { offset_ms: days * 86_400_000 };
+        clock.jump_ns(-DAY_NS);
+        clock.set_agreement(outvoted(-1));
+        assert_eq!((clock.now_ns(), clock.status().time_ns), (10 * DAY_NS, 9 * DAY_NS));
+        clock.jump_ns(3 * DAY_NS);
+        for agreement in [outvoted(-1), ClockAgreement::Disputed { offset_ms: 172_800_000 }, outvoted(2)] {
+            clock.set_agreement(agreement);
+            assert_eq!(clock.now_ns(), 10 * DAY_NS, "{agreement:?}");
+        }
+        clock.set_agreement(ClockAgreement::Agreed);
+        assert_eq!(clock.now_ns(), 12 * DAY_NS);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_new_node_takes_over_the_grace_period_of_a_peer() {
+        let (new, old) = (SystemClock::simulated(0), SystemClock::simulated(0));
+        old.resume(Some(ClockRecord::default()));
+        new.hear_of_grace(DAY_NS / 2);
+        old.hear_of_grace(DAY_NS / 2);
+        assert_eq!((new.grace_left_ns(), old.grace_left_ns()), (DAY_NS / 2, 0));
     }
 
     #[tokio::test(start_paused = true)]

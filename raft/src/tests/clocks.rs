@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use model::{Clock as _, ClockAgreement, Code, DnodeId, Result};
 use parking_lot::Mutex;
@@ -15,8 +16,9 @@ use crate::{ComparedClock, Fsync, Proposal, RestoreSource, RestoredLog, Until};
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3_600 * SECOND;
 
+/// The time and the verdict, and the grace period.
 #[derive(Debug, Default)]
-struct Compared(Mutex<(i64, ClockAgreement)>);
+struct Compared(Mutex<(i64, ClockAgreement)>, AtomicI64);
 
 impl ComparedClock for Compared {
     fn reading_ns(&self) -> i64 {
@@ -26,12 +28,20 @@ impl ComparedClock for Compared {
     fn set_agreement(&self, agreement: ClockAgreement) {
         self.0.lock().1 = agreement;
     }
+
+    fn grace_left_ns(&self) -> i64 {
+        self.1.load(Ordering::SeqCst)
+    }
+
+    fn hear_of_grace(&self, left_ns: i64) {
+        self.1.fetch_max(left_ns, Ordering::SeqCst);
+    }
 }
 
 /// Gives the nodes clocks that show these hours.
 fn compare(cluster: &Cluster, hours: &[i64]) -> Vec<Arc<Compared>> {
     let clocks = cluster.nodes.values().zip(hours).map(|(node, hours)| {
-        let clock = Arc::new(Compared(Mutex::new((hours * HOUR, ClockAgreement::Agreed))));
+        let clock = Arc::new(Compared(Mutex::new((hours * HOUR, ClockAgreement::Agreed)), AtomicI64::new(0)));
         node.network.compare_clocks(Arc::<Compared>::clone(&clock));
         clock
     });
@@ -85,6 +95,29 @@ async fn the_leader_stays_if_it_is_the_only_voter_or_no_majority_agrees() {
         assert_ne!(clocks[0].0.lock().1.offset_ms(), 0);
         assert_eq!(cluster.status(1).serving_term, term);
         cluster.write(1).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_node_does_not_vouch_for_a_clock_that_jumps_later() {
+    let cluster = Cluster::new(3);
+    let clocks = compare(&cluster, &[0, 0, 0]);
+    pass(1).await;
+    cluster.isolate(3);
+    pass(3).await;
+    clocks[1].0.lock().0 = HOUR;
+    pass(1).await;
+    assert_eq!(clocks[1].0.lock().1, ClockAgreement::Disputed { offset_ms: 3_600_000 });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_hears_of_a_grace_period_only_when_it_starts() {
+    let cluster = Cluster::new(2);
+    let clocks = compare(&cluster, &[0, 0]);
+    for left_ns in [HOUR, 2 * HOUR] {
+        clocks[0].1.store(left_ns, Ordering::SeqCst);
+        pass(1).await;
+        assert_eq!(clocks[1].grace_left_ns(), HOUR);
     }
 }
 
