@@ -60,8 +60,9 @@ impl Replica {
         {
             core.abandon_proposals(shared);
         }
-        let members = shared.members();
+        let (members, rank) = (shared.members(), self.rank());
         let mut liveness = shared.liveness.lock();
+        liveness.rank = rank;
         liveness.enter_term(term);
         liveness.set_leading(leads.then_some(term));
         let role = match (leads, members.membership().has_voter(shared.node)) {

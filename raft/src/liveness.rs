@@ -39,7 +39,7 @@ const HAND_OVER_TICKS: u64 = 10;
 pub(crate) struct Liveness {
     now: u64,
     /// This replica's place in the order of campaigns.
-    rank: u64,
+    pub(crate) rank: u64,
     leader: Option<Heard>,
     campaign_at: u64,
     restart_at: u64,

@@ -99,16 +99,20 @@ impl Replica {
     /// Publishes the first status and joins the network.
     fn attach(self: &Arc<Self>) {
         let (node, preferred) = (self.shared.node, self.options.replication.initial_voters.first());
-        // Rotating the order by group spreads the leaders over the nodes.
-        let voters: Vec<u64> = self.shared.members().voter_ids().collect();
-        let place = voters.iter().position(|id| *id == node).unwrap_or(voters.len()) as u64;
-        let rank = (place + u64::from(self.shared.group)) % (voters.len().max(3) as u64);
+        let rank = self.rank();
         self.shared.liveness.lock().start(rank, preferred == Some(&dnode(node)));
         self.refresh();
         if let Some(network) = self.network() {
             network.register(self);
             self.tasks.lock().push(tokio::spawn(Arc::clone(self).drive(Arc::clone(network))));
         }
+    }
+
+    /// This replica's place in the order of campaigns. Rotating the order by group spreads the leaders over the nodes.
+    pub(crate) fn rank(&self) -> u64 {
+        let voters: Vec<u64> = self.shared.members().voter_ids().collect();
+        let place = voters.iter().position(|id| *id == self.shared.node).unwrap_or(voters.len()) as u64;
+        (place + u64::from(self.shared.group)) % (voters.len().max(3) as u64)
     }
 
     /// Stops serving, leaves the network and lets the driver end.

@@ -121,3 +121,15 @@ async fn idle_groups_send_no_messages_of_their_own() -> Result<()> {
     assert!(groups.iter().all(|group| group.status().borrow().leader == Some(DnodeId(1))));
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn replicas_that_began_as_learners_campaign_one_after_the_other() {
+    let mut cluster = Cluster::new(3).with_voters(&[1]).await;
+    cluster.group(1).set_members(&ids(&[1, 2, 3]), &[]).await.unwrap_err();
+    cluster.rebuild(1, 2).await;
+    cluster.rebuild(1, 3).await;
+    cluster.set_members(&[1, 2, 3], &[]).await;
+    pass(1).await;
+    let rank = |id| cluster.group(id).shared.liveness.lock().rank;
+    assert_ne!(rank(2), rank(3));
+}
