@@ -12,10 +12,10 @@ use tokio::time::{sleep, timeout};
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
 use crate::faults::{Fault, Faults, YEAR_MS};
-use crate::run;
 use crate::schema::{Kind, LONG_KEEP_MINUTES, Wal};
 use crate::workload::{create_and_look_up, delete_and_rewrite, short_keep, write_old_rows};
 use crate::world::{ensure, expect_service, recover, set_up, wait_until};
+use crate::{interfaces, run};
 
 /// Longer than the interval at which a vnode applies KEEP.
 const EXPIRY_TIME: Duration = Duration::from_secs(5);
@@ -103,6 +103,23 @@ fn a_cluster_that_starts_a_year_ahead_deletes_no_rows() {
         DNODES.into_iter().for_each(|dnode| cluster.power_on(dnode, &DNODES));
         wait_until("the cluster starts", || cluster.is_whole()).await?;
         sleep(2 * EXPIRY_TIME).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn two_nodes_that_disagree_about_the_time_delete_no_rows() {
+    play(async |faults, cluster, Cast { leader, follower, .. }| {
+        write_old_rows(&Client::on(cluster, leader)?).await?;
+        // The clocks of the nodes that are gone must not decide the dispute.
+        for fault in [Fault::PowerLoss(follower), Fault::PowerLoss(DNODES[3])] {
+            faults.inject(fault).await;
+        }
+        sleep(EXPIRY_TIME).await;
+        faults.inject(Fault::WrongClock { dnode: leader, error_ms: YEAR_MS }).await;
+        sleep(Duration::from_secs(1)).await;
+        cluster.nodes().iter().for_each(|node| interfaces::confirm(&node.components.clock));
+        sleep(EXPIRY_TIME).await;
         Ok(())
     });
 }
@@ -207,5 +224,24 @@ fn a_split_finishes_across_a_broken_link() {
         };
         // The statement may fail while the split goes on.
         join(break_link, client.change_cluster(ClusterChange::SplitVgroup(vgroup))).await.0
+    });
+}
+
+#[test]
+fn a_node_that_hears_only_a_deposed_mnode_leader_denies_no_new_table() {
+    play(async |faults, cluster, Cast { mnode_leader, leader, follower, .. }| {
+        // A table needs every vgroup, so both must be on the side of the majority.
+        let client = Client::on(cluster, leader)?;
+        for vgroup in client.layout()?.vgroups.clone() {
+            if cluster.metadata().unwrap().placement(vgroup).unwrap().is_hosted_on(DNODES[3]) {
+                client
+                    .change_cluster(ClusterChange::Redistribute { vgroup, dnodes: DNODES[..3].to_vec() })
+                    .await?;
+            }
+        }
+        faults.inject(Fault::Partition(leader, follower)).await;
+        let has_moved = || cluster.leader(MNODE_GROUP).is_some_and(|node| node.boot.dnode != mnode_leader);
+        wait_until("the majority elects a leader", has_moved).await?;
+        create_and_look_up(client).await
     });
 }
