@@ -5,12 +5,14 @@
 //!
 //! Each module imports only those listed after it:
 //!
-//! 1. [`restore`]: builds a data directory from the files of backups, offline.
-//! 2. [`cluster`]: implements the routing traits with calls to whichever node leads.
-//! 3. [`local`]: the data directory, and the routing traits as direct calls.
+//! 1. [`recover`]: builds a data directory from the surviving nodes of a cluster, offline.
+//! 2. [`restore`]: builds a data directory from the files of backups, offline.
+//! 3. [`cluster`]: implements the routing traits with calls to whichever node leads.
+//! 4. [`local`]: the data directory, and the routing traits as direct calls.
 
 pub mod cluster;
 pub mod local;
+pub mod recover;
 pub mod restore;
 
 #[cfg(test)]
