@@ -95,13 +95,13 @@ async fn i18_dropping_or_reloading_a_topic_names_its_groups() {
     assert_has(&server.sql_error("DROP TOPIC alarms"), "groups g1, g2;");
     assert_has(&server.sql_error("DROP CONSUMER GROUP g1 ON bays"), "g1 on topic bays");
     assert_has(&notes(&server, "RELOAD TOPIC alarms AS SELECT ts, w FROM d.t"), "changed for groups g1, g2");
-    assert_has(
-        &notes(&server, "DROP CONSUMER GROUP FORCE g1 ON bays"),
-        "topic alarms: consumers were removed from group g1",
-    );
+    let dropped = notes(&server, "DROP CONSUMER GROUP FORCE g1 ON bays");
+    assert_has(&dropped, "topic bays: consumers were removed from group g1");
+    assert!(!dropped.contains("alarms"), "{dropped}");
     let dropped = notes(&server, "DROP TOPIC FORCE alarms");
     assert_has(&dropped, "topic alarms: committed offsets were deleted for groups g1, g2");
-    assert_has(&dropped, "topic whole: consumers were removed from group g2");
+    assert_has(&dropped, "topic alarms: consumers were removed from groups g1, g2");
+    assert!(!dropped.contains("whole"), "{dropped}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -86,15 +86,22 @@ pub(super) async fn drive(shared: Arc<Shared>) {
 
 /// Runs one session, from resubscribing until the first stream ends. Sets `reached` once the server has answered.
 async fn session(shared: &Arc<Shared>, is_subscribed: bool, reached: &mut bool) -> SessionEnd {
+    let mut missing_topic = None;
     if !is_subscribed {
         let topics = shared.state.lock().requested();
-        if let Err(error) = shared.service.subscribe(shared.subscription(topics)).await {
-            return SessionEnd::of(error);
+        match shared.service.subscribe(shared.subscription(topics)).await {
+            Ok(()) => {}
+            // If the consumer is still a member, its assignment tells which topic was dropped meanwhile.
+            Err(error) if error.code() == Code::TopicNotExist => missing_topic = Some(error),
+            Err(error) => return SessionEnd::of(error),
         }
     }
     let request = v1::WatchAssignmentRequest { consumer: shared.consumer };
     let watch = match shared.service.watch_assignment(request).await {
         Ok(watch) => watch,
+        Err(error) if error.code() == Code::ConsumerNotExist => {
+            return SessionEnd::of(missing_topic.unwrap_or(error));
+        }
         Err(error) => return SessionEnd::of(error),
     };
     let number = shared.state.lock().connected();

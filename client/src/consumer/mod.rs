@@ -303,7 +303,9 @@ impl Consumer {
             }
             let deadline = Instant::now() + SUBSCRIBE_BUDGET;
             self.commit_before_change(&topics).await;
-            self.request_topics(topics.iter().cloned().collect()).await?;
+            self.shared.state.lock().requesting(Some(topics.clone()));
+            let requested = self.request_topics(topics.iter().cloned().collect()).await;
+            requested.inspect_err(|_| self.shared.state.lock().requesting(None))?;
             if self.state() != ConsumerState::Ready {
                 // The driver of an earlier subscription may still be exiting.
                 self.stop_driver();
@@ -447,6 +449,7 @@ impl Consumer {
     /// - [`Code::ConsumerClosed`] after `close`.
     /// - An error of one vgroup or topic, such as [`Code::NoCommittedOffset`] or [`Code::NoPrivilege`]. It is reported
     ///   once, and it is safe to keep polling.
+    /// - [`Code::TopicNotAssigned`], once, if one of several topics was dropped with `FORCE`. The others continue.
     pub async fn poll(&self, timeout: Duration) -> Result<Option<Message>> {
         let now = self.shared.now();
         let due = self.shared.state.lock().enter_poll(now)?;

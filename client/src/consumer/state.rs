@@ -273,6 +273,8 @@ pub(crate) struct State {
     pub(super) settings: Settings,
     pub(super) phase: Phase,
     requested: BTreeSet<String>,
+    /// The topics of a subscribe request that the coordinator may have accepted already.
+    requesting: Option<BTreeSet<String>>,
     pub(super) topics: BTreeMap<u64, Arc<TopicInfo>>,
     pub(super) vgroups: BTreeMap<Key, VgroupState>,
     pub(super) unavailable: UnavailableVgroups,
@@ -319,6 +321,7 @@ impl State {
             settings,
             phase: Phase::Init,
             requested: BTreeSet::new(),
+            requesting: None,
             topics: BTreeMap::new(),
             vgroups: BTreeMap::new(),
             unavailable: UnavailableVgroups::default(),
@@ -350,6 +353,11 @@ impl State {
 
     // ------------------------------------------------------------------------------------------------ subscription
 
+    /// Records that the consumer is about to ask for `topics`, or with `None` that its request has failed.
+    pub(crate) fn requesting(&mut self, topics: Option<BTreeSet<String>>) {
+        self.requesting = topics;
+    }
+
     /// Records that the coordinator has accepted `topics` as the new subscription.
     pub(crate) fn accepted(&mut self, topics: BTreeSet<String>, now: Duration) {
         if self.phase != Phase::Ready {
@@ -360,6 +368,7 @@ impl State {
         // response to the request.
         self.ready = self.phase == Phase::Ready && self.names() == topics;
         self.requested = topics;
+        self.requesting = None;
     }
 
     /// Records that the consumer has asked to leave its group. An assignment without topics confirms it.
@@ -494,13 +503,29 @@ impl State {
                 .or_insert_with(|| VgroupState { paused: self.pauses_new, ..VgroupState::new(epoch) });
         }
         let offline = self.apply_unavailable(unavailable);
-        self.topics = topics;
+        let before = std::mem::replace(&mut self.topics, topics);
+        before.values().for_each(|topic| self.note_if_dropped(topic));
         if self.names() == self.requested {
             self.ready = true;
             self.phase = Phase::Ready;
         }
         self.grant_credit();
         Ok(offline)
+    }
+
+    /// Ends the subscription to a topic of the previous assignment if the current one lacks it although the application
+    /// still wants it. One poll reports that. A consumer that loses its last topic is removed instead.
+    fn note_if_dropped(&mut self, topic: &TopicInfo) {
+        let is_wanted = self.requesting.as_ref().is_none_or(|next| next.contains(&topic.name));
+        let is_assigned = self.topics.values().any(|assigned| assigned.name == topic.name);
+        if is_assigned || !is_wanted || self.topics.is_empty() || !self.requested.remove(&topic.name) {
+            return;
+        }
+        self.denied.remove(&topic.id);
+        self.errors.retain(|(failed, _)| failed.topic != topic.id);
+        let text = format!("the topic, or this group on it, was dropped with FORCE: topic={}", topic.name);
+        let error = Error::text(Code::TopicNotAssigned, text).hint("keep polling to read the other topics");
+        self.errors.push_back((Key::of_topic(topic.id), error));
     }
 
     // -------------------------------------------------------------------------------------------------- connection

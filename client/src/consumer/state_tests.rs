@@ -780,3 +780,28 @@ fn a_paused_vgroup_delivers_nothing_and_resumes_at_its_position() {
     rig.message(2, 6, 7);
     assert_eq!(rig.poll().unwrap().begin(), 6);
 }
+
+#[test]
+fn a_dropped_topic_is_reported_once_and_the_others_continue() {
+    let names = |names: &[&str]| BTreeSet::from_iter(names.iter().map(|name| (*name).to_owned()));
+    let (t, u, v): (Assigned<'_>, Assigned<'_>, Assigned<'_>) =
+        (("t", TOPIC, &[(2, 1)]), ("u", 8, &[(3, 1)]), ("v", 9, &[]));
+    let mut rig = Rig::new(settings());
+    rig.state.accepted(names(&["t", "u", "v"]), rig.now);
+    rig.connect();
+    rig.assign_topics(true, &[t, u, v]);
+    assert!(rig.poll().is_none());
+    rig.message(2, 1, 5);
+
+    rig.assign_topics(true, &[t, v]);
+    let notice = rig.state.take(rig.now).unwrap_err();
+    assert!(notice.code() == Code::TopicNotAssigned && notice.message().ends_with("topic=u"), "{notice}");
+    assert!(rig.poll().is_some() && rig.poll().is_none());
+    assert_eq!(rig.state.requested(), ["t", "v"], "a reconnect does not ask for it");
+
+    // The assignment of the application's own change can overtake the response to its request.
+    rig.state.requesting(Some(names(&["t"])));
+    rig.assign_topics(true, &[t]);
+    rig.state.accepted(names(&["t"]), rig.now);
+    assert!(rig.state.is_assigned() && rig.poll().is_none());
+}

@@ -82,13 +82,13 @@ impl Engine {
                     )
                 }
                 Statement::Grant { give: false, right: Right::Subscribe(_), user }
-                | Statement::AlterUserEnable { name: user, enable: false }
+                | Statement::AlterUser { name: user, enable: Some(false), .. }
                 | Statement::DropUser { name: user, .. } => {
                     let mut consumers = self.members(|row| row.user == *user).await;
                     consumers.retain(|row| self.may_consume(row));
                     Watch::Privilege(consumers)
                 }
-                Statement::AlterUserPassword { name, .. } => {
+                Statement::AlterUser { name, password: Some(_), .. } => {
                     Watch::Password(self.members(|row| row.user == *name).await)
                 }
                 Statement::AlterDatabase { name, .. } | Statement::TrimDatabaseWal(name) => {
@@ -142,7 +142,10 @@ impl Engine {
                 }
                 _ => Vec::new(),
             },
-            Watch::Removal(groups, consumers) => {
+            Watch::Removal(groups, mut consumers) => {
+                let remaining = self.mnode.consumers(ROOT).await.unwrap_or_default();
+                let remaining = BTreeSet::from_iter(remaining.iter().map(|row| (row.id, &row.topic)));
+                consumers.retain(|row| !remaining.contains(&(row.id, &row.topic)));
                 let mut notes = group_notes("committed offsets were deleted for", groups);
                 notes.extend(group_notes(
                     "consumers were removed from",
@@ -196,7 +199,7 @@ impl Engine {
         rows.filter(|row| row.topic == topic).map(|row| (row.topic, row.group)).collect()
     }
 
-    /// All rows of the consumers that have a matching row: a removed consumer loses its other topics too.
+    /// All rows of the consumers that have a matching row: a consumer that is removed loses its other topics too.
     async fn members(&self, matches: impl Fn(&ConsumerRow) -> bool) -> Vec<ConsumerRow> {
         let mut rows = self.mnode.consumers(ROOT).await.unwrap_or_default();
         let ids: BTreeSet<_> = rows.iter().filter(|row| matches(row)).map(|row| row.id).collect();

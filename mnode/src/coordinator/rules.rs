@@ -426,6 +426,30 @@ fn the_removal_reason_is_kept_until_the_next_subscribe() {
 }
 
 #[test]
+fn a_forced_drop_takes_only_its_topic_from_a_consumer_with_others() {
+    let mut world = World::new(2);
+    for topic in ["u", "v"] {
+        world.topic(topic, "d").unwrap();
+    }
+    world.subscribe(1, &["t", "u", "v"]).unwrap();
+    world.subscribe(2, &["u"]).unwrap();
+    world.drive();
+    let assigned = |world: &World, id| world.coordinator.assignment(&world.state, ConsumerId(id));
+    let before = assigned(&world, 1).unwrap();
+
+    world.drop_topic("u", true).unwrap();
+    world.drop_group("g", "v", true).unwrap();
+    world.drive();
+    let after = assigned(&world, 1).unwrap();
+    assert_eq!((after.state, &after.topics[..]), (ConsumerState::Ready, &before.topics[..1]));
+    assert!(after.epoch > before.epoch);
+    assert_eq!(assigned(&world, 2).unwrap_err().code(), model::Code::ConsumerNotExist);
+
+    world.drop_topic("t", true).unwrap();
+    assert_eq!(assigned(&world, 1).unwrap_err().code(), model::Code::ConsumerNotExist);
+}
+
+#[test]
 fn expires_after_the_session_timeout_in_ticks_and_goes_one_tick_later() {
     let mut world = joined(4, &[1, 2]);
     world.heartbeat(1, true).unwrap();

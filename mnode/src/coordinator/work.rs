@@ -107,7 +107,13 @@ mod tests {
         world.subscribe(1, &["t"]).unwrap();
         world.drive();
         let key = world.key("g", "t");
-        let spec = DropGroupSpec { group: "g".into(), topic: "t".into(), if_exists: false, force: true };
+        let spec = DropGroupSpec {
+            group: "g".into(),
+            topic: "t".into(),
+            if_exists: false,
+            force: true,
+            keeps_other_topics: true,
+        };
         world.run(Command::DropGroup { by: "root".into(), spec }).unwrap();
         world.subscribe(2, &["t"]).unwrap();
         world.plan();

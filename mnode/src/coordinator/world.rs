@@ -94,14 +94,20 @@ impl World {
     }
 
     pub(super) fn drop_topic(&mut self, name: &str, force: bool) -> Result<()> {
-        let spec = DropTopicSpec { name: name.into(), if_exists: false, force };
+        let spec = DropTopicSpec { name: name.into(), if_exists: false, force, keeps_other_topics: true };
         self.run(Command::DropTopic { by: "root".into(), spec })?;
         self.finish_intents();
         Ok(())
     }
 
     pub(super) fn drop_group(&mut self, group: &str, topic: &str, force: bool) -> Result<()> {
-        let spec = DropGroupSpec { group: group.into(), topic: topic.into(), if_exists: false, force };
+        let spec = DropGroupSpec {
+            group: group.into(),
+            topic: topic.into(),
+            if_exists: false,
+            force,
+            keeps_other_topics: true,
+        };
         self.run(Command::DropGroup { by: "root".into(), spec })?;
         self.finish_intents();
         Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{Code, DatabaseId, Error, Result, TopicId};
 
 use super::settings::TOPICS_MAX;
-use super::{Consumer, Event, GroupKey, IntentKind, MnodeState, RemovalReason};
+use super::{Consumer, ConsumerState, Event, GroupKey, IntentKind, MnodeState, RemovalReason};
 use crate::spec::{Access, DropGroupSpec, DropTopicSpec, ReloadSpec, TopicKind, TopicMeta, TopicSpec};
 use crate::vnode_control::{TopicDdl, TopicInfo};
 
@@ -156,7 +156,8 @@ impl MnodeState {
         let Ok(topic) = self.privileges(by).topic(&spec.name).cloned() else { return vec![Event::Unchanged] };
         let hint = "create the topic again and subscribe, or subscribe to other topics";
         let cause = format!("DROP TOPIC FORCE topic={}", topic.name);
-        let mut events = self.drop_consumers(&cause, hint, |c| c.concerns(topic.id));
+        let mut events = Vec::from_iter(spec.keeps_other_topics.then(|| self.take_topic(topic.id, None)));
+        events.extend(self.drop_consumers(&cause, hint, |c| c.concerns(topic.id)));
         self.groups.retain(|key, _| key.topic != topic.id);
         self.catalog_mut().remove_topic(topic.id);
         self.forget_rights(Some(topic.id), None);
@@ -202,8 +203,28 @@ impl MnodeState {
             return vec![Event::Unchanged];
         };
         let key = GroupKey { topic: topic.id, group: spec.group.clone() };
+        let is_sparing = spec.keeps_other_topics && self.groups.contains_key(&key);
+        let spared = is_sparing.then(|| self.take_topic(topic.id, Some(&spec.group)));
         let removed = self.remove_group(key, topic.database, "DROP CONSUMER GROUP FORCE", time_ns);
-        removed.unwrap_or_else(|| vec![Event::Unchanged])
+        removed.map_or_else(|| vec![Event::Unchanged], |removed| spared.into_iter().chain(removed).collect())
+    }
+
+    /// Takes `topic` from the consumers that also read others, in `group` or in all groups. One whose subscription is
+    /// changing is left out, because it waits for an assignment with all the topics that it asked for.
+    fn take_topic(&mut self, topic: TopicId, group: Option<&str>) -> Event {
+        let mut changed = BTreeSet::new();
+        for consumer in self.consumers.values_mut().filter(|c| group.is_none_or(|group| c.group == group)) {
+            if consumer.state() == ConsumerState::Ready
+                && consumer.target.len() > 1
+                && consumer.target.remove(&topic)
+            {
+                consumer.topics.remove(&topic);
+                consumer.shown.remove(&topic);
+                consumer.epoch += 1;
+                changed.insert(consumer.id);
+            }
+        }
+        Event::Assigned(changed)
     }
 
     /// Removes a group with its consumers, and has the vnodes delete its offsets. `None` if there is no such group.

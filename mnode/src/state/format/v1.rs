@@ -231,13 +231,17 @@ frozen!(struct ReloadSpec => spec::ReloadSpec {
     schema_json: Option<String>,
     definition: String,
 });
-frozen!(struct DropTopicSpec => spec::DropTopicSpec { name: String, if_exists: bool, force: bool });
+frozen!(struct DropTopicSpec => spec::DropTopicSpec {
+    name: String,
+    if_exists: bool,
+    force: bool,
+} with { keeps_other_topics: false });
 frozen!(struct DropGroupSpec => spec::DropGroupSpec {
     group: String,
     topic: String,
     if_exists: bool,
     force: bool,
-});
+} with { keeps_other_topics: false });
 frozen!(enum Grant => spec::Grant {
     Subscribe(value: String),
     Database { name: Option<String>, access: Access },

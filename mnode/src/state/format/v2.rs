@@ -232,8 +232,8 @@ message!(
 message!(
     spec::ReloadSpec = pb::ReloadSpec { name, if_exists, database, of_stable, sql, schema_json, definition }
 );
-message!(spec::DropTopicSpec = pb::DropTopicSpec { name, if_exists, force });
-message!(spec::DropGroupSpec = pb::DropGroupSpec { group, topic, if_exists, force });
+message!(spec::DropTopicSpec = pb::DropTopicSpec { name, if_exists, force, keeps_other_topics });
+message!(spec::DropGroupSpec = pb::DropGroupSpec { group, topic, if_exists, force, keeps_other_topics });
 oneof!(spec::Grant = pb::Grant in grant { Subscribe(value), Database { name, access }, CreateIntegration {} });
 message!(spec::Access = pb::Access { read, write });
 enumeration!(spec::OffsetReset = pb::OffsetReset { Earliest, Latest, None });

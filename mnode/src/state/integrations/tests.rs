@@ -191,7 +191,7 @@ pub(crate) fn create_topic_on(name: &str, database: &str) -> Command {
 fn drop_topic(name: &str) -> Command {
     Command::DropTopic {
         by: ROOT.into(),
-        spec: DropTopicSpec { name: name.into(), if_exists: false, force: true },
+        spec: DropTopicSpec { name: name.into(), if_exists: false, force: true, keeps_other_topics: true },
     }
 }
 
@@ -337,7 +337,13 @@ fn an_integration_keeps_its_topic_owner_and_group_from_being_dropped() {
     let mut db = Fixture::new();
     db.create_as_ann();
     db.subscribe(1, &id(1).group(), &["t"]).unwrap();
-    let spec = DropGroupSpec { group: id(1).group(), topic: "t".into(), if_exists: true, force: true };
+    let spec = DropGroupSpec {
+        group: id(1).group(),
+        topic: "t".into(),
+        if_exists: true,
+        force: true,
+        keeps_other_topics: true,
+    };
     let drops = [
         (Command::DropGroup { by: ROOT.into(), spec }, Code::ManagedGroup),
         (Command::DropUser { by: ROOT.into(), name: "ann".into(), if_exists: true }, Code::InvalidOperation),

@@ -177,7 +177,8 @@ impl MnodeState {
         rules.dropped_groups.push(queue.group());
         let mut events = self.drop_managed_groups(&queue.group(), &[], "DROP QUEUE", time_ns);
         if queue.has_log {
-            let topic = DropTopicSpec { name: queue.log(), if_exists: true, force: true };
+            let topic =
+                DropTopicSpec { name: queue.log(), if_exists: true, force: true, keeps_other_topics: false };
             events.extend(self.apply_drop_topic(by, &topic, time_ns));
             events.extend(self.apply_drop_database(by, &topic.name, time_ns));
         }

@@ -40,7 +40,7 @@ fn subscribe(group: &str, topic: &str) -> Command {
 }
 
 fn drop_topic(name: &str) -> Command {
-    let spec = DropTopicSpec { name: name.into(), if_exists: false, force: true };
+    let spec = DropTopicSpec { name: name.into(), if_exists: false, force: true, keeps_other_topics: true };
     Command::DropTopic { by: ROOT.into(), spec }
 }
 
@@ -151,7 +151,13 @@ fn a_queue_holds_its_topics_and_takes_its_groups_and_log_along() {
     for command in [bind("t"), drop_topic("t"), drop_topic("_queue_q")] {
         assert_eq!(refused(&mut fixture, command), Code::RuleExists);
     }
-    let spec = DropGroupSpec { group: "_queue.q".into(), topic: "t".into(), if_exists: false, force: true };
+    let spec = DropGroupSpec {
+        group: "_queue.q".into(),
+        topic: "t".into(),
+        if_exists: false,
+        force: true,
+        keeps_other_topics: true,
+    };
     assert_eq!(refused(&mut fixture, Command::DropGroup { by: ROOT.into(), spec }), Code::ManagedGroup);
 
     fixture.run(alter(QueueChange::Unbind("t".into()))).unwrap();

@@ -79,7 +79,13 @@ fn a_group_that_only_looks_managed_belongs_to_its_client() {
     let mut db = Fixture::new();
     db.subscribe(1, &id(1).group(), &["t"]).unwrap();
     assert_eq!(code(db.create(ROOT, integration(1))), Code::IntegrationExists);
-    let spec = DropGroupSpec { group: id(1).group(), topic: "t".into(), if_exists: false, force: true };
+    let spec = DropGroupSpec {
+        group: id(1).group(),
+        topic: "t".into(),
+        if_exists: false,
+        force: true,
+        keeps_other_topics: true,
+    };
     db.run(Command::DropGroup { by: ROOT.into(), spec }).unwrap();
     // Like any other group's, its removal is a statement that others wait for.
     assert_eq!(code(db.run(create_topic("v"))), Code::Conflict);
