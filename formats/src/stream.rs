@@ -1,7 +1,7 @@
 //! Maps streams to `proto/mnode.proto`.
 
 use model::Result;
-use model::stream::{Backfill, Stream, StreamId, StreamProgress};
+use model::stream::{Backfill, Ignored, Stream, StreamId, StreamProgress, Untreated};
 
 use crate::pb::mnode as pb;
 use crate::{FromStored, ToStored, message, required};
@@ -22,6 +22,7 @@ message!(
         target_database,
         target_table,
         target_uid,
+        key_tags,
         created_ns,
         paused,
         epoch,
@@ -29,8 +30,19 @@ message!(
     }
 );
 message!(
-    StreamProgress = pb::StreamProgress { offsets, max_time, min_time, closed_until, backfill, last_error }
+    StreamProgress = pb::StreamProgress {
+        offsets,
+        max_time,
+        min_time,
+        closed_until,
+        backfill,
+        last_error,
+        ignored,
+        untreated
+    }
 );
+message!(Ignored = pb::StreamIgnored { expired_rows, untreated_rows, past_keep_rows, skipped_results } or default);
+message!(Untreated = pb::StreamUntreated { vgroup, from, end });
 message!(Backfill = pb::Backfill { since, next_time, next_table });
 required!(Box<Stream> = pb::Stream);
 

@@ -41,6 +41,8 @@ pub struct Stream {
     pub target_table: String,
     /// The uid of `target_table`.
     pub target_uid: TableUid,
+    /// Without a TAGS clause, the target's tags that get the keys of PARTITION BY.
+    pub key_tags: Vec<String>,
     /// Nanoseconds since the Unix epoch.
     pub created_ns: i64,
     /// Set by PAUSE STREAM.
@@ -116,6 +118,58 @@ pub struct StreamProgress {
     pub backfill: Option<Backfill>,
     /// The latest error, and its time in nanoseconds since the Unix epoch.
     pub last_error: Option<(i64, String)>,
+    /// What it has left out up to `offsets`. Work that is repeated after a failure therefore counts once.
+    pub ignored: Ignored,
+    /// Records that RESUME STREAM IGNORE UNTREATED has skipped, and whose rows are yet to be counted.
+    pub untreated: Vec<Untreated>,
+}
+
+impl StreamProgress {
+    /// Moves the offsets to `ends`, past records that will only be counted.
+    pub fn skip_to(&mut self, ends: &BTreeMap<VgroupId, Version>) {
+        let mut starts = std::mem::replace(&mut self.offsets, ends.clone());
+        for vgroup in ends.keys() {
+            starts.entry(*vgroup).or_insert(Version::ZERO);
+        }
+        let skipped = starts.into_iter().map(|(vgroup, from)| Untreated {
+            vgroup,
+            from,
+            end: ends.get(&vgroup).copied(),
+        });
+        self.untreated.extend(skipped.filter(|skipped| skipped.end.is_none_or(|end| skipped.from < end)));
+    }
+}
+
+/// What a stream has left out of its target since it was created.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ignored {
+    /// Source rows that arrived after their window had closed.
+    pub expired_rows: u64,
+    /// Source rows that RESUME STREAM IGNORE UNTREATED has skipped.
+    pub untreated_rows: u64,
+    /// Source rows whose results would be older than the target's KEEP.
+    pub past_keep_rows: u64,
+    /// How often a computed result could not be stored.
+    pub skipped_results: u64,
+}
+
+impl Ignored {
+    /// The source rows of all causes.
+    #[must_use]
+    pub const fn rows(&self) -> u64 {
+        self.expired_rows.saturating_add(self.untreated_rows).saturating_add(self.past_keep_rows)
+    }
+}
+
+/// Skipped records of one source vgroup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Untreated {
+    /// The vgroup.
+    pub vgroup: VgroupId,
+    /// The first version.
+    pub from: Version,
+    /// The version after the last. `None` for the rest of a vgroup that was split.
+    pub end: Option<Version>,
 }
 
 /// The position of a pass over the stored source rows. The default is its start.

@@ -3,6 +3,7 @@
 use engine::{Backlog, Session};
 use futures::future::BoxFuture;
 use integrations::IntegrationStatistics;
+use model::stream::Ignored;
 use model::{Result, VgroupId};
 
 use crate::services::Services;
@@ -16,6 +17,8 @@ pub struct Statistics {
     pub integrations: IntegrationStatistics,
     /// A queue's name and its backlog, for each vgroup that this node leads. Only super users get them.
     pub queues: Vec<(String, VgroupId, Backlog)>,
+    /// A stream's name and what it has left out, if this node leads the mnode.
+    pub streams: Vec<(String, Ignored)>,
 }
 
 impl Services {
@@ -27,11 +30,12 @@ impl Services {
     pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Result<Statistics>> {
         Box::pin(async move {
             let engine = self.engine.statistics(session).await?;
-            let (integrations, queues) = tokio::join!(
+            let (integrations, queues, streams) = tokio::join!(
                 self.integrations.statistics(session, &engine.led_vgroups),
-                self.rules.queue_statistics(session, &engine.led_vgroups)
+                self.rules.queue_statistics(session, &engine.led_vgroups),
+                self.streams.statistics(session)
             );
-            Ok(Statistics { engine, integrations, queues })
+            Ok(Statistics { engine, integrations, queues, streams })
         })
     }
 }

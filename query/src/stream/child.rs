@@ -56,7 +56,7 @@ impl FittedPlan {
             let value = match source {
                 TagSource::Null => Value::Null,
                 TagSource::GroupId => Value::UInt(hash.group_id),
-                TagSource::Identity(index) => cell(batch, start + index, row)?,
+                TagSource::Identity(index) | TagSource::Key(index) => cell(batch, start + index, row)?,
             };
             let fits = match &value {
                 Value::Text(text) => def.data_type.fits(text),

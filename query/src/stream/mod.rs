@@ -8,6 +8,7 @@
 
 mod analyze;
 mod child;
+mod key_tags;
 mod outputs;
 mod partition;
 mod queries;
@@ -75,6 +76,8 @@ enum TagSource {
     GroupId,
     /// An index into [`FittedPlan::identity`].
     Identity(usize),
+    /// The same, for a key of PARTITION BY that no TAGS clause names.
+    Key(usize),
 }
 
 /// The window clause of a stream.

@@ -21,6 +21,8 @@ pub(super) struct Partitions {
     pub(super) merges_tables: bool,
     /// The entries of TAGS, each with its declared type.
     pub(super) tags: Vec<(Output, Option<DataType>)>,
+    /// Without TAGS, the keys of PARTITION BY that are a column or have an alias.
+    pub(super) named_keys: Vec<Output>,
     pub(super) subtable: Option<Expr>,
 }
 
@@ -29,6 +31,8 @@ impl Partitions {
         let items = expand(&select.items, &source.scope)?;
         let mut keys: Vec<_> =
             select.partition_by.iter().map(|key| resolve_key(key, &items, source)).collect();
+        let named_keys =
+            keys.iter().filter(|_| create.tags.is_empty()).filter_map(|key| named(key, source)).collect();
         let has_tbname = keys.iter().any(|key| is_pseudo(&key.expr, "tbname"));
         let mut merges_tables = source.is_super_table && !has_tbname;
         if merges_tables && select.window.is_none() {
@@ -43,7 +47,7 @@ impl Partitions {
             (true, true) if !merges_tables => Partitioning::PerTable,
             _ => Partitioning::Other,
         };
-        let mut partitions = Self { kind, keys, merges_tables, tags: Vec::new(), subtable: None };
+        let mut partitions = Self { kind, keys, merges_tables, tags: Vec::new(), named_keys, subtable: None };
         for tag in &create.tags {
             let value = partitions.tag_value(tag, source).map_err(|error| error.or_at(tag.at.0))?;
             partitions.tags.push((value, tag.data_type));
@@ -124,6 +128,18 @@ impl Partitions {
         }
         is_determined
     }
+}
+
+/// A key as the value of a tag. `None` for an expression without an alias.
+fn named(key: &PartitionBy, source: &Source<'_>) -> Option<Output> {
+    let name = match (&key.alias, &key.expr) {
+        (Some(name), _) | (None, Expr::Column { name, .. }) => name.clone(),
+        _ => return None,
+    };
+    let ty = source.bind(&key.expr).ok()?.ty;
+    // A JSON tag must be the only one.
+    let data_type = if ty.json_member || ty.declared() == DataType::Json { JSON_TEXT } else { ty.declared() };
+    Some(Output { name, expr: key.expr.clone(), data_type, key: None })
 }
 
 /// Replaces a position or an alias of the select list with that item, as the planner does.

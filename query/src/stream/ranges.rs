@@ -66,6 +66,12 @@ impl StreamPlan {
         (!keys.is_empty()).then_some(Cover { source: TimeRange { last_inclusive: last_row, ..keys }, keys })
     }
 
+    /// Source rows before the returned time have no result with a timestamp of `key` or later.
+    #[must_use]
+    pub fn first_row_from(&self, key: i64) -> i64 {
+        self.cover_starts(TimeRange { first: key, ..TimeRange::ALL }).map_or(key, |cover| cover.source.first)
+    }
+
     /// For INTERVAL, the start of the first window that ends after `watermark`. For other queries, `watermark`.
     #[must_use]
     pub fn first_open(&self, watermark: i64) -> i64 {

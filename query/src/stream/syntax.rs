@@ -68,31 +68,7 @@ pub(super) fn substitute(expr: &mut Expr, replace: &impl Fn(&Expr) -> Option<Exp
         *expr = replacement;
         return;
     }
-    let operands: Vec<&mut Expr> = match expr {
-        Expr::Negate(inner)
-        | Expr::Not(inner)
-        | Expr::Distinct(inner)
-        | Expr::IsNull { expr: inner, .. }
-        | Expr::Cast { expr: inner, .. } => vec![&mut **inner],
-        Expr::Binary { left, right, .. }
-        | Expr::Like { expr: left, pattern: right, .. }
-        | Expr::Match { expr: left, pattern: right, .. } => vec![&mut **left, &mut **right],
-        Expr::Between { expr, low, high, .. } => vec![&mut **expr, &mut **low, &mut **high],
-        Expr::InList { expr, list, .. } => list.iter_mut().chain([&mut **expr]).collect(),
-        Expr::Function { args, .. } => args.iter_mut().collect(),
-        Expr::Case { operand, branches, otherwise } => {
-            let branches = branches.iter_mut().flat_map(|(when, then)| [when, then]);
-            branches.chain(operand.as_deref_mut()).chain(otherwise.as_deref_mut()).collect()
-        }
-        Expr::Column { .. }
-        | Expr::Literal(_)
-        | Expr::LongNumber { .. }
-        | Expr::HexText(_)
-        | Expr::Duration(_)
-        | Expr::TypedTimestamp(_)
-        | Expr::Star
-        | Expr::Over { .. }
-        | Expr::Subquery { .. } => return,
-    };
-    operands.into_iter().for_each(|operand| substitute(operand, replace));
+    if !matches!(expr, Expr::Over { .. } | Expr::Subquery { .. }) {
+        expr.operands_mut().into_iter().for_each(|operand| substitute(operand, replace));
+    }
 }

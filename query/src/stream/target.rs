@@ -11,7 +11,7 @@ use sql::ast::Expr;
 use super::outputs::{JSON_TEXT, KeyPart, Output};
 use super::{FittedPlan, StreamPlan, TagSource};
 
-/// The tag of a target whose stream has no TAGS clause.
+/// The first tag of a target whose stream has no TAGS clause.
 const GROUP_ID: &str = "group_id";
 
 impl StreamPlan {
@@ -28,15 +28,21 @@ impl StreamPlan {
     /// # Errors
     /// If the target cannot hold the results.
     pub fn fit(self, target: &TableSchema, precision: Precision) -> Result<FittedPlan> {
-        self.fit_with(target, precision, false)
+        self.fit_with(target, precision, None)
     }
 
     /// As [`Self::fit`], for a stream that exists. Columns that were added to the source or the target are left out.
+    /// `key_tags` are its [`FittedPlan::key_tag_names`] at creation.
     ///
     /// # Errors
     /// If the target cannot hold the results any more.
-    pub fn refit(self, target: &TableSchema, precision: Precision) -> Result<FittedPlan> {
-        self.fit_with(target, precision, true)
+    pub fn refit(
+        self,
+        target: &TableSchema,
+        precision: Precision,
+        key_tags: &[String],
+    ) -> Result<FittedPlan> {
+        self.fit_with(target, precision, Some(key_tags))
     }
 
     fn new_schema(&self) -> Result<TableSchema> {
@@ -67,7 +73,7 @@ impl StreamPlan {
         schema.check_key()?;
         // Declared tag types and the positions of the keys are checked as for an existing target.
         self.map_columns(&schema, false)?;
-        self.map_tags(&schema, &mut Vec::new())?;
+        self.map_tags(&schema, None, &mut Vec::new())?;
         Ok(schema)
     }
 
@@ -79,7 +85,9 @@ impl StreamPlan {
             while columns.iter().any(|(column, _)| *column == name) {
                 name.push('_');
             }
-            return vec![(name, DataType::UBigInt)];
+            let mut tags = vec![(name, DataType::UBigInt)];
+            self.add_key_tags(columns, &mut tags);
+            return tags;
         }
         let tag = |(value, declared): &(Output, Option<DataType>)| {
             let is_shared_json = value.data_type == DataType::Json && tags.len() > 1;
@@ -93,8 +101,14 @@ impl StreamPlan {
         self.outputs.list.iter().any(|output| output.key == Some(KeyPart::Composite))
     }
 
-    fn fit_with(self, target: &TableSchema, precision: Precision, is_running: bool) -> Result<FittedPlan> {
-        let place = self.target.at.0;
+    /// `key_tags` is `None` for a new stream.
+    fn fit_with(
+        self,
+        target: &TableSchema,
+        precision: Precision,
+        key_tags: Option<&[String]>,
+    ) -> Result<FittedPlan> {
+        let (place, is_running) = (self.target.at.0, key_tags.is_some());
         if precision != self.precision {
             let detail =
                 format!("its precision is {precision}, and that of the source is {}", self.precision);
@@ -103,7 +117,7 @@ impl StreamPlan {
         let (columns, values) =
             self.map_columns(target, is_running).map_err(|error| error.or_at(place))?.into_iter().unzip();
         let mut identity: Vec<Expr> = self.partitions.keys.iter().map(|key| key.expr.clone()).collect();
-        let tags = self.map_tags(target, &mut identity).map_err(|error| error.or_at(place))?;
+        let tags = self.map_tags(target, key_tags, &mut identity).map_err(|error| error.or_at(place))?;
         identity.extend(self.partitions.subtable.clone());
         Ok(FittedPlan { plan: self, columns, values, tags, identity })
     }
@@ -196,6 +210,7 @@ impl StreamPlan {
     fn map_tags(
         &self,
         target: &TableSchema,
+        key_tags: Option<&[String]>,
         identity: &mut Vec<Expr>,
     ) -> Result<Vec<(ColumnDef, TagSource)>> {
         let tags = &self.partitions.tags;
@@ -204,26 +219,36 @@ impl StreamPlan {
             return Err(Error::with(Code::InvalidTag, &tag.name)
                 .hint("use the names of the target's tags, or give one value for each of them"));
         }
+        let mut keys = self.key_tags(&Vec::from_iter(target.columns.iter().map(|def| def.name.as_str())));
+        keys.retain(|(name, _)| key_tags.is_none_or(|names| names.contains(name)));
         let mut sources = Vec::with_capacity(target.tags.len());
         for (index, def) in target.tags.iter().enumerate() {
             let value = match unknown {
                 Some(_) => tags.get(index),
                 None => tags.iter().find(|(tag, _)| tag.name == def.name),
             };
-            let is_group_id =
-                def.name.trim_end_matches('_') == GROUP_ID && def.data_type == DataType::UBigInt;
-            let source = match value {
-                Some((value, _)) => {
+            let key = keys.iter().find(|(name, _)| *name == def.name);
+            let source = match (value, key.and_then(|(_, key)| convert(key, def, self.precision).ok())) {
+                (Some((value, _)), _) => {
                     identity.push(convert(value, def, self.precision)?);
                     TagSource::Identity(identity.len() - 1)
                 }
-                None if is_group_id => TagSource::GroupId,
-                None => TagSource::Null,
+                (None, Some(key)) => {
+                    identity.push(key);
+                    TagSource::Key(identity.len() - 1)
+                }
+                _ if is_group_id(&def.name) && def.data_type == DataType::UBigInt => TagSource::GroupId,
+                _ => TagSource::Null,
             };
             sources.push((def.clone(), source));
         }
         Ok(sources)
     }
+}
+
+/// Whether a tag of this name is meant for the hash of the partition keys.
+pub(super) fn is_group_id(name: &str) -> bool {
+    name.trim_end_matches('_') == GROUP_ID
 }
 
 /// The expression for `output` in the type of `to`. Text and bytes are never cut.
@@ -256,7 +281,7 @@ fn needs_no_cast(from: DataType, to: DataType) -> bool {
 }
 
 /// The constant `''` has a length that no column can have.
-fn storable(data_type: DataType) -> DataType {
+pub(super) fn storable(data_type: DataType) -> DataType {
     match data_type {
         DataType::Varchar(0) => DataType::Varchar(1),
         other => other,

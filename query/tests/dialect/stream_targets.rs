@@ -1,6 +1,6 @@
 //! Which queries a stream accepts, and the columns, tags and child tables of its target.
 
-use model::{Code, Precision, Result, TableSchema, Value};
+use model::{Code, DataType, Precision, Result, TableSchema, Value};
 use query::ast::{Statement, first_schema};
 use query::parser::parse_create_stream;
 use query::source::TimeRange;
@@ -121,6 +121,53 @@ fn a_new_target_has_the_key_first() {
 }
 
 #[test]
+fn partition_keys_become_tags_after_the_group_id() {
+    let store = store();
+    for (select, keys, tags) in [
+        ("MAX(v) m", "site, g", vec!["site", "g"]),
+        ("MAX(v) m", "s.note", vec!["note"]),
+        ("MAX(v) m", "tbname", vec!["tag_tbname"]),
+        ("MAX(v) m", "tbname AS meter, UPPER(site) AS upper_site, g + 1", vec!["meter", "upper_site"]),
+        ("site, MAX(v) g", "site, s.g", vec!["tag_site", "tag_g"]),
+        ("MAX(v) m", "g AS group_id", vec!["tag_group_id"]),
+        ("MAX(v) m", "CAST(v AS DECIMAL(9, 2)) AS amount, g", vec!["g"]),
+    ] {
+        let sql = format!("INTO out AS SELECT {select} FROM s PARTITION BY {keys} INTERVAL(1s)");
+        let schema = analyzed(&store, &sql).unwrap().target_schema().unwrap();
+        let names = Vec::from_iter(schema.tags.iter().map(|tag| tag.name.as_str()));
+        assert_eq!((names[0], &names[1..]), ("group_id", &tags[..]), "{sql}");
+        let plan = fitted(&store, &sql).unwrap();
+        assert_eq!(plan.key_tag_names(), tags, "{sql}");
+        assert!(children(&store, &plan).iter().any(|child| !child.tags.contains(&Value::Null)), "{sql}");
+    }
+}
+
+#[test]
+fn an_existing_stream_fills_only_its_own_key_tags_and_keeps_its_children() {
+    let store = store();
+    let target = schema(&store, "(t TIMESTAMP, m INT) TAGS (group_id BIGINT UNSIGNED, g BIGINT)");
+    let plan = analyzed(&store, "INTO out AS SELECT MAX(v) FROM s PARTITION BY g INTERVAL(1s)").unwrap();
+    let child = |names: &[String]| {
+        children(&store, &plan.clone().refit(&target, Precision::Ms, names).unwrap()).remove(0)
+    };
+    let (old, new) = (child(&[]), child(&["g".to_owned()]));
+    assert_eq!((&old.name, &old.tags[0]), (&new.name, &new.tags[0]));
+    assert_eq!([&old.tags[1], &new.tags[1]], [&Value::Null, &Value::Int(1)]);
+}
+
+#[test]
+fn a_key_tag_that_is_too_short_names_a_wider_type() {
+    let store = store();
+    let target = schema(&store, "(t TIMESTAMP, m INT) TAGS (site VARCHAR(2))");
+    for (tags, wider) in [("", Some(("site".to_owned(), DataType::Varchar(4)))), ("TAGS (site)", None)] {
+        let sql = format!("INTO out {tags} AS SELECT MAX(v) FROM a PARTITION BY site INTERVAL(1s)");
+        let plan = analyzed(&store, &sql).unwrap().fit(&target, Precision::Ms).unwrap();
+        let batches = store.answer(plan.query(None, TimeRange::ALL)).unwrap().batches;
+        assert_eq!(plan.wider_key_tag(batches.iter().find(|batch| batch.num_rows() > 0).unwrap(), 0), wider);
+    }
+}
+
+#[test]
 fn a_target_that_cannot_be_created_is_refused() {
     let store = store();
     for (sql, code) in [
@@ -182,7 +229,9 @@ fn a_running_stream_survives_added_columns() {
         let target = schema(&store, &format!("({target}) TAGS (group_id BIGINT UNSIGNED)"));
         let plan = analyzed(&store, &format!("INTO out AS {select}")).unwrap();
         assert_eq!(plan.clone().fit(&target, Precision::Ms).unwrap_err().code(), Code::ColumnCount);
-        assert!(plan.refit(&target, Precision::Ms).unwrap().columns().iter().map(|c| &c.name).eq(written));
+        assert!(
+            plan.refit(&target, Precision::Ms, &[]).unwrap().columns().iter().map(|c| &c.name).eq(written)
+        );
     }
 }
 
@@ -212,7 +261,7 @@ fn child_names_are_stable() {
     // The name of b is NULL, because its site is.
     let names: Vec<&str> = found.iter().map(|child| child.name.as_str()).collect();
     assert_eq!(names, ["a-x_y_out_17381921633576911300", "t_3bd8a0b5256e5469e099829bcd4fab98"]);
-    assert_eq!(found[0].tags, [Value::UInt(17_381_921_633_576_911_300)]);
+    assert_eq!(found[0].tags, [Value::UInt(17_381_921_633_576_911_300), Value::Text("a".into())]);
     assert!(names.iter().all(|name| plan.owns_child(name)));
     for foreign in ["mine", "a_out_", "a_other_1", "t_0123456789abcdef0123456789abcdef"] {
         assert!(!plan.owns_child(foreign), "{foreign}");

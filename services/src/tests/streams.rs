@@ -8,7 +8,7 @@ use crate::StreamSupervisor;
 const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;
 
 impl Fixture {
-    async fn await_rows(&self, sql: &str, expected: &[&str]) {
+    pub(super) async fn await_rows(&self, sql: &str, expected: &[&str]) {
         let matched = async {
             while self.sql(sql).await != expected {
                 tokio::time::sleep(Duration::from_millis(10)).await;

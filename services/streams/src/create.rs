@@ -6,14 +6,15 @@ use engine::service::{Found, Purpose};
 use engine::{Outcome, Session, StatementContext};
 use mnode::{ColumnSpec, StableSpec, StreamChange};
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
-use model::{Code, ColumnDef, Error, Result, TableSchema, TableUid};
+use model::{Code, ColumnDef, DatabaseInfo, Error, Result, TableSchema, TableUid};
 use query::ast::{CreateStream, ObjectName};
 use query::parser::parse_create_stream;
 use query::source::{Relation, RelationKind};
-use query::stream::{StreamPlan, analyze};
+use query::stream::{FittedPlan, StreamPlan, analyze};
 use routing::MetadataChange;
 
 use crate::service::Streams;
+use crate::stored_rows;
 use crate::vgroups::source_log_ends;
 
 impl Streams {
@@ -43,9 +44,15 @@ impl Streams {
                 return Err(Error::with(Code::InvalidStreamQuery, "the source must be a table"));
             }
         };
+        let database = self.engine.readable_database(session, target_database);
+        let database = Arc::clone(&database.map_err(|error| error.or_at(target.at.0))?.info);
+        // Before the offsets are taken, so that it counts no row that the stream will process.
+        let note =
+            Box::pin(stored_rows::note(&self.engine, session, cx, &create, &plan, &database.options)).await;
         // Before the target is created, so that an offline source vgroup leaves nothing behind.
         let offsets = source_log_ends(&self.engine, &source.database.name).await?;
-        let target_uid = self.prepare_stream_target(session, target_database, target, plan).await;
+        let prepared = self.prepare_stream_target(session, &database, target, plan).await;
+        let (target_uid, fitted) = prepared.map_err(|error| error.or_at(target.at.0))?;
         let stream = Stream {
             id: StreamId::default(),
             name: create.name.clone(),
@@ -60,7 +67,8 @@ impl Streams {
             source_columns: source.schema().map(|schema| create.source_columns(schema)).unwrap_or_default(),
             target_database: target_database.to_owned(),
             target_table: target.name.clone(),
-            target_uid: target_uid.map_err(|error| error.or_at(target.at.0))?,
+            target_uid,
+            key_tags: fitted.key_tag_names(),
             created_ns: cx.now_ns,
             paused: false,
             epoch: 0,
@@ -75,7 +83,7 @@ impl Streams {
             Err(error) if matches!(error.code(), Code::StreamCycle | Code::StreamTargetInvalid) => {
                 Err(error.or_at(target.at.0))
             }
-            result => result.map(|()| Outcome::Done),
+            result => result.map(|()| note.map_or(Outcome::Done, Outcome::Noted)),
         }
     }
 
@@ -120,11 +128,11 @@ impl Streams {
     async fn prepare_stream_target(
         &self,
         session: &Session,
-        database: &str,
+        database: &DatabaseInfo,
         target: &ObjectName,
         plan: StreamPlan,
-    ) -> Result<TableUid> {
-        let precision = self.engine.readable_database(session, database)?.info.options.precision;
+    ) -> Result<(TableUid, FittedPlan)> {
+        let (precision, database) = (database.options.precision, database.name.as_str());
         let mut found = self.engine.find(database, &target.name).await?;
         if found.is_none() {
             let schema = plan.target_schema()?;
@@ -135,7 +143,9 @@ impl Streams {
             found = self.engine.find(database, &target.name).await?;
         }
         match found {
-            Some(Found::Stable { stable, .. }) => plan.fit(&stable.schema, precision).map(|_| stable.uid),
+            Some(Found::Stable { stable, .. }) => {
+                plan.fit(&stable.schema, precision).map(|fitted| (stable.uid, fitted))
+            }
             Some(Found::Table(_)) => {
                 Err(Error::with(Code::StreamTargetInvalid, format_args!("{target} is not a super table"))
                     .hint("name a super table, or a new one for the stream to create"))

@@ -4,7 +4,7 @@
 //!
 //! A module imports only those that are listed after it:
 //!
-//! 1. `statement`, `create`, `table`, `service`: the statements and `ins_streams`.
+//! 1. `statement`, `create`, `stored_rows`, `table`, `service`: the statements, `ins_streams` and the metrics.
 //! 2. `runner`: reads the changes of each stream's source on the mnode's leader.
 //! 3. `compute`: turns those changes into rows of the target.
 //! 4. `vgroups`: requests to all vgroups of a source or target.
@@ -14,6 +14,7 @@ mod create;
 mod runner;
 mod service;
 mod statement;
+mod stored_rows;
 mod table;
 mod vgroups;
 

@@ -1,13 +1,14 @@
-//! `ins_streams`.
+//! `ins_streams`, and the counts for the metrics.
 
 use engine::Session;
 use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
-use model::stream::Stream;
+use model::stream::{Ignored, Stream};
 use model::{Code, Error, Result};
 use query::parser::parse_create_stream;
 use query::source::Relation;
+use routing::MNODE_GROUP;
 use tokio::time::timeout;
 
 use crate::service::Streams;
@@ -20,6 +21,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("status", Text), ("snodeLeader", Int), ("snodeReplica", Int), ("message", Text),
     ("source_db", Text), ("target_db", Text), ("target_table", Text), ("watermark", Big), ("trigger", Text),
     ("source_table", Text), ("owner", Text), ("lag", Big), ("last_error", Text), ("last_error_time", Time),
+    ("ignored_rows", Big), ("skipped_results", Big), ("expired_rows", Big), ("untreated_rows", Big), ("past_keep_rows", Big),
 ];
 
 impl Streams {
@@ -53,6 +55,7 @@ impl Streams {
                     .database(&stream.source_database)
                     .map(|source| source.info.options.precision);
                 let watermark_ticks = options.as_ref().zip(precision.ok());
+                let ignored = &stream.progress.ignored;
                 table.push([
                     stream.name.as_str().into(),
                     of_source(&stream.source_database),
@@ -75,9 +78,33 @@ impl Streams {
                     lag.ok().into(),
                     error.map(|(_, text)| text.as_str()).into(),
                     error.map(|(time_ns, _)| Cell::Time(*time_ns)).into(),
+                    ignored.rows().into(),
+                    ignored.skipped_results.into(),
+                    ignored.expired_rows.into(),
+                    ignored.untreated_rows.into(),
+                    ignored.past_keep_rows.into(),
                 ]);
             }
             table.relation("ins_streams")
+        })
+    }
+
+    /// The name and the stored counts of each stream, limited to those that the session's user may see. Empty unless
+    /// this node leads the mnode, so that the sum over all nodes counts each stream once.
+    #[inline(never)]
+    pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Vec<(String, Ignored)>> {
+        Box::pin(async move {
+            let (metadata, cluster) = (self.engine.metadata(), self.engine.cluster());
+            if metadata.streams().next().is_none() || cluster.leader(MNODE_GROUP) != Some(cluster.id()) {
+                return Vec::new();
+            }
+            let Ok(Ok(mut streams)) = timeout(STATUS_TIMEOUT, self.engine.mnode().streams()).await else {
+                return Vec::new();
+            };
+            streams.retain(|stream| {
+                session.is_none_or(|session| metadata.privileges(&session.user).sees_stream(stream))
+            });
+            streams.into_iter().map(|stream| (stream.name, stream.progress.ignored)).collect()
         })
     }
 
@@ -102,6 +129,25 @@ fn message(stream: &Stream, lag: &Result<u64>) -> Option<String> {
     match (&stream.progress.last_error, lag) {
         (Some((_, text)), _) => Some(text.clone()),
         (None, Err(error)) => Some(format!("the lag is unknown: {}", error.message())),
-        (None, Ok(_)) => stream.progress.backfill.as_ref().map(|_| "computing from stored rows".to_owned()),
+        _ if stream.progress.backfill.is_some() => Some("computing from stored rows".to_owned()),
+        _ => left_out(&stream.progress.ignored),
     }
+}
+
+/// What the stream has left out, and why.
+fn left_out(ignored: &Ignored) -> Option<String> {
+    let causes = [
+        (ignored.expired_rows, "late row", "for closed windows (see WATERMARK and IGNORE EXPIRED)"),
+        (ignored.untreated_rows, "row", "after RESUME STREAM IGNORE UNTREATED"),
+        (ignored.past_keep_rows, "row", "older than the target's KEEP"),
+        (ignored.skipped_results, "result", "that could not be stored"),
+    ];
+    let causes = causes.into_iter().filter(|(count, ..)| *count > 0);
+    let parts = Vec::from_iter(causes.map(|(count, noun, why)| format!("{} {why}", counted(count, noun))));
+    (!parts.is_empty()).then(|| format!("ignored {}", parts.join(", ")))
+}
+
+/// `1 row`, `2 rows`
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

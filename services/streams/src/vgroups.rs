@@ -42,7 +42,7 @@ async fn fence_vgroups(engine: &Engine, stream: &Stream, on_error: fn(Error) -> 
 }
 
 /// The versions from the stream's checkpoint to the shown ends of its source. At least 1 while its target may be
-/// out of date for another reason.
+/// out of date for another reason, or it counts skipped rows.
 pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> {
     let offsets = &stream.progress.offsets;
     let layout = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
@@ -54,7 +54,8 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
     let lags = Vec::from_iter(lags);
     let lag = try_join_all(lags).await?.into_iter().fold(0, u64::saturating_add);
     let has_layout = BTreeSet::from_iter(&layout.vgroups).into_iter().eq(offsets.keys());
-    Ok(lag.max(u64::from(stream.progress.backfill.is_some() || !has_layout)))
+    let is_busy = stream.progress.backfill.is_some() || !stream.progress.untreated.is_empty();
+    Ok(lag.max(u64::from(is_busy || !has_layout)))
 }
 
 /// The offsets from which a stream reads only what is written to `database` after this call.

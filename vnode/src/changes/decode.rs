@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use query::source::TimeRange;
 use wal::Kind;
 
-use super::{Change, ChangesRequest};
+use super::{Change, ChangesRequest, Spacing};
 use crate::propose::ticks;
 use crate::record::{BlockHeader, DataHeader, DeleteRecord, DeleteScope, MetaRecord};
 use crate::state::VnodeState;
@@ -89,9 +89,11 @@ impl<'a> Decoder<'a> {
                 continue;
             }
             match self.name(run.table) {
-                Some(table) => changes.extend(
-                    ranges(run_times, gap).map(|time| Change::Rows { table: Arc::clone(table), time }),
-                ),
+                Some(table) => changes.extend(ranges(run_times, gap).map(|(time, spacing)| Change::Rows {
+                    table: Arc::clone(table),
+                    time,
+                    spacing,
+                })),
                 None => self.has_missed_table = true,
             }
         }
@@ -135,6 +137,11 @@ impl<'a> Decoder<'a> {
             MetaRecord::SetTags { uid, name, stable, .. } if self.follows(stable, uid) => {
                 vec![Change::Table { name: name.into(), dropped: false }]
             }
+            MetaRecord::SetTagsOfMany { children, .. } => children
+                .into_iter()
+                .filter(|child| self.follows(child.stable, child.uid))
+                .map(|child| Change::Table { name: child.name.into(), dropped: false })
+                .collect(),
             MetaRecord::DropTables(tables) => tables
                 .into_iter()
                 .filter(|table| self.follows(table.stable.unwrap_or(table.uid), table.uid))
@@ -146,8 +153,8 @@ impl<'a> Decoder<'a> {
 }
 
 /// Divides ascending timestamps wherever two neighbours are more than `gap` apart.
-fn ranges(times: &[i64], gap: u64) -> impl Iterator<Item = TimeRange> {
-    times
-        .chunk_by(move |earlier, later| earlier.abs_diff(*later) <= gap)
-        .filter_map(|chunk| Some(TimeRange { first: *chunk.first()?, last_inclusive: *chunk.last()? }))
+fn ranges(times: &[i64], gap: u64) -> impl Iterator<Item = (TimeRange, Spacing)> {
+    times.chunk_by(move |earlier, later| earlier.abs_diff(*later) <= gap).filter_map(|chunk| {
+        Some((TimeRange { first: *chunk.first()?, last_inclusive: *chunk.last()? }, Spacing::of(chunk)))
+    })
 }

@@ -4,7 +4,9 @@
 
 mod decode;
 mod read;
+mod spacing;
 mod types;
 
 pub(crate) use read::{fill, seek, wait};
+pub use spacing::Spacing;
 pub use types::{Change, ChangeBatch, ChangeRecord, ChangesRequest};

@@ -66,13 +66,10 @@ pub(crate) fn fill(
         let changes = decoder.changes(record.kind, &record.body)?;
         (batch.next, batch.read_until_ns) = (record.version.next(), record.time_ns);
         bytes += record.body.len();
-        change_count += changes.len();
         if !changes.is_empty() {
-            batch.records.push(ChangeRecord {
-                version: record.version,
-                received_ns: record.time_ns,
-                changes,
-            });
+            let changed = ChangeRecord { version: record.version, received_ns: record.time_ns, changes };
+            change_count += changed.weight();
+            batch.records.push(changed);
         }
     }
     batch.lost |= decoder.has_missed_table();

@@ -6,6 +6,11 @@ use model::{TableUid, Version};
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 
+use super::Spacing;
+
+/// This many listed gaps take about as much memory as one change.
+const GAPS_PER_CHANGE: usize = 8;
+
 /// Asks for the changes of one relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangesRequest {
@@ -56,6 +61,18 @@ pub struct ChangeRecord {
     pub changes: Vec<Change>,
 }
 
+impl ChangeRecord {
+    /// Its size for the limits of batches and buffers, in changes.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        let weight = |change: &Change| match change {
+            Change::Rows { spacing: Spacing::Gaps(gaps), .. } => 1 + gaps.len() / GAPS_PER_CHANGE,
+            _ => 1,
+        };
+        self.changes.iter().map(weight).sum()
+    }
+}
+
 /// One change of the relation. A table's name is the one it had at that version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
@@ -65,6 +82,8 @@ pub enum Change {
         table: Arc<str>,
         /// The first and last timestamp.
         time: TimeRange,
+        /// The timestamps between them.
+        spacing: Spacing,
     },
     /// Rows were deleted.
     Deleted {

@@ -3,7 +3,7 @@
 use model::{Code, DnodeId, Version};
 
 use super::*;
-use crate::changes::{Change, ChangeBatch, ChangesRequest};
+use crate::changes::{Change, ChangeBatch, ChangesRequest, Spacing};
 
 async fn read(vnode: &Vnode, child: Option<&str>, from: Version) -> ChangeBatch {
     let child = child.map(|name| vnode.table(name).unwrap().uid);
@@ -35,9 +35,9 @@ async fn the_feed_names_the_tables_and_times_that_changed() {
     vnode.drop_tables(vec![DropTable { name: "a".into(), if_exists: false }]).await.unwrap();
 
     let all = [
-        Change::Rows { table: "a".into(), time: ticks(1, 11) },
-        Change::Rows { table: "a".into(), time: ticks(22, 22) },
-        Change::Rows { table: "b".into(), time: ticks(5, 5) },
+        Change::Rows { table: "a".into(), time: ticks(1, 11), spacing: Spacing::Even { rows: 2 } },
+        Change::Rows { table: "a".into(), time: ticks(22, 22), spacing: Spacing::Even { rows: 1 } },
+        Change::Rows { table: "b".into(), time: ticks(5, 5), spacing: Spacing::Even { rows: 1 } },
         Change::Deleted { table: Some("a".into()), time: ticks(1, 11) },
         Change::Deleted { table: None, time: ticks(5, 5) },
         Change::Table { name: "b".into(), dropped: false },
@@ -61,7 +61,11 @@ async fn a_record_with_very_many_ranges_is_reported_coarsely() {
     with_meter(&vnode).await;
     let scattered = Vec::from_iter((0..140_000).map(|row| ("a", row * 20, 0)));
     let from = vnode.write(rows(&scattered, Some(1))).await.unwrap().version;
-    let whole = Change::Rows { table: "a".into(), time: ticks(0, 139_999 * 20) };
+    let whole = Change::Rows {
+        table: "a".into(),
+        time: ticks(0, 139_999 * 20),
+        spacing: Spacing::Even { rows: 140_000 },
+    };
     assert_eq!(changes(read(&vnode, None, from).await), [whole]);
     vnode.close().await.unwrap();
 }

@@ -184,7 +184,7 @@ impl MnodeState {
                     stream.paused = false;
                     stream.epoch += 1;
                     if !skip_to.is_empty() {
-                        stream.progress.offsets.clone_from(skip_to);
+                        stream.progress.skip_to(skip_to);
                     }
                 });
             }

@@ -55,6 +55,7 @@ fn definition(state: &MnodeState, source: usize, target: usize) -> StreamChange 
         source_uid: uid(source),
         source_parent: None,
         source_columns: vec!["v".into()],
+        key_tags: Vec::new(),
         target_database: "d".into(),
         target_table: format!("t{target}"),
         target_uid: uid(target),

@@ -4,6 +4,7 @@
 //! probe widens its range until each partition has such a boundary on both sides.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use model::Result;
@@ -94,10 +95,15 @@ async fn probe(
         for rows in plan.partitions(&batch)? {
             let partition = match plan.source_table(&batch, rows.start)? {
                 Some(table) => found.get_mut(&table),
-                None => Some(found.entry(plan.child_name(&batch, rows.start)?).or_insert_with(|| Probed {
-                    child: child_of(cx, &batch, rows.start),
-                    segments: Vec::new(),
-                })),
+                None => Some(match found.entry(plan.child_name(&batch, rows.start)?) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => {
+                        let child = child_of(cx, &batch, rows.start)?;
+                        // Its results are not computed, so each probe counts as one.
+                        cx.skipped_results += usize::from(child.is_none());
+                        new.insert(Probed { child, segments: Vec::new() })
+                    }
+                }),
             };
             let Some(partition) = partition else { continue };
             for row in rows {

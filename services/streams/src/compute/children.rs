@@ -32,6 +32,11 @@ impl Children {
         self.by_table.get(table)?.as_ref()
     }
 
+    /// Whether `table` exists, but its child cannot be stored.
+    pub fn is_unstorable(&self, table: &str) -> bool {
+        self.by_table.get(table).is_some_and(Option::is_none)
+    }
+
     pub fn tables(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_table.keys()
     }
@@ -76,7 +81,7 @@ impl Children {
         let mut result = cx.query(cx.plan().children_query(tables)).await?;
         while let Some(batch) = result.query.next().await.transpose()? {
             for (row, table) in names_of(batch.columns().first())?.iter().enumerate() {
-                self.by_table.insert(table.unwrap_or_default().into(), child_of(cx, &batch, row));
+                self.by_table.insert(table.unwrap_or_default().into(), child_of(cx, &batch, row)?);
             }
         }
         Ok(())
@@ -99,8 +104,23 @@ impl Children {
     }
 }
 
-/// The child that a result row belongs to, or `None` after reporting why it cannot be stored.
-pub(super) fn child_of(cx: &mut Context<'_>, batch: &RecordBatch, row: usize) -> Option<Arc<TableName>> {
-    let child = cx.plan().child(batch, row).map_err(|error| cx.skip(error)).ok()?;
-    Some(Arc::new(TableName::new(child.name, Some(child.tags))))
+/// The child that a result row belongs to, or `None` after reporting why it cannot be stored. The caller counts its results.
+///
+/// # Errors
+/// If it can be stored once the target has [`Context::wider_tag`].
+pub(super) fn child_of(
+    cx: &mut Context<'_>,
+    batch: &RecordBatch,
+    row: usize,
+) -> Result<Option<Arc<TableName>>> {
+    let error = match cx.plan().child(batch, row) {
+        Ok(child) => return Ok(Some(Arc::new(TableName::new(child.name, Some(child.tags))))),
+        Err(error) => error,
+    };
+    cx.wider_tag = cx.plan().wider_key_tag(batch, row);
+    if cx.wider_tag.is_some() {
+        return Err(error);
+    }
+    cx.skip(error, 0);
+    Ok(None)
 }

@@ -22,11 +22,11 @@ impl ClockGuard {
     /// `keep_ms` is the shorter KEEP of the source and the target. An error below half of it spares recent windows.
     ///
     /// # Errors
-    /// [`Code::ClockUncertain`] while the nodes disagree by that much. A jump does not stop the stream: the new time is
-    /// often right, and rows could expire during the wait.
+    /// [`Code::ClockUncertain`] while the nodes disagree by that much, or have yet to compare their clocks after such a
+    /// jump. The grace period does not stop the stream: the new time is often right, and rows could expire meanwhile.
     pub fn before_step(&mut self, clock: &ClockStatus, keep_ms: u64) -> Result<Verdict> {
         let is_large = |error_ms: i64| error_ms.unsigned_abs() >= keep_ms / 2;
-        if is_large(clock.agreement.offset_ms()) {
+        if is_large(clock.agreement.offset_ms()) || is_large(clock.unchecked_jump_ms) {
             return Err(Error::with(Code::ClockUncertain, "the nodes disagree on which rows are past KEEP"));
         }
         self.has_run_ahead |= clock.jump_ms > 0 && is_large(clock.jump_ms);
@@ -69,5 +69,7 @@ mod tests {
         };
         assert_eq!(step(60_000), Ok(Verdict::Continue));
         assert_eq!([step(90_000_000), step(-90_000_000)], [Err(Code::ClockUncertain); 2]);
+        let unchecked = ClockStatus { unchecked_jump_ms: -90_000_000, ..ClockStatus::default() };
+        assert!(ClockGuard::default().before_step(&unchecked, KEEP_MS).is_err());
     }
 }

@@ -38,6 +38,10 @@ pub(super) struct Context<'a> {
     pub history_before: i64,
     /// Why a result was not stored.
     pub skipped: Option<Error>,
+    /// How many were not.
+    pub skipped_results: usize,
+    /// Set with an error if the step must be repeated after a key tag of the target has got this type.
+    pub wider_tag: Option<(String, model::DataType)>,
 }
 
 impl<'a> Context<'a> {
@@ -55,15 +59,16 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Reports a result that cannot be stored. The stream goes on without it.
-    pub fn skip(&mut self, error: Error) {
+    /// Reports results that cannot be stored. The stream goes on without them.
+    pub fn skip(&mut self, error: Error, results: usize) {
+        self.skipped_results += results;
         self.skipped = Some(error.about("(a result was not stored)"));
     }
 
     /// Reports a result that stays as it is, because some of its source rows may have expired.
     pub fn skip_expired_window(&mut self) {
         let error = Error::with(Code::TimestampOutOfRange, "the window begins before the source's KEEP");
-        self.skip(error.hint("raise KEEP of the source database, or use shorter windows"));
+        self.skip(error.hint("raise KEEP of the source database, or use shorter windows"), 1);
     }
 }
 

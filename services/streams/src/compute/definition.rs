@@ -31,7 +31,7 @@ impl Definition {
         let (create, session) = (Arc::clone(create), engine.plan_session(session, cx));
         let source_name = ObjectName::new(Some(&stream.source_database), stream.source_table.clone());
         let target_name = ObjectName::new(Some(&stream.target_database), stream.target_table.clone());
-        let source_uid = stream.source_uid;
+        let (source_uid, key_tags) = (stream.source_uid, stream.key_tags.clone());
         let bind = async move {
             let plan = analyze(&create, &relations, &session)?;
             let source = relations.get(plan.source())?;
@@ -45,7 +45,7 @@ impl Definition {
             }
             Ok(Self {
                 target: target_name,
-                plan: plan.refit(&target.schema, database.options.precision)?,
+                plan: plan.refit(&target.schema, database.options.precision, &key_tags)?,
                 target_schema: Arc::clone(&target.schema),
             })
         };

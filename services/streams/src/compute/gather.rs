@@ -32,9 +32,9 @@ impl<'a> Gathered<'a> {
         self.selected.push((row, child));
     }
 
-    /// Deselects the rows that the target would refuse, and returns one of the reasons.
-    pub fn skip_unstorable(&mut self, batch: &RecordBatch) -> Option<Error> {
-        let mut refusal = None;
+    /// Deselects the rows that the target would refuse, and returns one of the reasons and their number.
+    pub fn skip_unstorable(&mut self, batch: &RecordBatch) -> Option<(Error, usize)> {
+        let (mut refusal, all) = (None, self.selected.len());
         for (column, values) in self.plan.columns().iter().zip(batch.columns()) {
             if check(column, values).is_err() {
                 self.selected.retain(|&(row, _)| {
@@ -42,7 +42,7 @@ impl<'a> Gathered<'a> {
                 });
             }
         }
-        refusal
+        refusal.map(|error| (error, all - self.selected.len()))
     }
 
     /// Copies the selected rows, which releases the rest of the batch.

@@ -1,6 +1,7 @@
 //! One run of the stream's query, and the update of the target from its result.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
@@ -170,7 +171,7 @@ impl Job {
         while let Some(batch) = result.query.next().await.transpose()? {
             let (keys, row_bytes) = (ticks_of(batch.columns().first())?, row_bytes(&batch));
             for rows in plan.partitions(&batch)? {
-                let Some(index) = self.partition_of(cx, &batch, rows.start)? else { continue };
+                let Some(index) = self.partition_of(cx, &batch, rows.clone())? else { continue };
                 let Some(Partition { table, scope, .. }) = self.partitions.get_mut(index) else { continue };
                 let history_end = table.as_deref().map_or(i64::MIN, |table| history.end(table));
                 for (row, &key) in rows.clone().zip(keys.get(rows).unwrap_or_default()) {
@@ -194,30 +195,36 @@ impl Job {
                     gathered.select(row, index);
                 }
             }
-            if let Some(error) = gathered.skip_unstorable(&batch) {
-                cx.skip(error);
+            if let Some((error, results)) = gathered.skip_unstorable(&batch) {
+                cx.skip(error, results);
             }
             gathered.take_selected(&batch)?;
         }
         gathered.finish()
     }
 
-    /// The index of a result row's partition, or `None` if the job leaves it alone.
+    /// The index of the partition of adjacent result `rows`, or `None` if the job leaves it alone.
     fn partition_of(
         &mut self,
         cx: &mut Context<'_>,
         batch: &RecordBatch,
-        row: usize,
+        rows: Range<usize>,
     ) -> Result<Option<usize>> {
+        let row = rows.start;
         if let Some(table) = cx.plan().source_table(batch, row)? {
             return Ok(self.by_table.get(table.as_str()).copied());
         }
         if let Some(&index) = self.by_child.get(&cx.plan().child_name(batch, row)?) {
             return Ok(Some(index));
         }
-        Ok(child_of(cx, batch, row)
-            .zip(self.others.clone())
-            .map(|(child, scope)| self.add_child(child, scope)))
+        let (child, Some(scope)) = (child_of(cx, batch, row)?, &self.others) else { return Ok(None) };
+        let Some(child) = child else {
+            let keys = ticks_of(batch.columns().first())?;
+            cx.skipped_results +=
+                keys.get(rows).unwrap_or_default().iter().filter(|key| scope.keys.contains(**key)).count();
+            return Ok(None);
+        };
+        Ok(Some(self.add_child(child, scope.clone())))
     }
 
     async fn read_target(

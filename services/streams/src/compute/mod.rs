@@ -45,17 +45,19 @@ use children::Children;
 use clock_guard::{ClockGuard, Verdict};
 use context::Context;
 use definition::{Definition, find_target};
-use engine::Engine;
+use engine::{Engine, Session};
 use futures::future::BoxFuture;
 use job::Report;
+use mnode::StableChange;
 use model::stream::{Stream, StreamProgress};
-use model::{DatabaseOptions, Error, Result, VgroupId, Zone};
+use model::{DataType, DatabaseOptions, Error, Result, VgroupId, Zone};
 use piece::Piece;
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::TimeRange;
 use query::stream::Partitioning;
 use ranges::range;
+use routing::MetadataChange;
 use schedule::Schedule;
 use search::Search;
 use vnode::Fence;
@@ -142,9 +144,11 @@ impl Computation {
         schedule::gap_ticks(&self.definition.plan)
     }
 
-    /// Notes a record of the source. Records come in the order of their receive times.
-    pub(crate) fn note(&mut self, record: &ChangeRecord, vgroup: VgroupId) {
-        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup);
+    /// Notes a record of the source. Records come in the order of their receive times. `target` has the current options
+    /// of the target's database.
+    pub(crate) fn note(&mut self, record: &ChangeRecord, vgroup: VgroupId, target: &DatabaseOptions) {
+        let kept_from = *target.accepted_ticks(record.received_ns).start();
+        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, kept_from);
         for change in &record.changes {
             match change {
                 Change::Rows { .. } => {}
@@ -160,6 +164,11 @@ impl Computation {
                 Change::Schema => self.needs_reload = true,
             }
         }
+    }
+
+    /// Counts rows that RESUME STREAM IGNORE UNTREATED has skipped.
+    pub(crate) const fn note_untreated(&mut self, rows: u64) {
+        self.worker.schedule.ignored.untreated_rows += rows;
     }
 
     /// The table's rows are gone, or may belong to another partition.
@@ -211,7 +220,7 @@ impl Computation {
             && !self.worker.schedule.has_due(&self.definition.plan)
     }
 
-    /// Fills in everything but the offsets and the last error.
+    /// Fills in everything but the offsets, the untreated records and the last error.
     pub(crate) fn save(&self, progress: &mut StreamProgress) {
         self.worker.schedule.save(progress);
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());
@@ -265,13 +274,28 @@ impl Computation {
             target_uid: target.uid,
             history_before: self.worker.schedule.min_time().unwrap_or(i64::MIN),
             skipped: None,
+            skipped_results: 0,
+            wider_tag: None,
         };
-        let report = self.work(&mut cx, now_ns).await?;
+        let report = self.work(&mut cx, now_ns).await;
+        if let Some((tag, data_type)) = cx.wider_tag.take() {
+            self.widen_tag(&cx.session, tag, data_type).await?;
+            return Ok(Step { rows: 0, skipped: None });
+        }
+        let report = report?;
         if report.has_frozen_change {
             cx.skip_expired_window();
         }
         self.has_skipped |= cx.skipped.is_some();
+        self.worker.schedule.ignored.skipped_results += cx.skipped_results as u64;
         Ok(Step { rows: report.written_rows, skipped: cx.skipped })
+    }
+
+    /// The user did not choose the length of a key tag, so it grows with the keys.
+    async fn widen_tag(&self, session: &Session, tag: String, data_type: DataType) -> Result<()> {
+        let (database, name) = (self.stream.target_database.clone(), self.stream.target_table.clone());
+        let change = StableChange::ModifyTag { name: tag, data_type };
+        self.engine.change_metadata(session, MetadataChange::AlterStable { database, name, change }).await
     }
 
     async fn work(&mut self, cx: &mut Context<'_>, now_ns: i64) -> Result<Report> {

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::VgroupId;
-use model::stream::{StreamProgress, Trigger};
+use model::stream::{Ignored, StreamProgress, Trigger};
 use query::ast::CreateStream;
 use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, WindowKind};
@@ -35,6 +35,7 @@ pub(super) struct Schedule {
     /// No window before this time is in the target. It keeps a DELETE from adding history that was not asked for.
     min_time: Option<i64>,
     pub history: History,
+    pub ignored: Ignored,
     /// For STATE, EVENT and COUNT, each table's newest timestamp. Later rows belong to an open window.
     newest_rows: HashMap<Arc<str>, i64>,
     /// Due now.
@@ -57,6 +58,7 @@ impl Schedule {
             watermark: Watermark::new(delay_ticks, progress.max_time),
             min_time: progress.min_time,
             history: History::new(plan, progress),
+            ignored: progress.ignored,
             newest_rows: HashMap::new(),
             ready: DirtySet::default(),
             closing: DirtySet::default(),
@@ -77,6 +79,7 @@ impl Schedule {
         progress.closed_until = waiting.min().map(|earliest| earliest.saturating_sub(1));
         progress.max_time = self.watermark.max_time();
         progress.min_time = self.min_time;
+        progress.ignored = self.ignored;
     }
 
     pub fn trigger(&self) -> Trigger {
@@ -102,8 +105,9 @@ impl Schedule {
         self.history = History::default();
     }
 
-    /// Notes the written rows of a record, and then advances the watermark.
-    pub fn note_rows(&mut self, plan: &StreamPlan, record: &ChangeRecord, vgroup: VgroupId) {
+    /// Notes the written rows of a record, and then advances the watermark. The target's KEEP allows results from
+    /// `kept_from` on.
+    pub fn note_rows(&mut self, plan: &StreamPlan, record: &ChangeRecord, vgroup: VgroupId, kept_from: i64) {
         let watermark = self.watermark.before_record(vgroup, record.received_ns);
         let first_live =
             watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
@@ -111,11 +115,17 @@ impl Schedule {
         // The tables of one write often have the same timestamps.
         let mut previous: Option<(TimeRange, TimeRange)> = None;
         for change in &record.changes {
-            let Change::Rows { table, time } = change else { continue };
+            let Change::Rows { table, time, spacing } = change else { continue };
             newest = newest.max(Some(time.last_inclusive));
             let known = previous.filter(|(known, _)| known == time);
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
             let first = first_live.min(self.first_appended(plan, table, time.last_inclusive));
+            let expired = spacing.rows_before(*time, first);
+            self.ignored.expired_rows += expired;
+            if keys.first < kept_from {
+                let past_keep = spacing.rows_before(*time, plan.first_row_from(kept_from));
+                self.ignored.past_keep_rows += past_keep.saturating_sub(expired);
+            }
             let live = keys.intersect(range(first, i64::MAX));
             if !live.is_empty() {
                 self.extend_to(live.first);

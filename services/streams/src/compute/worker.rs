@@ -108,6 +108,9 @@ impl Worker {
             (Windows::Closed, Trigger::MaxDelay { .. }) => OpenWindows::Keep,
             (Windows::Closed, _) => OpenWindows::Omit,
         };
+        // The results of such a table are not computed, so each of its changes counts as one.
+        let changes = piece.tables.iter().flatten();
+        cx.skipped_results += changes.filter(|(table, _)| self.children.is_unstorable(table)).count();
         let jobs = self.jobs(cx, piece).await?;
         let last_key = jobs.iter().map(Job::last_common_key).min().unwrap_or(i64::MIN);
         for job in jobs {

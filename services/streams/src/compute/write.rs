@@ -64,8 +64,9 @@ pub(super) async fn upsert(
         .filter(|table| !is_child(&table.kind))
         .map(|table| table.name.as_str())
         .collect();
+    let all = selected.len();
     selected.retain(|(child, _)| !taken.contains(child.name.as_str()));
-    cx.skip(error.hint("drop the table that has the name of the stream's child table"));
+    cx.skip(error.hint("drop the table that has the name of the stream's child table"), all - selected.len());
     write(cx, &rows.columns, &selected).await
 }
 

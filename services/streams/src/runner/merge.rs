@@ -93,7 +93,7 @@ impl Merge {
         cursor.caught_up_in = batch.is_caught_up().then_some(self.round);
         (cursor.next, cursor.is_sealed) = (batch.next, batch.sealed);
         cursor.read_until_ns = cursor.read_until_ns.max(batch.read_until_ns);
-        cursor.buffered_changes += batch.records.iter().map(|record| record.changes.len()).sum::<usize>();
+        cursor.buffered_changes += batch.records.iter().map(ChangeRecord::weight).sum::<usize>();
         cursor.records.extend(batch.records.into_iter().map(|record| (self.round, record)));
     }
 
@@ -107,7 +107,7 @@ impl Merge {
         }
         let cursor = self.cursors.get_mut(&vgroup)?;
         let (_, record) = cursor.records.pop_front()?;
-        cursor.buffered_changes -= record.changes.len();
+        cursor.buffered_changes -= record.weight();
         Some((vgroup, record))
     }
 

@@ -2,14 +2,14 @@
 //!
 //! `supervisor` keeps one task for each stream. In that task, `run` claims the stream and retries after errors, `worker`
 //! passes the source's changes to the computation, and `checkpoint` stores its progress. `feed` reads the vgroups, and
-//! `merge` orders their records.
+//! `merge` orders their records. `untreated` counts the rows that a statement has skipped.
 
 mod checkpoint;
 mod feed;
 mod merge;
 mod run;
 mod supervisor;
-
+mod untreated;
 mod worker;
 
 pub use supervisor::StreamSupervisor;

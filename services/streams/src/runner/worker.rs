@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engine::Engine;
 use futures::future::OptionFuture;
-use model::stream::{Stream, StreamProgress};
+use model::stream::{Stream, StreamProgress, Untreated};
 use model::{Clock as _, Result};
 use tokio::sync::watch;
 use tokio::task::yield_now;
@@ -15,6 +15,7 @@ use vnode::Fence;
 
 use super::checkpoint::Settled;
 use super::feed::Feed;
+use super::untreated;
 use crate::compute::Computation;
 
 /// The longest that a backlog is read before its results are computed.
@@ -30,10 +31,11 @@ const REST_WITHOUT_RESULTS: Duration = Duration::from_millis(50);
 
 pub(super) struct Worker<'a> {
     engine: &'a Arc<Engine>,
-    name: &'a str,
+    stream: &'a Stream,
     feed: Feed<'a>,
     computation: Computation,
     steps: u64,
+    untreated: Vec<Untreated>,
     /// The last result that could not be stored. Nothing retries it, so it stays the last error of this attempt.
     skipped: Option<(i64, String)>,
 }
@@ -42,7 +44,8 @@ impl<'a> Worker<'a> {
     pub(super) async fn open(engine: &'a Arc<Engine>, stream: &'a Stream, fence: Fence) -> Result<Self> {
         let computation = Box::pin(Computation::open(engine, stream, fence)).await?;
         let feed = Feed::new(engine, stream, computation.gap_ticks());
-        Ok(Self { engine, name: &stream.name, feed, computation, steps: 0, skipped: None })
+        let untreated = stream.progress.untreated.clone();
+        Ok(Self { engine, stream, feed, computation, steps: 0, untreated, skipped: None })
     }
 
     pub(super) async fn run(mut self, settled: &watch::Sender<Settled>) -> Result<Infallible> {
@@ -50,6 +53,8 @@ impl<'a> Worker<'a> {
             let (started, steps_before) = (Instant::now(), self.steps);
             let has_noted = self.read().await?;
             self.compute().await?;
+            let rows = Box::pin(untreated::count_some(self.engine, self.stream, &mut self.untreated)).await?;
+            self.computation.note_untreated(rows);
             self.publish(settled);
             let rest = (started.elapsed() * REST_FACTOR).min(REST_MAX);
             match (has_noted, self.steps > steps_before) {
@@ -59,7 +64,9 @@ impl<'a> Worker<'a> {
                 (true, false) => sleep(rest.max(REST_WITHOUT_RESULTS)).await,
                 _ => sleep(rest).await,
             }
-            self.wait().await?;
+            if self.untreated.is_empty() {
+                self.wait().await?;
+            }
         }
     }
 
@@ -68,9 +75,11 @@ impl<'a> Worker<'a> {
         let (started, mut has_noted, mut was_caught_up) = (Instant::now(), false, false);
         loop {
             self.feed.read().await?;
+            let target =
+                Arc::clone(&self.engine.cache().catalog().database(&self.stream.target_database)?.info);
             let mut unyielded = 0;
             while let Some((vgroup, record)) = self.feed.pop() {
-                self.computation.note(&record, vgroup);
+                self.computation.note(&record, vgroup, &target.options);
                 has_noted = true;
                 unyielded += record.changes.len();
                 if unyielded >= CHANGES_PER_YIELD {
@@ -81,7 +90,7 @@ impl<'a> Worker<'a> {
             self.feed.follow_layout()?;
             if self.feed.take_loss() {
                 tracing::warn!(
-                    stream = self.name,
+                    stream = self.stream.name,
                     "source records were lost, recomputing the stream from storage"
                 );
                 metrics::counter!("tidemark_stream_recomputes_total").increment(1);
@@ -110,7 +119,7 @@ impl<'a> Worker<'a> {
             metrics::histogram!("tidemark_stream_step_seconds").record(started.elapsed());
             if let Some(error) = step.skipped {
                 if self.skipped.is_none() {
-                    tracing::warn!(stream = self.name, %error, "stream skipped a result that it cannot store");
+                    tracing::warn!(stream = self.stream.name, %error, "stream skipped a result that it cannot store");
                 }
                 self.skipped = Some((now_ns, error.to_string()));
             }
@@ -123,6 +132,7 @@ impl<'a> Worker<'a> {
         let mut progress = StreamProgress {
             offsets: self.feed.offsets(),
             last_error: self.skipped.clone(),
+            untreated: self.untreated.clone(),
             ..settled.borrow().progress.clone()
         };
         self.computation.save(&mut progress);
