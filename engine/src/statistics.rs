@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use mnode::ROOT;
-use model::{Result, VgroupId};
+use model::{Clock as _, Result, VgroupId};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
@@ -45,16 +45,19 @@ pub struct ConsumerLag {
     pub vgroup: VgroupId,
     /// WAL versions left to read.
     pub versions: u64,
+    /// The age of the oldest unread message. `None` unless the topic is known to have one.
+    pub oldest_ms: Option<u64>,
 }
 
 impl Engine {
     /// Collects the statistics. With a session, the lags are limited to the topics that its user may see.
     ///
     /// # Errors
-    /// If the mnode of a single node is unavailable. In a cluster, the lags are then left out.
+    /// If the user lacks SYSINFO, or the mnode of a single node is unavailable. In a cluster, the lags are then left out.
     #[inline(never)]
     pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Result<Statistics>> {
         Box::pin(async move {
+            session.map_or(Ok(()), |session| self.require_sysinfo(session))?;
             if !self.is_clustered() {
                 return self.totals(session).await;
             }
@@ -109,6 +112,7 @@ impl Engine {
                 group: row.group,
                 vgroup: row.vgroup,
                 versions: progress?.lag?,
+                oldest_ms: progress?.oldest_ms(self.clock.now_ns()),
             })
         });
         Ok(lags.collect())

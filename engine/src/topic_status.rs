@@ -89,12 +89,7 @@ impl Engine {
             let groups = Vec::from_iter(rows.iter().map(|row| {
                 (
                     row.vgroup,
-                    GroupPosition {
-                        topic: row.topic_id,
-                        group: row.group.clone(),
-                        position: row.position(),
-                        wants_oldest: false,
-                    },
+                    GroupPosition { topic: row.topic_id, group: row.group.clone(), position: row.position() },
                 )
             }));
             let progress = self

@@ -16,6 +16,7 @@ use gateway_http::{Authorization, Gateway, Peer, refusal, status_of};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use model::integration::SinkType;
+use model::stream::Ignored;
 use model::{Error, Result};
 use services::{IntegrationStatistics, Statistics};
 use tokio::time::Instant;
@@ -163,6 +164,10 @@ fn render(statistics: Statistics) -> String {
                 ("vgroup", lag.vgroup.to_string()),
             ];
             gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
+            gauge!("tidemark_consumer_oldest_seconds", &labels).set(lag.oldest_ms.unwrap_or(0) as f64 / 1e3);
+        }
+        for (name, ignored) in statistics.streams {
+            record_ignored(label(name), ignored);
         }
         for (name, vgroup, backlog) in statistics.queues {
             let labels = [("queue", name), ("vgroup", vgroup.to_string())];
@@ -177,6 +182,19 @@ fn render(statistics: Statistics) -> String {
         statistics.engine.cluster.into_iter().for_each(record_cluster);
     });
     recorder.handle().render()
+}
+
+fn record_ignored(stream: String, ignored: Ignored) {
+    let causes = [
+        ("expired", ignored.expired_rows),
+        ("untreated", ignored.untreated_rows),
+        ("past_keep", ignored.past_keep_rows),
+    ];
+    for (cause, rows) in causes {
+        counter!("tidemark_stream_ignored_rows_total", "stream" => stream.clone(), "cause" => cause)
+            .absolute(rows);
+    }
+    counter!("tidemark_stream_skipped_results_total", "stream" => stream).absolute(ignored.skipped_results);
 }
 
 fn record_cluster(cluster: ClusterStatistics) {

@@ -137,12 +137,14 @@ groups:
           summary: A consumer on {{ $labels.instance }} skipped records that had left the WAL.
           description: SHOW SUBSCRIPTIONS has the group, with a nonzero skipped. Raise WAL_RETENTION_PERIOD.
 
-      # A group that is catching up does not fire. Each node reports only the vgroups that it leads.
+      # A group that is catching up, or whose topic has no unread message, does not fire.
+      # Each node reports only the vgroups that it leads.
       - alert: TidemarkConsumerGroupBehind
         expr: >-
           sum by (job, topic, group) (tidemark_consumer_lag_versions) > 10000
           unless sum by (job, topic, group) (tidemark_consumer_lag_versions)
           < sum by (job, topic, group) (tidemark_consumer_lag_versions offset 10m)
+          unless max by (job, topic, group) (tidemark_consumer_oldest_seconds) == 0
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -48,6 +48,10 @@ tests:
         values: 50000-1000x30
       - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="g", vgroup="3"}
         values: 0x30
+      - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="idle", vgroup="2"}
+        values: 50000+1000x30
+      - series: tidemark_consumer_oldest_seconds{job="tidemark", instance="a", topic="t", group="idle", vgroup="2"}
+        values: 0x30
       - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
         values: 0x30
       - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="tmp_failed"}
@@ -114,6 +118,10 @@ tests:
         values: 6000x30
       - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="g", vgroup="3"}
         values: 6000x30
+      - series: tidemark_consumer_oldest_seconds{job="tidemark", instance="a", topic="t", group="g", vgroup="2"}
+        values: 0x30
+      - series: tidemark_consumer_oldest_seconds{job="tidemark", instance="a", topic="t", group="g", vgroup="3"}
+        values: 60+60x30
       - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
         values: 1x30
       - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="timeout"}

@@ -14,9 +14,9 @@ use crate::system::STATUS_TIMEOUT;
 /// What an integration or a queue has yet to process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// WAL versions after the committed offset.
+    /// WAL versions from its oldest unprocessed message on.
     pub versions: u64,
-    /// The age of the oldest of them, or 0.
+    /// The age of that message, or 0.
     pub oldest_ms: u64,
 }
 
@@ -67,10 +67,7 @@ impl Engine {
                 for partition in self.partitions(&reader.topics).unwrap_or_default() {
                     if is_wanted(partition.vgroup) {
                         let (topic, group) = (partition.topic, reader.name.clone());
-                        groups.push((
-                            partition.vgroup,
-                            GroupPosition { topic, group, position: None, wants_oldest: false },
-                        ));
+                        groups.push((partition.vgroup, GroupPosition { topic, group, position: None }));
                         partitions.push((index, reader.start, partition, Version::default()));
                     }
                 }
@@ -81,18 +78,13 @@ impl Engine {
             {
                 *position = partition.position(start, progress.ok().and_then(|known| known.committed));
                 group.position = Some(*position);
-                group.wants_oldest = true;
             }
             let progress = self.group_progress(groups).await;
             let now_ns = self.clock.now_ns();
             let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
             for ((index, _, partition, position), progress) in partitions.into_iter().zip(progress) {
                 let backlog = progress.ok().and_then(|known| {
-                    let age_ns = now_ns.saturating_sub(known.oldest_ns.unwrap_or(now_ns));
-                    Some(Backlog {
-                        versions: known.lag?,
-                        oldest_ms: u64::try_from(age_ns / 1_000_000).unwrap_or(0),
-                    })
+                    Some(Backlog { versions: known.lag?, oldest_ms: known.oldest_ms(now_ns).unwrap_or(0) })
                 });
                 if let Some(parts) = backlogs.get_mut(index) {
                     let (topic, vgroup) = (partition.name.to_owned(), partition.vgroup);

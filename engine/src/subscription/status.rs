@@ -76,7 +76,7 @@ pub struct VgroupProgress {
     pub lag: Option<u64>,
     /// Versions lost to retention or truncation.
     pub skipped: u64,
-    /// The age of the oldest unread record. Only [`Engine::consumer_group`] reads it.
+    /// The age of the oldest unread message, if there is one.
     pub oldest_ms: Option<u64>,
     /// The retained versions. Only [`Engine::consumer_group`] reads them.
     pub log: Option<Range<Version>>,
@@ -133,12 +133,10 @@ impl Engine {
         session: &'a Session,
         topic: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Vec<GroupStatus>>> {
-        Box::pin(
-            async move { self.groups(session, |of, _| topic.is_none_or(|topic| topic == of), false).await },
-        )
+        Box::pin(async move { self.groups(session, |of, _| topic.is_none_or(|topic| topic == of)).await })
     }
 
-    /// One group, with the retained versions and the age of the oldest unread record of each vgroup.
+    /// One group, with the retained versions of each vgroup.
     ///
     /// # Errors
     /// If the topic or the group does not exist, the user may not see the topic, or the mnode does not answer.
@@ -151,7 +149,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<GroupStatus>> {
         Box::pin(async move {
             let id = self.visible_topic(session, topic)?.id;
-            let found = self.groups(session, |of, group| of == topic && group == name, true).await?.pop();
+            let found = self.groups(session, |of, group| of == topic && group == name).await?.pop();
             let mut group = found.ok_or_else(|| {
                 Error::text(
                     Code::GroupNotExist,
@@ -176,7 +174,6 @@ impl Engine {
         &self,
         session: &Session,
         is_wanted: impl Fn(&str, &str) -> bool,
-        wants_oldest: bool,
     ) -> Result<Vec<GroupStatus>> {
         session.check_open()?;
         let user = &session.user;
@@ -196,7 +193,7 @@ impl Engine {
             let vgroups = unread_vgroups(&status.database, &rows);
             requests.extend(vgroups.iter().map(|part| {
                 let (topic, group, position) = (status.info.id, name.clone(), part.position);
-                (part.vgroup, GroupPosition { topic, group, position, wants_oldest })
+                (part.vgroup, GroupPosition { topic, group, position })
             }));
             let manager = manager(&metadata, session, &name).map(|(manager, start)| {
                 managed.push(ManagedGroup { name: name.clone(), topics: vec![topic.clone()], start });
@@ -233,13 +230,12 @@ impl Engine {
         });
         let replies = replies.await;
         let now_ns = self.clock.now_ns();
-        let age_ms = |time_ns| u64::try_from(now_ns.saturating_sub(time_ns) / 1_000_000).unwrap_or(0);
         Vec::from_iter(replies.into_iter().map(|reply| {
             reply.map(|known| VgroupProgress {
                 committed: known.committed,
                 lag: known.lag,
                 skipped: known.skipped,
-                oldest_ms: known.oldest_ns.map(age_ms),
+                oldest_ms: known.oldest_ms(now_ns),
                 log: None,
             })
         }))

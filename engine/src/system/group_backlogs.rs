@@ -1,6 +1,5 @@
 //! How far each consumer group is behind, over all vgroups of its topic.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
@@ -12,9 +11,6 @@ use tokio::time::timeout;
 use super::STATUS_TIMEOUT;
 use crate::engine::Engine;
 use crate::session::Session;
-
-/// Finding the oldest unread record reads the WAL, so it is done only for this many partitions.
-const AGES_MAX: usize = 1_000;
 
 /// A consumer group on one topic.
 #[derive(Clone, Debug, Default)]
@@ -37,15 +33,14 @@ pub struct GroupBacklog {
     pub has_position: bool,
     /// Versions lost to retention or truncation.
     pub skipped: u64,
-    /// The age of the oldest unread record, if there is one and it was looked up.
+    /// The age of the oldest unread message. `None` unless the topic is known to have one.
     pub oldest_ms: Option<u64>,
     /// `WAL_RETENTION_PERIOD` of the topic's database. `None` keeps records forever.
     pub retention_ms: Option<u64>,
 }
 
 impl Engine {
-    /// The groups on the topics that the user may see, by topic and name. Ages are looked up for the 1,000 partitions
-    /// with the most lag. Without a session, it returns all groups and no ages.
+    /// The groups on the topics that the user may see, by topic and name. Without a session, it returns all groups.
     ///
     /// # Errors
     /// If the mnode does not answer within two seconds.
@@ -65,43 +60,23 @@ impl Engine {
             }
             let rows = self.mnode.subscriptions(session.map_or(ROOT, |session| &session.user));
             let rows = timeout(STATUS_TIMEOUT, rows).await.map_err(|_| unavailable())??;
-            let progress = self.progress_in_time(Vec::from_iter(&rows), false).await;
-            let mut groups = BTreeMap::new();
-            let mut behind = Vec::new();
+            let progress = self.progress_in_time(&rows).await;
+            let (mut groups, now_ns) = (BTreeMap::new(), self.clock.now_ns());
             for (row, progress) in rows.iter().zip(progress) {
-                groups
-                    .entry((&row.topic, &row.group))
-                    .or_insert_with(|| empty(row, &metadata))
-                    .add(row, progress);
-                let lag = progress.and_then(|known| known.lag).filter(|&lag| lag > 0 && session.is_some());
-                behind.extend(lag.map(|lag| (lag, row)));
-            }
-            behind.sort_by_key(|(lag, _)| Reverse(*lag));
-            let behind = Vec::from_iter(behind.into_iter().take(AGES_MAX).map(|(_, row)| row));
-            let progress = self.progress_in_time(behind.clone(), true).await;
-            let now_ns = self.clock.now_ns();
-            for (row, progress) in behind.into_iter().zip(progress) {
-                let age_ns = progress.and_then(|known| known.oldest_ns).map(|ns| now_ns.saturating_sub(ns));
-                if let Some(group) = groups.get_mut(&(&row.topic, &row.group)) {
-                    let age_ms = age_ns.map(|ns| u64::try_from(ns / 1_000_000).unwrap_or(0));
-                    group.oldest_ms = group.oldest_ms.max(age_ms);
-                }
+                let group = groups.entry((&row.topic, &row.group)).or_insert_with(|| empty(row, &metadata));
+                group.add(row, progress, now_ns);
             }
             Ok(groups.into_values().collect())
         })
     }
 
     /// `None` for a vgroup that is offline or does not answer in time.
-    async fn progress_in_time(
-        &self,
-        rows: Vec<&SubscriptionRow>,
-        wants_oldest: bool,
-    ) -> Vec<Option<GroupProgress>> {
+    async fn progress_in_time(&self, rows: &[SubscriptionRow]) -> Vec<Option<GroupProgress>> {
         let is_asked = Vec::from_iter(rows.iter().map(|row| self.is_available(row.vgroup)));
         let mut groups = Vec::new();
-        for (row, _) in rows.into_iter().zip(&is_asked).filter(|(_, is_asked)| **is_asked) {
+        for (row, _) in rows.iter().zip(&is_asked).filter(|(_, is_asked)| **is_asked) {
             let (topic, group, position) = (row.topic_id, row.group.clone(), row.position());
-            groups.push((row.vgroup, GroupPosition { topic, group, position, wants_oldest }));
+            groups.push((row.vgroup, GroupPosition { topic, group, position }));
         }
         let progress = self.router.scatter(groups, |vnode, groups| async move {
             timeout(STATUS_TIMEOUT, vnode.progress(groups)).await.map_err(|_| Error::of(Code::NotLeader))?
@@ -112,7 +87,7 @@ impl Engine {
 }
 
 impl GroupBacklog {
-    fn add(&mut self, row: &SubscriptionRow, progress: Option<GroupProgress>) {
+    fn add(&mut self, row: &SubscriptionRow, progress: Option<GroupProgress>, now_ns: i64) {
         self.owners.extend(row.consumer);
         let Some(progress) = progress else {
             self.vgroups_unknown += 1;
@@ -121,6 +96,7 @@ impl GroupBacklog {
         self.has_position |= progress.lag.is_some();
         self.versions = self.versions.saturating_add(progress.lag.unwrap_or(0));
         self.skipped = self.skipped.saturating_add(progress.skipped);
+        self.oldest_ms = self.oldest_ms.max(progress.oldest_ms(now_ns));
     }
 }
 

@@ -1,6 +1,6 @@
 //! `ins_topics`, `ins_subscriptions` and `perf_consumers`.
 
-use model::Result;
+use model::{Clock as _, Result};
 
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
@@ -52,11 +52,15 @@ impl Engine {
             ("committed", Kind::Text),
             ("lag", Kind::Big),
             ("skipped", Kind::Big),
+            ("oldest_ms", Kind::Big),
+            ("internal", Kind::Bool),
         ]);
         let rows = self.mnode.subscriptions(&session.user).await?;
-        for (row, progress) in self.with_progress(rows).await {
+        let rows = self.with_progress(rows).await;
+        let (metadata, now_ns) = (self.cache.metadata(), self.clock.now_ns());
+        for (row, progress) in rows {
             let committed = progress.and_then(|progress| progress.committed);
-            let offset = row.offset();
+            let (offset, is_internal) = (row.offset(), metadata.is_managed_group(&row.group));
             table.push([
                 row.topic.into(),
                 row.group.into(),
@@ -69,6 +73,8 @@ impl Engine {
                 committed.map(|version| format!("wal:{version}")).into(),
                 progress.and_then(|progress| progress.lag).into(),
                 progress.map(|progress| progress.skipped).into(),
+                progress.and_then(|progress| progress.oldest_ms(now_ns)).into(),
+                Cell::Bool(is_internal),
             ]);
         }
         Ok(table)

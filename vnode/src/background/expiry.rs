@@ -10,14 +10,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use model::{Code, DatabaseInfo, Error, Result};
 use tokio::sync::Mutex;
 
+use super::idle_groups;
 use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
 use crate::options::OptionsSource;
 use crate::propose::expire::{Expiration, cut_off, removes_files};
 use crate::replica::Replica;
+use crate::subscribe::UnreadSearch;
 
 /// The longest wait for the options, and for the record to commit.
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -27,6 +30,7 @@ const NS_PER_S: i64 = 1_000_000_000;
 pub(crate) struct Expiry {
     replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
+    unread: UnreadSearch,
     options: Option<Arc<dyn OptionsSource>>,
     /// Held during a run.
     running: Arc<Mutex<()>>,
@@ -38,11 +42,13 @@ impl Expiry {
     pub(crate) fn new(
         replica: Arc<Replica>,
         checkpoints: Arc<Checkpoints>,
+        unread: UnreadSearch,
         options: Option<Arc<dyn OptionsSource>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             replica,
             checkpoints,
+            unread,
             options,
             running: Arc::default(),
             is_failing: AtomicBool::new(false),
@@ -90,7 +96,8 @@ impl Expiry {
     /// TRIM DATABASE .. WAL. Also fails if only the doubt about the clock keeps an old, flushed record.
     pub(crate) async fn trim_log(&self) -> Result<()> {
         let period_s = self.confirmed().await?.options.wal.retention_period_s;
-        self.checkpoints.trim_log(&self.replica, period_s).await?;
+        self.sparing_idle_groups(period_s, Box::pin(self.checkpoints.trim_log(&self.replica, period_s)))
+            .await?;
         let Replica { clock, group, .. } = &*self.replica;
         if period_s <= 0 || !self.is_paused_leader() {
             return Ok(());
@@ -115,22 +122,39 @@ impl Expiry {
         // The WAL comes first, because on a full disk it frees the space for the record.
         let mut log = Ok(());
         if has_expired_log {
-            log = self.checkpoints.expire_log(&self.replica, database.options.wal.retention_period_s).await;
+            let period_s = database.options.wal.retention_period_s;
+            let delete = Box::pin(self.checkpoints.expire_log(&self.replica, period_s));
+            log = self.sparing_idle_groups(period_s, delete).await;
         }
         let Some(rows) = rows else { return log };
         let first_kept = cut_off(&database.options, rows.now_ns);
         log.and(self.expire_rows(Expiration { first_kept, ..rows }).await)
     }
 
+    /// Runs `delete` on the WAL. If the work for idle groups fails, they only report a gap that held nothing for them.
+    async fn sparing_idle_groups(&self, period_s: i64, delete: BoxFuture<'_, Result<()>>) -> Result<()> {
+        let passes = idle_groups::check(&self.unread, period_s).await.unwrap_or_default();
+        delete.await?;
+        if let Err(error) = self.bounded(idle_groups::store(&self.unread, passes), Code::OutcomeUnknown).await
+        {
+            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot move the offsets of idle groups");
+        }
+        Ok(())
+    }
+
     /// The expiration by this node's copy of KEEP, if this replica leads and it would remove a file.
     fn due_rows(&self) -> Option<Expiration> {
+        let (now_ns, first_kept) = self.due_cut_off()?;
+        Some(Expiration { term: self.replica.group.serving_term().ok()?, now_ns, first_kept })
+    }
+
+    /// The time and the cut-off by this node's copy of KEEP, if that would remove a file.
+    pub(crate) fn due_cut_off(&self) -> Option<(i64, i64)> {
         let replica = &self.replica;
         let now_ns = replica.clock.expiry_now_ns()?;
         let first_kept = cut_off(&replica.database().options, now_ns);
-        if !removes_files(&replica.state.read(), first_kept) || *replica.closing.borrow() {
-            return None;
-        }
-        Some(Expiration { term: replica.group.serving_term().ok()?, now_ns, first_kept })
+        let is_due = removes_files(&replica.state.read(), first_kept) && !*replica.closing.borrow();
+        is_due.then_some((now_ns, first_kept))
     }
 
     async fn expire_rows(&self, expiration: Expiration) -> Result<()> {

@@ -5,6 +5,7 @@
 mod cache_loader;
 mod compaction;
 mod expiry;
+mod idle_groups;
 mod keep_version;
 mod maintenance;
 mod task;

@@ -1,6 +1,7 @@
 //! Consumer groups as this vnode knows them: who reads, what was committed, where `latest` was.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use model::{ConsumerId, Epoch, TopicId, Version};
 
@@ -51,6 +52,12 @@ impl GroupState {
     #[must_use]
     pub fn is_next_commit(&self, consumer: ConsumerId, sequence: u64) -> bool {
         self.committed.as_ref().is_none_or(|last| last.consumer != consumer || last.sequence < sequence)
+    }
+
+    /// The committed offset, unless the group has an owner or reads a snapshot.
+    pub(crate) fn idle_offset(&self) -> Option<Version> {
+        let committed = self.committed.as_ref().filter(|_| self.owner.is_none() && self.snapshot.is_none());
+        committed.map(|committed| committed.offset)
     }
 
     /// Whether a change of owner is news. One with an older epoch has been overtaken, one with the same is a retry.
@@ -149,6 +156,14 @@ impl Groups {
         }
     }
 
+    pub(super) fn pass(&mut self, topic: TopicId, group: &str, hidden: Range<Version>) {
+        if self.get(topic, group).and_then(GroupState::idle_offset) == Some(hidden.start)
+            && let Some(committed) = &mut self.entry(topic, group).committed
+        {
+            committed.offset = hidden.end;
+        }
+    }
+
     pub(super) fn drop_group(&mut self, topic: TopicId, group: &str) {
         self.dirty.insert((topic, group.to_owned()));
         if let Some(groups) = self.by_topic.get_mut(&topic) {
@@ -196,6 +211,20 @@ mod tests {
             Some(Version(140)),
             "numbers of another consumer begin anew"
         );
+    }
+
+    #[test]
+    fn a_pass_moves_only_the_unchanged_offset_of_a_group_without_an_owner() {
+        let mut groups = Groups::default();
+        let pass = |groups: &mut Groups, from| {
+            groups.pass(T, "g", Version(from)..Version(200));
+            groups.get(T, "g").unwrap().committed.as_ref().unwrap().offset.0
+        };
+        groups.set_owner(&owner(1, Some(7)), None);
+        commit(&mut groups, 7, 1, 1, 100);
+        assert_eq!(pass(&mut groups, 100), 100);
+        groups.set_owner(&owner(2, None), None);
+        assert_eq!([pass(&mut groups, 90), pass(&mut groups, 100)], [100, 200]);
     }
 
     #[test]

@@ -5,11 +5,10 @@
 use model::{Result, Version};
 use wal::WalReader;
 
-use super::ReadOptions;
-use super::batch_builder::BatchBuilder;
 use super::compiled::{Compiled, TopicCache};
-use super::evaluate::{BlockSchemas, Evaluator};
+use super::evaluate::BlockSchemas;
 use super::read_tracker::ReadTracker;
+use super::unread::shows;
 use crate::replica::Replica;
 use crate::state::{GroupKey, GroupState};
 
@@ -73,21 +72,8 @@ fn skip_hidden(
         }
         reader.seek(*at);
         let Some(record) = reader.next().map_err(super::core::of_wal)? else { break };
-        if record.kind.is_for_consumers() {
-            let mut evaluator = Evaluator {
-                topic,
-                state: &replica.state,
-                exclude_replicated: false,
-                excluded_mark: 0,
-                by_write: false,
-                block_schemas: &mut block_schemas,
-                counters: &tracker.results.counters,
-            };
-            let mut builder = BatchBuilder::default();
-            builder.add(ReadOptions::default(), record.version, evaluator.evaluate(&record)?);
-            if !builder.is_empty() {
-                break;
-            }
+        if record.kind.is_for_consumers() && shows(replica, topic, &record, &mut block_schemas)? {
+            break;
         }
         bytes += wal::record_bytes(record.body.len());
         *at = record.version.next();

@@ -288,14 +288,14 @@ impl Core {
         }
     }
 
-    /// Moves past the records that retention has deleted, and notes the gap for this read's batch. Records that the
-    /// group's readers had already found to be hidden are not part of the gap.
+    /// Moves past the records that retention has deleted, and notes the gap for this read's batch. Records that were
+    /// already found to be hidden are not part of the gap.
     fn skip_deleted(&mut self) {
         let first = self.log.wal.first_version();
         if self.position >= first {
             return;
         }
-        let from = self.log.tracker.unread_from(&self.key, self.position);
+        let from = self.log.tracker.gap_from(&self.key, self.position, first);
         self.position = first;
         let count = |range| self.log.wal.count_records(range);
         if count(from..first) == 0 {

@@ -6,7 +6,8 @@
 //!
 //! `start` resolves the first position and `core` reads. `evaluate` applies a topic to a record, using `rows` for
 //! expressions, `blocks` for unchanged rows, and `meta` and `json` for events. `result_cache` shares the results
-//! between groups, `batch_builder` builds batches, and `read_tracker` tracks lag, gaps and corruption. `backlog` tells
+//! between groups, `batch_builder` builds batches, and `read_tracker` tracks lag, gaps and corruption. `unread` finds
+//! a group's next message without a reader, and `hidden` remembers what it has passed. `backlog` tells
 //! whether a group has drained the parent of a split. `snapshot` delivers the stored data before the WAL, and
 //! `since` finds the version for a write time.
 
@@ -17,6 +18,7 @@ mod compiled;
 mod core;
 mod counters;
 mod evaluate;
+mod hidden;
 mod json;
 mod meta;
 mod read_tracker;
@@ -26,6 +28,7 @@ mod since;
 mod snapshot;
 mod start;
 mod types;
+mod unread;
 
 use std::fmt;
 use std::sync::Arc;
@@ -51,6 +54,7 @@ pub use types::{
     Batch, BatchKind, Block, BlockSchema, OffsetReset, Range, Read, ReadOptions, RecordRun, SubscribeRequest,
     Tables, Values,
 };
+pub(crate) use unread::{Unread, UnreadSearch};
 
 pub(crate) use self::core::{Core, Log};
 pub(crate) use start::{Resolved, resolve, start_record, stored_position};

@@ -10,6 +10,7 @@ use model::{Error, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::hidden::HiddenRanges;
 use super::result_cache::ResultCache;
 use crate::state::GroupKey;
 
@@ -71,6 +72,8 @@ pub(crate) struct ReadTracker {
     damage: Mutex<Option<(Version, Error)>>,
     /// The last term in which this replica was known to lead.
     term: AtomicU64,
+    /// What searches for unread records have passed.
+    pub(super) hidden: Mutex<HiddenRanges>,
     /// Evaluation results that readers share.
     pub(super) results: Arc<ResultCache>,
 }
@@ -82,6 +85,7 @@ impl ReadTracker {
             groups: Mutex::default(),
             damage: Mutex::default(),
             term: AtomicU64::new(0),
+            hidden: Mutex::default(),
             results: Arc::default(),
         }
     }
@@ -115,6 +119,7 @@ impl ReadTracker {
     pub(crate) fn enter_term(&self, term: u64) {
         if self.term.swap(term, Ordering::AcqRel) != term {
             self.groups.lock().values_mut().for_each(GroupProgress::forget_hidden);
+            self.hidden.lock().clear();
         }
     }
 
@@ -147,6 +152,13 @@ impl ReadTracker {
     /// The first version at which a group at `position` may have a message.
     pub(crate) fn unread_from(&self, key: &GroupKey, position: Version) -> Version {
         self.progress(key).unread_from(position)
+    }
+
+    /// Where the gap of a group at `position` begins if the WAL begins at `first`. At least `first` if the deleted records
+    /// are known to have held nothing for the group.
+    pub(crate) fn gap_from(&self, key: &GroupKey, position: Version, first: Version) -> Version {
+        let unread = self.unread_from(key, position);
+        if unread < first && self.hidden.lock().skip(key.0, unread).next >= first { first } else { unread }
     }
 
     /// Records that a group lost `from..to` to retention or a truncation. Returns whether any of it is new, because a
@@ -184,9 +196,11 @@ impl ReadTracker {
         let progress = self.progress(key);
         let Some(position) = position else { return Behind { lag: None, skipped: progress.skipped } };
         let unread = progress.unread_from(position);
-        let lag = count(unread.max(first)..shown_end);
+        let next = self.hidden.lock().skip(key.0, unread.max(first)).next;
+        let lag = count(next..shown_end);
         // Deleted records that no reader has reported yet.
-        let deleted = count(unread.max(progress.read_to).max(progress.gap_to)..first);
+        let deleted =
+            count(self.gap_from(key, position, first).max(progress.read_to).max(progress.gap_to)..first);
         Behind { lag: Some(lag), skipped: progress.skipped.saturating_add(deleted) }
     }
 
@@ -212,10 +226,12 @@ impl ReadTracker {
     /// A topic was dropped.
     fn forget_topic(&self, topic: TopicId) {
         self.groups.lock().retain(|key, _| key.0 != topic);
+        self.hidden.lock().forget(topic);
     }
 
     /// The new definition may show records that the old one hid.
     fn reloaded(&self, topic: TopicId) {
+        self.hidden.lock().forget(topic);
         let mut groups = self.groups.lock();
         groups
             .iter_mut()

@@ -87,7 +87,7 @@ fn check_retained(
         return Ok(());
     }
     let key = (request.topic, request.group.clone());
-    if tracker.unread_from(&key, committed) >= retained {
+    if tracker.gap_from(&key, committed, retained) >= retained {
         return Ok(());
     }
     let detail = format!("committed={committed} first_kept={retained}");

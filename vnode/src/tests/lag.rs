@@ -78,7 +78,7 @@ impl metrics::Recorder for Watched {
     }
 }
 
-async fn with_two_stables(vnode: &Vnode) {
+pub(super) async fn with_two_stables(vnode: &Vnode) {
     with_meter(vnode).await;
     vnode
         .apply_stable(
@@ -90,7 +90,7 @@ async fn with_two_stables(vnode: &Vnode) {
     with_topic(vnode, TopicKind::Stable { stable: METER }, TopicMeta::Without).await;
 }
 
-fn foreign(tick: i64) -> WriteRequest {
+pub(super) fn foreign(tick: i64) -> WriteRequest {
     let mut request = rows(&[("o", tick, 1)], Some(1));
     request.blocks[0].stable = Some(OTHER);
     request
@@ -100,7 +100,7 @@ fn behind(vnode: &Vnode, position: Version) -> Behind {
     vnode.behind(T, "g", Some(position))
 }
 
-async fn commit(vnode: &Vnode, group: &str, sequence: u64, offset: Version) {
+pub(super) async fn commit(vnode: &Vnode, group: &str, sequence: u64, offset: Version) {
     let (topic, group) = (T, group.to_owned());
     let commit = CommitRequest {
         topic,

@@ -1,0 +1,92 @@
+//! The method of a [`Vnode`] that tells what consumer groups have yet to read.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use model::{Result, TopicId, Version};
+
+use super::Vnode;
+use crate::blocking::blocking;
+use crate::subscribe::{Behind, Unread, UnreadSearch};
+
+/// How long one call searches the WAL, for all its groups.
+const SEARCH_NS_MAX: i64 = 250_000_000;
+
+/// A group whose backlog is wanted.
+#[derive(Clone, Debug)]
+pub struct BacklogRequest {
+    /// The topic.
+    pub topic: TopicId,
+    /// The group's name.
+    pub group: String,
+    /// Its next version to read, if it has one.
+    pub position: Option<Version>,
+    /// Whether it reads the snapshot at `position` first.
+    pub is_in_snapshot: bool,
+}
+
+/// What a group has yet to read in one vnode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// Its lag and losses. The lag is 0 if the topic shows none of the later records.
+    pub behind: Behind,
+    /// When its oldest unread message was written, or its snapshot begun. `None` if it has none, or if the search has yet
+    /// to find one.
+    pub oldest_ns: Option<i64>,
+}
+
+impl Vnode {
+    /// The backlog of each group. Reads the WAL for a bounded time, and the next call continues there.
+    ///
+    /// # Errors
+    /// If the blocking thread fails.
+    #[inline(never)]
+    pub fn backlogs(&self, requests: Vec<BacklogRequest>) -> BoxFuture<'_, Result<Vec<Backlog>>> {
+        Box::pin(async move {
+            let behind = |of: &BacklogRequest| self.behind(of.topic, &of.group, of.position);
+            let mut backlogs =
+                Vec::from_iter(requests.iter().map(|of| Backlog { behind: behind(of), oldest_ns: None }));
+            let end = self.shown_end();
+            let (mut lagging, mut ranges, mut snapshots) = (Vec::new(), Vec::new(), Vec::new());
+            for (request, backlog) in requests.iter().zip(&mut backlogs) {
+                let Some(position) = request.position else { continue };
+                if request.is_in_snapshot {
+                    snapshots.push((position, backlog));
+                } else if backlog.behind.lag > Some(0) {
+                    ranges.push(((request.topic, request.group.clone()), position..end));
+                    lagging.push((request, backlog));
+                }
+            }
+            if lagging.is_empty() && snapshots.is_empty() {
+                return Ok(backlogs);
+            }
+            let (search, versions) =
+                (self.unread_search(), Vec::from_iter(snapshots.iter().map(|(at, _)| *at)));
+            let (found, begun) = blocking(move || {
+                let begun = Vec::from_iter(versions.into_iter().map(|version| search.received_ns(version)));
+                Ok((search.find_all(&ranges, SEARCH_NS_MAX), begun))
+            })
+            .await?;
+            for ((request, backlog), Unread { next, oldest_ns }) in lagging.into_iter().zip(found) {
+                *backlog = Backlog { behind: behind(request), oldest_ns };
+                // Writes that arrived during the search are left to the next one.
+                if next >= end {
+                    backlog.behind.lag = Some(0);
+                }
+            }
+            for ((_, backlog), begun_ns) in snapshots.into_iter().zip(begun) {
+                backlog.behind.lag = backlog.behind.lag.map(|lag| lag.saturating_add(1));
+                backlog.oldest_ns = begun_ns;
+            }
+            Ok(backlogs)
+        })
+    }
+
+    pub(crate) fn unread_search(&self) -> UnreadSearch {
+        UnreadSearch {
+            replica: Arc::clone(&self.replica),
+            topics: Arc::clone(&self.topics),
+            tracker: Arc::clone(&self.tracker),
+        }
+    }
+}
