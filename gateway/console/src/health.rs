@@ -1,6 +1,6 @@
 //! Judges consumer groups, so that every page says the same about a group.
 
-use engine::GroupBacklog;
+use engine::{ConsumerRow, GroupBacklog};
 use maud::{Markup, Render};
 
 use super::history::History;
@@ -16,6 +16,9 @@ const AT_RISK_PERCENT: u64 = 80;
 const TREND_WINDOW_MS: i64 = 60_000;
 /// Members report their positions every 3 s, so a shorter time shows only that rhythm.
 const TREND_SPAN_MIN_MS: i64 = 6_000;
+
+/// A poll that waits for a message counts as polling, so a longer pause is the application's.
+const POLL_PAUSE_MS_MAX: i64 = 60_000;
 
 /// What a verdict is based on.
 #[derive(Debug, Default)]
@@ -53,8 +56,8 @@ pub(super) enum Verdict {
 impl Verdict {
     pub fn of(Group { backlog, trend }: &Group) -> Self {
         let has_members = !backlog.owners.is_empty();
-        // Ages are looked up only for the largest lags.
-        let is_older = |ms| backlog.versions > 0 && backlog.oldest_ms.map_or(!has_members, |age| age >= ms);
+        // A lag without an age consists of records that have not been checked yet, and may hold nothing for the group.
+        let is_older = |ms| backlog.oldest_ms.is_some_and(|age| age >= ms);
         let is_late = is_older(HEALTHY_AGE_MS);
         // A new group that reads from the earliest record is behind, but needs no attention while it gains.
         let is_stalled = !has_members || matches!(trend, Trend::Growing | Trend::Steady);
@@ -112,6 +115,12 @@ impl Group {
     }
 }
 
+/// Whether a member keeps its vgroups, but has stopped reading them.
+pub(super) fn has_stopped_polling(member: &ConsumerRow, now_ms: i64) -> bool {
+    let active_ns = member.subscribe_time_ns.max(member.poll_time_ns.unwrap_or(i64::MIN));
+    now_ms - active_ns / 1_000_000 >= POLL_PAUSE_MS_MAX
+}
+
 impl Trend {
     /// Compares the first and the last third of the recent samples, so that a lag that only oscillates is steady.
     fn of(points: &[(i64, f64)]) -> Self {
@@ -162,6 +171,8 @@ mod tests {
         assert_eq!(verdict(backlog(1, 90_000, 4), Growing), Verdict::Active);
         assert_eq!(verdict(backlog(1, 50, 30), Steady), Verdict::Active);
         assert_eq!(verdict(backlog(0, 0, 0), Steady), Verdict::Idle);
+        // No message has been found in its lag.
+        assert_eq!(verdict(GroupBacklog { oldest_ms: None, ..backlog(0, 9, 0) }, Growing), Verdict::Idle);
         // Its only member is restarting.
         assert_eq!(verdict(backlog(0, 20, 5), Growing), Verdict::Idle);
         // It has just started at the earliest record.
@@ -176,10 +187,6 @@ mod tests {
     #[test]
     fn a_group_is_behind_when_its_unread_records_age() {
         assert_eq!(verdict(backlog(0, 1, 10), Unknown), Verdict::NoMembers);
-        assert_eq!(
-            verdict(GroupBacklog { oldest_ms: None, ..backlog(0, 1, 0) }, Unknown),
-            Verdict::NoMembers
-        );
         assert_eq!(verdict(backlog(2, 500, 10), Growing), Verdict::FallingBehind);
         assert_eq!(verdict(backlog(2, 500, 60), Steady), Verdict::Behind);
         assert_eq!(verdict(backlog(2, 500, 2_880), Steady), Verdict::AtRisk);
@@ -197,6 +204,30 @@ mod tests {
             verdict(GroupBacklog { vgroups_unknown: 1, ..backlog(1, 0, 0) }, Steady),
             Verdict::Unknown
         );
+    }
+
+    #[test]
+    fn a_member_has_stopped_a_minute_after_its_last_poll_or_subscribe() {
+        let has_stopped = |subscribed_s: i64, polled_s: Option<i64>| {
+            let member = ConsumerRow {
+                subscribe_time_ns: subscribed_s * 1_000_000_000,
+                poll_time_ns: polled_s.map(|s| s * 1_000_000_000),
+                id: ConsumerId(1),
+                group: String::new(),
+                client_id: String::new(),
+                user: String::new(),
+                host: String::new(),
+                state: engine::ConsumerState::Ready,
+                topic: String::new(),
+                end_point: String::new(),
+                up_time_ns: 0,
+                rebalance_time_ns: None,
+                parameters: String::new(),
+            };
+            has_stopped_polling(&member, 100_000)
+        };
+        assert!(has_stopped(0, Some(40)) && has_stopped(0, None));
+        assert!(!has_stopped(0, Some(41)) && !has_stopped(90, Some(10)) && !has_stopped(90, None));
     }
 
     fn trend(lags: &[f64]) -> Trend {

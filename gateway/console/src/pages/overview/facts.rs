@@ -42,6 +42,8 @@ pub(super) struct Task {
     pub is_degraded: bool,
     /// The age of the oldest record that it has yet to process.
     pub oldest_ms: u64,
+    /// The rows that a stream has ignored.
+    pub ignored_rows: u64,
 }
 
 #[derive(Debug, Default)]
@@ -89,9 +91,7 @@ impl Facts {
                 .iter()
                 .map(|row| task(row, ["name", "state", "error"]))
                 .collect(),
-            streams: Vec::from_iter(
-                rows("streams", streams).iter().map(|row| task(row, ["stream_name", "status", "message"])),
-            ),
+            streams: rows("streams", streams).iter().map(stream).collect(),
             alarms: known(&mut unknown, "alarms", alarms).unwrap_or_default(),
             unknown,
         }
@@ -138,6 +138,13 @@ fn integration(row: &Row) -> Task {
         is_degraded: row.text("health") == "degraded",
         oldest_ms: row.count("oldest_ms").unwrap_or(0),
         ..task(row, ["name", "state", "reason"])
+    }
+}
+
+fn stream(row: &Row) -> Task {
+    Task {
+        ignored_rows: row.count("ignored_rows").unwrap_or(0),
+        ..task(row, ["stream_name", "status", "message"])
     }
 }
 

@@ -48,8 +48,16 @@ fn list(operator: &Operator, mut streams: Vec<Row>) -> Markup {
     streams.sort_by_cached_key(|stream| (state(stream).0, stream.text("stream_name").to_owned()));
     let pager = Pager::new(&operator.params, "page", streams.len());
     let rows = html! { @for stream in pager.select(&streams) { (row(stream)) } };
-    let headings =
-        ["Name", "Status", "#Lag (versions)", "Source", "Target", "Last error or note", "#Actions"];
+    let headings = [
+        "Name",
+        "Status",
+        "#Lag (versions)",
+        "#Ignored rows",
+        "Source",
+        "Target",
+        "Last error or note",
+        "#Actions",
+    ];
     html! { (ui::table("Streams", &headings, rows)) (pager.links()) }
 }
 
@@ -87,6 +95,10 @@ fn row(stream: &Row) -> Markup {
             }
             td { (ui::badge(tone, status)) }
             td.number { (number(stream.count("lag"))) }
+            td.number { @match stream.count("ignored_rows") {
+                Some(rows @ 1..) => { (ui::badge(Tone::Warning, &format::count(rows))) }
+                rows => { (number(rows)) }
+            } }
             td { (table("source_db", "source_table")) }
             td { (table("target_db", "target_table")) }
             td.rules-text {

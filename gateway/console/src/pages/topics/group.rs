@@ -11,6 +11,7 @@ use model::{Result, Version};
 use super::lag::{Lag, counted};
 use super::state::Judged;
 use super::{links, removal, reset};
+use crate::health::has_stopped_polling;
 use crate::history::History;
 use crate::ui::chart::{Chart, Series, Size};
 use crate::ui::{Pager, Section, Tone, badge, empty, format, notice, stat, table};
@@ -29,7 +30,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     let Operator { engine, session, params, zone, .. } = operator;
     let topic = engine.topic(session, params.required("topic")?)?;
     let group = engine.consumer_group(session, &topic.info.name, params.required("name")?).await?;
-    let judged = Judged::new(&topic, group, None, history);
+    let judged = Judged::new(&topic, group, history, operator.now_ms());
     let group = &judged.group;
     let (points, now_ms) = (history.lag(&group.topic, &group.name), operator.now_ms());
     let first_ms = points.first().map_or(now_ms, |&(time_ms, _)| time_ms).min(now_ms - CHART_SPAN_MS_MIN);
@@ -102,8 +103,8 @@ fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Mar
         (table("Vgroups", &headings, rows))
         (pager.links())
         p.muted.footnote {
-            "Lag can be less than the distance to the log end. It leaves out versions that are known to hold nothing "
-            "for the group, such as the latest offset commits."
+            "Lag can be less than the distance to the log end. It begins at the group's oldest unread message, and "
+            "includes later writes to other tables."
         }
     }
 }
@@ -164,6 +165,7 @@ fn members(operator: &Operator, group: &GroupStatus) -> Markup {
             tr data-key=(member.id.0) {
                 td { (member_name(member)) }
                 td { @match member.state {
+                    _ if has_stopped_polling(member, now_ms) => { (badge(Tone::Warning, "Not polling")) }
                     ConsumerState::Ready => { (badge(Tone::Good, "Ready")) }
                     ConsumerState::Rebalancing => { (badge(Tone::Warning, "Rebalancing")) }
                 } }

@@ -1,13 +1,11 @@
 //! A group's state: the Overview's verdict, and what else is wrong with it.
 
-use std::collections::BTreeMap;
-
 use engine::{ConsumerState, GroupBacklog, GroupStatus, TopicStatus};
 use maud::{Markup, Render, html};
 use model::Result;
 
 use super::lag::{Lag, counted};
-use crate::health::{Group, Verdict};
+use crate::health::{Group, Verdict, has_stopped_polling};
 use crate::history::History;
 use crate::ui::{Tone, badge};
 use crate::web::Operator;
@@ -16,34 +14,31 @@ use crate::web::Operator;
 pub(super) struct Judged {
     pub group: GroupStatus,
     pub lag: Lag,
-    /// The age of the oldest unread record, if there is one and it was looked up.
+    /// The age of the oldest unread record, if there is one.
     pub oldest_ms: Option<u64>,
     pub verdict: Verdict,
+    /// The members that have stopped polling.
+    stopped: usize,
 }
 
 /// The groups of `topic`, or of all topics that the user may see.
 pub(super) async fn list(operator: &Operator, topic: Option<&str>, history: &History) -> Result<Vec<Judged>> {
     let Operator { engine, session, .. } = operator;
-    // Only the backlogs have ages, and they limit the reads of the WAL that these take.
-    let (groups, backlogs) =
-        tokio::join!(engine.consumer_groups(session, topic), engine.group_backlogs(Some(session)));
-    let (groups, backlogs) = (groups?, backlogs?);
-    let ages = BTreeMap::from_iter(backlogs.iter().map(|of| ((&*of.topic, &*of.group), of.oldest_ms)));
+    let groups = engine.consumer_groups(session, topic).await?;
     let judge = |group: GroupStatus| {
         let topic = engine.topic(session, &group.topic).ok()?;
-        let oldest_ms = ages.get(&(&*group.topic, &*group.name)).copied().flatten();
-        Some(Judged::new(&topic, group, oldest_ms, history))
+        Some(Judged::new(&topic, group, history, operator.now_ms()))
     };
     Ok(groups.into_iter().filter_map(judge).collect())
 }
 
 impl Judged {
-    /// `oldest_ms` is used if the group's vgroups have no ages.
-    pub fn new(topic: &TopicStatus, group: GroupStatus, oldest_ms: Option<u64>, history: &History) -> Self {
+    pub fn new(topic: &TopicStatus, group: GroupStatus, history: &History, now_ms: i64) -> Self {
         let lag = Lag::of(&group.vgroups);
         let versions = lag.versions.unwrap_or(0);
         let ages = group.vgroups.iter().filter_map(|part| part.progress.as_ref().ok()?.oldest_ms);
-        let oldest_ms = ages.max().or(oldest_ms).filter(|_| versions > 0);
+        let oldest_ms = ages.max();
+        let stopped = group.members.iter().filter(|member| has_stopped_polling(member, now_ms)).count();
         let retention_s = u64::try_from(topic.database.options.wal.retention_period_s).ok();
         let backlog = GroupBacklog {
             topic: group.topic.clone(),
@@ -58,7 +53,7 @@ impl Judged {
             oldest_ms,
             retention_ms: retention_s.map(|s| s.saturating_mul(1_000)),
         };
-        Self { verdict: Verdict::of(&Group::with_trend(backlog, history)), group, lag, oldest_ms }
+        Self { verdict: Verdict::of(&Group::with_trend(backlog, history)), group, lag, oldest_ms, stopped }
     }
 
     /// Sorts the worst first, and internal groups last among equals.
@@ -70,11 +65,12 @@ impl Judged {
 
 impl Render for Judged {
     fn render(&self) -> Markup {
-        let Self { group, lag, verdict, .. } = self;
+        let Self { group, lag, verdict, stopped, .. } = self;
         let is_rebalancing = group.members.iter().any(|member| member.state == ConsumerState::Rebalancing);
         html! {
             (verdict)
             @if is_rebalancing { " " (badge(Tone::Warning, "Rebalancing")) }
+            @if *stopped > 0 { " " (badge(Tone::Warning, &format!("{} not polling", counted(*stopped, "member")))) }
             @if lag.offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", counted(lag.offline, "vgroup")))) }
         }
     }

@@ -119,12 +119,21 @@ fn queue(queue: &Queue) -> Option<Problem> {
     })
 }
 
+/// The count of ignored rows never falls, so it is only a notice.
 fn stream(task: &Task) -> Option<Problem> {
-    (task.state == "failed").then(|| {
+    let (tone, what, remedy) = if task.state == "failed" {
         let remedy = "Its target is out of date. Remove the cause; the stream retries by itself.";
-        Problem::new(Tone::Bad, format!("Stream {} has failed", task.name), "/console/streams", remedy)
-            .detail(&task.reason)
-    })
+        (Tone::Bad, "has failed".to_owned(), remedy)
+    } else if task.ignored_rows > 0 {
+        let remedy = "Its target may lack them. To include late rows, create it again with IGNORE EXPIRED 0 and FILL_HISTORY 1.";
+        (Tone::Neutral, format!("has ignored {}", counted(task.ignored_rows, "row")), remedy)
+    } else {
+        return None;
+    };
+    Some(
+        Problem::new(tone, format!("Stream {} {what}", task.name), "/console/streams", remedy)
+            .detail(&task.reason),
+    )
 }
 
 /// Acknowledged alarms are still listed, but only as a notice.

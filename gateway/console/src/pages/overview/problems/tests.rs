@@ -152,6 +152,7 @@ fn failing_consumers_are_listed_with_links() {
             group: name.into(),
             versions,
             skipped,
+            oldest_ms: (versions > 0).then_some(10_000),
             ..Default::default()
         },
         ..Group::default()
@@ -173,7 +174,7 @@ fn failing_consumers_are_listed_with_links() {
             Queue { failed: 2, successful: 1, ..queue("F", "") },
         ],
         chains: vec![task("c", "Failed")],
-        streams: vec![task("s", "failed")],
+        streams: vec![task("s", "failed"), Task { ignored_rows: 8_759, ..task("h", "ready") }],
         alarms: vec![alarm("ACTIVE_ACK", Severity::Critical), alarm("ACTIVE_UNACK", Severity::Minor)],
         ..healthy()
     };
@@ -189,6 +190,7 @@ fn failing_consumers_are_listed_with_links() {
         "warning: Integration slow is behind",
         "warning: Queue F fails most of its messages",
         "warning: 4 active alarms",
+        "neutral: Stream h has ignored 8,759 rows",
     ];
     assert_eq!(listed(&facts), expected);
     let problems = find(&facts);
