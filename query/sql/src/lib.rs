@@ -8,9 +8,11 @@
 //! 2. [`parser`], [`binding`]: statements and their parameters
 //! 3. [`literal`], [`lexer`]: values and tokens
 //! 4. [`ast`], [`visitor`], [`opaque`]: syntax trees
+//! 5. [`collisions`]: rows of a load that overwrite each other
 
 pub mod ast;
 pub mod binding;
+pub mod collisions;
 pub mod insert;
 pub mod lexer;
 pub mod literal;

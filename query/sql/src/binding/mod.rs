@@ -1,6 +1,7 @@
 //! Values that a client binds to the `?` of a prepared statement.
 
 mod convert;
+mod hashes;
 mod scalar;
 
 use std::ops::Range;
