@@ -160,7 +160,12 @@ fn devices_that_were_taken_for_one_are_told_apart_by_tags() {
     let server = Server::start();
     let text = "ts,h,v\n2024-01-01,a,1\n2024-01-01,b,2\n";
     let (status, said) = import(&server, "f.csv", text, &["--into", "d.t"]);
-    assert!(status == 0 && said.contains("repeats=1") && said.contains("--tags"), "{said}");
+    assert!(status == 1 && said.contains("repeats=1; pass --tags h;") && !said.contains("created"), "{said}");
+    let (status, said) = import(&server, "f.csv", text, &["--into", "d.t", "--tags", "h"]);
+    assert!(
+        status == 0 && said.ends_with("rows=2 written=2 skipped=0\n") && !said.contains("repeats"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn i15_damaged_and_unsupported_files_are_named() {
     let packed = gzip(&CSV.repeat(2_000));
     f.load(&packed[..packed.len() - 4], &["--on-error", "skip"]).is_refused(&["gzip", "incomplete"]);
     f.load(b"PK\x03\x04\x14\x00", &[]).is_refused(&["xlsx"]);
-    f.load("[\n {\"ts\": 1}\n]", &[]).is_refused(&["JSON array"]);
+    f.load("[\n {\"ts\": 1}\n", &[]).is_refused(&["JSON array is not closed"]);
 }
 
 #[test]

@@ -36,10 +36,11 @@ decimal mark and NULL words, reports them on stderr, then loads the rows. If a v
 (01/02/2026, \"1,200\"), nothing is written and the error names the flag that resolves it.
 
 Creates the database, the table and child tables if they are missing. Whole numbers become BIGINT, other
-numbers DOUBLE, the rest VARCHAR, as do identifiers such as 0017. Create the table first to choose other
-types. Column names keep their case, so SQL may need `Name` in backticks.
+numbers DOUBLE, true and false BOOL, the rest VARCHAR, as do identifiers such as 0017. Create the table
+first to choose other types. Column names keep their case, so SQL may need `Name` in backticks.
 
 If a timestamp repeats within a table, the later line wins and `repeats=N` counts the overwritten lines.
+If that would happen to most lines of a new table, the import stops and names the columns for --tags.
 A time with more digits than the database's precision makes its line invalid; it is never truncated.
 
 Limits: 1 MiB per line and 4225 columns. See docs/import.md.
@@ -54,7 +55,7 @@ cat events.jsonl | tidemark import - --into plant.events";
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct ImportArgs {
-    /// CSV, JSON Lines or Parquet, plain or gzip; `-` is stdin; or the directory of an exported database
+    /// CSV, xlsx, JSON Lines, a JSON array or Parquet, plain or gzip; `-` is stdin; or an exported directory
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Destination table, or super table with --tags; for a directory, the database
@@ -69,6 +70,9 @@ pub struct ImportArgs {
     /// Name of a device's child table, such as 'h_{host}' [default: column tbname, else table and tags joined by _]
     #[arg(long, value_name = "TEMPLATE", requires = "tags")]
     pub name: Option<String>,
+    /// Sheet of an Excel workbook [default: the first that has cells]
+    #[arg(long, value_name = "NAME")]
+    pub sheet: Option<String>,
     /// Cell delimiter: one character, or `tab` [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_delimiter)]
     pub delimiter: Option<u8>,
@@ -99,6 +103,9 @@ pub struct ImportArgs {
     /// Keep the apostrophe in CSV text such as '=1+1, which `-o csv` adds for spreadsheets
     #[arg(long)]
     pub raw_text: bool,
+    /// Create the table even if most lines overwrite each other
+    #[arg(long)]
+    pub allow_repeats: bool,
     /// Check every line and report, but create and write nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -86,6 +86,7 @@ impl Import<'_> {
         let table = new_table::table(detected, args, database, now_s)?;
         let job = self.plan_and_report(&table)?;
         load::check_first_row(&job)?;
+        tokio::task::block_in_place(|| load::overwrites::check(&job, detected))?;
         if existing.is_none() {
             let dnodes = target.dnodes().await?;
             let options = database.options(dnodes.replicas());
@@ -100,7 +101,7 @@ impl Import<'_> {
         if !args.dry_run {
             target.create_table(&table).await?;
         }
-        report::new_table(args, &table);
+        report::new_table(args, &table, &new_table::notes(detected, &job.plan));
         Ok(job)
     }
 

@@ -38,6 +38,9 @@ pub(super) fn detected(detected: &Detected, plan: &Plan, notes: &[String]) {
 }
 
 fn format(input: &Input) -> String {
+    if let Some(original) = input.source.original_format() {
+        return original.to_owned();
+    }
     let encoding = input.encoding.name();
     let format = match &input.format {
         Format::Parquet(_) => "Parquet".to_owned(),
@@ -73,13 +76,14 @@ pub(super) fn new_database(args: &ImportArgs, options: &str) {
     note(&format!("{} database {}: {options}", created(args), args.into.database));
 }
 
-pub(super) fn new_table(args: &ImportArgs, table: &Table) {
+pub(super) fn new_table(args: &ImportArgs, table: &Table, notes: &[String]) {
     note(&format!(
         "{} table {} {}",
         created(args),
         args.into,
         printable(table.definition(COLUMNS_SHOWN_MAX).chars())
     ));
+    notes.iter().for_each(|text| note(text));
 }
 
 pub(super) fn unchecked_children(args: &ImportArgs) {

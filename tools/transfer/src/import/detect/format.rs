@@ -8,11 +8,20 @@ use crate::import::args::ImportArgs;
 use crate::import::read::lines::Lines;
 use crate::import::read::parquet::ParquetReader;
 use crate::import::read::source::Source;
-use crate::import::read::{Format, Input, json};
+use crate::import::read::{Format, Input, json, json_array, workbook};
 
 /// Detects format, encoding and column names.
 pub fn open(source: Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result<Input> {
     let head = source.head()?;
+    if head.starts_with(b"PK\x03\x04") {
+        let sheet = workbook::to_csv(&source, args.sheet.as_deref(), notes)?;
+        let args = ImportArgs { delimiter: Some(b','), raw_text: true, ..args.clone() };
+        return Ok(Input { is_sheet: true, ..describe(sheet, false, encoding_rs::UTF_8, &args)? });
+    }
+    if args.sheet.is_some() {
+        let detail = format!("--sheet: file={} is not an Excel workbook (xlsx)", source.name());
+        return Err(Error::with(Code::InvalidParameters, detail).hint("remove --sheet"));
+    }
     let declared = encoding::of_head(&head, args.encoding);
     let encoding = declared.unwrap_or(encoding_rs::UTF_8);
     if is_parquet(&head) {
@@ -20,10 +29,16 @@ pub fn open(source: Source, args: &ImportArgs, notes: &mut Vec<String>) -> Resul
         return Ok(Input::new(source, Format::Parquet(types), encoding, names));
     }
     let start = first_characters(&encoding.decode(&head).0);
-    if let Some((what, hint)) = unsupported(&head, &start) {
+    if let Some((what, hint)) = unsupported(&head) {
         return Err(Error::text(Code::CsvCell, format!("file={} is {what}", source.name())).hint(hint));
     }
-    let is_json = args.delimiter.is_none() && matches!(start.as_str(), "{\"" | "{}");
+    let is_array = args.delimiter.is_none() && matches!(start.as_str(), "[{" | "[]");
+    let is_json = is_array || (args.delimiter.is_none() && matches!(start.as_str(), "{\"" | "{}"));
+    let (source, encoding) = if is_array {
+        (json_array::to_lines(&source, encoding)?, encoding_rs::UTF_8)
+    } else {
+        (source, encoding)
+    };
     // This comes before the encoding check, which reads the whole file, so that too many columns are refused at once.
     let input = describe(source, is_json, encoding, args)?;
     if declared.is_some() {
@@ -68,19 +83,18 @@ fn first_characters(text: &str) -> String {
 }
 
 /// The name of a format that is not read, and how to convert it.
-fn unsupported(head: &[u8], start: &str) -> Option<(&'static str, &'static str)> {
+fn unsupported(head: &[u8]) -> Option<(&'static str, &'static str)> {
     const UNPACK: &str = "unpack it, or pipe its content into `tidemark import -`";
     Some(match head {
-        [b'P', b'K', 3, 4, ..] => {
-            ("a zip archive or an Excel workbook (xlsx)", "unpack it, or save the sheet as CSV")
-        }
-        [0xd0, 0xcf, 0x11, 0xe0, ..] => ("an Excel workbook (xls)", "save the sheet as CSV"),
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => (
+            "an Excel workbook in the old format (xls) or with a password",
+            "save it as xlsx without a password, or as CSV",
+        ),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => ("compressed with zstd", UNPACK),
         [0xfd, b'7', b'z', b'X', b'Z', ..] => ("compressed with xz", UNPACK),
         [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => ("compressed with bzip2", UNPACK),
         [0x1f, 0x8b, ..] => ("compressed with gzip twice", UNPACK),
         _ if head.get(256..262) == Some(b"\0ustar") => ("a tar archive", UNPACK),
-        _ if start == "[{" => ("a JSON array, not JSON Lines", "convert it with `jq -c '.[]'`"),
         _ if is_line_protocol(head) => (
             "InfluxDB line protocol",
             "write it with the SDK's Connection::write_lines (see docs/line-protocol.md)",

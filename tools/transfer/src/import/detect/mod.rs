@@ -7,6 +7,7 @@ mod extent;
 mod format;
 mod header;
 mod header_shape;
+pub(super) mod keys;
 pub(super) mod names;
 pub(super) mod numbers;
 pub(super) mod profile;

@@ -5,21 +5,22 @@ use std::ops::Range;
 use model::{Error, Result};
 
 use super::header::is_all_quoted;
+use super::keys::Keys;
 use super::numbers::NumberStats;
 use super::times::TimeStats;
 use crate::import::args::ImportArgs;
 use crate::import::message::Example;
 use crate::import::parse::iso::IsoParser;
 use crate::import::parse::number::{Plain, is_infinity};
-use crate::import::parse::{is_null_word, is_surely_text};
+use crate::import::parse::{boolean_word, is_null_word, is_surely_text};
 use crate::import::read::Input;
 use crate::import::read::block::{Block, LineCount, RawCell};
 use crate::import::read::parallel::for_each_block;
 use crate::import::read::record::{Cell, Kind};
 
-#[derive(Default)]
 pub struct Profile {
     pub columns: Vec<ColumnProfile>,
+    pub keys: Keys,
     /// Well-formed rows.
     pub rows: u64,
     pub first_fault: Option<Error>,
@@ -37,6 +38,8 @@ pub struct ColumnProfile {
     /// Cells that say something about the type: not NULL, blank, a NULL word or infinity.
     pub values: u64,
     pub null_words: u64,
+    /// How many of `values` are a word for true or false.
+    pub booleans: u64,
     pub has_infinity: bool,
     /// How many of `values` are of each [`Kind`].
     kinds: [u64; Kind::COUNT],
@@ -58,13 +61,23 @@ impl Profile {
             csv.dialect.quote == b'\'' || has_quoted_time || is_all_quoted(&csv.first)
         });
         let columns = || (0..input.names.len()).map(column).collect::<Vec<_>>();
-        let add = |columns: &mut Vec<ColumnProfile>, block: &mut Block| {
+        let add = |(columns, keys): &mut (Vec<ColumnProfile>, Keys), block: &mut Block| {
+            keys.add(block);
             for rows in block.tiles() {
                 columns.iter_mut().for_each(|column| column.add_rows(block, rows.clone(), args));
             }
             (block.rows(), block.ignored, block.multiline, block.faults.drain(..).next())
         };
-        let mut profile = Self { columns: columns(), quotes_text, ..Self::default() };
+        let mut profile = Self {
+            columns: columns(),
+            keys: Keys::guess(input, tags),
+            rows: 0,
+            first_fault: None,
+            ignored: LineCount::default(),
+            multiline: LineCount::default(),
+            quotes_everything: false,
+            quotes_text,
+        };
         let count = |(rows, ignored, multiline, fault): (usize, _, _, Option<(usize, Error)>)| {
             profile.rows += rows as u64;
             profile.ignored.append(ignored);
@@ -72,7 +85,8 @@ impl Profile {
             profile.first_fault = profile.first_fault.take().or(fault.map(|(_, error)| error));
             Ok(())
         };
-        for part in for_each_block(input, |_| columns(), add, count)? {
+        for (part, keys) in for_each_block(input, |_| (columns(), Keys::guess(input, tags)), add, count)? {
+            profile.keys.sample.merge(keys.sample);
             profile.columns.iter_mut().zip(part).for_each(|(column, part)| column.merge(part));
         }
         profile.quotes_everything = profile.columns.iter().all(|column| !column.has_unquoted);
@@ -90,6 +104,7 @@ impl ColumnProfile {
             index,
             values: 0,
             null_words: 0,
+            booleans: 0,
             has_infinity: false,
             kinds: [0; Kind::COUNT],
             has_unquoted: false,
@@ -122,6 +137,7 @@ impl ColumnProfile {
             if !is_surely_text(text) {
                 return false;
             }
+            self.booleans += u64::from(boolean_word(text).is_some());
         } else if let Some(digits) = cell.digits() {
             if !(TimeStats::takes_digits(digits, text) && self.numbers.add_digits(cell, digits)) {
                 return false;
@@ -154,6 +170,7 @@ impl ColumnProfile {
     fn merge(&mut self, other: Self) {
         self.values += other.values;
         self.null_words += other.null_words;
+        self.booleans += other.booleans;
         self.has_infinity |= other.has_infinity;
         self.kinds.iter_mut().zip(other.kinds).for_each(|(own, other)| *own += other);
         self.has_unquoted |= other.has_unquoted;
@@ -174,6 +191,7 @@ impl ColumnProfile {
             return;
         }
         self.count_value(cell.kind);
+        self.booleans += u64::from(boolean_word(text.as_bytes()).is_some());
         self.first.get_or_insert_with(|| Example::new(line, text));
         let is_formatted =
             args.time_format.as_ref().is_some_and(|format| self.times.add_formatted(format, text, line));

@@ -10,7 +10,7 @@ use crate::import::parse::calendar::{self, Calendar, DateOrder};
 use crate::import::parse::epoch::EpochUnit;
 use crate::import::parse::local_time::{Instant, Resolver, WallTime};
 use crate::import::parse::number::{DecimalMark, is_infinity, is_number, normalize, scaled};
-use crate::import::parse::{is_null_word, is_one_of};
+use crate::import::parse::{boolean_word, is_null_word, is_one_of};
 use crate::import::plan::field::Field;
 use crate::import::read::record::{Cell, Kind};
 
@@ -205,11 +205,9 @@ fn sql_literal(text: &str, field: &Field) -> Result<Value, Misfit> {
 }
 
 fn boolean(text: &str) -> Option<Value> {
-    let is_true =
-        is_one_of(text, &["true", "t", "1", "1.0", "yes", "on", "wahr", "vrai", "verdadero", "vero", "waar"]);
-    (is_true
-        || is_one_of(text, &["false", "f", "0", "0.0", "no", "off", "falsch", "faux", "falso", "onwaar"]))
-    .then_some(Value::Bool(is_true))
+    let is_true = is_one_of(text, &["t", "1", "1.0", "yes", "on"]);
+    let short = (is_true || is_one_of(text, &["f", "0", "0.0", "no", "off"])).then_some(is_true);
+    short.or_else(|| boolean_word(text.as_bytes())).map(Value::Bool)
 }
 
 fn number(text: &str, kind: Kind, field: &Field) -> Result<Value, Misfit> {

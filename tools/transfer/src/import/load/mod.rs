@@ -6,6 +6,9 @@ mod children;
 mod column;
 mod convert;
 mod job;
+#[cfg(test)]
+mod new_table_tests;
+pub(super) mod overwrites;
 mod repeated_hour;
 mod repeats;
 mod sender;

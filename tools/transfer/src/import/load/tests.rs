@@ -20,7 +20,7 @@ use crate::import::read::parallel::Parallelism;
 use crate::import::read::source::Source;
 
 const NOW_S: i64 = 1_790_000_000;
-const ONE_BLOCK: Parallelism = Parallelism { threads: 1, block_bytes: 1 << 20 };
+pub(super) const ONE_BLOCK: Parallelism = Parallelism { threads: 1, block_bytes: 1 << 20 };
 
 #[derive(Parser)]
 #[command(disable_help_flag = true)]
@@ -31,11 +31,11 @@ struct Command {
 
 /// All that an import reports and writes.
 #[derive(Debug, Default, PartialEq)]
-struct Report {
-    messages: RefCell<Vec<String>>,
-    summary: String,
+pub(super) struct Report {
+    pub messages: RefCell<Vec<String>>,
+    pub summary: String,
     /// The rows of each table and time, in the order of their writes.
-    rows: BTreeMap<(String, String), Vec<String>>,
+    pub rows: BTreeMap<(String, String), Vec<String>>,
 }
 
 impl Observer for RefCell<Vec<String>> {
@@ -70,7 +70,12 @@ impl Destination for BTreeMap<(String, String), Vec<String>> {
 }
 
 /// Imports `content`. With `data_type`, the column `v` has that type and not the detected one.
-fn import(content: &[u8], flags: &str, data_type: Option<DataType>, parallelism: Parallelism) -> Report {
+pub(super) fn import(
+    content: &[u8],
+    flags: &str,
+    data_type: Option<DataType>,
+    parallelism: Parallelism,
+) -> Report {
     let args = Command::parse_from(format!("import f --into d.t {flags}").split_whitespace()).args;
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(content).unwrap();
@@ -90,6 +95,8 @@ fn import(content: &[u8], flags: &str, data_type: Option<DataType>, parallelism:
             *column = Column { name: "v".into(), data_type, precision: Precision::Ms };
         }
         let job = Job::new(&detected.input, &args, Plan::new(&detected, &table, &args)?)?;
+        overwrites::check(&job, &detected)?;
+        report.messages.get_mut().extend(new_table::notes(&detected, &job.plan));
         let (profile, first) = (&detected.profile, check_first_row(&job).is_ok());
         let found = (table.definition(99), profile.rows, profile.ignored, profile.multiline, first);
         report.messages.get_mut().push(format!("{found:?}"));
@@ -101,7 +108,7 @@ fn import(content: &[u8], flags: &str, data_type: Option<DataType>, parallelism:
             "rows={rows} written={written} skipped={skipped} repeats={repeats} moved={moved} {null_words:?}"
         ))
     };
-    report.summary = load().unwrap_or_else(|error| error.message().to_string());
+    report.summary = load().unwrap_or_else(|error| error.to_string());
     report
 }
 
@@ -172,6 +179,7 @@ fn blocks_and_threads_change_no_result() {
             pick(&mut random, &["--on-error skip", "--on-error skip", ""], &[""]),
             pick(&mut random, &["--tags site,unit", "--tags site,unit --name t{site}", ""], &[""]),
             pick(&mut random, &["--tz Europe/Berlin", "--null 1", ""], &[""]),
+            "--allow-repeats",
         ];
         let expected = import(&content, &flags.join(" "), None, ONE_BLOCK);
         written += expected.rows.len();

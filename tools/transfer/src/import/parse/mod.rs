@@ -32,6 +32,19 @@ pub(super) fn is_null_word(text: &str) -> bool {
         || (text.starts_with('#') && is_one_of(text, SPREADSHEET_ERRORS))
 }
 
+/// The value of `true` or `false` in any case, also as spreadsheets write them in other languages.
+#[inline]
+pub(super) fn boolean_word(text: &[u8]) -> Option<bool> {
+    let is_in = |words: &[&[u8]]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    match text.first()?.to_ascii_lowercase() {
+        b't' | b'v' | b'w' => {
+            is_in(&[b"true", b"wahr", b"vrai", b"verdadero", b"verdadeiro", b"vero", b"waar"]).then_some(true)
+        }
+        b'f' | b'o' => is_in(&[b"false", b"falsch", b"faux", b"falso", b"onwaar"]).then_some(false),
+        _ => None,
+    }
+}
+
 /// Whether the start of a cell rules out a number, a time and a NULL word. `false` decides nothing.
 #[inline]
 pub(super) fn is_surely_text(cell: &[u8]) -> bool {

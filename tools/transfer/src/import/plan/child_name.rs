@@ -37,7 +37,7 @@ impl ChildName {
                 [Part::Text(args.into.table.clone())].into_iter().chain(tags).collect()
             }
         };
-        Ok(Self { parts, unescapes_formulas: input.csv().is_some() && !args.raw_text })
+        Ok(Self { parts, unescapes_formulas: input.escapes_formulas() && !args.raw_text })
     }
 
     pub fn uses(&self, column: usize) -> bool {

@@ -6,12 +6,13 @@ use client::Column;
 use model::limits::{check_columns, check_tags};
 use model::{Code, DataType, Error, Precision, Result, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX};
 
+use super::Plan;
 use super::readings::Readings;
 use crate::export_schema::Role;
 use crate::import::args::ImportArgs;
 use crate::import::detect::profile::ColumnProfile;
 use crate::import::detect::{Detected, names};
-use crate::import::message::excerpt;
+use crate::import::message::{excerpt, list};
 use crate::import::parse::SECONDS_PER_DAY;
 use crate::import::read::record::Kind;
 use crate::import::table::{Database, Table};
@@ -91,10 +92,40 @@ fn column(readings: &Readings<'_>, source: usize, precision: Precision, lengths:
         Some(DataType::NChar(_)) => DataType::NChar(length(stats.bytes_max)),
         Some(DataType::Varbinary(_)) => DataType::Varbinary(length(stats.bytes_max.saturating_sub(2) / 2)),
         Some(declared) => declared,
-        None if stats.values > 0 && stats.count(Kind::Bool) == stats.values => DataType::Bool,
+        None if is_boolean(stats, is_tag) => DataType::Bool,
         None => numeric_type(readings, stats, is_tag)?.unwrap_or(DataType::Varchar(length(stats.bytes_max))),
     };
     Ok(Column { name: names::label(&detected.input, source), data_type, precision })
+}
+
+fn is_boolean(stats: &ColumnProfile, is_tag: bool) -> bool {
+    let is_all_words = stats.booleans == stats.values && !stats.has_infinity;
+    // As NULL, `unknown` and `NA` would be one device.
+    is_all_words && stats.count(Kind::String) < stats.values && !(is_tag && stats.null_words > 0)
+}
+
+/// Names the new text columns that a user may take for numbers or booleans.
+pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
+    let note = |why: &str, applies: fn(&ColumnProfile) -> bool| {
+        let texts = plan.values.iter().filter(|field| {
+            matches!(field.column.data_type, DataType::Varchar(_))
+                && detected.input.declared_type(field.source).is_none()
+                && detected.profile.column(field.source).is_ok_and(applies)
+        });
+        let labels: Vec<_> = texts.map(|field| &field.label).collect();
+        (!labels.is_empty()).then(|| {
+            format!(
+                "{} stored as text: {why}; create the table first to choose another type",
+                list(labels, ", ")
+            )
+        })
+    };
+    let numbers = note("the numbers are in quotes", |stats| {
+        stats.count(Kind::String) == stats.values && stats.is_majority(stats.numbers.count(None))
+    });
+    let booleans =
+        note("true and false are in quotes or among other values", |stats| stats.is_majority(stats.booleans));
+    numbers.into_iter().chain(booleans).collect()
 }
 
 fn numeric_type(readings: &Readings<'_>, stats: &ColumnProfile, is_tag: bool) -> Result<Option<DataType>> {

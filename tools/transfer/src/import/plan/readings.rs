@@ -51,7 +51,7 @@ impl<'a> Readings<'a> {
                 bare_word_is_null: profile.quotes_text
                     && stats.count(Kind::Bare) == 0
                     && input.exported.is_none(),
-                unescapes_formulas: input.csv().is_some() && !self.args.raw_text,
+                unescapes_formulas: input.escapes_formulas() && !self.args.raw_text,
             },
             exported: input.exported.as_ref().map(|schema| schema.precision),
         })

@@ -125,6 +125,12 @@ impl Block {
         }
     }
 
+    /// Keeps the decimal point of such cells from being taken for a thousands separator.
+    pub(super) fn mark_bare_cells_as_numbers(&mut self) {
+        let bare = self.spans.iter_mut().filter(|span| span.kind == Kind::Bare && span.end > span.start);
+        bare.for_each(|span| span.kind = Kind::Number);
+    }
+
     pub(super) fn pad(&mut self) {
         self.text.extend([' '; WINDOW_BYTES]);
     }

@@ -34,17 +34,11 @@ struct Position {
 
 impl Lines {
     pub fn open(source: &Source, encoding: &'static Encoding) -> Self {
-        // UTF-8 passes through unchecked, so that invalid bytes are reported with their line.
-        let decoded = DecodeReaderBytesBuilder::new()
-            .encoding((encoding != UTF_8).then_some(encoding))
-            .utf8_passthru(true)
-            .strip_bom(true)
-            .build(source.bytes());
         let (current, first) = Default::default();
         Self {
             source: source.clone(),
             encoding,
-            decoded: Box::new(decoded),
+            decoded: transcode(source, encoding),
             buffer: Vec::new(),
             current,
             first,
@@ -153,6 +147,13 @@ impl Lines {
         let read = self.decoded.by_ref().take(READ_BYTES).read_to_end(&mut self.buffer);
         Ok(read.map_err(|e| self.source.error(e))? > 0)
     }
+}
+
+/// The content as UTF-8. UTF-8 passes through unchecked, so that invalid bytes are reported with their line.
+pub fn transcode(source: &Source, encoding: &'static Encoding) -> Box<dyn Read + Send> {
+    let mut builder = DecodeReaderBytesBuilder::new();
+    builder.encoding((encoding != UTF_8).then_some(encoding)).utf8_passthru(true).strip_bom(true);
+    Box::new(builder.build(source.bytes()))
 }
 
 /// Transcoded bytes as text, if they were valid in `encoding`.

@@ -5,12 +5,14 @@ pub(super) mod csv;
 mod csv_rows;
 pub(super) mod csv_table;
 pub(super) mod json;
+pub(super) mod json_array;
 mod json_flat;
 pub(super) mod lines;
 pub(super) mod parallel;
 pub(super) mod parquet;
 pub(super) mod record;
 pub(super) mod source;
+pub(super) mod workbook;
 
 use encoding_rs::Encoding;
 use model::{DataType, Error, Result};
@@ -39,6 +41,8 @@ pub(super) struct Input {
     pub encoding: &'static Encoding,
     /// Whether the encoding is UTF-8 only because the start of the file is.
     pub is_encoding_assumed: bool,
+    /// Whether this is the CSV that [`workbook`] wrote.
+    pub is_sheet: bool,
     /// Column names; empty for a column without one.
     pub names: Vec<String>,
     /// Columns that hold the time together. Their joined text replaces the cell of the first.
@@ -56,6 +60,7 @@ impl Input {
             format,
             encoding,
             is_encoding_assumed: false,
+            is_sheet: false,
             names,
             time_parts,
             exported: None,
@@ -77,6 +82,7 @@ impl Input {
     /// Completes the block that [`Reader::read`] began. Blocks can be decoded in any order.
     fn decode(&self, chunk: Chunk, block: &mut Block) -> Result<()> {
         match chunk {
+            Chunk::Csv if self.is_sheet => block.mark_bare_cells_as_numbers(),
             Chunk::Csv => {}
             Chunk::Json(chunk) => chunk.decode(self, block),
             Chunk::Parquet(chunk) => chunk.decode(self.file(), block)?,
@@ -96,6 +102,11 @@ impl Input {
 
     pub fn csv(&self) -> Option<&CsvLayout> {
         if let Format::Csv(layout) = &self.format { Some(layout) } else { None }
+    }
+
+    /// Whether text such as `'=1+1` got its apostrophe to keep spreadsheets from running it.
+    pub fn escapes_formulas(&self) -> bool {
+        self.csv().is_some() && !self.is_sheet
     }
 
     pub fn declared_type(&self, column: usize) -> Option<DataType> {

@@ -15,7 +15,7 @@ pub fn line_too_long(file: &str, line: u64) -> Error {
         Code::RowTooLong,
         format!("line is too long: file={file} line={line} bytes_max={LINE_BYTES_MAX}"),
     )
-    .hint("the limit is 1 MiB; check that the file is text with one row per line")
+    .hint("check that the file is text with one row per line")
 }
 
 pub fn too_many_cells(file: &str, line: u64) -> Error {
@@ -44,7 +44,7 @@ pub enum Kind {
     Quoted,
     /// A JSON or Parquet string.
     String,
-    /// A JSON or Parquet number, always with a decimal point.
+    /// A number of JSON, Parquet or a workbook, always with a decimal point.
     Number,
     /// A JSON or Parquet boolean.
     Bool,

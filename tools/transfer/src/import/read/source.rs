@@ -1,7 +1,7 @@
 //! The bytes of a file or pipe, decompressed and readable more than once.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufWriter, Read, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -19,6 +19,8 @@ pub struct Source {
     name: Arc<str>,
     stored: Arc<Stored>,
     is_gzip: bool,
+    /// What the file was before it was converted.
+    original_format: Option<Arc<str>>,
 }
 
 /// A regular file, or a temporary copy of what was read from a pipe so far. The copy grows only on demand, so input
@@ -51,7 +53,8 @@ impl Source {
     }
 
     fn new(name: &str, stored: Stored) -> Result<Self> {
-        let source = Self { name: name.into(), stored: Arc::new(stored), is_gzip: false };
+        let source =
+            Self { name: name.into(), stored: Arc::new(stored), is_gzip: false, original_format: None };
         Ok(Self { is_gzip: source.head()?.starts_with(&[0x1f, 0x8b]), ..source })
     }
 
@@ -61,6 +64,16 @@ impl Source {
 
     pub fn is_gzip(&self) -> bool {
         self.is_gzip
+    }
+
+    pub fn original_format(&self) -> Option<&str> {
+        self.original_format.as_deref()
+    }
+
+    /// Starts a temporary file that will stand in for this one.
+    pub fn convert(&self) -> Result<Conversion> {
+        let file = tempfile::tempfile().map_err(|e| unreadable(&self.name, copy_failed(&e)))?;
+        Ok(Conversion { name: Arc::clone(&self.name), file: BufWriter::new(file), len: 0 })
     }
 
     /// Whether it is a pipe that has not been read to its end.
@@ -102,6 +115,26 @@ impl Source {
         } else {
             error
         }
+    }
+}
+
+/// The content of a [`Source`] in another format.
+pub struct Conversion {
+    name: Arc<str>,
+    file: BufWriter<File>,
+    len: u64,
+}
+
+impl Conversion {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        self.len += bytes.len() as u64;
+        self.file.write_all(bytes).map_err(|e| unreadable(&self.name, copy_failed(&e)))
+    }
+
+    pub fn finish(self, original_format: String) -> Result<Source> {
+        let file = self.file.into_inner().map_err(|e| unreadable(&self.name, copy_failed(e.error())))?;
+        let stored = Arc::new(Stored { file, len: self.len.into(), pipe: None.into() });
+        Ok(Source { name: self.name, stored, is_gzip: false, original_format: Some(original_format.into()) })
     }
 }
 

@@ -1,0 +1,209 @@
+//! Rewrites a sheet of an Excel workbook (xlsx) as CSV, so that titles, units and totals are recognized as they are there.
+//!
+//! Only numbers are written without quotes. Each row of the sheet becomes a line.
+
+use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{self, BufReader, Read as _};
+
+use calamine::{DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Xlsx};
+use model::{Code, Error, Result};
+use zip::ZipArchive;
+
+use super::record::{CELLS_MAX, LINE_BYTES_MAX, line_too_long, too_many_cells};
+use super::source::Source;
+use crate::import::message::{excerpt, list};
+
+/// All sheets unpacked, and also the text of the one that is read.
+const SHEETS_BYTES_MAX: u64 = 2 << 30;
+/// The other XML parts unpacked. The shared strings and the styles among them are held in memory.
+const PARTS_BYTES_MAX: u64 = 256 << 20;
+/// Excel's own limits.
+const ROWS_MAX: u32 = 1 << 20;
+const SERIAL_DAYS_MAX: f64 = 2_958_466.0;
+
+type Workbook = Xlsx<BufReader<File>>;
+
+/// Reads the sheet `wanted`, else the first visible one that has cells.
+pub fn to_csv(source: &Source, wanted: Option<&str>, notes: &mut Vec<String>) -> Result<Source> {
+    let file = source.to_file()?;
+    check_archive(source.name(), &file)?;
+    let mut workbook = Xlsx::new(BufReader::new(file)).map_err(|cause| damaged(source.name(), &cause))?;
+    let sheets = workbook.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
+    let sheets: Vec<_> = sheets.cloned().collect();
+    let names = || list(sheets.iter().map(|sheet| &sheet.name), ", ");
+    for sheet in &sheets {
+        let is_wanted = |wanted: &str| sheet.name.to_lowercase() == wanted.to_lowercase();
+        if !wanted.map_or(sheet.visible == SheetVisible::Visible, is_wanted) {
+            continue;
+        }
+        let mut reader = SheetReader { source, workbook: &mut workbook, name: &sheet.name };
+        let Some(columns) = reader.columns()? else { continue };
+        if wanted.is_none() && sheets.len() > 1 {
+            notes.push(format!("only one sheet is read; --sheet selects another of {}", names()));
+        }
+        return reader.write(&columns);
+    }
+    let what = wanted.map_or("no visible sheet".to_owned(), |name| format!("no sheet {}", excerpt(name)));
+    Err(Error::text(Code::CsvCell, format!("file={} has {what} with cells", source.name()))
+        .hint(format!("select one of {} with --sheet", names())))
+}
+
+/// Unpacks the XML parts once. That checks their checksums, and their sizes before any of them is held in memory.
+fn check_archive(name: &str, file: &File) -> Result<()> {
+    let mut archive = ZipArchive::new(BufReader::new(file)).map_err(|cause| damaged(name, &cause))?;
+    let (mut sheets_left, mut parts_left, mut is_workbook) = (SHEETS_BYTES_MAX, PARTS_BYTES_MAX, false);
+    let paths: Vec<_> = archive.file_names_raw().map(<[u8]>::to_ascii_lowercase).collect();
+    for (index, path) in paths.iter().enumerate() {
+        if !path.ends_with(b".xml") && !path.ends_with(b".rels") {
+            continue;
+        }
+        is_workbook |= path.ends_with(b"workbook.xml");
+        let is_sheet = memchr::memmem::find(path, b"worksheets").is_some();
+        let left = if is_sheet { &mut sheets_left } else { &mut parts_left };
+        let part = archive.by_index(index).map_err(|cause| damaged(name, &cause))?;
+        let bytes = io::copy(&mut part.take(*left + 1), &mut io::sink());
+        *left =
+            left.checked_sub(bytes.map_err(|cause| damaged(name, &cause))?).ok_or_else(|| too_large(name))?;
+    }
+    if is_workbook {
+        return Ok(());
+    }
+    Err(Error::text(Code::CsvCell, format!("file={name} is a zip archive, but no Excel workbook (xlsx)"))
+        .hint("unpack it, or save the sheet as xlsx or CSV"))
+}
+
+fn damaged(name: &str, cause: &dyn std::fmt::Display) -> Error {
+    let cause = excerpt(&cause.to_string());
+    Error::text(
+        Code::CsvCell,
+        format!("file={name} is a damaged zip archive or Excel workbook (xlsx): {cause}"),
+    )
+    .hint("copy the file again, or save the sheet as CSV")
+}
+
+fn too_large(name: &str) -> Error {
+    Error::with(Code::RequestTooLarge, format!("file={name} is too large when unpacked"))
+        .hint("a workbook may have 2 GiB of sheets and 256 MiB of strings and styles; save the sheet as CSV")
+}
+
+/// The columns from the first to the last that has a value.
+struct Columns {
+    first: u32,
+    /// For each, whether one of its dates has a time of day. If not, another column may hold that.
+    has_times: Vec<bool>,
+}
+
+struct SheetReader<'a> {
+    source: &'a Source,
+    workbook: &'a mut Workbook,
+    name: &'a str,
+}
+
+impl SheetReader<'_> {
+    /// Visits the cells that have a value, with their row and column from 0.
+    fn for_each_cell(&mut self, mut visit: impl FnMut(u32, u32, &DataRef<'_>) -> Result<()>) -> Result<()> {
+        let file = self.source.name();
+        let mut cells =
+            self.workbook.worksheet_cells_reader(self.name).map_err(|cause| damaged(file, &cause))?;
+        let mut previous = None;
+        while let Some(cell) = cells.next_cell().map_err(|cause| damaged(file, &cause))? {
+            let (row, column) = cell.get_position();
+            if row >= ROWS_MAX || previous.replace((row, column)) >= Some((row, column)) {
+                return Err(damaged(
+                    file,
+                    &format_args!("a cell of row {} is out of place", u64::from(row) + 1),
+                ));
+            }
+            match cell.get_value() {
+                DataRef::Empty | DataRef::SharedString("") => {}
+                DataRef::String(text) if text.is_empty() => {}
+                value => visit(row, column, value)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if the sheet is empty. The dimensions that a sheet states can be wrong.
+    fn columns(&mut self) -> Result<Option<Columns>> {
+        let (file, mut range, mut with_times) = (self.source.name(), None, hashbrown::HashSet::new());
+        self.for_each_cell(|row, column, value| {
+            let (first, last) =
+                range.map_or((column, column), |(first, last)| (column.min(first), column.max(last)));
+            if (last - first) as usize >= CELLS_MAX {
+                return Err(too_many_cells(file, u64::from(row) + 1));
+            }
+            range = Some((first, last));
+            if matches!(value, DataRef::DateTime(date) if date.as_f64().fract() != 0.0) {
+                with_times.insert(column);
+            }
+            Ok(())
+        })?;
+        Ok(range.map(|(first, last)| Columns {
+            first,
+            has_times: (first..=last).map(|column| with_times.contains(&column)).collect(),
+        }))
+    }
+
+    fn write(mut self, columns: &Columns) -> Result<Source> {
+        let (file, mut out) = (self.source.name(), self.source.convert()?);
+        let (mut line, mut line_row, mut commas, mut bytes) = (String::new(), 0, 0, 0);
+        let mut end_line = |line: &mut String, commas: usize, line_ends: u32| {
+            line.extend(std::iter::repeat_n(',', columns.has_times.len().saturating_sub(commas + 1)));
+            line.extend((0..line_ends).map(|_| '\n'));
+            bytes += line.len() as u64;
+            let written =
+                if bytes > SHEETS_BYTES_MAX { Err(too_large(file)) } else { out.write(line.as_bytes()) };
+            line.clear();
+            written
+        };
+        self.for_each_cell(|row, column, value| {
+            if row > line_row {
+                end_line(&mut line, std::mem::take(&mut commas), row - line_row)?;
+                line_row = row;
+            }
+            let column = column.saturating_sub(columns.first) as usize;
+            line.extend((commas..column).map(|_| ','));
+            commas = column;
+            push_cell(&mut line, value, columns.has_times.get(column).is_some_and(|has_times| *has_times));
+            if line.len() > LINE_BYTES_MAX { Err(line_too_long(file, u64::from(row) + 1)) } else { Ok(()) }
+        })?;
+        end_line(&mut line, commas, 1)?;
+        out.finish(format!("Excel workbook, sheet {}", excerpt(self.name)))
+    }
+}
+
+fn push_cell(line: &mut String, value: &DataRef<'_>, has_times: bool) {
+    let mut quote = |text: &str| write!(line, "\"{}\"", text.replace('"', "\"\""));
+    // Writing to a string cannot fail.
+    let _ = match value {
+        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => quote(text),
+        DataRef::SharedString(text) => quote(text),
+        DataRef::Bool(value) => quote(if *value { "true" } else { "false" }),
+        DataRef::Error(error) => quote(&error.to_string()),
+        DataRef::DateTime(date) if (0.0..SERIAL_DAYS_MAX).contains(&date.as_f64()) => {
+            quote(&date_text(date, has_times))
+        }
+        DataRef::DateTime(date) => write!(line, "{}", date.as_f64()),
+        DataRef::Float(number) if *number == 0.0 || (1e-9..1e19).contains(&number.abs()) => {
+            write!(line, "{number}")
+        }
+        DataRef::Float(number) => write!(line, "{number:e}"),
+        DataRef::Int(number) => write!(line, "{number}"),
+        DataRef::Empty => Ok(()),
+    };
+}
+
+/// A date, a time of day or both, to the millisecond. A duration has any number of hours.
+fn date_text(date: &ExcelDateTime, has_times: bool) -> String {
+    let (year, month, day, hour, minute, second, ms) = date.to_ymd_hms_milli();
+    let fraction = if ms == 0 { String::new() } else { format!(".{ms:03}") };
+    if date.is_duration() || date.as_f64() < 1.0 {
+        let hours = ((date.as_f64() * 86_400_000.0).round() / 3_600_000.0).floor();
+        format!("{hours:02}:{minute:02}:{second:02}{fraction}")
+    } else if has_times {
+        format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}")
+    } else {
+        format!("{year:04}-{month:02}-{day:02}")
+    }
+}
