@@ -102,6 +102,27 @@ def test_ingest_modes(cursor):
     assert rows(cursor, "SELECT v FROM t") == []
 
 
+def test_an_empty_frame_is_zero_rows(cursor):
+    empty = pa.table({"ts": times(0), "v": pa.array([], "int64")})
+    assert cursor.adbc_ingest("t", empty) == 0
+    assert cursor.adbc_ingest("t", pa.table({"ts": times(1), "v": [1]}), mode="append") == 1
+    for mode in ("append", "create_append"):
+        assert cursor.adbc_ingest("t", empty, mode=mode) == 0
+    assert rows(cursor, "SELECT v FROM t") == [(1,)]
+
+
+def test_a_new_table_refuses_rows_that_overwrite_each_other(cursor):
+    a, b = (pa.record_batch({"ts": times(2), "sensor": [name] * 2, "v": [1.5, 2.5]}) for name in "ab")
+    both = pa.Table.from_batches([a, b])
+    with pytest.raises(dbapi.Error, match="overwrite each other.* differ in sensor"):
+        cursor.adbc_ingest("t", both.combine_chunks())
+    with pytest.raises(dbapi.Error, match="the first 2 rows took effect.* differ in sensor"):
+        cursor.adbc_ingest("t", both)
+    assert rows(cursor, "SELECT sensor FROM t") == [("a",), ("a",)]
+    cursor.adbc_ingest("t", both, mode="append")
+    assert rows(cursor, "SELECT sensor FROM t") == [("b",), ("b",)]
+
+
 def test_refused_replace_keeps_the_table(cursor):
     cursor.adbc_ingest("t", pa.table({"ts": times(1), "v": [1]}))
     for columns, message in [

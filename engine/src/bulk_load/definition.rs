@@ -6,6 +6,9 @@ use model::limits::{ROW_BYTES_MAX, TAG_BYTES_MAX};
 use model::{Code, DataType, Error, Result, TableSchema};
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, first_schema};
 use query::binding::value_lengths;
+use query::collisions::Identifier;
+
+use super::overwrites::Overwrites;
 
 /// The length of a string or binary column, unless its values are longer or the row has no room.
 const LENGTH_DEFAULT: u16 = 1_024;
@@ -80,6 +83,27 @@ impl Definition {
 
     pub fn schema(&self) -> TableSchema {
         first_schema(specs(&self.columns), specs(&self.tags))
+    }
+
+    /// The check for a load of arrays with these `names`.
+    pub fn overwrites(&self, names: Vec<String>) -> Overwrites {
+        let mut identifiers = vec![Identifier::No; names.len()];
+        let mut key: Vec<_> = names.iter().position(|name| name == "tbname").into_iter().collect();
+        for (position, Column { spec, source }) in self.columns.iter().enumerate() {
+            match (spec.data_type, identifiers.get_mut(*source)) {
+                _ if position == 0 || spec.is_key => key.push(*source),
+                (DataType::Varchar(_), Some(identifier)) => *identifier = Identifier::Text,
+                (number, Some(identifier)) if number.is_integer() => *identifier = Identifier::Integer,
+                _ => {}
+            }
+        }
+        // Tags are read only when a child is created, so they can differ between the rows of one tbname.
+        for tag in &self.tags {
+            if let Some(identifier) = identifiers.get_mut(tag.source) {
+                *identifier = Identifier::Text;
+            }
+        }
+        Overwrites::new(names, identifiers, key)
     }
 
     /// Makes room for the values of `arrays`, and returns the statements that do the same to the table.

@@ -1,6 +1,7 @@
 //! Bulk ingest: loads Arrow batches into a table, which it can create or replace.
 
 mod definition;
+mod overwrites;
 
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use query::binding::Binding;
 use query::insert::{InsertCatalog, InsertTarget, InsertTemplate, TargetKind};
 
 use self::definition::Definition;
+use self::overwrites::Overwrites;
 use crate::engine::Engine;
 use crate::privileges::writable;
 use crate::session::{Session, StatementContext};
@@ -47,7 +49,7 @@ pub struct IngestRequest {
 pub struct Ingest {
     template: InsertTemplate,
     /// Set if this load created the table.
-    created: Option<Definition>,
+    created: Option<(Definition, Overwrites)>,
 }
 
 impl Engine {
@@ -99,6 +101,7 @@ impl Engine {
             // Concurrent loads may all find the table missing.
             let create = definition.create_statement(if_exists == IfExists::Append)?;
             self.dry_run(cx, &template, PlannedTable::new(database, definition.schema()), first).await?;
+            definition.overwrites(names.clone()).check(&Binding::new(first.columns().to_vec())?)?;
             if existing.is_some() {
                 self.execute_parsed(
                     session,
@@ -108,14 +111,15 @@ impl Engine {
                 .await?;
             }
             self.execute_parsed(session, cx, create).await?;
-            Ok(Ingest { template, created: Some(definition) })
+            let overwrites = definition.overwrites(names);
+            Ok(Ingest { template, created: Some((definition, overwrites)) })
         }))
     }
 
     /// Writes a batch. A table that this load created is widened for longer strings.
     ///
     /// # Errors
-    /// As [`Self::execute_many`].
+    /// As [`Self::execute_many`], and [`Code::RowsCollide`] for a table that this load created.
     #[inline(never)]
     pub fn ingest<'a>(
         &'a self,
@@ -126,19 +130,14 @@ impl Engine {
         progress: &'a mut LoadProgress,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if let Some(definition) = &mut ingest.created {
+            let rows = Binding::new(batch.columns().to_vec())?;
+            if let Some((definition, overwrites)) = &mut ingest.created {
+                overwrites.check(&rows)?;
                 for alter in definition.widen(batch.columns()) {
                     self.execute_parsed(session, cx, alter).await?;
                 }
             }
-            self.insert_chunks(
-                session,
-                cx,
-                &ingest.template,
-                &Binding::new(batch.columns().to_vec())?,
-                progress,
-            )
-            .await
+            self.insert_chunks(session, cx, &ingest.template, &rows, progress).await
         })
     }
 

@@ -1,5 +1,6 @@
 //! `CommandStatementIngest`.
 
+use arrow::record_batch::RecordBatch;
 use arrow_flight::sql::{CommandStatementIngest, TableExistsOption, TableNotExistOption};
 use engine::{IfExists, IngestRequest, LoadProgress};
 use model::{Code, Error, Result};
@@ -17,8 +18,16 @@ pub(super) async fn ingest(
 ) -> Result<u64> {
     let Call { engine, session, cx, .. } = call;
     let mut request = request(call, command)?;
+    let first = upload.next().await?;
     // A cancelled call looks like the end of the stream, so a schema alone must not replace a table.
-    let mut first = upload.next().await?.ok_or_else(empty_upload)?;
+    let spares_table = first.is_none() && request.if_exists == IfExists::Replace;
+    if spares_table {
+        request.if_exists = IfExists::Fail;
+    }
+    let mut first = first.or_else(|| upload.schema().map(RecordBatch::new_empty)).ok_or_else(empty_upload)?;
+    if first.num_columns() == 0 && request.if_exists == IfExists::Append {
+        return Ok(0);
+    }
     while first.num_rows() == 0
         && let Some(next) = upload.next().await?
     {
@@ -26,7 +35,14 @@ pub(super) async fn ingest(
     }
     let tags = first.schema_ref().fields().iter().filter(|field| field.metadata().contains_key(TAG_KEY));
     request.tags.extend(tags.map(|field| field.name().clone()));
-    let mut ingest = engine.begin_ingest(session, cx, request, &first).await?;
+    let mut ingest = match engine.begin_ingest(session, cx, request, &first).await {
+        Err(error) if spares_table && error.code() == Code::TableExists => {
+            return Err(
+                empty_upload().hint("to replace a table with an empty one, send a batch without rows")
+            );
+        }
+        ingest => ingest?,
+    };
     let mut progress = LoadProgress::default();
     let load = async {
         let mut next = Some(first);
