@@ -5,9 +5,10 @@
 mod generate;
 mod logging;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
+use clap::{Arg, ArgAction, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use model::Error;
 use tool_admin::{BackupArgs, ChainArgs, IntegrationArgs};
 use tool_bench::BenchArgs;
@@ -65,7 +66,7 @@ enum Command {
     /// Replicate a database to another server through a topic
     #[command(disable_help_flag = true)]
     Replicate(ReplicateArgs),
-    /// Load a CSV, JSON Lines or Parquet file
+    /// Load a CSV, Excel, JSON or Parquet file
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
     /// Write a table, a database or a query's result to Parquet or CSV
@@ -106,10 +107,27 @@ enum Command {
     Man(generate::ManArgs),
 }
 
+/// The command line, in which `-h` prints help wherever it is not the host.
+fn definition() -> clap::Command {
+    fn with_short_help(command: clap::Command, has_host_above: bool) -> clap::Command {
+        let has_host = has_host_above || command.get_arguments().any(|arg| arg.get_short() == Some('h'));
+        let command = command.mut_subcommands(|child| with_short_help(child, has_host));
+        let short_help = Arg::new("short-help").short('h').action(ArgAction::Help).hide(true);
+        if has_host { command } else { command.arg(short_help) }
+    }
+    with_short_help(Cli::command(), false)
+}
+
+fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
+    let mut command = definition();
+    let matches = command.try_get_matches_from_mut(args)?;
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?.checked()
+}
+
 /// Runs the command that the process was started with.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse().and_then(Cli::checked) {
+    let cli = match parse(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => {
             // A usage error exits with 2, and help with 0. A failure to print cannot be reported.
@@ -194,12 +212,19 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<Cli, clap::Error> {
-        Cli::try_parse_from(line.split_whitespace()).and_then(Cli::checked)
+        super::parse(line.split_whitespace().map(OsString::from))
     }
 
     #[test]
     fn the_definition_holds_together() {
-        Cli::command().debug_assert();
+        definition().debug_assert();
+    }
+
+    #[test]
+    fn h_is_help_where_there_is_no_host() {
+        for command in ["", "serve", "wal", "wal dump", "restore"] {
+            assert_eq!(parse(&format!("tidemark {command} -h")).unwrap_err().exit_code(), 0, "{command}");
+        }
     }
 
     #[test]

@@ -37,9 +37,9 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
             return Err(Error::with(Code::InvalidConfig, detail)
                 .hint("TOML cannot hold this path: rename the directory"));
         }
-        return write!(stdout, "{config}").map_err(Error::internal);
+        return write!(stdout, "{config}").map_err(tool_common::output_failed);
     }
-    log_to_stderr(filter)?;
+    log_to_stderr(crate::log_filter::without_stop_errors(filter))?;
     ignore_file_size_signal();
     let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
     if config.roles.value == Roles::Executor {
@@ -120,6 +120,8 @@ fn load(args: &ServeArgs) -> Result<Config> {
         result_idle_timeout_ms: args.result_idle_timeout_ms,
         session_idle_timeout_ms: args.session_idle_timeout_ms,
         clock_grace_ms: args.clock_grace_ms,
+        timezone: args.timezone.clone(),
+        insert_file_dir: args.insert_file_dir.clone(),
         wal_read_mode: args.wal_read_mode.clone(),
         log: None,
         http_body_bytes_max: args.http_body_bytes_max,

@@ -125,6 +125,26 @@ fn settings_and_where_they_come_from() {
 }
 
 #[test]
+fn commands_end_quietly_when_their_output_is_closed() {
+    let server = Server::start();
+    let host = server.address();
+    for line in [
+        "serve --print-config".to_owned(),
+        "completions bash".to_owned(),
+        "--help".to_owned(),
+        format!("sql -h {host} -s select(1)"),
+        format!("export -h {host} -q select(1) --to - --format csv"),
+        format!("export -h {host} -q select(1) --to - --format parquet"),
+    ] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let output = tidemark().args(line.split(' ')).stdout(writer).output().unwrap();
+        let told = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && !told.contains("error"), "{line}: {told}");
+    }
+}
+
+#[test]
 fn a_bad_log_filter_is_refused_whether_it_serves_or_shows() {
     let dir = tempfile::tempdir().expect("a folder");
     for show in [&["--print-config"][..], &[]] {

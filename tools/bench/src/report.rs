@@ -3,8 +3,9 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use model::{Error, Result};
+use model::Result;
 use serde_json::{Value, json};
+use tool_common::output_failed;
 
 /// What was asked, what was measured, and what the machine could do in the same run; each in the order it was told.
 #[derive(Debug, Default)]
@@ -45,9 +46,9 @@ impl Report {
     }
 
     pub(super) fn print(&self, as_json: bool) -> Result<()> {
-        self.table(&mut io::stderr().lock()).map_err(Error::internal)?;
+        self.table(&mut io::stderr().lock()).map_err(output_failed)?;
         if as_json {
-            writeln!(io::stdout().lock(), "{}", self.json()).map_err(Error::internal)?;
+            writeln!(io::stdout().lock(), "{}", self.json()).map_err(output_failed)?;
         }
         Ok(())
     }
