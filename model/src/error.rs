@@ -133,7 +133,8 @@ codes! {
     TagNotExist = 0x036A, NotFound, false, "Tag does not exist", "DESCRIBE lists them";
     ColumnExists = 0x036B, Exists, false, "Column already exists", "";
     ColumnNotExist = 0x036C, NotFound, false, "Column does not exist", "DESCRIBE lists them";
-    FunctionNotExist = 0x0374, NotFound, false, "Func not exists", "docs/sql.md lists the functions";
+    FunctionNotExist = 0x0374, NotFound, false, "Func not exists",
+        "docs/sql/functions.md, aggregates.md and time-series-functions.md list the functions";
     DatabaseExists = 0x0381, Exists, false, "Database already exists", "use IF NOT EXISTS or another name";
     InvalidDatabaseOptions = 0x0382, Invalid, false, "Invalid database options", "";
     DatabaseDropping = 0x0386, Busy, true, "Database in dropping status", "another session is dropping it; wait for that to finish";
@@ -250,14 +251,14 @@ codes! {
     FillRange = 0x263B, Invalid, false, "Start(end) time of query range required or time range too large",
         "FILL returns a row for every window: limit the time range with WHERE ts >= .. AND ts < .., or use a longer INTERVAL";
     DuplicateColumn = 0x263C, Invalid, false, "Duplicated column names", "";
-    TagsTooLong = 0x263D, Limit, false, "Tags length exceeds max length", "at most 16384 bytes";
-    RowTooLong = 0x263E, Limit, false, "Row length exceeds max length", "at most 65531 bytes";
+    TagsTooLong = 0x263D, Limit, false, "Tags length exceeds max length", "use shorter tags, or make the long ones columns";
+    RowTooLong = 0x263E, Limit, false, "Row length exceeds max length", "use narrower columns, or a second table";
     ColumnCount = 0x263F, Invalid, false, "Illegal number of columns", "";
-    TooManyColumns = 0x2640, Limit, false, "Too many columns", "at most 4096";
+    TooManyColumns = 0x2640, Limit, false, "Too many columns", "use fewer columns, or a second table";
     FirstColumn = 0x2641, Invalid, false, "First column must be timestamp",
         "begin the column list with a TIMESTAMP, the primary key";
     ColumnLength = 0x2642, Invalid, false, "Invalid binary/nchar column length", "";
-    TagCount = 0x2643, Invalid, false, "Invalid number of tag columns", "use 1 to 128 tags";
+    TagCount = 0x2643, Invalid, false, "Invalid number of tag columns", "a super table needs a tag; further values can be columns";
     PermissionDenied = 0x2644, Denied, false, "Permission denied or target object not exist",
         "ask root to grant the privilege; SHOW DATABASES lists the databases you can use";
     CountWindow = 0x2645, Invalid, false, "Size of Count window must exceed 1", "";
@@ -312,6 +313,7 @@ codes! {
         "the first argument must be FIRST, LAST, LAST_ROW, MIN, MAX or MODE";
     ColsAlias = 0x268B, Invalid, false, "Invalid using alias for cols function",
         "put each alias inside, as in COLS(MAX(v), ts AS peak_time)";
+    InvalidZone = 0x26B2, Invalid, false, "Invalid timezone", "write UTC, or a name such as Asia/Shanghai";
     JoinCondition = 0x2701, Invalid, false, "primary timestamp equal condition is expected in join conditions",
         "join with ON a.ts = b.ts and add other conditions with AND";
     CrossJoin = 0x2702, Unsupported, false, "not support cross join",
@@ -429,6 +431,7 @@ codes! {
     RequestTooLarge = 0x6F0A, Limit, false, "request too large", "send smaller batches";
     RequestTimeout = 0x6F0B, Unavailable, true, "the request arrived too slowly", "nothing was executed: send it again, or raise http_timeout_ms";
     ForeignOrigin = 0x6F0C, Denied, false, "request from another origin", "add the page's origin to http_allowed_origins if you trust it";
+    RowsCollide = 0x6F1F, Invalid, false, "most rows would overwrite each other", "make the columns that identify a device tags";
 }
 
 impl Code {
@@ -741,6 +744,25 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn the_manual_lists_every_code_and_no_other() {
+        let manual =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/errors.md")).unwrap();
+        let rows = manual.lines().filter_map(|line| line.strip_prefix("| `0x")?.split_once('`'));
+        let listed: Vec<_> = rows.map(|(number, _)| u16::from_str_radix(number, 16).unwrap()).collect();
+        for code in Code::ALL {
+            let rows = listed.iter().filter(|number| **number == code.number()).count();
+            assert_eq!(
+                rows,
+                1,
+                "docs/errors.md needs one row for {:#06x}, {}",
+                code.number(),
+                code.message()
+            );
+        }
+        assert_eq!(listed.iter().find(|number| Code::from_number(**number).is_none()), None);
+    }
 
     #[test]
     fn numbers_are_unique() {
