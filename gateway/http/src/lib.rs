@@ -6,10 +6,12 @@
 //! Each module imports only those after it:
 //!
 //! 1. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
-//! 2. `socket`, `auth`, `params`, `response`, `batch`: the parts of a connection, a request and a result.
+//! 2. `socket`, `bad_head`, `auth`, `params`, `response`, `batch`: the parts of a connection, a request and a
+//!    result.
 //! 3. `state`: the settings and services that handlers get.
 
 mod auth;
+mod bad_head;
 mod batch;
 mod body;
 mod origin;
