@@ -7,6 +7,8 @@ import socket
 import pytest
 import requests
 
+from own_server import OwnServer
+
 ROOT = ("root", "taosdata")
 BASIC = "Basic cm9vdDp0YW9zZGF0YQ=="
 ONE = '{"code":0,"column_meta":[["v","BIGINT",8]],"data":[[1]],"rows":1}'
@@ -114,6 +116,14 @@ def test_login_token(post, http):
     assert post("SELECT 1 AS v", f"?token={token}", auth=None).text == ONE
     assert failure(requests.get(f"http://{http}/rest/login/root/wrong")) == (401, 3)
     assert failure(requests.get(f"http://{http}/rest/login/{'u' * 25}/x")) == (400, 0x110A)
+
+
+def test_fixed_token_works_while_root_has_the_default_password(tmp_path):
+    headers = {"Authorization": "Taosd /KfeAzX/f9na8qdtNZmtONryp201ma04bEl8LcvLUd7a8qdtNZmtONryp201ma04"}
+    with OwnServer(tmp_path) as server:
+        url = f"http://{server.http}/rest/sql"
+        assert requests.post(url, "ALTER USER root PASS 'Another_123'", headers=headers).json()["code"] == 0
+        assert failure(requests.post(url, "SELECT 1", headers=headers)) == (401, 0x1125)
 
 
 def test_gzip_request(post):

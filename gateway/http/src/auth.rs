@@ -7,6 +7,10 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use engine::Credentials;
 use model::{Code, Error};
 
+/// TDengine derives a `Taosd` token from the name and password alone, so scripts have this one for root hard-coded. It
+/// stands for the default password, and works exactly as long as that does.
+const DEFAULT_ROOT_TOKEN: &str = "/KfeAzX/f9na8qdtNZmtONryp201ma04bEl8LcvLUd7a8qdtNZmtONryp201ma04";
+
 /// A client's credentials. It has no `Debug`, so that they cannot reach a log.
 pub enum Authorization {
     /// A user's name and password.
@@ -50,6 +54,9 @@ impl Authorization {
                 str::from_utf8(&decoded).ok().and_then(Self::password).ok_or(AuthorizationError::InvalidBasic)
             }
             "token" => Ok(Self::password(value).unwrap_or_else(|| Self::Token(value.to_owned()))),
+            "taosd" if value == DEFAULT_ROOT_TOKEN => {
+                Ok(Self::Password { user: "root".to_owned(), password: "taosdata".to_owned() })
+            }
             "bearer" | "taosd" => Ok(Self::Token(value.to_owned())),
             _ => Err(AuthorizationError::UnknownScheme),
         }
