@@ -161,13 +161,16 @@ impl Statement {
     fn check_count(&self, role: Role, bound: usize) -> Result<()> {
         let expected =
             self.prepared()?.parameters().iter().filter(|parameter| parameter.role == role).count();
-        let (code, what) = match role {
-            _ if expected == bound => return Ok(()),
-            Role::TableName => (Code::ParameterCount, "table names"),
-            Role::Tag => (Code::TagsNotMatched, "tags"),
-            Role::Column | Role::Constant => (Code::ColumnCount, "columns"),
+        if expected == bound {
+            return Ok(());
+        }
+        let counts = format!("expected={expected} bound={bound}");
+        let error = match role {
+            Role::TableName => Error::with(Code::ParameterCount, format!("table names {counts}")),
+            // Programs written for TDengine match these words.
+            Role::Tag => Error::text(Code::TagsNotMatched, format!("stmt tags count not match: {counts}")),
+            Role::Column | Role::Constant => Error::with(Code::ColumnCount, format!("columns {counts}")),
         };
-        Err(Error::with(code, format!("{what} expected={expected} bound={bound}"))
-            .hint("bind one value for each ?"))
+        Err(error.hint("bind one value for each ?"))
     }
 }

@@ -3,6 +3,7 @@
 //! A record is its total length, a type, a count, a NULL flag for each value, an optional length for each value, and the
 //! values. A fixed-width NULL takes space unless all values are NULL.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, Int32DictionaryArray};
@@ -12,6 +13,7 @@ use query::binding::PARAMETERS_MAX;
 
 use super::column::{ARRAY_BYTES, Budget, Column, JSON, arrow_type};
 use super::cursor::{Cursor, malformed};
+use crate::ws::request::protocol_error;
 
 /// Bound rows. Every array has a value for each row.
 pub(in crate::ws::stmt) struct Rows {
@@ -111,7 +113,18 @@ fn records(mut data: Cursor<'_>, count: usize) -> Result<Vec<Record<'_>>> {
     if count > PARAMETERS_MAX {
         return Err(malformed(format_args!("{count} columns")));
     }
-    (0..count).map(|_| Record::read(&mut data)).collect()
+    // The Node connector sends columns of unequal length as records that contradict their own counts.
+    let read = |number| {
+        Record::read(&mut data)
+            .map_err(|_| length_error(format_args!("the values of column {number} do not match their count")))
+    };
+    (1..=count).map(read).collect()
+}
+
+/// Programs written for TDengine match the first words.
+fn length_error(detail: impl Display) -> Error {
+    protocol_error(format!("bind data length error: {detail}"))
+        .hint("bind the same number of values for each column")
 }
 
 struct Record<'a> {
@@ -132,9 +145,23 @@ impl<'a> Record<'a> {
         Ok(Self { type_number, null_flags, lengths, values: record.items(value_bytes, 1)? })
     }
 
+    /// The Node connector repeats a tag for each of the table's `rows`. As in an INSERT, the first value counts.
+    fn without_repeats(mut self, rows: usize, width: Option<usize>) -> Result<Self> {
+        if let Some(first) = self.null_flags.get(..1)
+            && (2..=rows).contains(&self.null_flags.len())
+        {
+            self.null_flags = first;
+            if first == [0] {
+                let length = width.map_or_else(|| self.lengths.at(0)?.u32(), Ok)?;
+                self.values = self.values.items(length, 1)?;
+            }
+        }
+        Ok(self)
+    }
+
     fn append_to(mut self, column: &mut Column, rows: usize, budget: &mut Budget) -> Result<()> {
         if self.null_flags.len() != rows {
-            return Err(malformed(format_args!(
+            return Err(length_error(format_args!(
                 "a column has {} values instead of {rows}",
                 self.null_flags.len()
             )));
@@ -212,7 +239,7 @@ impl Group {
             names.push(table.name, budget)?;
         }
         for (record, tag) in table.tags.into_iter().zip(&mut self.tags) {
-            record.append_to(tag, 1, budget)?;
+            record.without_repeats(rows, tag.width)?.append_to(tag, 1, budget)?;
         }
         for (record, column) in table.columns.into_iter().zip(&mut self.columns) {
             record.append_to(column, rows, budget)?;

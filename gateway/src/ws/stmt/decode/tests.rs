@@ -9,6 +9,7 @@ use rand::{Rng as _, SeedableRng as _};
 use super::*;
 
 type Format = fn(&[u8], &mut Budget) -> Result<Vec<ArrayRef>>;
+type Record<'a> = (usize, &'a [u8], &'a [usize], &'a [u8]);
 
 fn hex(text: &str) -> Vec<u8> {
     let digits = String::from_iter(text.split_whitespace());
@@ -67,6 +68,40 @@ fn connector_messages_are_decoded() {
     for (format, bytes, expected) in samples() {
         assert_eq!(decode(format, &bytes).unwrap(), expected);
     }
+}
+
+/// `stmt2_bind` for the table `c`. Each record is a type, the NULL flags, the lengths and the values.
+fn bind_one_table(tags: &[Record<'_>], columns: &[Record<'_>]) -> Result<String> {
+    let number = |n: usize| u32::try_from(n).unwrap().to_le_bytes().to_vec();
+    let section = |records: &[Record<'_>]| {
+        let record = |&(kind, nulls, lengths, values): &Record<'_>| {
+            let mut body = [number(kind), number(nulls.len()), nulls.to_vec()].concat();
+            body.push(u8::from(!lengths.is_empty()));
+            body.extend(lengths.iter().copied().flat_map(number));
+            body.extend([number(values.len()), values.to_vec()].concat());
+            [number(4 + body.len()), body].concat()
+        };
+        let data = Vec::from_iter(records.iter().flat_map(record));
+        [number(data.len()), data].concat()
+    };
+    let (names, tag_data, column_data) = (b"\x02\0c\0".to_vec(), section(tags), section(columns));
+    let columns_at = 32 + tag_data.len();
+    let head = [columns_at + column_data.len(), 1, tags.len(), columns.len(), 28, 32, columns_at];
+    let message = [vec![0xff; 4], head.map(number).concat(), names, tag_data, column_data].concat();
+    decode(|body, budget| by_table(body, budget).map(flatten), &message)
+}
+
+#[test]
+fn tags_may_be_repeated_for_each_row() {
+    let tags: [Record<'_>; 4] = [
+        (2, &[0, 0], &[], &[7, 8]),
+        (8, &[0, 0], &[2, 3], b"abcde"),
+        (2, &[1, 0], &[], &[0, 8]),
+        (8, &[0], &[1], b"x"),
+    ];
+    assert_eq!(bind_one_table(&tags, &[(2, &[0, 0], &[], &[1, 2])]).unwrap(), "c,c 7,7 ab,ab , x,x 1,2");
+    let error = bind_one_table(&tags, &[(2, &[0], &[], &[1])]).unwrap_err();
+    assert_eq!(error.message(), "bind data length error: a column has 2 values instead of 1");
 }
 
 #[test]

@@ -59,7 +59,8 @@ pub(super) fn time_ns(text: &str) -> Result<Option<i128>> {
         (Some(0), _) => Ok(None),
         (Some(seconds), 10) => Ok(Some(i128::from(seconds) * 1_000_000_000)),
         (Some(milliseconds), 13) => Ok(Some(i128::from(milliseconds) * 1_000_000)),
-        _ => Err(Error::with(Code::LineFormat, format!("{text:?} is not a valid timestamp"))
+        // Programs written for TDengine match these words.
+        _ => Err(Error::with(Code::LineFormat, format!("parse timestamp failed: {text:?}"))
             .hint("write 10 digits for seconds, 13 for milliseconds, or 0 for the server's time")),
     }
 }
