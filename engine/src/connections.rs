@@ -7,6 +7,35 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
+/// The lengths of TDengine's columns. The Go connector looks for its name at this length.
+const APP_BYTES_MAX: usize = 23;
+const IP_BYTES_MAX: usize = 45;
+const CONNECTOR_BYTES_MAX: usize = 255;
+
+/// What a client says about itself. It is only shown, and never trusted.
+#[derive(Clone, Debug, Default)]
+pub struct ClientInfo {
+    /// The application's name.
+    pub app: Option<String>,
+    /// The address of the application, or of its user.
+    pub ip: Option<String>,
+    /// The name and version of the client library.
+    pub connector: Option<String>,
+}
+
+impl ClientInfo {
+    pub(crate) fn clipped(self) -> Self {
+        let clip = |text: Option<String>, bytes_max| {
+            text.and_then(|text| text.get(..text.floor_char_boundary(bytes_max)).map(str::to_owned))
+        };
+        Self {
+            app: clip(self.app, APP_BYTES_MAX),
+            ip: clip(self.ip, IP_BYTES_MAX),
+            connector: clip(self.connector, CONNECTOR_BYTES_MAX),
+        }
+    }
+}
+
 /// One session: a login token, a WebSocket, or an HTTP request in progress.
 pub(crate) struct Connection {
     pub id: u64,
@@ -14,6 +43,7 @@ pub(crate) struct Connection {
     pub peer: Option<SocketAddr>,
     pub login_ns: i64,
     pub last_used_ns: AtomicI64,
+    pub client: Mutex<ClientInfo>,
 }
 
 #[derive(Default)]
@@ -31,6 +61,7 @@ impl Connections {
             peer,
             login_ns: now_ns,
             last_used_ns: now_ns.into(),
+            client: Mutex::default(),
         });
         self.open.lock().insert(id, Arc::clone(&connection));
         Registration { connection, registry: Arc::clone(self) }

@@ -49,7 +49,8 @@ mod write;
 
 pub use auth::Credentials;
 pub use bulk_load::{IfExists, Ingest, IngestRequest};
-pub use config::{IntegrationLimits, Limits};
+pub use config::{IntegrationLimits, Limits, SqlSettings};
+pub use connections::ClientInfo;
 pub use engine::Engine;
 pub use execution::outcome::{Outcome, ResultStream};
 pub use execution::query_text::calls_secret_function;
@@ -66,6 +67,8 @@ pub use subscription::{
     GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart, TopicStatus,
     TopicTail, VgroupProgress,
 };
+#[doc(hidden)] // Public for the simulation of consumer groups.
+pub use subscription::{assignment as assignment_to_wire, message as message_to_wire, position_report};
 pub use system::{
     ClusterOverview, ClusterStatistics, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview,
 };

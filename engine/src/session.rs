@@ -12,7 +12,7 @@ use query::ast::ObjectName;
 use routing::{CatalogCache, SystemClock};
 use tokio::sync::Notify;
 
-use crate::connections::{Connection, Registration};
+use crate::connections::{ClientInfo, Connection, Registration};
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
 #[derive(Clone)]
@@ -26,6 +26,8 @@ pub struct Session {
     /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them
     /// behind the last generated timestamp of their table.
     pub generates_times: bool,
+    /// TDengine's BI mode, in which a super table shows `tbname` as a tag.
+    pub bi_mode: bool,
     state: Arc<State>,
 }
 
@@ -65,7 +67,14 @@ impl Session {
             is_logged_out: false.into(),
             logged_out: Notify::new(),
         };
-        Self { user, origin: Origin::Client, fence: None, generates_times: false, state: Arc::new(state) }
+        Self {
+            user,
+            origin: Origin::Client,
+            fence: None,
+            generates_times: false,
+            bi_mode: false,
+            state: Arc::new(state),
+        }
     }
 
     /// Checks that the session has not ended.
@@ -103,6 +112,17 @@ impl Session {
         self.state.is_logged_out.store(true, Ordering::SeqCst);
         self.state.logged_out.notify_waiters();
         tracing::debug!(user = ?self.user, "logged out");
+    }
+
+    /// What the client has said about itself.
+    #[must_use]
+    pub fn client(&self) -> ClientInfo {
+        self.connection().client.lock().clone()
+    }
+
+    /// Sets what SHOW CONNECTIONS and SHOW QUERIES say about the client. Long texts are cut.
+    pub fn set_client(&self, client: ClientInfo) {
+        *self.connection().client.lock() = client.clipped();
     }
 
     pub(crate) fn connection(&self) -> &Connection {

@@ -9,6 +9,7 @@ use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text, quote_n
 use query::ast::ObjectName;
 use query::plan::OutputColumn;
 
+use super::bi_mode::table_name_tag;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::{Found, FoundTable};
@@ -32,7 +33,9 @@ impl Engine {
             if self.is_view(database, &name.name) && self.find(database, &name.name).await?.is_none() {
                 return describe_columns(&self.view_columns(session, cx, name).await?, "VIEW COL");
             }
-            let schema = match self.require(cx, name).await? {
+            let found = self.require(cx, name).await?;
+            let table_name = (session.bi_mode && matches!(found, Found::Stable { .. })).then(table_name_tag);
+            let schema = match found {
                 Found::Stable { stable, .. } => Arc::clone(&stable.schema),
                 Found::Table(found) => match &found.table.kind {
                     TableKind::Normal { schema } => Arc::clone(schema),
@@ -43,7 +46,7 @@ impl Engine {
                 .columns
                 .iter()
                 .map(|c| (c, note(c)))
-                .chain(schema.tags.iter().map(|t| (t, "TAG")))
+                .chain(schema.tags.iter().chain(&table_name).map(|t| (t, "TAG")))
                 .collect();
             let text = |f: fn(&ColumnDef) -> &str| -> ArrayRef {
                 Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))

@@ -1,13 +1,16 @@
 //! Parses one SQL statement and dispatches it.
 
+mod bi_mode;
 mod check;
 mod clock;
 mod cluster;
 mod delete;
 mod describe;
 mod impact;
+mod index;
 mod kill_query;
 mod maintenance;
+mod set_tags;
 mod show;
 mod show_storage;
 mod topic;
@@ -16,7 +19,7 @@ mod view;
 mod view_impact;
 
 use futures::future::BoxFuture;
-use model::Result;
+use model::{Result, Zone};
 use query::ast::{Show, Statement};
 use query::parser;
 use routing::Maintenance;
@@ -36,6 +39,7 @@ const fn needs_admission(statement: &Statement) -> bool {
             | Statement::KillQuery(_)
             | Statement::ConfirmClock(_)
             | Statement::SetDialect(_)
+            | Statement::SetZone(_)
             | Statement::Show(
                 Show::SystemTable(_)
                     | Show::Vgroups { .. }
@@ -45,6 +49,19 @@ const fn needs_admission(statement: &Statement) -> bool {
                     | Show::ClusterAlive
             )
     )
+}
+
+/// The result of SET TIMEZONE. An offset gets a note, because its sign is easily misread.
+fn zone_outcome(zone: Zone) -> Outcome {
+    let note = match zone {
+        Zone::Fixed(0) | Zone::Named(_) => String::new(),
+        Zone::Fixed(seconds) => format!(
+            "the zone is {} of UTC, and its times end in {}: in SET TIMEZONE, '+08:00' is west and '-08:00' is east",
+            if seconds < 0 { "west" } else { "east" },
+            query::zone_text(zone)
+        ),
+    };
+    Outcome::Zone { zone, note }
 }
 
 impl Engine {
@@ -126,9 +143,12 @@ impl Engine {
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
-        statement: Statement,
+        mut statement: Statement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
+            if session.bi_mode {
+                self.apply_bi_mode(cx, &mut statement)?;
+            }
             let service = |statement| self.hooks.execute(session, cx, statement);
             match statement {
                 Statement::Query(query) => self.select(session, cx, *query).await,
@@ -164,6 +184,10 @@ impl Engine {
                 Statement::Stream(statement) => service(ServiceStatement::Stream(statement)).await,
                 Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
                 Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
+                Statement::SetZone(zone) => Ok(zone_outcome(zone.unwrap_or(self.time_zone()))),
+                Statement::SetTags(change) => self.set_tags(session, cx, *change).await,
+                Statement::CreateIndex { stable, tag } => self.create_index(session, cx, &stable, &tag).await,
+                Statement::DropIndex => Ok(Outcome::Noted(index::AUTOMATIC.to_owned())),
                 // No cache can make a query see stale data, so there is nothing to reset.
                 Statement::ResetQueryCache => Ok(Outcome::Done),
                 ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::table::{Cell, Kind, SystemTable};
-use crate::connections::Connection;
+use crate::connections::{ClientInfo, Connection};
 use crate::engine::Engine;
 use crate::session::Session;
 
@@ -25,12 +25,16 @@ impl Engine {
             ("connector_info", Kind::Text),
         ]);
         for connection in self.visible_connections(session) {
+            let ClientInfo { app, ip, connector } = connection.client.lock().clone();
             table.push_named(&[
                 ("conn_id", connection.id.into()),
                 ("user", (*connection.user).into()),
                 ("end_point", connection.peer.map(|peer| peer.to_string()).into()),
                 ("login_time", Cell::Time(connection.login_ns)),
                 ("last_access", Cell::Time(connection.last_used_ns.load(Ordering::Relaxed))),
+                ("user_app", app.into()),
+                ("user_ip", ip.into()),
+                ("connector_info", connector.into()),
             ]);
         }
         table

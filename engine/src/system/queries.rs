@@ -30,7 +30,11 @@ impl Engine {
             ("user_ip", Kind::Text),
         ]);
         let (dnode, now_ns) = (self.cluster.id(), self.clock.now_ns());
+        let connections = self.auth.connections();
         for query in self.visible_queries(session) {
+            let found = connections.binary_search_by_key(&query.connection_id, |connection| connection.id);
+            let connection = found.ok().and_then(|index| connections.get(index));
+            let client = connection.map(|connection| connection.client.lock().clone()).unwrap_or_default();
             let elapsed_us = now_ns.saturating_sub(query.started_ns).max(0) / 1_000;
             table.push_named(&[
                 ("kill_id", KillId { dnode, query: query.id }.to_string().into()),
@@ -41,6 +45,8 @@ impl Engine {
                 ("create_time", Cell::Time(query.started_ns)),
                 ("exec_usec", elapsed_us.into()),
                 ("sql", query.text.redacted().into()),
+                ("user_app", client.app.into()),
+                ("user_ip", client.ip.into()),
             ]);
         }
         table

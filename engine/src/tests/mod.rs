@@ -1,7 +1,9 @@
 //! The engine without a socket, over vnode clients that behave like remote ones.
 
+mod bi_mode;
 mod consumer;
 mod health;
+mod insert_file;
 mod recording;
 mod remote_vnodes;
 mod schemaless;
@@ -9,7 +11,9 @@ mod sessions;
 mod split;
 mod split_consumers;
 mod system_stable;
+mod tags;
 mod tokens;
+mod user_options;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +26,7 @@ use query::engine::EngineSettings;
 use routing::Components;
 
 use self::recording::RecordingRouter;
-use crate::{Engine, IntegrationLimits, Limits, Outcome, Session};
+use crate::{Engine, IntegrationLimits, Limits, Outcome, Session, SqlSettings};
 
 const PASSWORD: &str = "Secret_123";
 
@@ -37,6 +41,10 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
+        Self::with_settings(SqlSettings::default()).await
+    }
+
+    async fn with_settings(settings: SqlSettings) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits {
             memory_bytes: 256 << 20,
@@ -56,9 +64,12 @@ impl Fixture {
         .await
         .unwrap();
         let router = Arc::new(RecordingRouter::new(node.components(String::new()).router));
-        let engine =
-            Engine::new(Components { router: router.clone(), ..node.components(String::new()) }, &limits)
-                .unwrap();
+        let engine = Engine::with_settings(
+            Components { router: router.clone(), ..node.components(String::new()) },
+            &limits,
+            settings,
+        )
+        .unwrap();
         let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
         let fixture = Self { engine, router, root, _node: node, _dir: dir };
         fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;

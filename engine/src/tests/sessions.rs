@@ -5,7 +5,7 @@ use model::{Clock as _, Code, Origin, Result};
 
 use super::{Fixture, PASSWORD, log_in};
 use crate::auth::session_table::SessionTable;
-use crate::{Credentials, Session};
+use crate::{ClientInfo, Credentials, Session};
 
 const MINUTE_NS: i64 = 60_000_000_000;
 
@@ -93,4 +93,17 @@ async fn a_user_at_the_limit_evicts_only_their_own_idle_sessions() {
     let (left, _all_held): (Vec<_>, Vec<_>) = (0..20).filter_map(|token| Some((token, get(token)?))).unzip();
     assert_eq!(left, [0, 1, 17, 18, 19]);
     assert_eq!(insert(20, "u", PASSWORD).await.unwrap_err().code(), Code::Overloaded);
+}
+
+#[tokio::test]
+async fn connections_and_queries_show_what_the_client_said() {
+    let db = Fixture::new().await;
+    let session = authenticate(&db, "u", PASSWORD).await.unwrap();
+    let [app, ip, connector] = ["é".repeat(20), "10.0.0.8".to_owned(), "go-ws".to_owned()].map(Some);
+    session.set_client(ClientInfo { app, ip, connector });
+    let said =
+        "SELECT concat_ws(' ', user_app, user_ip, connector_info) FROM performance_schema.perf_connections";
+    assert_eq!(db.try_sql(&session, said).await.unwrap(), [format!("{} 10.0.0.8 go-ws", "é".repeat(11))]);
+    let own = "SELECT user_ip FROM performance_schema.perf_queries";
+    assert_eq!(db.try_sql(&session, own).await.unwrap(), ["10.0.0.8"]);
 }

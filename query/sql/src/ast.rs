@@ -8,6 +8,7 @@ mod expr;
 mod integration;
 mod mqtt;
 mod query;
+mod rewrite;
 mod rules;
 mod show;
 mod standard;
@@ -34,13 +35,16 @@ pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
 };
 pub use query::{JoinKind, Limit, OrderBy, PartitionBy, Query, Select, SelectItem, SetExpr, TableRef};
+pub use rewrite::Rewriter;
 pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
 pub use show::{Show, ShowTableKind};
 pub use standard::StandardQuery;
 pub use standard::span_place;
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};
 pub use stream::{CreateStream, StreamStatement, StreamTag};
-pub use table::{AlterTable, ColumnSpec, CreateChild, DropTable, TableOptions, TagLiteral, first_schema};
+pub use table::{
+    AlterTable, ColumnSpec, CreateChild, DropTable, NewTag, SetTags, TableOptions, TagLiteral, first_schema,
+};
 pub use topic::{CreateTopic, ReloadTopic, TopicMeta, TopicSource};
 pub use traverse::relations_named;
 pub use walk::{any, walk};
