@@ -40,8 +40,9 @@ mod value;
 pub use backoff::Backoff;
 pub use catalog::{DatabaseInfo, StableInfo, TableInfo, TableKind};
 pub use clock::{
-    CLOCK_GRACE, CLOCK_TOLERANCE_NS, Clock, ClockAgreement, ClockEvent, ClockReading, ClockRecord,
-    ClockStatus, ClockWatch, ManualClock, PendingJump, is_far_ahead, next_record_time,
+    CLOCK_GRACE, CLOCK_TOLERANCE_NS, Clock, ClockAgreement, ClockError, ClockEvent, ClockHistory, ClockJump,
+    ClockReading, ClockRecord, ClockStatus, ClockWatch, ManualClock, PendingJump, is_far_ahead,
+    next_record_time,
 };
 pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
@@ -67,5 +68,6 @@ pub use types::{
 pub use tzdb::NamedZone;
 pub use value::Value;
 
-/// The TDengine version that the server announces. Connectors require four numbers, and at least 3.3.6.0.
-pub const DIALECT_VERSION: &str = "3.3.6.0";
+/// The TDengine version that the server announces. Connectors require four numbers, and at least 3.3.6.0. The JDBC
+/// driver binds BLOBs only from 3.3.7.0 on.
+pub const DIALECT_VERSION: &str = "3.3.7.0";

@@ -7,7 +7,9 @@ from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
+import requests
 
+from own_server import OwnServer
 from ws_frames import ROOT, Socket, decode_block
 
 DEFLATE = "permessage-deflate; server_no_context_takeover; client_no_context_takeover"
@@ -217,6 +219,47 @@ def test_time_zone_option(http):
     for option, value, hours in [(1, "Asia/Shanghai", 16), (1, None, 24), (1, "+01:00", 23), (-1, None, 24)]:
         socket.ok("options_connection", options=[{"option": option, "value": value}])
         assert socket.rows("SELECT to_unixtimestamp('1970-01-02 00:00:00')") == [(hours * 3_600_000,)]
+
+
+def test_connections_show_what_the_client_said(http, sql):
+    def shown():
+        columns = "user_app, user_ip, connector_info"
+        return sql(f"SELECT {columns} FROM performance_schema.perf_connections WHERE connector_info LIKE 'said%'")
+
+    socket = Socket(http)
+    socket.ok("conn", app="billing", ip="", connector="said-v1", **ROOT)
+    assert shown() == [["billing", "127.0.0.1", "said-v1"]]
+    socket.ok("options_connection", options=[{"option": 2, "value": "10.0.0.8"}, {"option": 3, "value": None}])
+    assert socket.call("options_connection", options=[{"option": 3, "value": "x"}, {"option": 9}])["code"] != 0
+    assert shown() == [[None, "10.0.0.8", "said-v1"]]
+    socket.ok("options_connection", options=[{"option": -1}])
+    assert shown() == []
+
+
+def test_bi_mode(http, new_database):
+    socket = Socket(http)
+    assert socket.call("conn", mode=1, **ROOT)["code"] == 0xFFFF
+    socket.ok("conn", mode=0, db=new_database(), **ROOT)
+    socket.query("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (g INT)")
+    socket.query("INSERT INTO c USING s TAGS (2) VALUES (1, 3)")
+    assert socket.rows("SELECT * FROM s") == [(1, 3, 2, "c")]
+
+
+def test_server_time_zone(tmp_path):
+    midnight = "SELECT to_unixtimestamp('1970-01-02 00:00:00')"
+    with OwnServer(tmp_path, timezone="Asia/Tokyo") as server:
+        socket = Socket(server.http).log_in()
+        assert socket.rows(midnight) == [(15 * 3_600_000,)]
+        assert socket.query("SET TIMEZONE 'UTC'")["code"] == 0
+        assert socket.rows(midnight) == [(24 * 3_600_000,)]
+        socket.ok("options_connection", options=[{"option": 1, "value": None}])
+        assert socket.rows(midnight) == [(15 * 3_600_000,)]
+
+        def rest(statement):
+            return requests.post(f"http://{server.http}/rest/sql", statement, auth=("root", "taosdata")).json()
+
+        assert rest(f"{midnight}, CAST(0 AS TIMESTAMP)")["data"] == [[15 * 3_600_000, "1970-01-01T00:00:00.000Z"]]
+        assert "conn_tz" in rest("SET TIMEZONE 'UTC'")["desc"]
 
 
 def test_dropping_a_user_ends_their_open_results(http, sql):

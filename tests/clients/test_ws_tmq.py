@@ -152,6 +152,27 @@ def test_lost_poll_reply_is_repeated_and_seek_discards_the_rest(http, sql, db):
     assert socket.blocks(socket.poll(message_id=1))[0].table == "later"
 
 
+def test_assignment_follows_the_client(http, sql, db):
+    def assigned():
+        return socket.ok("assignment", topic=db)["assignment"][0]
+
+    write(sql, db, ["a"])
+    socket = subscribe(http, db)
+    start = assigned()
+    assert start["offset"] == start["begin"]
+    assert socket.poll()["offset"] == assigned()["offset"] == start["end"]
+    socket.ok("seek", topic=db, vgroup_id=start["vgroup_id"], offset=start["begin"])
+    assert assigned() == start
+
+
+def test_a_consumer_is_listed_with_what_it_said(http, sql, db):
+    socket = subscribe(http, db, app="listed", ip="10.0.0.8", connector="nodejs-ws-v3.5.0")
+    shown = "SELECT user_ip, connector_info FROM performance_schema.perf_connections WHERE user_app = 'listed'"
+    assert sql(shown) == [["10.0.0.8", "nodejs-ws-v3.5.0"]]
+    socket.drop()
+    eventually(lambda: sql(shown) == [])
+
+
 def test_waiting_poll_blocks_nothing(http, sql, db):
     socket = subscribe(http, db)
     socket.send("poll", req_id=1, blocking_time=-1)
@@ -165,7 +186,8 @@ def test_waiting_poll_blocks_nothing(http, sql, db):
 
 def test_order_of_actions(http, sql, db):
     socket = Socket(http, "/rest/tmq")
-    assert socket.call("committed").items() >= {"code": 0xFFFF, "message": "tmq not init", "committed": []}.items()
+    reply = socket.call("committed")
+    assert reply.items() >= {"code": 0xFFFF, "committed": []}.items() and "no subscription" in reply["message"]
     assert socket.call("subscribe", group_id="g", topics=[db])["code"] == 0x0357
     assert socket.call("subscribe", topics=[db], **ROOT)["code"] == 0x0118
     assert socket.call("subscribe", group_id="g", topics=["missing"], **ROOT)["code"] == 0x03E1
@@ -174,6 +196,10 @@ def test_order_of_actions(http, sql, db):
     assert b"message has been freed" in socket.call("fetch_raw_data", message_id=1)
     socket.ok("unsubscribe")
     assert socket.ok("list_topics")["topics"] == []
+    for action in ("poll", "commit"):
+        reply = socket.call(action)
+        assert reply["code"] == 0x4017 and "no subscription" in reply["message"]
+    socket.ok("unsubscribe")
     write(sql, db, ["a"])
     socket.ok("subscribe", topics=[db])
     assert read_tables(socket, 1) == ["a"]
@@ -230,3 +256,16 @@ def test_commit_inside_a_snapshot_message_repeats_that_message(http, sql, db):
     assert [block.table for block in socket.blocks(message)] == ["later"]
     socket.ok("commit", message_id=message["message_id"])
     assert offset(socket, "committed", message) >= message["offset"] > 0
+
+
+def test_a_forced_drop_of_one_topic_is_reported_once_and_the_other_continues(http, sql, db):
+    sql(f"CREATE TOPIC {db}_gone AS DATABASE {db}")
+    socket = Socket(http, "/rest/tmq")
+    socket.ok("subscribe", topics=[db, f"{db}_gone"], group_id="g", offset_rest="earliest", **ROOT)
+    sql(f"DROP TOPIC FORCE {db}_gone")
+    notice = socket.call("poll", blocking_time=30_000)
+    assert notice["code"] == 0x4009 and f"topic={db}_gone" in notice["message"], notice
+    write(sql, db, ["a"])
+    assert socket.poll()["topic"] == db
+    assert socket.ok("list_topics")["topics"] == [db]
+    socket.ok("commit")

@@ -52,7 +52,7 @@ async fn execute(
     let params = Params::of(&head.uri);
     let session = authenticate(gateway, &head.headers, &params, peer).await?;
     let Options { session_zone, dialect, request_id, format } =
-        Options::parse(&params, started).map_err(Failure::parameter)?;
+        Options::parse(&params, gateway.engine.time_zone(), started).map_err(Failure::parameter)?;
     let body = gateway_http::read_body(gateway, &head.headers, body).await.map_err(Failure::transport)?;
     let cx = gateway.engine.context(database, session_zone).with_dialect(dialect);
     let outcome = gateway.engine.execute(&session, &cx, statement(&body)?).await;
@@ -89,10 +89,11 @@ struct Options {
 }
 
 impl Options {
-    fn parse(params: &Params, started: Instant) -> model::Result<Self> {
+    fn parse(params: &Params, server_zone: Zone, started: Instant) -> model::Result<Self> {
         let zone = |name| params.get(name).map(|text| parse_zone(name, text)).transpose();
         let session_zone = zone("conn_tz")?;
         let format = Format {
+            // As in TDengine, whatever the server's zone.
             zone: session_zone.or(zone("tz")?).unwrap_or(Zone::UTC),
             rows_as_objects: params.flag("row_with_meta")?,
             timed_from: params.flag("timing")?.then_some(started),
@@ -100,7 +101,7 @@ impl Options {
         // Connectors differ in whether the 64 bits are signed.
         let request_id = params.parse("req_id", "a decimal integer", |text| text.parse().ok())?;
         let dialect = params.get("dialect").map(SqlDialect::parse).transpose()?.unwrap_or_default();
-        Ok(Self { session_zone: session_zone.unwrap_or(Zone::UTC), dialect, request_id, format })
+        Ok(Self { session_zone: session_zone.unwrap_or(server_zone), dialect, request_id, format })
     }
 }
 

@@ -46,6 +46,10 @@ pub(super) async fn respond(
             return Err(Error::with(Code::InvalidOperation, "REST requests share no settings")
                 .hint(format!("add the parameter dialect={dialect} to the URL of each request")));
         }
+        Outcome::Zone { .. } => {
+            return Err(Error::with(Code::InvalidOperation, "REST requests share no settings")
+                .hint("add the parameter conn_tz=ZONE to the URL of each request"));
+        }
     };
     if !note.is_empty() {
         let escaped: String = note.escape_default().take(NOTE_CHARS_MAX).collect();

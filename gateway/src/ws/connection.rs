@@ -24,10 +24,10 @@ pub(super) struct Connection {
 impl Connection {
     pub fn new(gateway: Gateway, login: Arc<Login>) -> Self {
         Self {
+            zone: Mutex::new(gateway.engine.time_zone()),
             gateway,
             login,
             database: Mutex::default(),
-            zone: Mutex::new(Zone::UTC),
             dialect: Mutex::default(),
             results: Results::default(),
         }
@@ -56,6 +56,10 @@ impl Connection {
             Outcome::Dialect(dialect) => {
                 *self.dialect.lock() = dialect;
                 (update_fields(0), String::new())
+            }
+            Outcome::Zone { zone, note } => {
+                *self.zone.lock() = zone;
+                (update_fields(0), note)
             }
         };
         if !note.is_empty() {

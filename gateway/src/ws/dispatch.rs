@@ -61,7 +61,7 @@ impl SqlSocket {
         let connection = &self.connection;
         let session = &connection.login.session()?;
         match request.action.as_str() {
-            "options_connection" => session::set_options(connection, request),
+            "options_connection" => session::set_options(connection, session, request),
             "get_connection_info" => session::connection_info(session, request),
             "get_current_db" => Ok(json!({ "db": connection.context().database.unwrap_or_default() }).into()),
             "get_server_info" => Ok(json!({ "info": DIALECT_VERSION }).into()),

@@ -2,11 +2,27 @@
 
 use std::net::SocketAddr;
 
-use engine::{Credentials, Engine, Session};
+use engine::{ClientInfo, Credentials, Engine, Session};
 use model::Result;
+use serde::Deserialize;
 use tokio::sync::watch;
 
-use super::request::protocol_error;
+use super::request::{given, protocol_error};
+
+/// The arguments of `conn` and `subscribe` that describe the client.
+#[derive(Deserialize)]
+pub(super) struct Description {
+    app: Option<String>,
+    ip: Option<String>,
+    connector: Option<String>,
+}
+
+impl From<Description> for ClientInfo {
+    fn from(Description { app, ip, connector }: Description) -> Self {
+        let [app, ip, connector] = [app, ip, connector].map(|text| given(&text).map(str::to_owned));
+        Self { app, ip, connector }
+    }
+}
 
 /// Credentials arrive in a message, so every socket starts without a session.
 pub(super) struct Login {
@@ -30,6 +46,12 @@ impl Login {
     ) -> Result<Session> {
         let credentials = token.filter(|_| !self.has_url_token).map_or(password, Credentials::Token);
         engine.authenticate(credentials, Some(self.peer)).await
+    }
+
+    /// Sets what SHOW CONNECTIONS says about the client. One that names no address gets the socket's, as in TDengine.
+    pub fn describe(&self, session: &Session, mut client: ClientInfo) {
+        client.ip.get_or_insert_with(|| self.peer.ip().to_string());
+        session.set_client(client);
     }
 
     /// Makes `session` the socket's own, which lifts the limits on anonymous sockets.

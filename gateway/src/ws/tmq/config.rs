@@ -15,6 +15,8 @@ const POLL_ROWS_DEFAULT: u32 = 32_768;
 const MESSAGES_AHEAD: u32 = 2;
 /// The SDK takes this setting by a call, not by key.
 const REPLAY_SPEED_KEY: &str = "replay.speed";
+/// With `true`, every SET TAG comes as `alterType` 19. Only this gateway knows it.
+const NEWER_TAG_EVENTS_KEY: &str = "msg.newer.tag.events";
 /// Prefixes of the connectors' own settings, which they pass on with the others.
 const CONNECTOR_KEYS: [&str; 3] = ["td.connect.", "ws.", "enable.batch.meta"];
 /// Prefixes of the `connector` values of clients that decode the schema and table name of every block.
@@ -69,7 +71,11 @@ impl Subscribe {
 
     pub fn format(&self, config: &ConsumerConfig) -> Format {
         let mixed_blocks = MIXED_BLOCK_CONNECTORS.iter().any(|prefix| self.is_connector(prefix));
-        Format { mixed_blocks, batch_meta: config.batch_meta }
+        let is_on = |value: &str| value == "1" || value.eq_ignore_ascii_case("true");
+        let newer_tag_events = self
+            .settings()
+            .any(|(key, value)| key.eq_ignore_ascii_case(NEWER_TAG_EVENTS_KEY) && is_on(value));
+        Format { mixed_blocks, batch_meta: config.batch_meta, newer_tag_events }
     }
 
     pub fn consumer_config(&self) -> Result<ConsumerConfig> {
@@ -78,7 +84,10 @@ impl Subscribe {
             min_poll_rows: POLL_ROWS_DEFAULT,
             ..ConsumerConfig::default()
         };
-        for (key, value) in self.settings().filter(|(key, _)| !key.eq_ignore_ascii_case(REPLAY_SPEED_KEY)) {
+        let is_own = |key: &str| {
+            [REPLAY_SPEED_KEY, NEWER_TAG_EVENTS_KEY].iter().any(|own| key.eq_ignore_ascii_case(own))
+        };
+        for (key, value) in self.settings().filter(|(key, _)| !is_own(key)) {
             config.set(key, value).map_err(|error| match error {
                 ConfigError::NotSupported { .. } => error.into(),
                 _ => Error::with(Code::InvalidParameters, error)

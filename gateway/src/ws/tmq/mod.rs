@@ -7,18 +7,19 @@ mod member;
 mod offsets;
 mod payload;
 mod split;
+mod tag_events;
 
 use std::sync::Arc;
 
 use client::{Consumer, ConsumerState};
 use gateway_http::Gateway;
-use model::{Error, Result};
+use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use serde_json::json;
 
 use self::config::Subscribe;
 use self::member::Member;
-use super::login::Login;
+use super::login::{Description, Login};
 use super::reply::Reply;
 use super::request::{Request, protocol_error};
 use super::transport::{Lane, Protocol};
@@ -44,20 +45,20 @@ impl Protocol for TmqSocket {
     async fn handle(&self, request: &Request) -> Result<Reply> {
         match request.action.as_str() {
             "version" => Ok(Reply::version(None)),
-            "subscribe" => Box::pin(self.subscribe(request.args()?)).await,
+            "subscribe" => Box::pin(self.subscribe(request.args()?, request.args()?)).await,
             "unsubscribe" => self.member()?.unsubscribe().await.map(|()| Reply::done()),
             "list_topics" => Ok(json!({ "topics": self.member()?.consumer.subscription() }).into()),
-            "poll" => self.member()?.poll(&self.gateway.engine, request).await,
-            "fetch_raw_data" => self.member()?.fetch(request, fetch::raw_data),
-            "fetch_raw" => self.member()?.fetch(request, fetch::raw),
-            "fetch" => self.member()?.fetch(request, fetch::announce_block),
-            "fetch_block" => self.member()?.fetch(request, fetch::block),
-            "fetch_json_meta" => self.member()?.fetch(request, fetch::json_meta),
-            "commit" => offsets::commit(&*self.member()?, request).await,
+            "poll" => self.subscriber()?.poll(&self.gateway.engine, request).await,
+            "fetch_raw_data" => self.subscriber()?.fetch(request, fetch::raw_data),
+            "fetch_raw" => self.subscriber()?.fetch(request, fetch::raw),
+            "fetch" => self.subscriber()?.fetch(request, fetch::announce_block),
+            "fetch_block" => self.subscriber()?.fetch(request, fetch::block),
+            "fetch_json_meta" => self.subscriber()?.fetch(request, fetch::json_meta),
+            "commit" => offsets::commit(&*self.subscriber()?, request).await,
             "commit_offset" => offsets::commit_offset(&self.member()?.consumer, request).await,
             "committed" => offsets::committed(&self.member()?.consumer, request).await,
             "position" => offsets::position(&*self.member()?, request).await,
-            "assignment" => offsets::assignment(&self.member()?.consumer, request).await,
+            "assignment" => offsets::assignment(&*self.member()?, request).await,
             "seek" => offsets::seek(&self.member()?.consumer, request).await,
             _ => Err(request.unknown_action()),
         }
@@ -75,15 +76,28 @@ impl Protocol for TmqSocket {
 
 impl TmqSocket {
     fn member(&self) -> Result<Arc<Member>> {
-        let member = self.member.lock().clone().ok_or_else(|| protocol_error("tmq not init"))?;
+        let member = self.member.lock().clone().ok_or_else(|| {
+            protocol_error("tmq not init: this connection has no subscription")
+                .hint("subscribe to a topic first")
+        })?;
         self.login.session().map(|_| member)
     }
 
+    /// The member, unless it has unsubscribed. A poll would then wait in vain, and a commit would store nothing.
+    fn subscriber(&self) -> Result<Arc<Member>> {
+        let member = self.member()?;
+        if member.consumer.state() == ConsumerState::Init {
+            return Err(Error::with(Code::SubscribeFirst, "this consumer has no subscription")
+                .hint("subscribe again, and commit before you unsubscribe"));
+        }
+        Ok(member)
+    }
+
     /// The first successful call fixes the user and the configuration. Later ones only name topics.
-    async fn subscribe(&self, args: Subscribe) -> Result<Reply> {
+    async fn subscribe(&self, args: Subscribe, client: Description) -> Result<Reply> {
         let is_first = self.member.lock().is_none();
         if is_first {
-            let member = self.log_in(&args).await?;
+            let member = self.log_in(&args, client).await?;
             *self.member.lock() = Some(Arc::new(member));
         }
         let member = self.member()?;
@@ -100,7 +114,7 @@ impl TmqSocket {
         joined.map(|()| Reply::version(args.list_instances))
     }
 
-    async fn log_in(&self, args: &Subscribe) -> Result<Member> {
+    async fn log_in(&self, args: &Subscribe, client: Description) -> Result<Member> {
         let (engine, peer) = (&self.gateway.engine, self.login.peer);
         let session = self.login.authenticate(engine, args.token(), args.password()).await?;
         let service = Arc::new(engine.subscriptions(session.clone(), Some(peer)));
@@ -109,6 +123,7 @@ impl TmqSocket {
             consumer.set_replay_speed(speed)?;
         }
         let format = args.format(consumer.config());
+        self.login.describe(&session, client.into());
         self.login.accept(session);
         Ok(Member::new(consumer, format))
     }

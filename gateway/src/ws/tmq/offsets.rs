@@ -84,15 +84,19 @@ pub(super) async fn position(member: &Member, request: &Request) -> Result<Reply
     Ok(json!({ "position": positions }).into())
 }
 
-pub(super) async fn assignment(consumer: &Consumer, request: &Request) -> Result<Reply> {
+/// Each `offset` is the client's position. Like a message's offset, it follows the last message.
+pub(super) async fn assignment(member: &Member, request: &Request) -> Result<Reply> {
     #[derive(Deserialize)]
     struct Args {
         topic: String,
     }
-    let vgroups = consumer.assignment(&request.args::<Args>()?.topic).await?;
+    let Args { topic } = request.args()?;
+    let vgroups = member.consumer.assignment(&topic).await?;
     let describe = |assigned| {
         let VgroupAssignment { vgroup, current, begin, end } = assigned;
-        json!({ "vgroup_id": vgroup, "offset": current, "begin": begin, "end": end })
+        // Meanwhile the vgroup may have been revoked, or a waiting poll may have passed `end`.
+        let offset = member.delivery.lock().position(&member.consumer, &topic, vgroup).unwrap_or(current);
+        json!({ "vgroup_id": vgroup, "offset": offset, "begin": begin, "end": end.max(offset) })
     };
     Ok(json!({ "assignment": Vec::from_iter(vgroups.into_iter().map(describe)) }).into())
 }

@@ -10,13 +10,14 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::payload::{EncodedBlock, Payload};
+use super::tag_events;
 use crate::ws::block;
 
 /// A part takes no further block past this size.
 const PART_BYTES: usize = 4 << 20;
 /// Of Arrow data. NCHAR grows up to four times in a raw block.
 const BLOCK_BYTES_MAX: usize = 1 << 20;
-const BATCH_PREFIX: &str = r#"{"tmq_meta_version":"1.0","metas":["#;
+pub(super) const BATCH_PREFIX: &str = r#"{"tmq_meta_version":"1.0","metas":["#;
 
 /// What a connector can decode.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +27,8 @@ pub(super) struct Format {
     pub mixed_blocks: bool,
     /// Metadata events come as a list, and not one at a time.
     pub batch_meta: bool,
+    /// A plain SET TAG comes as the event of TDengine 3.4.
+    pub newer_tag_events: bool,
 }
 
 /// What a connector sees as one message.
@@ -67,7 +70,9 @@ struct Cursor {
 
 impl Splitter {
     pub fn new(message: Message, format: Format) -> Self {
-        let events = message.json().map(|json| events(json, format.batch_meta)).unwrap_or_default();
+        let converted = message.json().and_then(|json| tag_events::convert(json, format.newer_tag_events));
+        let json = converted.as_deref().or(message.json());
+        let events = json.map(|json| events(json, format.batch_meta)).unwrap_or_default();
         Self { message: Arc::new(message), format, events, cursor: Cursor::default() }
     }
 
