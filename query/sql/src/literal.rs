@@ -8,6 +8,7 @@ mod builder;
 mod json;
 mod number;
 mod time;
+mod zone;
 
 use std::borrow::Cow;
 
@@ -15,6 +16,7 @@ use model::{Code, DataType, Decimal, DurationLiteral, Error, Value};
 
 pub use builder::ColumnBuilder;
 pub use time::LiteralContext;
+pub use zone::{iso_zone, posix_zone};
 
 use crate::ast::TagLiteral;
 
@@ -72,8 +74,8 @@ impl<'a> Raw<'a> {
 pub enum Misfit {
     /// No number of this type.
     Invalid(&'static str),
-    /// A number outside the type's range.
-    Overflow(&'static str),
+    /// A number outside the range of this integer or float type.
+    Overflow(DataType),
     /// Too many digits before the point for this DECIMAL type.
     DecimalOverflow(DataType),
     /// An empty string for an integer.
@@ -106,7 +108,7 @@ impl Misfit {
     pub fn reason(self) -> Cow<'static, str> {
         match self {
             Self::Invalid(word) => format!("invalid {word} data").into(),
-            Self::Overflow(word) => format!("{word} data overflow").into(),
+            Self::Overflow(data_type) => format!("{} data overflow", number::type_word(data_type)).into(),
             Self::DecimalOverflow(_) => "decimal value overflow".into(),
             Self::Empty => "invalid numeric data".into(),
             Self::IllegalFloat => "illegal float data".into(),
@@ -125,6 +127,7 @@ impl Misfit {
     /// The error for the user: `near` is the literal (and what follows it, where it stood bare in a statement).
     #[must_use]
     pub fn into_error(self, near: &str, column: &str) -> Error {
+        let value = near.split([',', ')', ' ']).next().unwrap_or(near);
         match self {
             Self::TooLong(data_type, length) => {
                 let unit = if matches!(data_type, DataType::NChar(_)) { "characters" } else { "bytes" };
@@ -132,15 +135,31 @@ impl Misfit {
                     "{length} {unit} do not fit {data_type}: shorten the value or widen the column"
                 ))
             }
-            Self::DecimalOverflow(data_type) => {
-                Decimal::overflow(column, data_type, near.split([',', ')', ' ']).next().unwrap_or(near))
+            Self::Overflow(data_type) => {
+                let text = format!("Value out of range ({}): column={column} value={value}", self.reason());
+                Error::text(Code::InsertSyntax, text).hint(range_of(data_type))
             }
+            Self::DecimalOverflow(data_type) => Decimal::overflow(column, data_type, value),
             Self::OutOfRange => Error::of(Code::TimestampOutOfRange),
             Self::Hex => Error::with(Code::InvalidVarbinary, column),
             _ => Error::text(Code::InsertSyntax, format!("syntax error near '{near}' ({})", self.reason()))
                 .hint(format!("in the value of {column}")),
         }
     }
+}
+
+/// Says which numbers an integer or float type holds.
+pub(crate) fn range_of(data_type: DataType) -> String {
+    let span = || 1_i128 << (8 * data_type.length().min(8));
+    let (min, max) = match data_type {
+        DataType::Float => (format!("{:e}", f32::MIN), format!("{:e}", f32::MAX)),
+        DataType::Double => (format!("{:e}", f64::MIN), format!("{:e}", f64::MAX)),
+        DataType::TinyInt | DataType::SmallInt | DataType::Int | DataType::BigInt => {
+            ((-span() / 2).to_string(), (span() / 2 - 1).to_string())
+        }
+        _ => ("0".to_owned(), (span() - 1).to_string()),
+    };
+    format!("the range of {data_type} is {min} to {max}")
 }
 
 /// The value of a tag, or of any single column.

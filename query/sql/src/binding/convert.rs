@@ -147,6 +147,9 @@ fn explain(misfit: Misfit, value: Scalar<'_>, column: &ColumnDef, precision: Pre
             format!("round timestamps to {precision}, or use a database with a finer PRECISION")
         }
         (Misfit::Geometry, _) => "bind WKB as bytes, or WKT as a string".to_owned(),
+        (Misfit::Symbol | Misfit::Overflow(_), _) if data_type.is_integer() => {
+            format!("bind a value of that type and range; {}", crate::literal::range_of(*data_type))
+        }
         (Misfit::Symbol, _) => "bind a value of that type and range".to_owned(),
         _ => format!("{}: bind a value of that type and range", misfit.reason()),
     };

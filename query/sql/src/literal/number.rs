@@ -13,37 +13,50 @@ enum Number {
 
 /// An integer type that a column may have.
 pub(super) trait Integer: Copy + TryFrom<i128> + TryFrom<i64> {
-    /// What error texts call it.
-    const WORD: &'static str;
-    /// Whether it has negatives.
-    const SIGNED: bool;
+    /// Its type in SQL.
+    const TYPE: DataType;
 }
 
 macro_rules! integers {
-    ($($type:ty, $word:literal, $signed:literal;)+) => {
+    ($($type:ty, $variant:ident;)+) => {
         $(impl Integer for $type {
-            const WORD: &'static str = $word;
-            const SIGNED: bool = $signed;
+            const TYPE: DataType = DataType::$variant;
         })+
     };
 }
 
 integers! {
-    i8, "tinyint", true;
-    i16, "smallint", true;
-    i32, "int", true;
-    i64, "bigint", true;
-    u8, "unsigned tinyint", false;
-    u16, "unsigned smallint", false;
-    u32, "unsigned int", false;
-    u64, "unsigned bigint", false;
+    i8, TinyInt;
+    i16, SmallInt;
+    i32, Int;
+    i64, BigInt;
+    u8, UTinyInt;
+    u16, USmallInt;
+    u32, UInt;
+    u64, UBigInt;
+}
+
+/// What error texts call an integer or float type.
+pub(super) const fn type_word(data_type: DataType) -> &'static str {
+    match data_type {
+        DataType::TinyInt => "tinyint",
+        DataType::SmallInt => "smallint",
+        DataType::Int => "int",
+        DataType::BigInt => "bigint",
+        DataType::UTinyInt => "unsigned tinyint",
+        DataType::USmallInt => "unsigned smallint",
+        DataType::UInt => "unsigned int",
+        DataType::UBigInt => "unsigned bigint",
+        DataType::Float => "float",
+        _ => "double",
+    }
 }
 
 /// The integer that `raw` is, floats rounded half away from zero.
 pub(super) fn integer<T: Integer>(raw: Raw<'_>) -> Result<T, Misfit> {
     let text = match raw {
         Raw::Bare(text) | Raw::Quoted(text) | Raw::Hex(text) => text,
-        Raw::Shifted { .. } => return Err(Misfit::Invalid(T::WORD)),
+        Raw::Shifted { .. } => return Err(Misfit::Invalid(type_word(T::TYPE))),
     };
     if let Some(value) = short_integer(text.as_bytes())
         && let Ok(value) = T::try_from(value)
@@ -56,12 +69,9 @@ pub(super) fn integer<T: Integer>(raw: Raw<'_>) -> Result<T, Misfit> {
     let value = match number(text) {
         Some(Number::Integer(value)) => value,
         Some(Number::Float(value)) => rounded(value),
-        None => return Err(Misfit::Invalid(T::WORD)),
+        None => return Err(Misfit::Invalid(type_word(T::TYPE))),
     };
-    if value < 0 && !T::SIGNED {
-        return Err(Misfit::Invalid(T::WORD));
-    }
-    T::try_from(value).map_err(|_| Misfit::Overflow(T::WORD))
+    T::try_from(value).map_err(|_| Misfit::Overflow(T::TYPE))
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, which the range check then refuses")]
@@ -154,7 +164,7 @@ pub(super) fn double(raw: Raw<'_>) -> Result<f64, Misfit> {
         None if is_nan_or_infinity(text) => return Err(Misfit::IllegalDouble),
         None => return Err(Misfit::IllegalFloat),
     };
-    if value.is_finite() { Ok(value) } else { Err(Misfit::IllegalFloat) }
+    if value.is_finite() { Ok(value) } else { Err(Misfit::Overflow(DataType::Double)) }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a DOUBLE column holds the nearest double")]
@@ -198,13 +208,16 @@ fn short_float(bytes: &[u8]) -> Option<f64> {
 
 /// The FLOAT that `raw` is.
 pub(super) fn float(raw: Raw<'_>) -> Result<f32, Misfit> {
-    let value = double(raw).map_err(|_| Misfit::IllegalFloat)?;
+    let value = double(raw).map_err(|misfit| match misfit {
+        Misfit::Overflow(_) => Misfit::Overflow(DataType::Float),
+        _ => Misfit::IllegalFloat,
+    })?;
     #[expect(
         clippy::cast_possible_truncation,
         reason = "rounding to FLOAT is the meaning; infinity is refused below"
     )]
     let value = value as f32;
-    if value.is_finite() { Ok(value) } else { Err(Misfit::IllegalFloat) }
+    if value.is_finite() { Ok(value) } else { Err(Misfit::Overflow(DataType::Float)) }
 }
 
 fn is_nan_or_infinity(text: &str) -> bool {

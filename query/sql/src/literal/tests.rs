@@ -58,9 +58,9 @@ fn integers_refuse_in_the_dialects_words() {
         (DataType::BigInt, "9223372036854775808", "bigint data overflow"),
         (DataType::BigInt, "1e30", "bigint data overflow"),
         (DataType::UTinyInt, "256", "unsigned tinyint data overflow"),
-        (DataType::UTinyInt, "-1", "invalid unsigned tinyint data"),
+        (DataType::UTinyInt, "-1", "unsigned tinyint data overflow"),
         (DataType::UBigInt, "18446744073709551616", "unsigned bigint data overflow"),
-        (DataType::UBigInt, "-1", "invalid unsigned bigint data"),
+        (DataType::UBigInt, "-1", "unsigned bigint data overflow"),
         (DataType::Int, "true", "invalid int data"),
         (DataType::Int, "'abc'", "invalid int data"),
         (DataType::Int, "' 5 '", "invalid int data"),
@@ -85,8 +85,8 @@ fn floats() {
         (DataType::Double, "'nan'", "illegal double data"),
         (DataType::Double, "'inf'", "illegal double data"),
         (DataType::Float, "'nan'", "illegal float data"),
-        (DataType::Double, "1e309", "illegal float data"),
-        (DataType::Float, "3.5e38", "illegal float data"),
+        (DataType::Double, "1e309", "double data overflow"),
+        (DataType::Float, "3.5e38", "float data overflow"),
         (DataType::Double, "true", "illegal float data"),
         (DataType::Double, "'abc'", "illegal float data"),
         (DataType::Double, "''", "illegal float data"),
@@ -228,5 +228,21 @@ fn builders_agree_with_single_values() {
         assert_eq!(array.data_type(), &data_type.arrow(Precision::Us));
         let found: Vec<bool> = (0..array.len()).map(|i| array.is_null(i)).collect();
         assert_eq!(found, nulls, "{data_type}");
+    }
+}
+
+#[test]
+fn an_overflow_names_column_value_and_range() {
+    for (data_type, text, range) in [
+        (DataType::SmallInt, "40000", "-32768 to 32767"),
+        (DataType::UTinyInt, "-1", "0 to 255"),
+        (DataType::BigInt, "1e19", "-9223372036854775808 to 9223372036854775807"),
+        (DataType::UBigInt, "1e20", "0 to 18446744073709551615"),
+        (DataType::Float, "1e39", "-3.4028235e38 to 3.4028235e38"),
+    ] {
+        let error = value(data_type, text).unwrap_err().into_error(&format!("{text}, 2)"), "v");
+        assert_eq!(error.code(), model::Code::InsertSyntax);
+        assert!(error.message().ends_with(&format!("column=v value={text}")), "{error}");
+        assert!(error.help().ends_with(range) && !error.to_string().contains("syntax"), "{error}");
     }
 }

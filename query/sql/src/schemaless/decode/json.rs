@@ -132,7 +132,10 @@ fn number(data_type: DataType, number: &Number) -> Result<Scalar<'static>> {
     } else {
         number.as_f64().and_then(|number| value::float(data_type, number))
     };
-    scalar.ok_or_else(|| Error::with(Code::ValueOutOfRange, format!("type={data_type} value={number}")))
+    scalar.ok_or_else(|| {
+        Error::with(Code::ValueOutOfRange, format!("type={data_type} value={number}"))
+            .hint(crate::literal::range_of(data_type))
+    })
 }
 
 fn invalid(what: impl Display) -> Error {

@@ -90,7 +90,8 @@ impl<'a> LineParser<'a> {
                 return Ok(());
             }
         }
-        Err(PointError::new(Error::with(Code::TooManyColumns, format!("fields_max={fields_max}")), reader.at))
+        let error = Error::with(Code::TooManyColumns, format!("fields_max={fields_max}"));
+        Err(PointError::new(error.hint("divide the fields between several measurements"), reader.at))
     }
 }
 

@@ -4,7 +4,7 @@ use model::{Code, DataType, Error};
 
 use super::names::unescape;
 use super::reader::{Reader, closing_quote, ends_value, malformed};
-use crate::literal::{Misfit, Raw, parse_binary};
+use crate::literal::{Misfit, Raw, parse_binary, range_of};
 use crate::schemaless::point::{PointError, PointResult, Scalar};
 
 const SUFFIXES: [(&str, DataType); 13] = [
@@ -58,7 +58,10 @@ impl<'a> Reader<'a> {
         };
         value.ok_or_else(|| {
             let error = Error::text(Code::InsertSyntax, format!("{text} is out of range for {data_type}"));
-            PointError::new(error.hint("use the suffix of a wider type"), start)
+            PointError::new(
+                error.hint(format!("{}; use the suffix of a wider type", range_of(data_type))),
+                start,
+            )
         })
     }
 
