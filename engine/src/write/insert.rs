@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use mnode::{Database, Metadata};
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid};
 use query::ast::ObjectName;
+use query::insert::file::InsertFile;
 use query::insert::{
     InsertCatalog, InsertContext, InsertTarget, PreparedInsert, TargetKind, parse_insert, prepare_insert,
     table_names,
@@ -44,9 +45,27 @@ impl Engine {
                 return self.insert_select(session, cx, sql, &statement).await;
             }
             let sql = with_dialect_quotes(sql, cx.dialect);
-            let plan = self.bind_insert(session, cx, &sql, parse_insert).await?;
-            self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(&sql)).await
+            let written = self.insert_values(session, cx, &sql).await;
+            // The parser refuses a FILE clause after it has authorized its table, and before anything is written.
+            if written.as_ref().is_err_and(|error| error.code() == Code::NotSupported)
+                && let Some(dir) = &self.sql.insert_file_dir
+                && let Some(insert) = InsertFile::of(&sql)
+            {
+                return self.insert_files(session, cx, dir, &insert).await;
+            }
+            written
         })
+    }
+
+    /// Runs an INSERT with VALUES and the dialect's quotes.
+    pub(super) async fn insert_values(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+    ) -> Result<u64> {
+        let plan = self.bind_insert(session, cx, sql, parse_insert).await?;
+        self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(sql)).await
     }
 
     /// Checks an INSERT without writing anything.

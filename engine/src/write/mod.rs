@@ -1,6 +1,7 @@
 //! Writes. INSERT, schemaless and columnar writes all become blocks, which the vnodes validate alike.
 
 mod blocks;
+mod file;
 mod insert;
 mod schemaless;
 mod select;

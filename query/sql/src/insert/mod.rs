@@ -8,6 +8,7 @@
 //! against KEEP. The vgroups check it all again, since nothing that reaches them is trusted.
 
 mod block;
+pub mod file;
 mod finish;
 mod gather;
 mod merge;

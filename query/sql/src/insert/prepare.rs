@@ -174,6 +174,7 @@ impl BlockReader<'_> {
             return Err(error.hint(format!("more than {count} values for {count} columns")));
         }
         self.scan.expect(b')')?;
+        self.scan.take(b',');
         while self.scan.take(b';') {}
         match self.scan.next_byte() {
             None => Ok(()),

@@ -210,10 +210,10 @@ impl RowReader<'_, '_> {
         Err(Error::text(Code::InsertSyntax, text).at(place))
     }
 
-    /// Commas between rows, and between blocks, are optional; but behind one something must come.
+    /// One comma may follow each row, also the last.
     #[inline]
     fn between_rows(&mut self) -> Result<()> {
-        if self.scan.take(b',') && matches!(self.scan.next_byte(), None | Some(b',' | b';')) {
+        if self.scan.take(b',') && self.scan.next_byte() == Some(b',') {
             return Err(self.scan.error("another row is expected"));
         }
         Ok(())
@@ -394,7 +394,7 @@ fn misfit_error(scan: &mut Scan<'_>, misfit: Misfit, span: Span, column: &str) -
     let place = scan.place(span.start);
     let near = if span.quoted { scan.quoted_at(span.start) } else { scan.near(span.start) };
     let error = misfit.into_error(crate::parser::clip(&near, 64), column);
-    if column.is_empty() || matches!(misfit, Misfit::TooLong(..)) {
+    if column.is_empty() || matches!(misfit, Misfit::TooLong(..) | Misfit::Overflow(_)) {
         return error.at(place);
     }
     error.at(place).hint(format!("in column {column}"))

@@ -264,7 +264,8 @@ impl<'a> Scan<'a> {
         let (unsupported, hint) = if self.at_word("FILE") {
             (
                 "INSERT .. FILE",
-                "the server reads no files: run the statement in `tidemark sql`, with the path in quotes",
+                "put the path in quotes, and run the statement in `tidemark sql`; the server reads only files in the \
+                 directory of its setting insert_file_dir, and not for prepared statements",
             )
         } else if self.at_word("SELECT") || self.next_byte() == Some(b'(') {
             ("INSERT .. SELECT", "a query needs a single target table without USING, and takes no parameters")

@@ -79,6 +79,9 @@ impl Parser<'_> {
         let mut rows = vec![first];
         while self.scan.take(b',') || self.scan.next_byte() == Some(b'(') {
             let start = self.scan.position();
+            if matches!(self.scan.next_byte(), None | Some(b';')) {
+                break;
+            }
             let row = self.values()?;
             if row.len() != width {
                 let hint = format!("this row has {} values, and the first has {width}", row.len());

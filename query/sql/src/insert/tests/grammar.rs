@@ -6,6 +6,8 @@ fn rows_with_and_without_commas() {
     for sql in [
         "INSERT INTO t (ts,i) VALUES (1,1) (2,2) , (3,3)",
         "INSERT INTO t(ts,i)VALUES(1,1)(2,2)(3,3)",
+        "INSERT INTO t (ts,i) VALUES (1,1),(2,2),(3,3),",
+        "INSERT INTO t (ts,i) VALUES (1,1), t (ts,i) VALUES (2,2),(3,3), ;",
         "import into g.t (i, ts) values (1,1),(2,2),(3,3) ;",
         "INSERT INTO t (ts,i) VALUES (1,1) t (ts,i) VALUES (2,2), g.t (ts,i) VALUES (3,3)",
         "INSERT -- c\n INTO /* x */ `t` ( ts , `i` ) VALUES\n( 1 ,\t1 ) (2,2)/**/(3,3);;",

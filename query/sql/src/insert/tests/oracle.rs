@@ -53,7 +53,12 @@ fn captured_inserts() {
         // Out of range: ours adds the time and the table; and KEEP is the fake's, longer than the capture's.
         let told_more = match (&answer, &captured) {
             (Err((code, text)), Err((_, start))) => {
-                code == "0x060B" && text.starts_with(&format!("{start}: "))
+                // A number outside its type: ours names the column and is not called a syntax error.
+                let is_overflow = ["overflow)", "(invalid unsigned", "(illegal float"]
+                    .iter()
+                    .any(|part| start.contains(part));
+                (code == "0x060B" && text.starts_with(&format!("{start}: ")))
+                    || (code == "0x0216" && is_overflow && text.starts_with("Value out of range"))
             }
             (Ok(_), Err((code, _))) => code == "0x060B",
             _ => false,

@@ -22,9 +22,9 @@ fn counts_and_names() {
         ),
         ("INSERT INTO t (ts,i) VALUES", Code::InsertSyntax, "syntax error near 'no any data points'"),
         (
-            "INSERT INTO t (ts,i) VALUES (1,1),",
+            "INSERT INTO t (ts,i) VALUES (1,1),,",
             Code::InsertSyntax,
-            "syntax error near '' (another row is expected)",
+            "syntax error near ',' (another row is expected)",
         ),
         ("INSERT INTO t", Code::InsertSyntax, "syntax error near '' (keyword VALUES or FILE is expected)"),
         ("INSERT INTO", Code::IncompleteSql, "Incomplete SQL statement"),
@@ -53,11 +53,17 @@ fn counts_and_names() {
 #[test]
 fn values_are_refused_where_they_stand() {
     for (sql, message) in [
-        ("INSERT INTO w (ts,ti) VALUES (1,-129)", "syntax error near '-129)' (tinyint data overflow)"),
+        (
+            "INSERT INTO w (ts,ti) VALUES (1,-129)",
+            "Value out of range (tinyint data overflow): column=ti value=-129",
+        ),
         ("INSERT INTO w (ts,ti) VALUES (1,'ab C')", "syntax error near 'ab C' (invalid tinyint data)"),
         ("INSERT INTO w (ts,v) VALUES (1,ABC)", "syntax error near 'abc)' (invalid data or symbol)"),
         ("INSERT INTO w (ts,b) VALUES (1,'yes')", "syntax error near 'yes' (invalid bool data)"),
-        ("INSERT INTO t (ts,d) VALUES (1,1e309)", "syntax error near '1e309)' (illegal float data)"),
+        (
+            "INSERT INTO t (ts,d) VALUES (1,1e309)",
+            "Value out of range (double data overflow): column=d value=1e309",
+        ),
         ("INSERT INTO t (ts,i) VALUES (1.5,1)", "syntax error near '1.5,1)' (invalid timestamp)"),
         ("INSERT INTO t (ts,i) VALUES ('bad',1)", "syntax error near 'bad' (invalid timestamp)"),
         ("INSERT INTO t (ts,i) VALUES ('',1)", "syntax error near '' (invalid timestamp)"),
@@ -109,7 +115,7 @@ fn tags_are_checked_even_where_the_child_exists() {
         (
             "INSERT INTO k USING m TAGS('x',2147483648) VALUES (1,1,'a','b')",
             Code::InsertSyntax,
-            "syntax error near '2147483648) values (1,1,'a','b')' (int data overflow)",
+            "Value out of range (int data overflow): column=no value=2147483648",
         ),
         (
             "INSERT INTO k USING m TAGS('1234567890123',1) VALUES (1)",

@@ -26,6 +26,7 @@ fn bind(sql: &str, arrays: Vec<ArrayRef>) -> Result<InsertPlan> {
 fn forms() -> Vec<(&'static str, Vec<ArrayRef>, &'static str)> {
     vec![
         ("t VALUES (?, 7, ?)", vec![ints([2, 1]), ints([5, 6])], "t VALUES (2,7,5) (1,7,6)"),
+        ("t VALUES (?, 7, ?), ;", vec![ints([2]), ints([5])], "t VALUES (2,7,5)"),
         ("g.t (i, ts) VALUES (?, now + 1s);", vec![texts(["5"])], "t (i, ts) VALUES (5, now + 1s)"),
         (
             "t (ts,i) VALUES (?,1), (?,2)",

@@ -4,20 +4,22 @@
 //! quote, backslash and line break is escaped.
 
 use model::{Code, Error, Result};
-use tool_common::text_reader::Position;
 
 /// Well above the largest valid row. It bounds memory when a quote is never closed.
 const ROW_BYTES_MAX: usize = 1 << 20;
+/// The rows of one statement. It is divided further if the server's limit is lower.
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// One row of the file.
-pub(super) struct Row {
+#[derive(Debug)]
+pub struct Row {
     /// The line on which it begins.
     pub(super) line: u32,
     /// `(value,..)`, without a line break.
     pub(super) sql: String,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum State {
     Unquoted,
     Quoted(char),
@@ -29,38 +31,68 @@ enum State {
     Closed,
 }
 
-/// Takes a file one character at a time.
-pub(super) struct RowParser<'a> {
-    path: &'a str,
-    position: Position,
+/// Takes the text of a file piece by piece, and collects its rows in chunks.
+#[derive(Debug)]
+pub struct RowParser {
+    path: String,
+    /// The line of the next character. Lines end with LF, CRLF or CR.
+    line: u32,
+    is_after_cr: bool,
     row_line: u32,
     state: State,
     /// The row's values so far.
     values: String,
     /// The current field, if it has no quotes.
     unquoted: String,
+    chunk: Vec<Row>,
+    chunk_bytes: usize,
 }
 
-impl<'a> RowParser<'a> {
-    pub(super) fn new(path: &'a str) -> Self {
+impl RowParser {
+    /// `path` is for errors.
+    #[must_use]
+    pub fn new(path: &str) -> Self {
         Self {
-            path,
-            position: Position::default(),
+            path: path.to_owned(),
+            line: 1,
+            is_after_cr: false,
             row_line: 1,
             state: State::Unquoted,
             values: String::new(),
             unquoted: String::new(),
+            chunk: Vec::new(),
+            chunk_bytes: 0,
         }
     }
 
+    /// Takes the next piece of the file. Returns the rows so far once they fill a statement.
+    ///
+    /// # Errors
+    /// [`Code::InsertSyntax`] for a malformed or overlong row.
+    pub fn read(&mut self, text: &str) -> Result<Option<Vec<Row>>> {
+        for c in text.chars() {
+            let Some(row) = self.push(c)? else { continue };
+            self.chunk_bytes += row.sql.len() + 1;
+            self.chunk.push(row);
+        }
+        if self.chunk_bytes < CHUNK_BYTES {
+            return Ok(None);
+        }
+        self.chunk_bytes = 0;
+        Ok(Some(std::mem::take(&mut self.chunk)))
+    }
+
     /// Returns the row that `c` ends.
-    pub(super) fn push(&mut self, c: char) -> Result<Option<Row>> {
+    fn push(&mut self, c: char) -> Result<Option<Row>> {
         if self.values.len() + self.unquoted.len() > ROW_BYTES_MAX {
             return Err(
                 self.malformed("the row is longer than 1 MiB", "check for a quote that is not closed")
             );
         }
-        self.position.advance(c);
+        if c == '\r' || (c == '\n' && !self.is_after_cr) {
+            self.line = self.line.saturating_add(1);
+        }
+        self.is_after_cr = c == '\r';
         match (self.state, c) {
             (State::Quoted(quote), _) if c == quote => self.state = State::AfterQuote(quote),
             (State::Quoted('\''), '\\') => self.state = State::Escaped,
@@ -97,19 +129,23 @@ impl<'a> RowParser<'a> {
         Ok(None)
     }
 
-    /// Returns the last row, if no line break follows it.
-    pub(super) fn finish(&mut self) -> Result<Option<Row>> {
-        match self.state {
-            State::Quoted(_) | State::Escaped => {
-                Err(self.malformed("a quote is not closed", "double a quote inside a string"))
-            }
-            _ => Ok(self.end_row()),
+    /// Returns the remaining rows at the end of the file.
+    ///
+    /// # Errors
+    /// [`Code::InsertSyntax`] if a quote is open.
+    pub fn finish(&mut self) -> Result<Vec<Row>> {
+        if matches!(self.state, State::Quoted(_) | State::Escaped) {
+            return Err(self.malformed("a quote is not closed", "double a quote inside a string"));
         }
+        let last = self.end_row();
+        self.chunk.extend(last);
+        Ok(std::mem::take(&mut self.chunk))
     }
 
     /// Names the line of the next character.
-    pub(super) fn at_current_line(&self, error: Error) -> Error {
-        error.about(format_args!("file={} line={}", self.path, self.position.place.line))
+    #[must_use]
+    pub fn at_current_line(&self, error: Error) -> Error {
+        error.about(format_args!("file={} line={}", self.path, self.line))
     }
 
     fn malformed(&self, problem: &str, hint: &str) -> Error {
@@ -136,7 +172,7 @@ impl<'a> RowParser<'a> {
 
     /// `None` for an empty line.
     fn end_row(&mut self) -> Option<Row> {
-        let line = std::mem::replace(&mut self.row_line, self.position.place.line);
+        let line = std::mem::replace(&mut self.row_line, self.line);
         if self.values.is_empty() && self.unquoted.is_empty() {
             return None;
         }
