@@ -32,7 +32,7 @@ pub enum TokenKind {
     Duration,
     /// `0x1F` or `0b101`: a value in INSERT, an error in queries.
     Radix,
-    /// `1q`: digits that run into letters.
+    /// `1k`: digits that run into letters.
     Malformed,
     /// A quote or comment without its end, or a character that means nothing.
     Illegal,
@@ -293,7 +293,9 @@ impl<'a> Lexer<'a> {
             }
         }
         if kind == TokenKind::Integer
-            && self.peek(0).is_some_and(|b| model::TimeUnit::from_letter(char::from(b)).is_some())
+            && self.peek(0).is_some_and(|b| {
+                matches!(b, b'q' | b'Q') || model::TimeUnit::from_letter(char::from(b)).is_some()
+            })
             && !self.is_in_word(1)
         {
             self.at += 1;
@@ -446,7 +448,8 @@ mod tests {
             ("0b101", Radix),
             ("0b2", Malformed),
             ("0x", Malformed),
-            ("1q", Malformed),
+            ("1k", Malformed),
+            ("1q", Duration),
             ("1sx", Malformed),
             ("1e", Malformed),
             ("0x1G", Malformed),

@@ -18,7 +18,7 @@ use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, 
 use model::{Code, Error, Result};
 use sql::ast::{Expr, Window};
 
-use crate::binder::groups::{Groups, WindowColumns, ungrouped_in_window};
+use crate::binder::groups::{Groups, WindowColumns};
 use crate::binder::items::Item;
 use crate::binder::visit::{has_aggregate, has_window_column};
 use crate::binder::{Binder, Clause};
@@ -123,15 +123,20 @@ pub(super) fn check_window_items(items: &[Item]) -> Result<()> {
     if items.iter().filter_map(Item::expr).any(has_aggregate) {
         return Ok(());
     }
-    for expr in items.iter().filter_map(Item::expr) {
-        if has_window_column(expr) {
-            continue;
-        }
-        if let Expr::Column { name, .. } = expr {
-            return Err(ungrouped_in_window(name));
-        }
-    }
-    Err(Error::text(Code::WindowFunction, "No valid function in window query"))
+    let column = items.iter().filter_map(Item::expr).find_map(|expr| match expr {
+        Expr::Column { name, at, .. } if !has_window_column(expr) => Some((name, at)),
+        _ => None,
+    });
+    Err(match column {
+        Some((name, at)) => Error::with(Code::InvalidUsage, name)
+            .hint(format!(
+                "a window query needs an aggregate, as the projection of its rows is not supported: add one such as \
+                 COUNT(*), or select LAST({name})"
+            ))
+            .or_at(at.0),
+        None => Error::text(Code::WindowFunction, "No valid function in window query")
+            .hint("add an aggregate such as COUNT(*) to the select list"),
+    })
 }
 
 /// The expressions that are evaluated for each group.

@@ -103,7 +103,7 @@ async fn invalid_statements_name_the_place_and_leave_nothing_behind() {
         .await;
     for (head, code, expected) in [
         ("x INTERVAL(1m) SLIDING(1m) FROM s INTO o", Code::NotSupported, "write CREATE STREAM name [TRIGGER"),
-        ("x FROM s STREAM_OPTIONS(FILL_HISTORY) INTO o", Code::NotSupported, "TDengine 3.4"),
+        ("x FROM s STREAM_OPTIONS(FILL_HISTORY) INTO o", Code::NotSupported, "TDengine 3.3.7"),
         ("d.x PERIOD(1s) INTO o", Code::NotSupported, "write CREATE STREAM name [TRIGGER"),
         ("x TRIGGER FORCE_WINDOW_CLOSE INTO o", Code::NotSupported, "AT_ONCE"),
         ("x TRIGGER SOON INTO o", Code::Syntax, "AT_ONCE"),

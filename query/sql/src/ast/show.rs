@@ -38,7 +38,9 @@ pub enum Show {
     Rules(ShowRules),
     Topics,
     Consumers,
-    Subscriptions,
+    Subscriptions {
+        like: Option<String>,
+    },
     Users,
     UserPrivileges,
     /// TOKENS

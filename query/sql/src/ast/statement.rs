@@ -1,10 +1,10 @@
 //! The statements.
 
-use model::{DatabaseChange, DatabaseOptions, DnodeId, SqlDialect};
+use model::{DatabaseChange, DatabaseOptions, DnodeId, SqlDialect, Zone};
 
 use super::{
     AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
-    IntegrationStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement, Show,
+    IntegrationStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement, SetTags, Show,
     StreamStatement, TableOptions,
 };
 
@@ -38,6 +38,8 @@ pub enum Statement {
     Use(String),
     /// SET sql_dialect
     SetDialect(SqlDialect),
+    /// SET TIMEZONE; `None` for the server's zone.
+    SetZone(Option<Zone>),
     /// FLUSH DATABASE
     FlushDatabase(String),
     /// TRIM DATABASE
@@ -98,6 +100,17 @@ pub enum Statement {
         /// What.
         change: AlterTable,
     },
+    /// ALTER TABLE .. SET TAG of several child tables
+    SetTags(Box<SetTags>),
+    /// CREATE INDEX. The index's name is not kept.
+    CreateIndex {
+        /// Super table.
+        stable: ObjectName,
+        /// Tag.
+        tag: String,
+    },
+    /// DROP INDEX
+    DropIndex,
     /// DESCRIBE
     Describe(ObjectName),
     /// DELETE
@@ -162,24 +175,29 @@ pub enum Statement {
     Show(Show),
     /// CREATE USER
     CreateUser {
+        /// IF NOT EXISTS
+        if_not_exists: bool,
         /// Name.
         name: String,
         /// Password in clear text; never logged.
         password: String,
+        /// SYSINFO
+        sysinfo: bool,
+        /// CREATEDB
+        createdb: bool,
     },
-    /// ALTER USER .. PASS
-    AlterUserPassword {
+    /// ALTER USER, with at least one change.
+    AlterUser {
         /// Name.
         name: String,
-        /// Password in clear text; never logged.
-        password: String,
-    },
-    /// ALTER USER .. ENABLE
-    AlterUserEnable {
-        /// Name.
-        name: String,
-        /// Whether the user may log in.
-        enable: bool,
+        /// PASS, in clear text; never logged.
+        password: Option<String>,
+        /// ENABLE
+        enable: Option<bool>,
+        /// SYSINFO
+        sysinfo: Option<bool>,
+        /// CREATEDB
+        createdb: Option<bool>,
     },
     /// CREATE TOKEN
     CreateToken {

@@ -2,7 +2,7 @@
 
 use model::{ColumnStorage, Compression, DataType, Encoding, Level, TableSchema};
 
-use super::ObjectName;
+use super::{Expr, ObjectName};
 
 /// A column or tag in DDL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,4 +132,34 @@ pub enum AlterTable {
     SetTags(Vec<(String, TagLiteral)>),
     /// COMMENT, TTL
     Options(TableOptions),
+}
+
+/// A change of the tags of several child tables.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SetTags {
+    /// `ALTER TABLE a SET TAG .. b SET TAG ..`
+    Listed(Vec<(ObjectName, Vec<(String, TagLiteral)>)>),
+    /// `ALTER TABLE USING stable SET TAG .. [WHERE ..]`
+    Filtered {
+        /// Super table.
+        stable: ObjectName,
+        /// The tags with their new values.
+        tags: Vec<(String, NewTag)>,
+        /// WHERE
+        filter: Option<Expr>,
+    },
+}
+
+/// The new value of a tag in `ALTER TABLE USING`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NewTag {
+    /// A constant.
+    Literal(TagLiteral),
+    /// `REGEXP_REPLACE` on the tag's current value.
+    Replace {
+        /// The regular expression.
+        pattern: String,
+        /// What each match becomes.
+        replacement: String,
+    },
 }

@@ -36,6 +36,9 @@ impl Parser<'_> {
             "cast" => return self.cast(),
             "trim" => return self.trim(),
             "position" => return self.position(),
+            "first_day_of_week" => {
+                return Err(self.unsupported("FIRST_DAY_OF_WEEK()").hint(super::unsupported::WEEKS));
+            }
             _ if !words::is_callable(&name) => return Err(self.unexpected_name()),
             _ => {}
         }

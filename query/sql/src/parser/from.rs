@@ -101,7 +101,14 @@ impl Parser<'_> {
 
     fn table_primary(&mut self) -> Result<TableRef> {
         if !self.at(TokenKind::LeftParen) {
+            if let Some(word) = ["TEXT", "FILE"].into_iter().find(|word| self.at_call(word)) {
+                let hint = "insert the rows into a table, or use VALUES in standard mode";
+                return Err(self.unsupported(format_args!("the inline table {word}(..)")).hint(hint));
+            }
             let name = self.object_name(NameKind::Table)?;
+            if self.at(TokenKind::Dot) {
+                return Err(self.unsupported("a table of an external source").hint("write database.table"));
+            }
             return Ok(TableRef::Table { name, alias: self.table_alias()? });
         }
         let mut ahead = 1;

@@ -26,7 +26,17 @@ const UNSUPPORTED: &[&[&str]] = &[
     &["START"],
     &["STOP"],
     &["RECALCULATE"],
+    &["KILL"],
+    &["LOCK"],
+    &["UNLOCK"],
+    &["SET"],
+    &["UPDATE"],
+    &["GRANT"],
+    &["REVOKE"],
 ];
+
+const PRIVILEGES: &str =
+    "grant READ or WRITE on db.*, or SUBSCRIBE on a topic; ALTER USER .. CREATEDB 1 allows CREATE DATABASE";
 
 /// A name as it has to be written.
 fn shown(name: &str) -> String {
@@ -48,7 +58,9 @@ impl Parser<'_> {
             self.database_right()?
         };
         if self.at_word("WITH") {
-            return Err(self.unsupported("GRANT .. WITH a condition on tags"));
+            return Err(self
+                .unsupported("GRANT .. WITH a condition on tags")
+                .hint("grant SUBSCRIBE on a topic with that condition"));
         }
         self.expect_word(toward)?;
         Ok(Statement::Grant { give: toward == "TO", right, user: self.name(NameKind::User)? })
@@ -68,7 +80,7 @@ impl Parser<'_> {
         let (mut read, mut write) = (false, false);
         loop {
             if let Some(words) = UNSUPPORTED.iter().find(|words| self.at_words(words)) {
-                return Err(self.unsupported(format_args!("GRANT {}", words.join(" "))));
+                return Err(self.unsupported(format_args!("GRANT {}", words.join(" "))).hint(PRIVILEGES));
             }
             if self.take_word("ALL") {
                 self.take_word("PRIVILEGES");
@@ -85,6 +97,13 @@ impl Parser<'_> {
         }
         if !self.take_word("ON") {
             return Err(self.unexpected().hint("add ON db.*, or ON *.* for all databases"));
+        }
+        let is_kind = self.peek_at(1).kind != TokenKind::Dot && !self.is_word(self.peek_at(1), "TO");
+        if let Some(kind) = ["TABLE", "VIEW", "STREAM", "INDEX", "TSMA", "RSMA"]
+            .iter()
+            .find(|kind| is_kind && self.at_word(kind))
+        {
+            return Err(self.unsupported(format_args!("GRANT .. ON {kind}")).hint(PRIVILEGES));
         }
         self.take_word("DATABASE");
         let name = if self.take(TokenKind::Star) { None } else { Some(self.name(NameKind::Database)?) };

@@ -23,6 +23,7 @@ mod query;
 mod rules;
 mod script;
 mod select_list;
+mod set;
 mod show;
 mod standard;
 mod statement;
@@ -30,8 +31,10 @@ mod storage;
 mod stream;
 mod subquery;
 mod table;
+mod tags;
 mod topic;
 mod types;
+mod unsupported;
 mod user;
 mod view;
 mod window;
@@ -161,6 +164,8 @@ pub(crate) enum NameKind {
     Table,
     Topic,
     Column,
+    /// A column, a tag or an alias in an expression.
+    Reference,
     User,
     Token,
     Integration,
@@ -170,7 +175,7 @@ impl NameKind {
     const fn bytes_max(self) -> usize {
         match self {
             Self::Database | Self::Column => 64,
-            Self::Table | Self::Topic => 192,
+            Self::Table | Self::Topic | Self::Reference => 192,
             Self::User => 23,
             Self::Token => 31,
             Self::Integration => 255,
@@ -193,7 +198,12 @@ pub(crate) fn check_name(name: &str, kind: NameKind) -> Result<()> {
     let what = match kind {
         NameKind::Database => "database",
         NameKind::Table => "table",
-        NameKind::Topic | NameKind::Column | NameKind::User | NameKind::Token | NameKind::Integration => {
+        NameKind::Topic
+        | NameKind::Column
+        | NameKind::Reference
+        | NameKind::User
+        | NameKind::Token
+        | NameKind::Integration => {
             return Ok(());
         }
     };
@@ -520,12 +530,27 @@ impl<'a> Parser<'a> {
         if let Some(error) = self.redacted_error(token) {
             return error.at(place);
         }
+        if self.is_redirection(token) {
+            return self
+                .unsupported_at("writing a result to a file with >>", token)
+                .hint("use `tidemark export`, or redirect the output of `tidemark sql --output csv`");
+        }
         if token.kind == TokenKind::Illegal {
             let text = clip(self.text_of(token), NEAR_BYTES_MAX);
             return Error::text(Code::Syntax, format!("unrecognized token: \"{text}\"")).at(place);
         }
         let rest = clip(self.sql.get(token.start..).unwrap_or_default(), NEAR_BYTES_MAX);
         Error::text(Code::Syntax, format!("syntax error near \"{}\"", fold(rest).trim_end())).at(place)
+    }
+
+    /// Whether `token` is one half of `>>`, and a path follows. `a >> 2` and `a >> b` are standard SQL.
+    fn is_redirection(&self, token: Token) -> bool {
+        let is_in = |start: usize| {
+            let path = self.sql.get(start..).and_then(|rest| rest.strip_prefix(">>"));
+            let word = path.and_then(|path| path.split_whitespace().next());
+            word.is_some_and(|word| word.contains(['\'', '"', '/', '.']))
+        };
+        token.kind == TokenKind::Gt && (is_in(token.start) || is_in(token.start.saturating_sub(1)))
     }
 
     /// As [`Self::unexpected`], where a name is expected: a reserved word may be meant as one.

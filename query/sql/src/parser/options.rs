@@ -134,7 +134,9 @@ impl Parser<'_> {
                 if text.is_empty() || text.eq_ignore_ascii_case("none") {
                     return Ok(Some(DatabaseOption::Ignored));
                 }
-                return Err(self.unsupported_at("ENCRYPT_ALGORITHM", token));
+                return Err(self
+                    .unsupported_at("ENCRYPT_ALGORITHM", token)
+                    .hint("encrypt the file system of the data directory"));
             }
             "SS_CHUNKPAGES" | "S3_CHUNKPAGES" | "S3_CHUNKSIZE" => {
                 return self.ignored(|p| p.ranged::<u32>("ssChunkSize", 131_072, 1_048_576));
@@ -207,7 +209,12 @@ impl Parser<'_> {
             "TABLE_PREFIX" => Option_::TablePrefix(self.plain_ranged("table_prefix", -191, 191)?),
             "TABLE_SUFFIX" => Option_::TableSuffix(self.plain_ranged("table_suffix", -191, 191)?),
             "DNODES" => return self.ignored(Self::option_text),
-            "RETENTIONS" => return Err(self.unsupported("RETENTIONS")),
+            "RETENTIONS" => {
+                return Err(self.unsupported("RETENTIONS").hint("use KEEP, and CREATE STREAM for rollups"));
+            }
+            "SECURITY_LEVEL" => {
+                return Err(self.unsupported("SECURITY_LEVEL").hint("control access with GRANT"));
+            }
             "SCHEMALESS" | "STRICT" | "IS_AUDIT" | "ALLOW_DROP" | "SECURE_DELETE" | "CACHESHARDBITS" => {
                 return self.ignored(|p| {
                     p.bump();

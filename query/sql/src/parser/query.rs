@@ -77,7 +77,22 @@ impl Parser<'_> {
             self.take_word("ALL");
         }
         select.tags_only = self.take_word("TAGS");
-        select.items = self.select_list()?;
+        let first = self.peek();
+        let mode = ["SCALAR", "AGG"].into_iter().find(|word| self.at_word(word)).filter(|_| {
+            let next = self.peek_at(1);
+            matches!(next.kind, TokenKind::Word | TokenKind::Quoted | TokenKind::Star)
+                && !self.is_word(next, "AS")
+        });
+        let items = self.select_list();
+        // The words are also names of columns, so they are a mode only where the list does not parse otherwise.
+        if let Some(mode) = mode
+            && (items.is_err() || !self.at_word("FROM"))
+        {
+            return Err(self.unsupported_at(format_args!("SELECT {mode}"), first).hint(
+                "leave it out: a window query returns one row for each window, and needs an aggregate",
+            ));
+        }
+        select.items = items?;
         if self.take_word("FROM") {
             select.from = Some(self.combined(Self::tables)?);
         }

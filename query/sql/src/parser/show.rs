@@ -25,7 +25,6 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["APPS"], Show::SystemTable("perf_apps")),
     (&["TOPICS"], Show::Topics),
     (&["CONSUMERS"], Show::Consumers),
-    (&["SUBSCRIPTIONS"], Show::Subscriptions),
     (&["USERS"], Show::Users),
     (&["TOKENS"], Show::Tokens),
     (&["COMPACTS"], Show::Compacts),
@@ -45,35 +44,39 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["GRANTS"], Show::SystemTable("ins_grants")),
     (&["ROLES"], Show::SystemTable("ins_roles")),
     (&["RSMAS"], Show::SystemTable("ins_rsmas")),
+    (&["RETENTIONS"], Show::SystemTable("ins_retentions")),
+    (&["SCANS"], Show::SystemTable("ins_scans")),
+    (&["SSMIGRATES"], Show::SystemTable("ins_ssmigrates")),
     (&["MOUNTS"], Show::SystemTable("ins_mounts")),
     (&["ENCRYPTIONS"], Show::SystemTable("ins_encryptions")),
-];
-
-/// Forms of the dialect that Tidemark lacks, by their first words.
-const UNSUPPORTED: &[&[&str]] = &[
-    &["CREATE", "VTABLE"],
-    &["CLUSTERS"],
-    &["ENCRYPT_ALGORITHMS"],
-    &["ENCRYPT_STATUS"],
-    &["SCORES"],
-    &["MACHINES"],
 ];
 
 impl Parser<'_> {
     pub(super) fn show(&mut self) -> Result<Statement> {
         self.bump();
-        self.show_what().map(Statement::Show)
+        let show = self.show_what()?;
+        let hint = "select from the table in information_schema instead";
+        match show {
+            Show::Streams { .. } => self.refuse_word("LIKE", "SHOW STREAMS LIKE", hint)?,
+            Show::SystemTable("ins_xnodes") => self.refuse_word("WHERE", "SHOW XNODES WHERE", hint)?,
+            _ => {}
+        }
+        Ok(Statement::Show(show))
     }
 
     fn show_what(&mut self) -> Result<Show> {
         if self.peek_at(1).kind == TokenKind::Dot {
             return self.show_in_database();
         }
+        self.refuse_unsupported_show()?;
         if self.take_words(&["CLUSTER", "VARIABLES"])
             || self.take_words(&["LOCAL", "VARIABLES"])
             || self.take_word("VARIABLES")
         {
             return Ok(Show::Variables { like: self.like()? });
+        }
+        if self.take_word("SUBSCRIPTIONS") {
+            return Ok(Show::Subscriptions { like: self.like()? });
         }
         if self.take_words(&["VNODES", "ON", "DNODE"]) {
             return Ok(Show::Vnodes { dnode: self.integer()? });
@@ -90,7 +93,6 @@ impl Parser<'_> {
         if let Some(show) = self.show_mqtt()? {
             return Ok(Show::Mqtt(show));
         }
-        self.refuse_unsupported()?;
         if self.take_word("DNODE") {
             let dnode = self.integer()?;
             self.expect_word("VARIABLES")?;
@@ -109,7 +111,8 @@ impl Parser<'_> {
             return self.integer().map(Show::Compact);
         }
         if self.take_word("CREATE") {
-            return self.show_create();
+            let show = self.show_create()?;
+            return self.refuse_word("FULL", "SHOW CREATE .. FULL", "leave out FULL").map(|()| show);
         }
         if self.take_word("TAGS") {
             return self.table_behind_from().map(Show::Tags);
@@ -137,7 +140,10 @@ impl Parser<'_> {
             database = Some(self.name(NameKind::Database)?);
             self.bump();
         }
-        if kind.is_some() || self.at_word("TABLES") {
+        if kind.is_some() {
+            self.refuse_word("STABLES", "SHOW STABLES of one kind", "use SHOW STABLES")?;
+        }
+        if (kind.is_some() && !self.at_word("VTABLES")) || self.at_word("TABLES") {
             self.expect_word("TABLES")?;
             return Ok(Show::Tables { kind, database, like: self.like()? });
         }
@@ -154,6 +160,8 @@ impl Parser<'_> {
             "VGROUPS" => Show::Vgroups { database },
             "TSMAS" => Show::Tsmas { database },
             "STREAMS" => Show::Streams { database },
+            "RSMAS" => Show::SystemTable("ins_rsmas"),
+            "RETENTIONS" => Show::SystemTable("ins_retentions"),
             "ALIVE" => Show::Alive { database },
             "DISK_INFO" => Show::DiskInfo { database },
             _ => {
@@ -168,13 +176,6 @@ impl Parser<'_> {
         };
         self.bump();
         Ok(show)
-    }
-
-    fn refuse_unsupported(&self) -> Result<()> {
-        match UNSUPPORTED.iter().find(|words| self.at_words(words)) {
-            Some(words) => Err(self.unsupported(format_args!("SHOW {}", words.join(" ")))),
-            None => Ok(()),
-        }
     }
 
     fn show_create(&mut self) -> Result<Show> {

@@ -1,66 +1,10 @@
 //! Which statement it is, and the short ones.
 
-use model::{Place, Result, SqlDialect};
+use model::{Result, SqlDialect};
 
 use super::{NameKind, Parser};
 use crate::ast::Statement;
 use crate::lexer::TokenKind;
-
-/// Statements of the dialect that Tidemark does not have, by their first words.
-const UNSUPPORTED: &[(&[&str], &str)] = &[
-    (&["CREATE", "MATERIALIZED", "VIEW"], "CREATE MATERIALIZED VIEW"),
-    (&["CREATE", "OR", "REPLACE", "FUNCTION"], "CREATE FUNCTION"),
-    (&["CREATE", "OR", "REPLACE", "AGGREGATE"], "CREATE FUNCTION"),
-    (&["CREATE", "FUNCTION"], "CREATE FUNCTION"),
-    (&["CREATE", "AGGREGATE"], "CREATE FUNCTION"),
-    (&["CREATE", "TSMA"], "CREATE TSMA"),
-    (&["CREATE", "RECURSIVE", "TSMA"], "CREATE TSMA"),
-    (&["CREATE", "RSMA"], "CREATE RSMA"),
-    (&["CREATE", "SMA", "INDEX"], "CREATE INDEX"),
-    (&["CREATE", "INDEX"], "CREATE INDEX"),
-    (&["CREATE", "VTABLE"], "CREATE VTABLE"),
-    (&["CREATE", "VIRTUAL"], "CREATE VTABLE"),
-    (&["CREATE", "QNODE"], "CREATE QNODE"),
-    (&["CREATE", "SNODE"], "CREATE SNODE"),
-    (&["CREATE", "BNODE"], "CREATE BNODE"),
-    (&["CREATE", "ANODE"], "CREATE ANODE"),
-    (&["CREATE", "XNODE"], "CREATE XNODE"),
-    (&["CREATE", "MOUNT"], "CREATE MOUNT"),
-    (&["CREATE", "ROLE"], "CREATE ROLE"),
-    (&["CREATE", "TOTP_SECRET"], "CREATE TOTP_SECRET"),
-    (&["CREATE", "ENCRYPT_KEY"], "CREATE ENCRYPT_KEY"),
-    (&["DROP", "FUNCTION"], "DROP FUNCTION"),
-    (&["DROP", "TSMA"], "DROP TSMA"),
-    (&["DROP", "RSMA"], "DROP RSMA"),
-    (&["DROP", "INDEX"], "DROP INDEX"),
-    (&["DROP", "VTABLE"], "DROP VTABLE"),
-    (&["DROP", "QNODE"], "DROP QNODE"),
-    (&["DROP", "SNODE"], "DROP SNODE"),
-    (&["DROP", "BNODE"], "DROP BNODE"),
-    (&["DROP", "ANODE"], "DROP ANODE"),
-    (&["DROP", "XNODE"], "DROP XNODE"),
-    (&["DROP", "MOUNT"], "DROP MOUNT"),
-    (&["DROP", "ROLE"], "DROP ROLE"),
-    (&["DROP", "TOTP_SECRET"], "DROP TOTP_SECRET"),
-    (&["ALTER", "LOCAL"], "ALTER LOCAL"),
-    (&["ALTER", "CLUSTER"], "ALTER CLUSTER"),
-    (&["ALTER", "DNODE"], "ALTER DNODE"),
-    (&["ALTER", "VGROUP"], "ALTER VGROUP"),
-    (&["ALTER", "VTABLE"], "ALTER VTABLE"),
-    (&["ALTER", "ROLE"], "ALTER ROLE"),
-    (&["ROLLUP", "DATABASE"], "ROLLUP DATABASE"),
-    (&["SCAN", "DATABASE"], "SCAN DATABASE"),
-    (&["S3MIGRATE"], "S3MIGRATE"),
-    (&["SSMIGRATE"], "SSMIGRATE"),
-    (&["KILL", "CONNECTION"], "KILL CONNECTION"),
-    (&["KILL", "TRANSACTION"], "KILL TRANSACTION"),
-    (&["MERGE", "VGROUP"], "MERGE VGROUP"),
-    (&["ASSIGN", "LEADER"], "ASSIGN LEADER"),
-    (&["RESTORE"], "RESTORE"),
-    (&["RECALCULATE"], "RECALCULATE STREAM"),
-    (&["LOCK", "ROLE"], "LOCK ROLE"),
-    (&["UNLOCK", "ROLE"], "UNLOCK ROLE"),
-];
 
 impl Parser<'_> {
     /// One statement.
@@ -72,9 +16,7 @@ impl Parser<'_> {
             self.refuse_standard_statement()?;
         }
         let first = self.peek();
-        if let Some((_, construct)) = UNSUPPORTED.iter().find(|(words, _)| self.at_words(words)) {
-            return Err(self.unsupported(construct));
-        }
+        self.refuse_unsupported_statement()?;
         if first.kind != TokenKind::Word {
             return Err(self.unexpected());
         }
@@ -98,7 +40,7 @@ impl Parser<'_> {
             "DROP" => self.drop_statement(),
             "ALTER" => self.alter(),
             "SHOW" => self.show(),
-            "SET" => self.set_dialect(),
+            "SET" => self.set(),
             "USE" => {
                 self.bump();
                 self.name(NameKind::Database).map(Statement::Use)
@@ -142,34 +84,6 @@ impl Parser<'_> {
         }
     }
 
-    /// `SET [SESSION] sql_dialect {= | TO} name`.
-    fn set_dialect(&mut self) -> Result<Statement> {
-        const HINT: &str = "the only session setting is SET sql_dialect = 'standard' or 'tdengine'";
-        let set = self.bump();
-        self.take_word("SESSION");
-        if !self.take_word("sql_dialect") {
-            return Err(match self.dialect {
-                SqlDialect::Tdengine => self.unexpected_at(set),
-                SqlDialect::Standard => self.unsupported("SET of anything but sql_dialect"),
-            }
-            .hint(HINT));
-        }
-        if !(self.take(TokenKind::Eq) || self.take_word("TO")) {
-            return Err(self.unexpected().hint(HINT));
-        }
-        let value = self.peek();
-        let name = match value.kind {
-            TokenKind::Word | TokenKind::Quoted => {
-                self.bump();
-                self.name_of(value)
-            }
-            _ => self.string().map_err(|error| error.hint(HINT))?,
-        };
-        SqlDialect::parse(&name)
-            .map(Statement::SetDialect)
-            .map_err(|error| error.at(Place::of(self.sql, value.start)))
-    }
-
     fn create(&mut self) -> Result<Statement> {
         self.bump();
         let or_replace = self.take_words(&["OR", "REPLACE", "VIEW"]);
@@ -194,6 +108,9 @@ impl Parser<'_> {
         if self.take_word("TOKEN") {
             return self.create_token();
         }
+        if self.take_word("INDEX") {
+            return self.create_index();
+        }
         Err(self.unexpected())
     }
 
@@ -201,7 +118,13 @@ impl Parser<'_> {
         self.bump();
         if self.take_word("DATABASE") {
             let if_exists = self.if_exists()?;
-            return Ok(Statement::DropDatabase { if_exists, name: self.name(NameKind::Database)? });
+            let name = self.name(NameKind::Database)?;
+            self.refuse_word(
+                "FORCE",
+                "DROP DATABASE .. FORCE",
+                "drop its topics and streams, and leave out FORCE",
+            )?;
+            return Ok(Statement::DropDatabase { if_exists, name });
         }
         if self.take_word("STABLE") {
             let if_exists = self.if_exists()?;
@@ -212,6 +135,9 @@ impl Parser<'_> {
         }
         if self.take_word("VIEW") {
             return self.drop_view();
+        }
+        if self.take_word("INDEX") {
+            return self.drop_index();
         }
         if self.take_word("TOPIC") {
             let if_exists = self.if_exists()?;
@@ -239,6 +165,9 @@ impl Parser<'_> {
         }
         if self.take_word("STABLE") {
             return self.alter_table(true);
+        }
+        if self.take_words(&["TABLE", "USING"]) {
+            return self.set_tags_using();
         }
         if self.take_word("TABLE") {
             return self.alter_table(false);
@@ -270,6 +199,11 @@ impl Parser<'_> {
         self.expect_word("FROM")?;
         let table = self.object_name(NameKind::Table)?;
         let filter = if self.take_word("WHERE") { Some(self.expr()?) } else { None };
+        self.refuse_word(
+            "SECURE_DELETE",
+            "SECURE_DELETE",
+            "leave it out, and run COMPACT DATABASE afterwards",
+        )?;
         Ok(Statement::Delete { table, filter })
     }
 

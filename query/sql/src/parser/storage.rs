@@ -29,6 +29,12 @@ impl Parser<'_> {
         };
         let start = if self.take_words(&["START", "WITH"]) { Some(self.time_text()?) } else { None };
         let end = if self.take_words(&["END", "WITH"]) { Some(self.time_text()?) } else { None };
+        self.refuse_word(
+            "META_ONLY",
+            "COMPACT .. META_ONLY",
+            "leave it out: the metadata needs no compaction",
+        )?;
+        self.refuse_word("FORCE", "COMPACT .. FORCE", "leave out FORCE")?;
         Ok(Statement::Compact(Compact { database, vgroups, start, end }))
     }
 

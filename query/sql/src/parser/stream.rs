@@ -1,4 +1,4 @@
-//! CREATE, DROP, PAUSE and RESUME STREAM, in the form of TDengine 3.3.
+//! CREATE, DROP, PAUSE and RESUME STREAM, in the form of TDengine up to 3.3.6.
 
 use model::stream::Trigger;
 use model::{Code, DurationLiteral, Error, Place, Result, SqlDialect};
@@ -12,11 +12,11 @@ const FORM: &str = "write CREATE STREAM name [TRIGGER AT_ONCE | WINDOW_CLOSE | M
     [IGNORE EXPIRED 0|1] [IGNORE UPDATE 0|1] [FILL_HISTORY 0|1] INTO stable [TAGS (..)] [SUBTABLE(..)] \
     AS SELECT .. FROM table [PARTITION BY ..] [INTERVAL(1m)]";
 
-/// Words that TDengine 3.4 allows between a stream's name and INTO.
+/// Words that TDengine 3.3.7 and later allow between a stream's name and INTO.
 #[rustfmt::skip]
 const NEWER_CLAUSES: &[&str] = &[
     "COUNT_WINDOW", "EVENT_WINDOW", "FROM", "INTERVAL", "PARTITION", "PERIOD", "SESSION", "SLIDING",
-    "STATE_WINDOW", "STREAM_OPTIONS",
+    "STATE_WINDOW", "STREAM_OPTIONS", "WINDOW",
 ];
 
 const SQL_BYTES_MAX: usize = 48 << 10;
@@ -133,7 +133,9 @@ impl Parser<'_> {
     fn stream_name(&mut self) -> Result<String> {
         let name = self.name(NameKind::Topic)?;
         if self.at(TokenKind::Dot) {
-            return Err(self.unexpected().hint("a stream belongs to no database: write only its name"));
+            return Err(self
+                .unsupported("a database in the name of a stream")
+                .hint("a stream belongs to no database: write only its name"));
         }
         Ok(name)
     }
@@ -142,7 +144,7 @@ impl Parser<'_> {
         if self.at_word("OUTPUT_SUBTABLE")
             || (word == "INTO" && NEWER_CLAUSES.iter().any(|w| self.at_word(w)))
         {
-            return Err(self.unsupported("the trigger syntax of TDengine 3.4").hint(FORM));
+            return Err(self.unsupported("the trigger syntax of TDengine 3.3.7 and later").hint(FORM));
         }
         self.expect_word(word).map_err(|error| error.hint(FORM))
     }

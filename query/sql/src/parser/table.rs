@@ -6,6 +6,7 @@ use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, Result, check_key_type};
 
 use super::types::TypePlace;
+use super::unsupported::{NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
 use super::{NameKind, Parser, check_name, is_system_database};
 use crate::ast::{
     AlterTable, ColumnSpec, CreateChild, DropTable, ObjectName, Statement, TableOptions, TagLiteral,
@@ -43,7 +44,9 @@ impl Parser<'_> {
         let start = self.next;
         let if_not_exists = self.if_not_exists()?;
         if self.at_word("USING") {
-            return Err(self.unsupported("CREATE TABLE USING .. FILE"));
+            return Err(self
+                .unsupported("CREATE TABLE USING .. FILE")
+                .hint("list the tables in the statement, or use `tidemark import`"));
         }
         let name = self.new_table_name()?;
         if self.at_word("USING") {
@@ -68,6 +71,7 @@ impl Parser<'_> {
         self.expect(TokenKind::LeftParen)?;
         let tags = self.comma_separated(|p| p.column(TypePlace::Tag))?;
         self.expect(TokenKind::RightParen)?;
+        self.refuse_word("BASE", "BASE ON", NO_VIRTUAL_TABLES)?;
         let (columns, tags) = Self::check_columns(columns, Some(tags))?;
         let options = self.table_options(true)?;
         Ok(Statement::CreateStable { if_not_exists, name, columns, tags, options })
@@ -101,7 +105,10 @@ impl Parser<'_> {
             written.storage.check(data_type)?;
             // The server that wrote a statement may have put the words last.
             written.is_key |= self.key_words();
+        } else if self.at(TokenKind::Eq) {
+            return Err(self.unsupported("tags on a normal table").hint(NO_NORMAL_TAGS));
         }
+        self.refuse_word("FROM", "a reference to another table's column", NO_VIRTUAL_TABLES)?;
         Ok(written)
     }
 
@@ -197,11 +204,11 @@ impl Parser<'_> {
             } else if ["MAX_DELAY", "WATERMARK", "DELETE_MARK"].into_iter().any(|w| self.take_word(w)) {
                 self.comma_separated(|p| p.expect(TokenKind::Duration))?;
             } else if stable && self.at_word("KEEP") {
-                return Err(self.unsupported("KEEP of a super table"));
+                return Err(self.unsupported("KEEP of a super table").hint("set KEEP on its database"));
             } else if self.at_word("VIRTUAL") {
                 let token = self.bump();
                 if self.integer()? != 0 {
-                    return Err(self.unsupported_at("VIRTUAL tables", token));
+                    return Err(self.unsupported_at("VIRTUAL tables", token).hint(NO_VIRTUAL_TABLES));
                 }
             } else {
                 return Ok(options);
@@ -258,7 +265,7 @@ impl Parser<'_> {
     }
 
     /// A constant, optionally `± duration`.
-    fn tag_literal(&mut self) -> Result<TagLiteral> {
+    pub(super) fn tag_literal(&mut self) -> Result<TagLiteral> {
         let start = self.peek();
         let signed = self.take(TokenKind::Minus) || self.take(TokenKind::Plus);
         let token = self.peek();
@@ -296,6 +303,9 @@ impl Parser<'_> {
 
     pub(super) fn alter_table(&mut self, stable: bool) -> Result<Statement> {
         let name = self.object_name(NameKind::Table)?;
+        if !stable && self.take_words(&["SET", "TAG"]) {
+            return self.set_tags(name);
+        }
         let change = self.table_change(stable)?;
         Ok(Statement::AlterTable { stable, name, change })
     }
@@ -328,7 +338,9 @@ impl Parser<'_> {
             let (name, new_name) = (self.name(NameKind::Column)?, self.name(NameKind::Column)?);
             if stable {
                 let text = "Rename column only available for normal table";
-                return Err(Error::text(Code::InvalidAlter, text));
+                return Err(
+                    Error::text(Code::InvalidAlter, text).hint("add a column, or use an alias in a view")
+                );
             }
             return Ok(AlterTable::RenameColumn { name, new_name });
         }
@@ -336,16 +348,12 @@ impl Parser<'_> {
             let (name, new_name) = (self.name(NameKind::Column)?, self.name(NameKind::Column)?);
             return Ok(AlterTable::RenameTag { name, new_name });
         }
-        if !stable && self.take_words(&["SET", "TAG"]) {
-            let tags = self.comma_separated(|p| {
-                let name = p.name(NameKind::Column)?;
-                p.expect(TokenKind::Eq)?;
-                Ok((name, p.tag_literal()?))
-            })?;
-            return Ok(AlterTable::SetTags(tags));
+        if self.at_words(&["ADD", "BASE"]) || self.at_words(&["DROP", "BASE"]) {
+            return Err(self.unsupported("BASE ON").hint(NO_VIRTUAL_TABLES));
         }
+        self.refuse_word("ALTER", "a reference to another table's column", NO_VIRTUAL_TABLES)?;
         if self.at_word("KEEP") {
-            return Err(self.unsupported("KEEP of a super table"));
+            return Err(self.unsupported("KEEP of a super table").hint("set KEEP on its database"));
         }
         if self.at_word("COMMENT") || self.at_word("TTL") {
             return self.table_options(stable).map(AlterTable::Options);

@@ -17,7 +17,9 @@ impl Parser<'_> {
             "EVENT_WINDOW" => Self::event_window,
             "COUNT_WINDOW" => Self::count_window,
             "EXTERNAL_WINDOW" => Self::external_window,
-            "ANOMALY_WINDOW" => return Err(self.unsupported(word)),
+            "ANOMALY_WINDOW" => {
+                return Err(self.unsupported(word).hint("describe the anomaly with EVENT_WINDOW"));
+            }
             _ => return Ok(None),
         };
         self.bump();
@@ -31,7 +33,13 @@ impl Parser<'_> {
             if p.take_word("AUTO") { Ok(WindowDuration::Auto) } else { p.window_duration() }
         })?;
         self.expect(TokenKind::RightParen)?;
-        Ok(Window::Interval { interval, offset, sliding: self.clause("SLIDING", Self::window_duration)? })
+        let sliding = self.clause("SLIDING", Self::window_duration)?;
+        self.refuse_word(
+            "WATERMARK",
+            "WATERMARK in a query",
+            "it is an option of CREATE STREAM, before INTO",
+        )?;
+        Ok(Window::Interval { interval, offset, sliding })
     }
 
     fn session(&mut self) -> Result<Window> {
@@ -46,10 +54,24 @@ impl Parser<'_> {
         self.expect(TokenKind::LeftParen)?;
         let Tree { expr, height } = self.bits()?;
         self.tallest = self.tallest.max(height);
-        let extend = self.after_comma(|p| p.whole_number(0))?;
-        let zeroth = self.after_comma(Self::expr)?;
+        let second = self.peek_at(1);
+        let is_key = matches!(second.kind, TokenKind::Word | TokenKind::Quoted | TokenKind::LeftParen);
+        if self.at(TokenKind::Comma) && is_key {
+            return Err(self
+                .unsupported_at("several keys in STATE_WINDOW", second)
+                .hint("combine them in one expression, such as CONCAT_WS(',', a, CAST(b AS VARCHAR(20)))"));
+        }
+        let mut extend = self.after_comma(|p| p.whole_number(0))?;
+        let mut zeroth = self.after_comma(Self::expr)?;
         self.expect(TokenKind::RightParen)
             .map_err(|e| e.hint("a condition needs its own parentheses, as in STATE_WINDOW((v > 1))"))?;
+        if extend.is_none() {
+            extend = self.clause("EXTEND", |p| p.whole_number(0))?;
+        }
+        if zeroth.is_none() {
+            let state = |p: &mut Self| if p.take_word("NO_ZEROTH") { Ok(None) } else { p.expr().map(Some) };
+            zeroth = self.clause("ZEROTH_STATE", state)?.flatten();
+        }
         Ok(Window::State { expr, extend, zeroth, true_for: self.clause("TRUE_FOR", Self::true_for)? })
     }
 
@@ -75,11 +97,12 @@ impl Parser<'_> {
     }
 
     fn external_window(&mut self) -> Result<Window> {
-        self.in_parentheses(|p| {
+        let window = self.in_parentheses(|p| {
             let (query, _) = p.subquery()?;
             p.take_word("AS");
             Ok(Window::External { query, alias: p.name(NameKind::Table)? })
-        })
+        })?;
+        self.refuse_word("FILL", "FILL after EXTERNAL_WINDOW", "use INTERVAL with FILL").map(|()| window)
     }
 
     /// `d`, `COUNT n`, `d AND COUNT n` or `d OR COUNT n`.
@@ -87,6 +110,7 @@ impl Parser<'_> {
         if self.at(TokenKind::Minus) {
             return Err(Error::of(Code::TrueForNegative).at(Place::of(self.sql, self.peek().start)));
         }
+        self.refuse_edge_condition(0)?;
         let duration = if self.at_word("COUNT") { None } else { Some(self.window_duration()?) };
         let needs_both = self.take_word("AND");
         let mut rows = None;
@@ -94,7 +118,20 @@ impl Parser<'_> {
             self.expect_word("COUNT")?;
             rows = Some(self.whole_number(1)?);
         }
+        if self.at(TokenKind::Comma) {
+            self.refuse_edge_condition(1)?;
+        }
         Ok(TrueFor { duration, rows, needs_both })
+    }
+
+    fn refuse_edge_condition(&self, ahead: usize) -> Result<()> {
+        let token = self.peek_at(ahead);
+        if self.is_word(token, "START") || self.is_word(token, "END") {
+            return Err(self
+                .unsupported_at("START and END in TRUE_FOR", token)
+                .hint("give one duration or COUNT for the whole window"));
+        }
+        Ok(())
     }
 
     /// An integer without a sign, clipped to 63 bits. An unbound `?` yields `stand_in`.

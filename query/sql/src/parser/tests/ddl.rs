@@ -361,9 +361,27 @@ fn topics() {
 fn users() {
     assert_eq!(
         parse("CREATE USER u PASS 'Abcdef12' SYSINFO 1 CREATEDB 0").unwrap(),
-        Statement::CreateUser { name: "u".into(), password: "Abcdef12".into() }
+        Statement::CreateUser {
+            if_not_exists: false,
+            name: "u".into(),
+            password: "Abcdef12".into(),
+            sysinfo: true,
+            createdb: false
+        }
     );
-    assert_eq!(unsupported("CREATE USER u PASS 'Abcdef12' SYSINFO 0"), "CREATE USER .. SYSINFO");
+    assert_eq!(unsupported("CREATE USER u PASS 'Abcdef12' ENABLE 0"), "CREATE USER .. ENABLE");
+    assert_eq!(
+        parse("ALTER USER u CREATEDB 1 SYSINFO 0").unwrap(),
+        Statement::AlterUser {
+            name: "u".into(),
+            password: None,
+            enable: None,
+            sysinfo: Some(false),
+            createdb: Some(true)
+        }
+    );
+    assert_eq!(refused("ALTER USER u SYSINFO 2").0, Code::Syntax);
+    assert_eq!(refused("ALTER USER u").0, Code::IncompleteSql);
     assert!(parse("ALTER USER u PASS 'Abcdef1!'").is_ok());
     for (password, code) in [
         ("", Code::PasswordTooShort),
@@ -408,7 +426,8 @@ fn shows() {
             },
         ),
         ("SHOW d.VGROUPS", Show::Vgroups { database: Some("d".into()) }),
-        ("SHOW SUBSCRIPTIONS", Show::Subscriptions),
+        ("SHOW SUBSCRIPTIONS", Show::Subscriptions { like: None }),
+        ("SHOW SUBSCRIPTIONS LIKE 'a%'", Show::Subscriptions { like: Some("a%".into()) }),
         ("SHOW CLUSTER VARIABLES LIKE 'x%'", Show::Variables { like: Some("x%".into()) }),
     ] {
         assert_eq!(parse(sql).unwrap(), Statement::Show(expected), "{sql}");

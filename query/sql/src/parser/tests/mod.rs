@@ -6,6 +6,7 @@ mod errors;
 mod expressions;
 mod integration;
 mod mqtt;
+mod newer;
 mod oracle;
 mod queries;
 mod rules;
