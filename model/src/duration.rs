@@ -95,9 +95,13 @@ pub struct DurationLiteral {
 }
 
 impl DurationLiteral {
-    /// Reads digits directly followed by one unit letter, nothing else.
+    /// Reads digits directly followed by one unit letter, nothing else. A quarter, `q`, is read as three months.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
+        if let Some(quarters) = text.strip_suffix(['q', 'Q']) {
+            let count = Self::parse(&format!("{quarters}n"))?.count.checked_mul(3)?;
+            return Some(Self { count, unit: TimeUnit::Month });
+        }
         let unit = TimeUnit::from_letter(text.chars().next_back()?)?;
         let digits = text.get(..text.len().checked_sub(1)?)?;
         if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -157,5 +161,7 @@ mod tests {
         assert_eq!(DurationLiteral::parse("2h").unwrap().ticks(Precision::Us), Some(7_200_000_000));
         assert_eq!(DurationLiteral::parse("1n").unwrap().ticks(Precision::Ms), None);
         assert_eq!(DurationLiteral::parse("2y").unwrap().months(), Some(24));
+        assert_eq!(DurationLiteral::parse("2Q"), DurationLiteral::parse("6n"));
+        assert_eq!(DurationLiteral::parse("9223372036854775807q"), None);
     }
 }

@@ -116,6 +116,21 @@ pub(crate) fn local(ticks: i64, precision: Precision, zone: Zone) -> Option<chro
     chrono::DateTime::from_timestamp(seconds.checked_add(offset)?, nanos).map(|t| t.naive_utc())
 }
 
+/// The local period of `months` months that holds an instant. `months` divides 12.
+///
+/// `None` outside the calendar's range.
+pub(crate) fn months_around(ticks: i64, months: u32, calendar: Calendar) -> Option<std::ops::Range<i64>> {
+    let clock = WallClock::new(calendar.zone, calendar.precision);
+    let per_day = 86_400 * i128::from(calendar.precision.ticks_per_second());
+    let epoch = chrono::DateTime::UNIX_EPOCH.date_naive();
+    let days = i64::try_from(clock.reached(ticks).div_euclid(per_day)).ok()?;
+    let date = epoch.checked_add_signed(TimeDelta::try_days(days)?)?;
+    let first = NaiveDate::from_ymd_opt(date.year(), date.month0().checked_div(months)? * months + 1, 1)?;
+    let next = first.checked_add_months(chrono::Months::new(months))?;
+    let start_of = |date: NaiveDate| clock.instant(i128::from((date - epoch).num_days()) * per_day);
+    Some(start_of(first)..start_of(next))
+}
+
 /// The same local time of day, `months` later; the day is clipped to the month's end.
 ///
 /// `None` where the precision has no such time.

@@ -37,7 +37,7 @@ const CORPUS: &[&str] = &[
     "SELECT if(i > 3, s, d), ifnull(i, 0), nvl(d, i), nvl2(i, 1, 2), nullif(i, 3), coalesce(s, 'x') FROM t",
     "SELECT now(), today(), to_iso8601(ts), to_iso8601(ts, '+0800'), to_unixtimestamp(s), date(ts) FROM t",
     "SELECT to_char(ts, 'dd hh24 tzh'), to_timestamp(date(ts), 'yyyy-mm-dd'), timediff(ts, s, 1h) FROM t",
-    "SELECT timetruncate(ts, 1d), ts + 1n, ts + 1h, ts - i, week(ts, 1), weekofyear(ts) FROM t",
+    "SELECT timetruncate(ts, 1d), timetruncate(ts, 1q), ts + 1n, ts + 1h, ts - i, week(ts, 1), weekofyear(ts) FROM t",
     "SELECT weekday(ts), dayofweek(ts) FROM t",
     "SELECT ts FROM t UNION ALL SELECT ts FROM micros ORDER BY ts",
     "SELECT database(), server_version(), client_version(), server_status(), current_user(), user(), timezone()",
@@ -284,8 +284,8 @@ fn malformed_parameters_are_rejected() {
 
 /// Calls `udf` with arguments of several types, most of them wrong. It must fail or return its declared type.
 fn invoke_with_any_arguments(udf: &ScalarUDF) {
-    let result = udf.return_type(&[]).unwrap();
     for data_type in [Arrow::Int64, Arrow::Float64, Arrow::Utf8] {
+        let result = udf.return_type(std::slice::from_ref(&data_type)).unwrap();
         for count in 0..3 {
             let output = udf.inner().invoke_with_args(ScalarFunctionArgs {
                 args: vec![ColumnarValue::Array(array(&["-1", "1700000000000", ""], &data_type)); count],

@@ -115,7 +115,8 @@ pub(crate) fn range_error(name: &str) -> Error {
 /// The length of a unit such as `1s` in ticks. It must have a fixed length of at least one tick.
 pub(crate) fn unit_ticks(name: &str, unit: DurationLiteral, precision: Precision) -> Result<i64> {
     let Some(ns) = unit.unit.fixed_ns().filter(|_| unit.count == 1) else {
-        return Err(error(Code::UnitInvalid, name));
+        let hint = "the unit must be one of 1b, 1u, 1a, 1s, 1m, 1h, 1d and 1w; TIMETRUNCATE also takes 1n, 1q and 1y";
+        return Err(error(Code::UnitInvalid, name).hint(hint));
     };
     if ns < precision.ns_per_tick() {
         return Err(error(Code::UnitTooSmall, name));

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::{Array as _, StringBuilder};
 use chrono::Timelike as _;
-use model::{Code, DataType, Error, Precision, Result, Zone};
+use model::{Code, DataType, Error, Precision, Result};
+use sql::literal::iso_zone;
 
 use super::call::{Call, type_error};
 use super::cast::{self, ticks};
@@ -35,10 +36,12 @@ fn bind_iso8601(call: &Call<'_>, kernel: &Kernel<(Calendar, Option<String>)>) ->
         None => (zone, None),
         Some(given) => {
             let text = given.text().ok_or_else(|| type_error(call.name))?;
-            let offset = text.starts_with(['+', '-']) || matches!(text, "Z" | "z");
-            let given = Zone::parse(text).filter(|_| offset);
-            let given = given.ok_or_else(|| Error::text(Code::FunctionFailed, "Invalid timzone format"))?;
-            (given, Some(text.to_owned()))
+            let is_offset = text.starts_with(['+', '-']) || matches!(text, "Z" | "z");
+            let given = iso_zone(text).ok_or_else(|| {
+                Error::text(Code::FunctionFailed, "Invalid timzone format")
+                    .hint("write an offset such as '+08:00', or a name such as 'Asia/Shanghai'")
+            })?;
+            (given, is_offset.then(|| text.to_owned()))
         }
     };
     let precision = value.ty.precision;

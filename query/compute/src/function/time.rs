@@ -9,6 +9,7 @@ use arrow::datatypes::Int64Type;
 use datafusion::logical_expr::{Operator, ScalarUDF, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Value, Zone};
 use sql::ast::Expr;
+use sql::literal::posix_zone;
 
 use super::call::{Call, type_error, unit_ticks, value_error};
 use super::cast::{self, rescaled, ticks};
@@ -17,7 +18,7 @@ use super::kernel::{Args, Kernel, Output, base_name};
 use super::registry::Registry;
 use super::vector::integers;
 use super::vector::time::{Runs, all_within, floor_to_step};
-use crate::calendar::{Calendar, WallClock, checked_add_months, local};
+use crate::calendar::{Calendar, WallClock, checked_add_months, local, months_around};
 use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed, binary, scalar_ticks};
 
@@ -32,6 +33,20 @@ const ADD_MONTHS: Kernel<(DurationLiteral, Calendar)> = Kernel::new("add_months"
     args.cast_to_result(&sums)
 });
 
+/// TIMETRUNCATE to periods of this many months.
+const TRUNCATE_MONTHS: Kernel<(u32, Calendar)> =
+    Kernel::new("truncate_months", |&(months, calendar), args| {
+        let values = args.integers(0)?;
+        let mut current = 0..0;
+        let starts = values.values().iter().map(|&t| {
+            if !current.contains(&t) {
+                current = months_around(t, months, calendar).unwrap_or(t..t);
+            }
+            current.start
+        });
+        args.cast_to_result(&Int64Array::new(starts.collect(), values.nulls().cloned()))
+    });
+
 const ADD_TICKS: Kernel = Kernel::new("add_ticks", |(), args| shift_rows(args, Operator::Plus));
 const SUBTRACT_TICKS: Kernel = Kernel::new("subtract_ticks", |(), args| shift_rows(args, Operator::Minus));
 
@@ -45,6 +60,7 @@ pub(super) fn register(registry: &mut Registry) {
     super::iso8601::register(registry);
     registry.kernel(PARSE_TIME);
     registry.kernel(ADD_MONTHS);
+    registry.kernel(TRUNCATE_MONTHS);
     registry.kernel(ADD_TICKS);
     registry.kernel(SUBTRACT_TICKS);
 }
@@ -202,14 +218,27 @@ fn bind_truncate(call: &Call<'_>, kernel: &Kernel<(NonZeroU64, Calendar)>) -> Re
     if call.arg(0)?.ty.is_null() {
         return Err(type_error(call.name));
     }
-    let in_zone = call.flag(2, true)?;
+    let zone = match call.args.get(2).and_then(Typed::text) {
+        Some(name) => {
+            posix_zone(name).ok_or_else(|| Error::with(Code::InvalidZone, format_args!("'{name}'")))?
+        }
+        None if call.flag(2, true)? => call.zone(),
+        None => Zone::UTC,
+    };
     let value = instant(call, 0, call.precision)?;
     let precision = value.ty.precision;
     let unit = call.unit(1)?.ok_or_else(|| type_error(call.name))?;
+    if let Some(months @ (1 | 3 | 12)) = unit.months().and_then(|months| u32::try_from(months).ok()) {
+        return Ok(TRUNCATE_MONTHS.call(
+            (months, Calendar { precision, zone }),
+            value.ty,
+            vec![ticks(value)?.expr],
+        ));
+    }
     let step = unit_ticks(call.name, unit, precision)?;
     let step = NonZeroU64::new(step.unsigned_abs()).ok_or_else(|| value_error(call.name))?;
-    let is_local = in_zone && matches!(unit.unit, TimeUnit::Day | TimeUnit::Week);
-    let calendar = Calendar { precision, zone: if is_local { call.zone() } else { Zone::UTC } };
+    let is_local = matches!(unit.unit, TimeUnit::Day | TimeUnit::Week);
+    let calendar = Calendar { precision, zone: if is_local { zone } else { Zone::UTC } };
     Ok(kernel.call((step, calendar), value.ty, vec![ticks(value)?.expr]))
 }
 

@@ -19,7 +19,9 @@ pub(super) fn time_of(expr: &DfExpr, scope: &Scope) -> Option<usize> {
         DfExpr::Cast(cast) if matches!(cast.field.data_type(), Arrow::Int64 | Arrow::Timestamp(..)) => {
             time_of(&cast.expr, scope)
         }
-        DfExpr::ScalarFunction(call) if matches!(base_name(call.func.name()), "timetruncate" | "rescale") => {
+        DfExpr::ScalarFunction(call)
+            if matches!(base_name(call.func.name()), "timetruncate" | "truncate_months" | "rescale") =>
+        {
             time_of(call.args.first()?, scope)
         }
         _ => None,
