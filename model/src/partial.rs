@@ -17,6 +17,8 @@ pub enum Retry {
     CreateTables,
     /// DROP TABLE of several tables.
     DropTables,
+    /// SET TAG of several tables.
+    SetTags,
 }
 
 impl Retry {
@@ -34,6 +36,9 @@ impl Retry {
             }
             Self::CreateTables => "retrying is safe with IF NOT EXISTS",
             Self::DropTables => "retrying is safe with IF EXISTS",
+            Self::SetTags => {
+                "retrying is safe for constants, but REGEXP_REPLACE is applied to the changed values again"
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use mnode::StableChange;
-use model::{Code, Error, Result};
+use model::{Code, ColumnDef, Error, Result, StableInfo};
 use query::ast::{self, AlterTable, ObjectName};
 use query::literal::{LiteralContext, parse_tag};
 use routing::MetadataChange;
@@ -68,16 +68,12 @@ impl Engine {
             }
             AlterTable::SetTags(tags) => {
                 let model::TableKind::Child { stable, .. } = &found.table.kind else {
-                    return Err(Error::of(Code::InvalidAlter).hint("only child tables have tags"));
+                    return Err(no_tags());
                 };
                 let stable = self.stable_of(found, *stable)?;
                 let literals = LiteralContext::new(found.database.options.precision, cx.zone, cx.now_ns);
                 let values = tags.into_iter().map(|(name, literal)| {
-                    let (_, tag) = stable.schema.tag(&name).ok_or_else(|| {
-                        Error::with(Code::InvalidAlter, &name)
-                            .hint(format!("{} has no such tag", stable.name))
-                    })?;
-                    let value = parse_tag(tag.data_type, &literal, &name, &literals)?;
+                    let value = parse_tag(find_tag(&stable, &name)?.1.data_type, &literal, &name, &literals)?;
                     Ok((name, value))
                 });
                 TableChange::SetTags(values.collect::<Result<_>>()?)
@@ -86,10 +82,27 @@ impl Engine {
             | AlterTable::DropTag(_)
             | AlterTable::ModifyTag { .. }
             | AlterTable::RenameTag { .. } => {
-                return Err(Error::of(Code::InvalidAlter).hint("tags are defined by the super table"));
+                return Err(match found.table.kind {
+                    model::TableKind::Normal { .. } => no_tags(),
+                    model::TableKind::Child { .. } => {
+                        Error::of(Code::InvalidAlter).hint("tags are defined by the super table")
+                    }
+                });
             }
         })
     }
+}
+
+/// The error for a change of a normal table's tags.
+pub(crate) fn no_tags() -> Error {
+    Error::of(Code::InvalidAlter)
+        .hint("tags on a normal table are not supported: create a super table, and the table as its child")
+}
+
+/// The position and definition of a tag that SET TAG names.
+pub(crate) fn find_tag<'a>(stable: &'a StableInfo, name: &str) -> Result<(usize, &'a ColumnDef)> {
+    let missing = || Error::with(Code::InvalidAlter, name).hint(format!("{} has no such tag", stable.name));
+    stable.schema.tag(name).ok_or_else(missing)
 }
 
 fn stable_change(change: ast::AlterTable) -> Result<StableChange> {
@@ -108,6 +121,8 @@ fn stable_change(change: ast::AlterTable) -> Result<StableChange> {
             StableChange::Comment(comment)
         }
         From::Options(_) => return Err(Error::of(Code::InvalidTableOption)),
-        From::SetTags(_) => return Err(Error::of(Code::InvalidAlter).hint("name a child table")),
+        From::SetTags(_) => {
+            return Err(Error::of(Code::InvalidAlter).hint("name a child table, or write ALTER TABLE USING"));
+        }
     })
 }

@@ -5,6 +5,8 @@ mod stables;
 mod tables;
 mod tokens;
 
+pub(crate) use alter::{find_tag, no_tags};
+
 use futures::future::BoxFuture;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
 use model::{Error, Result};
@@ -47,9 +49,15 @@ impl Engine {
                     self.change_metadata(session, metadata_change(statement)?).await
                 }
                 Statement::AlterToken { name, options } => self.alter_token(session, name, options).await,
-                Statement::AlterUserPassword { ref name, .. } => {
+                Statement::AlterUser { ref name, password: Some(_), .. } => {
                     tokens::check_credential_change(session, name)?;
                     self.change_metadata(session, metadata_change(statement)?).await
+                }
+                Statement::CreateUser { if_not_exists: true, .. } => {
+                    match self.change_metadata(session, metadata_change(statement)?).await {
+                        Err(error) if error.code() == model::Code::UserExists => Ok(()),
+                        outcome => outcome,
+                    }
                 }
                 Statement::DropConsumerGroup { ref group, .. } => {
                     let group = group.clone();
@@ -78,14 +86,23 @@ fn metadata_change(statement: Statement) -> Result<MetadataChange> {
         Statement::AlterDatabase { name, changes } => Change::AlterDatabase { name, changes },
         Statement::DropDatabase { if_exists, name } => Change::DropDatabase { name, if_exists },
         Statement::DropTopic { if_exists, force, name } => {
-            Change::DropTopic(DropTopicSpec { name, if_exists, force })
+            Change::DropTopic(DropTopicSpec { name, if_exists, force, keeps_other_topics: true })
         }
         Statement::DropConsumerGroup { if_exists, force, group, topic } => {
-            Change::DropConsumerGroup(DropGroupSpec { group, topic, if_exists, force })
+            Change::DropConsumerGroup(DropGroupSpec {
+                group,
+                topic,
+                if_exists,
+                force,
+                keeps_other_topics: true,
+            })
         }
-        Statement::CreateUser { name, password } => Change::CreateUser { name, password },
-        Statement::AlterUserPassword { name, password } => Change::AlterUserPassword { name, password },
-        Statement::AlterUserEnable { name, enable } => Change::AlterUserEnable { name, enable },
+        Statement::CreateUser { name, password, sysinfo, createdb, .. } => {
+            Change::CreateUser { name, password, sysinfo, createdb }
+        }
+        Statement::AlterUser { name, password, enable, sysinfo, createdb } => {
+            Change::AlterUser { name, password, enable, sysinfo, createdb }
+        }
         Statement::DropToken { if_exists, name } => Change::DropToken { name, if_exists },
         Statement::DropUser { if_exists, name } => Change::DropUser { name, if_exists },
         Statement::Grant { give: true, right, user } => Change::Grant { user, grant: grant(right) },

@@ -113,12 +113,12 @@ impl Engine {
 
     /// Runs each vgroup's part of a statement to completion, even if another part fails. The part of a vgroup that has
     /// been split is divided again.
-    async fn define_parts<T: Clone>(
+    pub(crate) async fn define_parts<T: Clone>(
         &self,
         session: &Session,
         mut tables: Vec<(DatabaseId, T)>,
         name_of: fn(&T) -> &str,
-        to_ddl: fn(Vec<T>) -> TableDdl,
+        to_ddl: impl Fn(Vec<T>) -> TableDdl,
         retry: Retry,
     ) -> Result<()> {
         let mut outcomes = VgroupOutcomes::default();

@@ -54,7 +54,10 @@ fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i6
         let may_remove = match record.kind {
             Kind::Meta => !matches!(
                 MetaRecord::decode(&record.body)?,
-                MetaRecord::CreateStable(_) | MetaRecord::CreateTables(_) | MetaRecord::SetTags { .. }
+                MetaRecord::CreateStable(_)
+                    | MetaRecord::CreateTables(_)
+                    | MetaRecord::SetTags { .. }
+                    | MetaRecord::SetTagsOfMany { .. }
             ),
             Kind::Offset => matches!(OffsetRecord::decode(&record.body)?, OffsetRecord::Expire { .. }),
             _ => true,

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use model::{
     Code, ColumnDef, ColumnId, ColumnStorage, DataType, Error, Result, SchemaVersion, StableInfo, TableKind,
-    TableSchema, TableUid, Value, limits,
+    TableSchema, TableUid, limits,
 };
 use wal::Kind;
 
 use super::write::check_new_name;
 use super::{
     Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, StableDdl, TableChange, TableDdl,
-    no_stable, tags,
+    no_stable, set_tags, tags,
 };
-use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
-use crate::state::{TableEntry, TableKey, VnodeState};
+use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange};
+use crate::state::{TableKey, VnodeState};
 
 pub(crate) fn meta(record: &MetaRecord) -> Result<Option<Checked>> {
     Checked::new(Kind::Meta, record.encode()).map(Some)
@@ -60,6 +60,10 @@ pub(crate) fn tables(
             drop_tables(state, tables)
         }
         TableDdl::Alter { name, change } => not_moved(&name).and_then(|()| alter_table(state, &name, change)),
+        TableDdl::SetTags { children, using } => {
+            children.iter().try_for_each(|child| not_moved(&child.name))?;
+            set_tags::of_many(state, children, using)?.map_or(Ok(None), |record| meta(&record))
+        }
     }
 }
 
@@ -141,8 +145,8 @@ fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<Option<Chec
 fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Option<Checked>> {
     let entry = state.tables.named(name).ok_or_else(|| Error::with(Code::TableNotExist, name))?;
     match (&entry.info.kind, change) {
-        (TableKind::Child { stable, .. }, TableChange::SetTags(values)) => {
-            set_tags(state, &entry, *stable, values)
+        (TableKind::Child { .. }, TableChange::SetTags(values)) => {
+            meta(&set_tags::of_one(state, &entry, values)?)
         }
         (_, TableChange::Options { comment, ttl_days }) => {
             let info = &entry.info;
@@ -174,37 +178,6 @@ fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Op
     }
 }
 
-fn set_tags(
-    state: &VnodeState,
-    entry: &TableEntry,
-    stable: TableUid,
-    values: Vec<(String, Value)>,
-) -> Result<Option<Checked>> {
-    let found = state.stables.get(stable).ok_or_else(|| no_stable(stable))?;
-    let TableKind::Child { tags: current, .. } = &entry.info.kind else {
-        return Err(Error::of(Code::InvalidAlter));
-    };
-    let mut tags = state.stables.arrange(stable, current, entry.tags_schema, found.schema.version).to_vec();
-    let mut changes = Vec::with_capacity(values.len());
-    for (name, value) in values {
-        let (at, tag) = found.schema.tag(&name).ok_or_else(|| Error::with(Code::InvalidAlter, &name))?;
-        tags::check(tag, &value)?;
-        if let Some(place) = tags.get_mut(at) {
-            *place = value.clone();
-        }
-        changes.push(TagChange { id: tag.id, name, data_type: tag.data_type, value });
-    }
-    tags::check_all(&found.schema, &tags)?;
-    meta(&MetaRecord::SetTags {
-        uid: entry.info.uid,
-        name: entry.info.name.clone(),
-        stable,
-        schema_version: found.schema.version,
-        tags: tags.into(),
-        changes,
-    })
-}
-
 /// The schema after a change of a normal table.
 fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchema, SchemaChange)> {
     let mut new = schema.clone();
@@ -220,9 +193,10 @@ fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchem
             column.encoding = encoding.or(column.encoding);
             column.compression = compression.or(column.compression);
             column.level = level.or(column.level);
-            new.next_column_id = ColumnId(schema.next_column_id.0.checked_add(1).ok_or_else(|| {
-                Error::of(Code::TooManyColumns) // ids are never reused
-            })?);
+            new.next_column_id =
+                ColumnId(schema.next_column_id.0.checked_add(1).ok_or_else(|| {
+                    Error::with(Code::TooManyColumns, "this table has run out of column ids")
+                })?);
             new.columns.push(column.clone());
             SchemaChange::AddColumn { column, storage_given }
         }

@@ -10,7 +10,7 @@ use model::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{RecordError, small};
+use super::{RecordError, TagsUsing, UpdatedChild, small};
 
 /// A table that a record creates: explicitly, or on the way of a write.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -191,6 +191,13 @@ pub enum MetaRecord {
     },
     /// DROP TABLE, one or many.
     DropTables(Vec<DroppedTable>),
+    /// ALTER TABLE .. SET TAG of a statement that may change several children.
+    SetTagsOfMany {
+        /// Each child once.
+        children: Vec<UpdatedChild>,
+        /// Set if the statement named the super table, and not the children.
+        using: Option<TagsUsing>,
+    },
 }
 
 impl MetaRecord {

@@ -32,7 +32,7 @@ pub(super) type BlockSchemas = HashMap<(TableUid, SchemaVersion, Vec<ColumnId>),
 pub(super) enum TopicOutput {
     /// The topic hides the record.
     Nothing,
-    /// Events, as JSON; more than one only for a DELETE.
+    /// Events, as JSON; more than one only for a DELETE or a SET TAG.
     Events(Vec<String>),
     /// Writes that have rows or create tables. They are separate in replay mode, and otherwise combined.
     Writes(Vec<WriteOutput>),
@@ -117,8 +117,8 @@ impl Evaluator<'_> {
             Source::Database => Some(record),
             Source::Stable { stable, .. } => self.filter_for_stable(version, *stable, record)?,
         };
-        let event = record.and_then(|record| meta::event(&self.state.read(), &record));
-        Ok(event.map_or(TopicOutput::Nothing, |event| TopicOutput::Events(vec![event])))
+        let events = record.map(|record| meta::events(&self.state.read(), &record)).unwrap_or_default();
+        Ok(if events.is_empty() { TopicOutput::Nothing } else { TopicOutput::Events(events) })
     }
 
     /// The part of a record that a super table topic shows: changes of its super table and of matching children.
@@ -146,6 +146,10 @@ impl Evaluator<'_> {
                 matches.then_some(record)
             }
             MetaRecord::SetTags { .. } => None,
+            MetaRecord::SetTagsOfMany { children, using } => {
+                let children = self.matching(version, of, children, |child| child.uid)?;
+                Some(MetaRecord::SetTagsOfMany { children, using })
+            }
             MetaRecord::DropTables(tables) => {
                 let tables = self.matching(version, of, tables, |table| table.uid)?;
                 (!tables.is_empty()).then_some(MetaRecord::DropTables(tables))

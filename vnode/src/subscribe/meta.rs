@@ -4,7 +4,10 @@
 use model::{ColumnDef, DataType, StableInfo, TableSchema, Value};
 
 use super::json::{put_str, put_text_value, put_value};
-use crate::record::{DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
+use crate::record::{
+    DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange, TagsUsing,
+    UpdatedChild,
+};
 use crate::state::VnodeState;
 
 /// Combines events into one JSON document.
@@ -12,9 +15,9 @@ pub(super) fn batch(events: &[String]) -> String {
     format!(r#"{{"tmq_meta_version":"1.0","metas":[{}]}}"#, events.join(","))
 }
 
-/// The event for a Meta record. A child's record lacks the names of its super table and tags, so they come from the
+/// The events of a Meta record. A child's record lacks the names of its super table and tags, so they come from the
 /// state, which keeps them as long as the WAL has such records.
-pub(super) fn event(state: &VnodeState, record: &MetaRecord) -> Option<String> {
+pub(super) fn events(state: &VnodeState, record: &MetaRecord) -> Vec<String> {
     let mut out = String::with_capacity(256);
     match record {
         MetaRecord::CreateStable(stable) => create_stable(stable, &mut out),
@@ -24,9 +27,12 @@ pub(super) fn event(state: &VnodeState, record: &MetaRecord) -> Option<String> {
             put_str(name, &mut out);
             out.push('}');
         }
-        MetaRecord::CreateTables(tables) => return create_tables(state, tables),
+        MetaRecord::CreateTables(tables) => return Vec::from_iter(create_tables(state, tables)),
         MetaRecord::AlterTable { name, change, .. } => alter("normal", name, change, &mut out),
         MetaRecord::SetTags { name, changes, .. } => set_tags(name, changes, &mut out),
+        MetaRecord::SetTagsOfMany { children, using } => {
+            return children.iter().map(|child| set_tags_of_many(child, using.as_ref())).collect();
+        }
         MetaRecord::DropTables(tables) => {
             out.push_str(r#"{"type":"drop","tableNameList":["#);
             for (at, table) in tables.iter().enumerate() {
@@ -36,7 +42,7 @@ pub(super) fn event(state: &VnodeState, record: &MetaRecord) -> Option<String> {
             out.push_str("]}");
         }
     }
-    Some(out)
+    vec![out]
 }
 
 fn comma(at: usize, out: &mut String) {
@@ -228,6 +234,29 @@ fn set_tags(name: &str, changes: &[TagChange], out: &mut String) {
         out.push(']');
     }
     out.push('}');
+}
+
+/// The event of [`set_tags`], which every consumer knows, with the member `batch` that describes the statement.
+fn set_tags_of_many(child: &UpdatedChild, using: Option<&TagsUsing>) -> String {
+    let mut out = String::with_capacity(256);
+    set_tags(&child.name, &child.changes, &mut out);
+    out.pop();
+    out.push_str(r#","batch":{"#);
+    if let Some(using) = using {
+        out.push_str(r#""using":"#);
+        put_str(&using.stable, &mut out);
+        out.push_str(r#","replacements":["#);
+        for (at, tag) in using.replacements.iter().enumerate() {
+            comma(at, &mut out);
+            out.push_str(r#"{"colName":"#);
+            put_str(&tag.tag, &mut out);
+            put_member("regexp", &tag.pattern, &mut out);
+            put_member("replacement", &tag.replacement, &mut out);
+            out.push('}');
+        }
+        out.push(']');
+    }
+    out + "}}"
 }
 
 fn put_tag(change: &TagChange, out: &mut String) {

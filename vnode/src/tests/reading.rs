@@ -569,6 +569,44 @@ async fn a_stable_topic_filters_as_of_each_write() {
     vnode.close().await.unwrap();
 }
 
+#[tokio::test]
+async fn tags_of_several_children_give_an_event_for_each_that_the_topic_shows() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_meter(&vnode).await;
+    vnode.write(rows(&[("a", 1, 1), ("b", 1, 1), ("c", 1, 1)], Some(1))).await.unwrap();
+    let mut definition = select_topic("create topic t with meta as stable meter where zone = 2", 1);
+    definition.meta = TopicMeta::With;
+    vnode.apply_topic(TopicDdl::Create(definition)).await.unwrap();
+    own(&vnode, "g", ME, 1).await;
+    let mut reader = subscribe(&vnode, OffsetReset::Latest).await;
+    let tables = vnode.tables_from(TableUid::default(), 3);
+    let set = |zones: &[(usize, i64)], using: Option<&str>| {
+        let child = |&(at, zone): &(usize, i64)| crate::ChildTags {
+            name: tables.get(at).map_or("gone", |table| &table.name).to_owned(),
+            uid: tables[at % 3].uid,
+            values: vec![("zone".into(), Value::Int(zone))],
+        };
+        let using =
+            using.map(|stable| crate::record::TagsUsing { stable: stable.into(), replacements: Vec::new() });
+        vnode.define(
+            TableDdl::SetTags { children: zones.iter().map(child).collect(), using },
+            model::Origin::Client,
+        )
+    };
+    assert_eq!(set(&[(0, 2), (3, 2)], None).await.unwrap_err().code(), Code::TableNotExist);
+    assert_eq!(set(&[(0, 2), (0, 3)], None).await.unwrap_err().code(), Code::InvalidAlter);
+    set(&[(0, 2), (1, 3), (2, 2), (3, 2)], Some("meter")).await.unwrap();
+    let event = |table: &str| {
+        format!(
+            r#"{{"type":"alter","tableType":"child","tableName":"{table}","alterType":4,"colName":"zone","colValue":"2","colValueNull":false,"batch":{{"using":"meter","replacements":[]}}}}"#
+        )
+    };
+    let list = format!(r#"{{"tmq_meta_version":"1.0","metas":[{},{}]}}"#, event("a"), event("c"));
+    assert_eq!(events(drain(&mut reader)), [list]);
+    vnode.close().await.unwrap();
+}
+
 /// A table made again is another one until RELOAD, which delivers what was kept meanwhile.
 #[tokio::test]
 async fn reload_finds_what_a_standing_topic_left() {

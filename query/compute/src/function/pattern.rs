@@ -206,6 +206,56 @@ impl LastPattern {
     }
 }
 
+/// Replaces the matches of a pattern in the syntax of MATCH.
+#[derive(Debug)]
+pub struct Replacer {
+    regex: Regex,
+    /// In the syntax of [`regex::bytes::Captures::expand`].
+    template: String,
+}
+
+impl Replacer {
+    /// In `replacement`, `$0` to `$9` stand for the match and its groups.
+    ///
+    /// # Errors
+    /// [`Code::RegexSyntax`].
+    pub fn new(pattern: &str, replacement: &str) -> Result<Self> {
+        // It bounds what one match can expand to.
+        const REPLACEMENT_BYTES_MAX: usize = 1_024;
+        if replacement.len() > REPLACEMENT_BYTES_MAX {
+            let detail = format!("the replacement is longer than {REPLACEMENT_BYTES_MAX} bytes");
+            return Err(Error::with(Code::RegexSyntax, detail).hint("shorten it"));
+        }
+        let (mut template, mut chars) = (String::new(), replacement.chars().peekable());
+        while let Some(c) = chars.next() {
+            match chars.next_if(|next| c == '$' && next.is_ascii_digit()) {
+                Some(group) => template.extend(['$', '{', group, '}']),
+                None if c == '$' => template.push_str("$$"),
+                None => template.push(c),
+            }
+        }
+        Ok(Self { regex: match_regex(pattern)?, template })
+    }
+
+    /// `text` with every match replaced. It stops early once the result is longer than `bytes_max`.
+    #[must_use]
+    pub fn replace(&self, text: &str, bytes_max: usize) -> String {
+        let (text, mut result, mut end) = (text.as_bytes(), Vec::new(), 0);
+        for captures in self.regex.captures_iter(text) {
+            let Some(found) = captures.get(0).filter(|_| result.len() <= bytes_max) else { break };
+            // An empty match can lie inside a character.
+            if text.get(found.start()).is_some_and(|byte| (0x80..0xC0).contains(byte)) {
+                continue;
+            }
+            result.extend(text.get(end..found.start()).unwrap_or_default());
+            captures.expand(self.template.as_bytes(), &mut result);
+            end = found.end();
+        }
+        result.extend(text.get(end..).unwrap_or_default());
+        String::from_utf8_lossy(&result).into_owned()
+    }
+}
+
 fn match_regex(pattern: &str) -> Result<Regex> {
     if pattern.len() > REGEX_BYTES_MAX {
         return Err(Error::text(

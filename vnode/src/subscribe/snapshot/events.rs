@@ -65,7 +65,7 @@ impl Events {
         for stable in state.stables_in(snapshot, first).filter(|stable| is_shown(stable.uid)) {
             has_any = true;
             let cursor = SnapshotCursor::Stable(stable.uid);
-            self.add(cursor, meta::event(&state, &MetaRecord::CreateStable(stable)));
+            self.add(cursor, meta::events(&state, &MetaRecord::CreateStable(stable)).pop());
             if self.is_full(view) {
                 break;
             }

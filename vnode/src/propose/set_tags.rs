@@ -1,0 +1,67 @@
+//! Validates ALTER TABLE .. SET TAG.
+
+use std::collections::HashSet;
+
+use model::{Code, Error, Result, TableKind, Value};
+
+use super::{ChildTags, no_stable, tags};
+use crate::record::{MetaRecord, TagChange, TagsUsing, UpdatedChild};
+use crate::state::{TableEntry, VnodeState};
+
+/// The record for one child.
+pub(super) fn of_one(
+    state: &VnodeState,
+    entry: &TableEntry,
+    values: Vec<(String, Value)>,
+) -> Result<MetaRecord> {
+    let UpdatedChild { uid, name, stable, schema_version, tags, changes } = updated(state, entry, values)?;
+    Ok(MetaRecord::SetTags { uid, name, stable, schema_version, tags, changes })
+}
+
+/// The record for several children. `None` if none of them is left.
+pub(super) fn of_many(
+    state: &VnodeState,
+    requests: Vec<ChildTags>,
+    using: Option<TagsUsing>,
+) -> Result<Option<MetaRecord>> {
+    let (mut children, mut uids) = (Vec::with_capacity(requests.len()), HashSet::new());
+    for ChildTags { name, uid, values } in requests {
+        match state.tables.named(&name).filter(|entry| entry.info.uid == uid) {
+            // The second change would start from the old tags, and undo the first.
+            Some(_) if !uids.insert(uid) => {
+                return Err(Error::with(Code::InvalidAlter, format_args!("{name} is named twice")));
+            }
+            Some(entry) => children.push(updated(state, &entry, values)?),
+            None if using.is_some() => {}
+            None => return Err(Error::with(Code::TableNotExist, name)),
+        }
+    }
+    Ok((!children.is_empty()).then_some(MetaRecord::SetTagsOfMany { children, using }))
+}
+
+fn updated(state: &VnodeState, entry: &TableEntry, values: Vec<(String, Value)>) -> Result<UpdatedChild> {
+    let TableKind::Child { stable, tags: current, .. } = &entry.info.kind else {
+        return Err(Error::of(Code::InvalidAlter));
+    };
+    let stable = *stable;
+    let found = state.stables.get(stable).ok_or_else(|| no_stable(stable))?;
+    let mut tags = state.stables.arrange(stable, current, entry.tags_schema, found.schema.version).to_vec();
+    let mut changes = Vec::with_capacity(values.len());
+    for (name, value) in values {
+        let (at, tag) = found.schema.tag(&name).ok_or_else(|| Error::with(Code::InvalidAlter, &name))?;
+        tags::check(tag, &value)?;
+        if let Some(place) = tags.get_mut(at) {
+            *place = value.clone();
+        }
+        changes.push(TagChange { id: tag.id, name, data_type: tag.data_type, value });
+    }
+    tags::check_all(&found.schema, &tags)?;
+    Ok(UpdatedChild {
+        uid: entry.info.uid,
+        name: entry.info.name.clone(),
+        stable,
+        schema_version: found.schema.version,
+        tags: tags.into(),
+        changes,
+    })
+}
