@@ -16,6 +16,10 @@ use crate::execution::outcome::Outcome;
 use crate::select::Purpose;
 use crate::session::{Session, StatementContext};
 
+/// An instant at which no row can be stored. As in TDengine, a DELETE from a child gives its consumers an event even if
+/// the condition on tags is false.
+const NO_ROWS: TimeRange = TimeRange { first: i64::MIN, last_inclusive: i64::MIN };
+
 impl Engine {
     pub(crate) fn delete<'a>(
         &'a self,
@@ -33,13 +37,23 @@ impl Engine {
                 return Ok(Outcome::Affected(0));
             }
             let Relation { mut database, kind, .. } = relation;
-            let parts = loop {
-                match self.delete_parts(&database, &kind, plan.children.as_ref()).await {
-                    Ok(parts) => break parts,
+            let (parts, is_selected) = loop {
+                let filter = plan.children.as_ref();
+                let prepared = async {
+                    let is_selected = self.is_selected(&database, &kind, filter).await?;
+                    Ok((self.delete_parts(&database, &kind, filter).await?, is_selected))
+                };
+                match prepared.await {
+                    Ok(prepared) => break prepared,
                     Err(error) => database = self.await_new_layout(&database, error).await?,
                 }
             };
-            self.send_deletes(session, parts, plan.range).await.map(Outcome::Affected)
+            let range = match plan.if_selected {
+                _ if !is_selected => NO_ROWS,
+                Some(refusal) => return Err(refusal),
+                None => plan.range,
+            };
+            self.send_deletes(session, parts, range).await.map(Outcome::Affected)
         })
     }
 
@@ -134,6 +148,22 @@ impl Engine {
             }
         }
         Ok(parts)
+    }
+
+    /// False if `kind` is one child, and `filter` does not hold for its tags and name.
+    async fn is_selected(
+        &self,
+        layout: &DatabaseInfo,
+        kind: &RelationKind,
+        filter: Option<&TableFilter>,
+    ) -> Result<bool> {
+        let (RelationKind::Child { table: child, stable }, Some(filter)) = (kind, filter) else {
+            return Ok(true);
+        };
+        let stable = stable.uid;
+        let filter = Some(TableFilter { names: Some(vec![child.name.clone()]), ..filter.clone() });
+        let vnode = self.vnode(vgroup_for(layout, &child.name)?)?;
+        Ok(vnode.select_children(TableListRequest { stable, filter }).await?.contains(&child.uid))
     }
 }
 

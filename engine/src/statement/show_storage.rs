@@ -2,16 +2,20 @@
 
 use std::sync::Arc;
 
-use arrow::array::Int32Array;
+use arrow::array::{AsArray as _, Int32Array};
+use arrow::datatypes::Int64Type;
 use futures::future::BoxFuture;
-use model::{DataType, Error, Result, TableKind, VgroupId};
+use model::{DataType, Error, Result, TableKind, VgroupId, quote_name};
 use query::ast::ObjectName;
+use query::parser::parse_query;
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 use crate::system;
+
+const SHARED_FILES: &str = "child tables share data files: the size is an estimate, and the rows include those that are not yet in a file";
 
 /// The result of SHOW ALIVE.
 #[derive(Clone, Copy)]
@@ -65,6 +69,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             self.require_read_or_write(session, database)?;
+            self.require_sysinfo(session)?;
             let mut bytes = 0;
             for status in self.statuses(&self.cache.catalog().database(database)?.info.log_vgroups()).await {
                 let counts = status?.counts;
@@ -86,32 +91,51 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             self.require_read(session, cx.database_of(name)?)?;
-            let (owner, vgroups) = match self.require(cx, name).await? {
-                Found::Stable { database, stable } => (stable.uid, database.vgroups.clone()),
-                Found::Table(found) if matches!(found.table.kind, TableKind::Normal { .. }) => {
-                    (found.table.uid, vec![found.vgroup])
-                }
-                Found::Table(_) => {
-                    return Err(Error::not_supported("SHOW TABLE DISTRIBUTED of a child table")
-                        .hint("name its super table: child tables share their data files")
-                        .or_at(name.at.0));
-                }
+            self.require_sysinfo(session)?;
+            let (owner, child, vgroups) = match self.require(cx, name).await? {
+                Found::Stable { database, stable } => (stable.uid, None, database.vgroups.clone()),
+                Found::Table(found) => match found.table.kind {
+                    TableKind::Normal { .. } => (found.table.uid, None, vec![found.vgroup]),
+                    TableKind::Child { stable, .. } => (stable, Some(found.table.uid), vec![found.vgroup]),
+                },
             };
             let (mut files, mut bytes, mut rows) = (0_u64, 0, 0);
             for &vgroup in &vgroups {
-                for file in self.vnode(vgroup)?.data_files().await?.iter().filter(|file| file.owner == owner)
-                {
-                    files += 1;
-                    bytes += file.bytes;
-                    rows += file.rows;
+                for file in self.vnode(vgroup)?.data_files().await? {
+                    if file.owner == owner
+                        && child.is_none_or(|uid| (file.first_table..=file.last_table).contains(&uid))
+                    {
+                        files += 1;
+                        bytes += file.bytes;
+                        rows += file.rows;
+                    }
                 }
             }
+            let mut kib = bytes as f64 / 1_024.0;
+            if child.is_some() {
+                let own = self.count_rows(session, cx, name).await?;
+                kib *= own.min(rows) as f64 / rows.max(1) as f64;
+                rows = own;
+            }
             let lines = vec![
-                format!("Total_Size=[{:.2} KB]", bytes as f64 / 1_024.0),
+                format!("Total_Size=[{kib:.2} KB]"),
                 format!("Total_Rows=[{rows}]"),
                 format!("Total_Files=[{files}] Total_Vgroups=[{}]", vgroups.len()),
             ];
-            Outcome::text([("_block_dist", lines)])
+            let outcome = Outcome::text([("_block_dist", lines)])?;
+            Ok(if child.is_some() { outcome.with_rows_note(SHARED_FILES) } else { outcome })
         })
+    }
+
+    async fn count_rows(&self, session: &Session, cx: &StatementContext, name: &ObjectName) -> Result<u64> {
+        let sql =
+            format!("SELECT COUNT(*) FROM {}.{}", quote_name(cx.database_of(name)?), quote_name(&name.name));
+        let Outcome::Rows(rows) = self.select(session, cx, parse_query(&sql)?).await? else {
+            return Err(Error::internal("a query has no result"));
+        };
+        let batches = rows.query.collect().await?;
+        let counts =
+            batches.iter().filter_map(|batch| batch.columns().first()?.as_primitive_opt::<Int64Type>());
+        Ok(counts.flatten().flatten().map(i64::unsigned_abs).sum())
     }
 }

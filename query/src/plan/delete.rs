@@ -1,4 +1,4 @@
-//! The condition of DELETE: one range of time and, for super tables, a condition on children.
+//! The condition of DELETE: one range of time and a condition on tags and names.
 
 use compute::error::from_datafusion;
 use compute::expr::{Typed, conjuncts};
@@ -20,24 +20,32 @@ use crate::plan::from::vnode_table;
 pub struct DeletePlan {
     /// Timestamps; empty where the condition holds for none.
     pub range: TimeRange,
-    /// Children of a super table; all where absent.
+    /// The condition on the children of a super table, or on the one child. All are meant where it is absent.
     pub children: Option<TableFilter>,
+    /// The refusal of a condition on one child that compares a number with other text. It applies only if the condition
+    /// holds, since otherwise nothing is at stake.
+    pub if_selected: Option<Error>,
 }
 
 /// Reads the condition of `DELETE FROM relation WHERE filter`.
 ///
 /// # Errors
-/// [`Code::DeleteWhere`] for anything but one range of time, conditions on tags and names of a super table joined by
+/// [`Code::DeleteWhere`] for anything but one range of time, conditions on tags and names of child tables joined by
 /// AND, and constants; and for a number that is compared with text that is none. In SELECT such text counts as 0, which
 /// here would take rows that nobody meant.
 pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session) -> Result<DeletePlan> {
     let cx = BindContext::new(session);
     let (source, table) = vnode_table(relation, 0, Reading::Rows)?;
-    let Some(filter) = filter else { return Ok(DeletePlan { range: TimeRange::ALL, children: None }) };
+    let Some(filter) = filter else {
+        return Ok(DeletePlan { range: TimeRange::ALL, children: None, if_selected: None });
+    };
     if any(filter, |part| matches!(part, Expr::Subquery { .. } | Expr::Over { .. })) {
         return Err(Error::of(Code::DeleteWhere).hint("a subquery or OVER cannot select rows to delete"));
     }
-    refuse_text_for_numbers(filter, relation)?;
+    let if_selected = match refuse_text_for_numbers(filter, relation) {
+        Err(error) if matches!(relation.kind, RelationKind::Stable(_)) => return Err(error),
+        checked => checked.err(),
+    };
     let scope = Scope { tables: vec![table], driving: Some(0), ..Scope::default() };
     let bound = Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)?;
     if bound.is_volatile() {
@@ -51,20 +59,22 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
         if !part.column_refs().is_empty() {
             conditions.push(part);
         } else if !holds(part)? {
-            return Ok(DeletePlan { range: nothing, children: None });
+            return Ok(DeletePlan { range: nothing, children: None, if_selected: None });
         }
     }
     let refused = || Error::of(Code::DeleteWhere);
     let definite = source.definite(conditions.into_iter()).map_err(from_datafusion)?;
     let (range, children) = definite.ok_or_else(refused)?;
-    if children.is_some() && !matches!(relation.kind, RelationKind::Stable(_)) {
+    if children.is_some() && matches!(relation.kind, RelationKind::Normal(_)) {
         return Err(refused());
     }
-    Ok(DeletePlan { range, children })
+    Ok(DeletePlan { range, children, if_selected })
 }
 
 fn refuse_text_for_numbers(filter: &Expr, relation: &Relation) -> Result<()> {
-    let RelationKind::Stable(stable) = &relation.kind else { return Ok(()) };
+    let (RelationKind::Stable(stable) | RelationKind::Child { stable, .. }) = &relation.kind else {
+        return Ok(());
+    };
     let check = |a: &Expr, b: &Expr| -> Result<()> {
         for (column, value) in [(a, b), (b, a)] {
             if let (Some((name, data_type)), Expr::Literal(Value::Text(text)) | Expr::HexText(text)) =
