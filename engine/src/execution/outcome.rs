@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, StringArray};
 use arrow::record_batch::RecordBatch;
 use datafusion::physical_plan::memory::MemoryStream;
-use model::{DataType, Error, Precision, Result, SqlDialect};
+use model::{DataType, Error, Precision, Result, SqlDialect, Zone};
 use query::engine::QueryStream;
 use query::memory::QueryMemory;
 use query::plan::OutputColumn;
@@ -27,6 +27,13 @@ pub enum Outcome {
     Use(String),
     /// The client should send its next statements in this SQL mode. An interface that cannot keep it must refuse.
     Dialect(SqlDialect),
+    /// The client should send its next statements in this time zone. An interface that cannot keep it must refuse.
+    Zone {
+        /// The new zone.
+        zone: Zone,
+        /// How an offset was read. Usually empty.
+        note: String,
+    },
 }
 
 /// The rows of a query and their memory reservation.
@@ -48,6 +55,14 @@ impl ResultStream {
 }
 
 impl Outcome {
+    /// Adds a line to the note of a result with rows.
+    pub(crate) fn with_rows_note(mut self, line: &str) -> Self {
+        if let Self::Rows(ResultStream { note, .. }) = &mut self {
+            note.extend([if note.is_empty() { "" } else { "\n" }, line]);
+        }
+        self
+    }
+
     /// A result with the given text columns.
     pub fn text<const N: usize>(columns: [(&str, Vec<String>); N]) -> Result<Self> {
         Self::rows(columns.map(|(name, values)| {

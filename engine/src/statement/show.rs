@@ -4,6 +4,7 @@ use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, Show, ShowTableKind};
 
+use super::index::AUTOMATIC;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::hooks::ServiceStatement;
@@ -48,7 +49,12 @@ impl Engine {
                 Show::TableTags { tags, stable } => self.table_tags(session, cx, tags, stable).await?,
                 Show::Indexes(table) => {
                     let database = Some(cx.database_of(&table)?.to_owned());
-                    in_database("ins_indexes", database, "INDEXES")?.where_text("table_name", &table.name)
+                    let listing = in_database("ins_indexes", database, "INDEXES")?
+                        .where_text("table_name", &table.name);
+                    return Ok(self
+                        .select(session, cx, listing.into_query())
+                        .await?
+                        .with_rows_note(AUTOMATIC));
                 }
                 Show::Views { database, like } => in_database("ins_views", database, "VIEWS")?
                     .like("view_name", like)
@@ -58,6 +64,7 @@ impl Engine {
                     in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
                 }
                 Show::Vnodes { dnode } => {
+                    self.require_sysinfo(session)?;
                     if !self.dnodes().iter().any(|known| u64::from(known.id.0) == dnode) {
                         return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
                     }
@@ -65,7 +72,15 @@ impl Engine {
                 }
                 Show::Functions => Listing::of("ins_functions").names("name"),
                 Show::Streams { database } => {
-                    let columns = &["stream_name", "status", "message", "lag", "last_error"];
+                    let columns = &[
+                        "stream_name",
+                        "status",
+                        "message",
+                        "lag",
+                        "last_error",
+                        "ignored_rows",
+                        "skipped_results",
+                    ];
                     let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
                     match database {
                         Some(name) => all.where_text("db_name", &name),
@@ -74,9 +89,9 @@ impl Engine {
                 }
                 Show::Topics => Listing::of("ins_topics").names("topic_name"),
                 Show::Consumers => Listing::of("perf_consumers"),
-                Show::Subscriptions => {
-                    Listing::of("ins_subscriptions").order_by(&["topic_name", "consumer_group", "vgroup_id"])
-                }
+                Show::Subscriptions { like } => Listing::of("ins_subscriptions")
+                    .like("topic_name", like)
+                    .order_by(&["topic_name", "consumer_group", "vgroup_id"]),
                 Show::Users => Listing::of("ins_users").order_by(&["name"]),
                 Show::Tokens => Listing::of("ins_tokens").order_by(&["name"]),
                 Show::UserPrivileges => {
