@@ -55,6 +55,18 @@ impl Engine {
         Err(Error::of(Code::NoPrivilege).hint(hint))
     }
 
+    /// Checks that the user may see the nodes, vgroups, users and settings.
+    ///
+    /// # Errors
+    /// If the user has `SYSINFO 0`.
+    pub fn require_sysinfo(&self, session: &Session) -> Result<()> {
+        if self.cache.metadata().privileges(&session.user).sees_system() {
+            return Ok(());
+        }
+        Err(Error::with(Code::PermissionDenied, "system information")
+            .hint(format!("ask root to run ALTER USER {} SYSINFO 1", session.user)))
+    }
+
     pub(crate) fn visible_topic(&self, session: &Session, name: &str) -> Result<Arc<TopicInfo>> {
         self.cache.metadata().privileges(&session.user).topic(name).cloned()
     }

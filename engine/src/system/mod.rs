@@ -65,6 +65,9 @@ impl Engine {
             if !database_of(&name).eq_ignore_ascii_case(database) {
                 return Err(missing());
             }
+            if names::needs_sysinfo(&name) {
+                self.require_sysinfo(session)?;
+            }
             let rows = match name.as_str() {
                 "ins_databases" => self.ins_databases(session).await,
                 "ins_stables" => self.ins_stables(session),

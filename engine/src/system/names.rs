@@ -39,6 +39,20 @@ const TABLES: &[&str] = &[
     "perf_trans",
 ];
 
+/// The tables about the installation, which a user with `SYSINFO 0` may not read.
+#[rustfmt::skip]
+const SYSINFO_TABLES: &[&str] = &[
+    "ins_anodes", "ins_arbgroups", "ins_bnodes", "ins_clocks", "ins_cluster", "ins_configs", "ins_disk_usage",
+    "ins_dnode_variables", "ins_dnodes", "ins_encryptions", "ins_filesets", "ins_grants", "ins_grants_full",
+    "ins_grants_logs", "ins_machines", "ins_mnodes", "ins_modules", "ins_qnodes", "ins_snodes", "ins_user_privileges",
+    "ins_users", "ins_users_full", "ins_variables", "ins_vgroups", "ins_vnodes", "ins_xnodes",
+];
+
+/// Whether reading a system table needs SYSINFO.
+pub(super) fn needs_sysinfo(table: &str) -> bool {
+    SYSINFO_TABLES.contains(&table)
+}
+
 /// Whether `database` is one of the two that hold system tables.
 pub(crate) fn is_system(database: &str) -> bool {
     database.eq_ignore_ascii_case("information_schema") || database.eq_ignore_ascii_case("performance_schema")

@@ -19,6 +19,11 @@ impl MnodeState {
     pub(crate) fn check_create_database(&self, by: &str, spec: &DatabaseSpec) -> Result<()> {
         check_name(&spec.name)?;
         self.require_createdb(by)?;
+        // Whoever owned one of the server's own databases could read or block what the server keeps there.
+        if spec.name.starts_with('_') {
+            let hint = "only root can create a database whose name begins with an underscore";
+            self.require_super(by).map_err(|error| error.hint(hint))?;
+        }
         if let Ok(database) = self.catalog.database(&spec.name) {
             // Not a success to who does not see it: the database it asked for is not there for it.
             if spec.if_not_exists && self.privileges(by).sees_database(database) {
@@ -48,7 +53,10 @@ impl MnodeState {
         if replicas.len() != spec.options.vgroups as usize {
             return Err(Error::internal("the placement does not match the number of vgroups"));
         }
-        replicas.iter().try_for_each(|dnodes| self.check_replicas(dnodes, spec.options.replica))
+        let is_unreplicated =
+            spec.may_start_unreplicated() && replicas.iter().all(|dnodes| dnodes.len() == 1);
+        let count = if is_unreplicated { 1 } else { spec.options.replica };
+        replicas.iter().try_for_each(|dnodes| self.check_replicas(dnodes, count))
     }
 
     pub(super) fn check_vgroup_ids(&self, needed: u32) -> Result<()> {

@@ -33,6 +33,12 @@ impl<'a> Privileges<'a> {
         self.user.is_some_and(|user| user.super_user || user.create_integration)
     }
 
+    /// Whether the user has SYSINFO: may see the nodes, vgroups, users and settings.
+    #[must_use]
+    pub fn sees_system(self) -> bool {
+        self.user.is_some_and(|user| user.sysinfo)
+    }
+
     fn owns(self, creator: &str) -> bool {
         self.user.is_some_and(|user| user.super_user || user.name == creator)
     }

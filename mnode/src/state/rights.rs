@@ -80,7 +80,11 @@ impl MnodeState {
 
     pub(super) fn require_createdb(&self, by: &str) -> Result<()> {
         let allowed = self.users.get(by).is_some_and(|u| u.super_user || u.createdb);
-        if allowed { Ok(()) } else { Err(Error::of(Code::NoPrivilege).hint("only root can do this")) }
+        if allowed {
+            Ok(())
+        } else {
+            Err(Error::of(Code::NoPrivilege).hint(format!("ask root to run ALTER USER {by} CREATEDB 1")))
+        }
     }
 
     pub(super) fn require_access(&self, by: &str, database: &Database, need: Access) -> Result<()> {

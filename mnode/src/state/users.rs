@@ -23,7 +23,7 @@ pub struct User {
     pub super_user: bool,
     /// May log in.
     pub enable: bool,
-    /// May see the system's own tables.
+    /// May see the nodes, vgroups, users and settings.
     pub sysinfo: bool,
     /// May create databases.
     pub createdb: bool,
@@ -96,7 +96,7 @@ impl MnodeState {
                     self.require_super(by)?;
                 }
                 let user = self.user(name)?;
-                if user.super_user && (enable == &Some(false) || sysinfo == &Some(false)) {
+                if user.super_user && [enable, sysinfo, createdb].contains(&&Some(false)) {
                     return Err(Error::text(Code::InvalidOperation, "root cannot be restricted"));
                 }
                 Ok(())

@@ -30,6 +30,9 @@ pub(super) fn routes() -> Router<Gateway> {
 }
 
 async fn page(operator: Operator, Extension(history): Extension<Arc<History>>) -> Response {
+    if let Err(error) = operator.engine.require_sysinfo(&operator.session) {
+        return operator.page(Section::Overview, "Overview", Err(error));
+    }
     history.watch();
     let facts = Box::pin(Facts::gather(&operator, &history)).await;
     let samples = history.loads();
