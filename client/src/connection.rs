@@ -19,8 +19,8 @@ use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
 use crate::settings::ConnectionSettings;
 use crate::sql::{Answer, QueryResult};
 
-/// A session with a server or a cluster. Clones share the login, the current database, the SQL mode and the TCP
-/// connections.
+/// A session with a server or a cluster. Clones share the login, the current database, the SQL mode, the time zone
+/// and the TCP connections.
 ///
 /// An unread result buffers up to 8 MiB and delays no other call. Up to 64 concurrent calls share a TCP connection.
 ///
@@ -45,6 +45,7 @@ struct Inner {
     jitter_seed: u64,
     database: Mutex<String>,
     dialect: Mutex<SqlDialect>,
+    zone: Mutex<String>,
 }
 
 impl fmt::Debug for Connection {
@@ -79,8 +80,11 @@ impl Connection {
             }
             let nodes = Nodes::connect(&settings).await?;
             let database = Mutex::new(settings.database.clone());
+            let zone = Mutex::new(settings.zone.clone());
             let (jitter_seed, dialect) = (rand::random_range(0..=u64::MAX), Mutex::default());
-            Ok(Self { inner: Arc::new(Inner { settings, options, nodes, jitter_seed, database, dialect }) })
+            Ok(Self {
+                inner: Arc::new(Inner { settings, options, nodes, jitter_seed, database, dialect, zone }),
+            })
         })
     }
 
@@ -114,7 +118,8 @@ impl Connection {
         let request = v1::ExecuteRequest {
             sql: sql.to_owned(),
             database: self.database(),
-            zone: self.inner.settings.zone.clone(),
+            zone: self.zone(),
+            keeps_zone: true,
             dialect: dialect.to_string(),
         };
         let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotExecuted };
@@ -259,6 +264,16 @@ impl Connection {
     /// On a server that is too old for the mode, statements fail with [`Code::NotSupported`].
     pub fn set_dialect(&self, dialect: SqlDialect) {
         *self.inner.dialect.lock() = dialect;
+    }
+
+    /// The time zone of the last `SET TIMEZONE`, or else that of the settings. Empty for the server's zone.
+    #[must_use]
+    pub fn zone(&self) -> String {
+        self.inner.zone.lock().clone()
+    }
+
+    pub(crate) fn set_zone(&self, zone: String) {
+        *self.inner.zone.lock() = zone;
     }
 
     /// Version of the server at the last login.

@@ -33,7 +33,8 @@ pub struct ConnectOptions {
     pub password: String,
     /// Default database for unqualified names; empty for none.
     pub database: String,
-    /// Time zone of timestamps without an offset, such as `UTC`, `+08:00` or `Europe/Berlin`; empty for UTC.
+    /// Time zone of timestamps without an offset, such as `UTC`, `+08:00` or `Europe/Berlin`. Empty for the
+    /// server's zone, which is UTC by default.
     pub zone: String,
     /// Timeout of one connection attempt.
     pub connect_timeout: Duration,

@@ -73,7 +73,7 @@ impl Connection {
     #[inline(never)]
     fn prepare_boxed<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Result<PreparedInsert>> {
         Box::pin(async move {
-            let zone = self.settings().zone.clone();
+            let zone = self.zone();
             let message = v1::PrepareRequest { sql: sql.to_owned(), database: self.database(), zone };
             let answer = self.call(Repeat::Always, |session| {
                 let request = session.request(message.clone());

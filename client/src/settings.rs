@@ -39,7 +39,8 @@ pub struct ConnectionSettings {
     pub token: Option<String>,
     /// Default database for unqualified names; empty for none.
     pub database: String,
-    /// Time zone of timestamps without an offset, such as `UTC`, `+08:00` or `Europe/Berlin`; empty for UTC.
+    /// Time zone of timestamps without an offset, such as `UTC`, `+08:00` or `Europe/Berlin`. Empty for the
+    /// server's zone, which is UTC by default.
     pub zone: String,
     /// Timeout of one connection attempt. Default: 5 seconds.
     pub connect_timeout: Duration,

@@ -190,6 +190,9 @@ impl Answer {
                 if !end.dialect.is_empty() {
                     connection.set_dialect(SqlDialect::parse(&end.dialect).map_err(|e| refused(&e))?);
                 }
+                if !end.zone.is_empty() {
+                    connection.set_zone(end.zone);
+                }
                 self.summary = Some(Summary {
                     rows: end.rows,
                     affected_rows: end.affected_rows,

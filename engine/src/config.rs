@@ -1,8 +1,19 @@
-//! The limits of a node.
+//! The settings and limits of a node.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
+use model::Zone;
 use query::engine::EngineSettings;
+
+/// What the operator has chosen about the meaning of statements.
+#[derive(Clone, Debug, Default)]
+pub struct SqlSettings {
+    /// The time zone of connections that name none.
+    pub zone: Zone,
+    /// The absolute path of the directory from which `INSERT .. FILE` may read. Without it, no file is read.
+    pub insert_file_dir: Option<PathBuf>,
+}
 
 /// Resource limits of a node.
 #[derive(Clone, Copy, Debug)]

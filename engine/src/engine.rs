@@ -15,7 +15,7 @@ use vnode::VnodeMemory;
 
 use crate::auth::{Authenticator, Credentials};
 use crate::compactions::Compactions;
-use crate::config::Limits;
+use crate::config::{Limits, SqlSettings};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
@@ -38,6 +38,7 @@ pub struct Engine {
     pub(crate) clock: Arc<SystemClock>,
     pub(crate) storage_memory: Arc<VnodeMemory>,
     pub(crate) limits: Limits,
+    pub(crate) sql: SqlSettings,
     pub(crate) queries: QueryRuntime,
     pub(crate) running_queries: Arc<RunningQueries>,
     pub(crate) auth: Authenticator,
@@ -56,6 +57,14 @@ impl Engine {
     /// # Errors
     /// If the threads cannot be started.
     pub fn new(components: Components, limits: &Limits) -> Result<Arc<Self>> {
+        Self::with_settings(components, limits, SqlSettings::default())
+    }
+
+    /// As [`Self::new`], with other settings than the defaults.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn with_settings(components: Components, limits: &Limits, sql: SqlSettings) -> Result<Arc<Self>> {
         let Components {
             mnode,
             router,
@@ -85,6 +94,7 @@ impl Engine {
             clock,
             storage_memory,
             limits: *limits,
+            sql,
             requests: RequestBudget::new(queries.memory(), limits.queries.memory_bytes),
             queries,
             backups: Backups::new(snapshots),
@@ -152,6 +162,11 @@ impl Engine {
     /// Lets other processes open an executor session by logging in as [`model::executor::EXECUTOR_USER`].
     pub fn accept_executors(&self, password: &str) {
         self.auth.accept_executors(password);
+    }
+
+    /// The time zone of connections that name none.
+    pub const fn time_zone(&self) -> Zone {
+        self.sql.zone
     }
 
     /// The context of a statement that starts now, in the TDengine dialect.

@@ -57,6 +57,12 @@ pub struct ServeArgs {
     /// Delete nothing by age for this long after the clock has jumped; 0 for no wait [default: 86400000]
     #[arg(long, value_name = "MS")]
     pub clock_grace_ms: Option<u64>,
+    /// Time zone of connections that name none: a name such as Europe/Berlin, or `system` [default: UTC]
+    #[arg(long, value_name = "ZONE")]
+    pub timezone: Option<String>,
+    /// Let users with WRITE load the CSV files in this directory with INSERT .. FILE [default: none]
+    #[arg(long, value_name = "DIR")]
+    pub insert_file_dir: Option<PathBuf>,
     /// Read sealed WAL segments with pread or mmap; with mmap a disk error can crash the server [default: pread]
     #[arg(long, value_name = "MODE")]
     pub wal_read_mode: Option<String>,

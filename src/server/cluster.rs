@@ -8,7 +8,7 @@ use client::ConnectOptions;
 use model::{Code, Error, Result};
 use node::cluster::{ClusterOptions, ClusterSecret, Dialer};
 
-use super::config::{Config, read_file};
+use super::config::{Config, read_file, zone};
 
 /// Not a setting, so that `--print-config` and `ps` never show it.
 pub(super) const SECRET_VARIABLE: &str = "TIDEMARK_CLUSTER_SECRET";
@@ -53,7 +53,8 @@ pub(super) fn options(config: &Config, secret: ClusterSecret, grpc: SocketAddr) 
     });
     // Reports an unusable CA file now, not at the first call.
     dialer(&endpoint).map_err(|error| error.hint("check advertise and tls_peer_ca"))?;
-    Ok(ClusterOptions::new(secret, endpoint, config.join.value.clone(), dialer))
+    let zone = zone::name(config.zone()?).to_owned();
+    Ok(ClusterOptions { zone, ..ClusterOptions::new(secret, endpoint, config.join.value.clone(), dialer) })
 }
 
 /// The file with the issuer of the other nodes' certificates.

@@ -53,6 +53,7 @@ impl Server {
         limits: &Limits,
         clock: Arc<SystemClock>,
     ) -> Result<Self> {
+        let sql = config.sql_settings()?;
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
@@ -101,6 +102,7 @@ impl Server {
         let settings = ServiceSettings {
             chain_compiler: ::executor::compiler(&config.executor.settings),
             mqtt: config.executor.mqtt.settings.store(),
+            sql,
         };
         let services = Services::new(node.components(grpc), limits, settings)?;
         if let Some(password) = executor_password {

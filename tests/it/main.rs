@@ -75,6 +75,7 @@ mod streams;
 mod subscribe_command;
 mod support;
 mod tags;
+mod time_zone;
 mod tmq_conformance;
 mod topic_impact;
 mod unread_results;

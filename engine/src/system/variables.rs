@@ -50,9 +50,17 @@ impl Engine {
 
     fn settings(&self) -> Vec<[Cell; 5]> {
         let rows = self.cache.metadata().show_settings().into_iter();
+        let zone = if self.sql.zone == model::Zone::UTC {
+            "UTC".to_owned()
+        } else {
+            query::zone_text(self.sql.zone)
+        };
+        let zone =
+            ["timezone", &zone, "server", "local", "time zone of connections that name none"].map(Cell::from);
         rows.map(|row| {
             [row.def.name, &row.value.to_string(), "server", "local", row.def.info].map(Cell::from)
         })
+        .chain([zone])
         .collect()
     }
 

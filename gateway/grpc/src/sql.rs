@@ -127,7 +127,7 @@ fn parameter_to_wire(parameter: Parameter) -> v1::Parameter {
 
 fn context(engine: &Engine, database: &str, zone: &str) -> Result<StatementContext> {
     let zone = match zone {
-        "" => Zone::UTC,
+        "" => engine.time_zone(),
         name => Zone::parse(name).ok_or_else(|| {
             Error::with(Code::InvalidParameters, format!("zone={name}"))
                 .hint("write UTC, an offset such as +08:00, or a name such as Asia/Shanghai")
@@ -150,6 +150,18 @@ fn changed_dialect(request: &v1::ExecuteRequest, dialect: SqlDialect) -> Result<
     Ok(dialect.to_string())
 }
 
+/// The client holds the time zone too.
+fn changed_zone(request: &v1::ExecuteRequest, zone: Zone) -> Result<String> {
+    if !request.keeps_zone {
+        return Err(Error::with(
+            Code::InvalidOperation,
+            "this client cannot keep the result of SET TIMEZONE",
+        )
+        .hint("upgrade the SDK or the tidemark command, or name the zone when you connect"));
+    }
+    Ok(query::zone_text(zone))
+}
+
 #[expect(clippy::disallowed_methods, reason = "measures how long a statement took, decides nothing")]
 async fn run(
     engine: &Engine,
@@ -164,6 +176,7 @@ async fn run(
     let mut affected_rows = None;
     let mut note = String::new();
     let mut dialect = String::new();
+    let mut zone = String::new();
     match engine.execute(session, cx, &request.sql).await? {
         Outcome::Rows(mut result) => {
             note = std::mem::take(&mut result.note);
@@ -178,6 +191,9 @@ async fn run(
                 Outcome::Use(name) => (database, affected_rows) = (name, Some(0)),
                 Outcome::Noted(text) => (note, affected_rows) = (text, Some(0)),
                 Outcome::Dialect(new) => (dialect, affected_rows) = (changed_dialect(request, new)?, Some(0)),
+                Outcome::Zone { zone: new, note: text } => {
+                    (zone, note, affected_rows) = (changed_zone(request, new)?, text, Some(0));
+                }
                 _ => affected_rows = Some(0),
             }
             answers.send(Part::Header(v1::ResultHeader::default())).await?;
@@ -185,7 +201,7 @@ async fn run(
     }
     let elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
     answers
-        .finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note, dialect }))
+        .finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note, dialect, zone }))
         .await
 }
 

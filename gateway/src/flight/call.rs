@@ -18,6 +18,7 @@ use super::registry::Registry;
 pub(super) struct Settings {
     database: Mutex<Option<String>>,
     dialect: Mutex<Option<SqlDialect>>,
+    zone: Mutex<Option<Zone>>,
 }
 
 pub(super) struct Call {
@@ -28,6 +29,8 @@ pub(super) struct Call {
     for_use: Option<Arc<Settings>>,
     /// Absent if a header names the SQL mode, or there was no handshake.
     for_set: Option<Arc<Settings>>,
+    /// Absent if a header names the time zone, or there was no handshake.
+    for_zone: Option<Arc<Settings>>,
 }
 
 impl Call {
@@ -42,7 +45,7 @@ impl Call {
             let value = request.metadata().get(name).filter(|value| !value.is_empty());
             value.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
         };
-        let zone = header("timezone").map_or(Ok(Zone::UTC), |text| parse_zone("timezone", &text))?;
+        let zone = header("timezone").map(|text| parse_zone("timezone", &text)).transpose()?;
         let database = header("database");
         let dialect = header("dialect").map(|name| SqlDialect::parse(&name)).transpose()?;
         let settings = match authorization(request)? {
@@ -50,11 +53,13 @@ impl Call {
             Authorization::Password { .. } => None,
         };
         let for_use = settings.clone().filter(|_| database.is_none());
+        let for_zone = settings.clone().filter(|_| zone.is_none());
+        let zone = zone.or_else(|| *for_zone.as_ref()?.zone.lock()).unwrap_or(engine.time_zone());
         let for_set = settings.filter(|_| dialect.is_none());
         let database = database.or_else(|| for_use.as_ref()?.database.lock().clone());
         let dialect = dialect.or_else(|| *for_set.as_ref()?.dialect.lock()).unwrap_or(SqlDialect::Standard);
         let cx = engine.context(database, zone).with_dialect(dialect);
-        Ok(Self { engine: Arc::clone(engine), session, cx, for_use, for_set })
+        Ok(Self { engine: Arc::clone(engine), session, cx, for_use, for_set, for_zone })
     }
 
     pub fn use_database(&self, name: String) -> Result<()> {
@@ -80,6 +85,18 @@ impl Call {
                 let detail = "SET sql_dialect needs a handshake, and no dialect header";
                 return Err(Error::with(Code::InvalidOperation, detail)
                     .hint(format!("set the dialect header to {dialect}")));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn set_zone(&self, zone: Zone) -> Result<()> {
+        match &self.for_zone {
+            Some(settings) => *settings.zone.lock() = Some(zone),
+            None if self.cx.zone == zone => {}
+            None => {
+                let detail = "SET TIMEZONE needs a handshake, and no timezone header";
+                return Err(Error::with(Code::InvalidOperation, detail).hint("set the timezone header"));
             }
         }
         Ok(())

@@ -54,7 +54,11 @@ impl Statements {
     /// Keeps the rows of a statement for DoGet.
     pub fn publish(&self, call: &Call, outcome: Outcome) -> Result<Executed> {
         let Outcome::Rows(mut rows) = outcome else {
-            let note = if let Outcome::Noted(note) = &outcome { note.clone() } else { String::new() };
+            let note = if let Outcome::Noted(note) | Outcome::Zone { note, .. } = &outcome {
+                note.clone()
+            } else {
+                String::new()
+            };
             let affected = Some(affected(call, outcome)?);
             return Ok(Executed {
                 schema: Arc::new(Schema::empty()),
@@ -184,6 +188,7 @@ pub(super) fn affected(call: &Call, outcome: Outcome) -> Result<u64> {
         Outcome::Affected(count) => Ok(count),
         Outcome::Use(name) => call.use_database(name).map(|()| 0),
         Outcome::Dialect(dialect) => call.set_dialect(dialect).map(|()| 0),
+        Outcome::Zone { zone, .. } => call.set_zone(zone).map(|()| 0),
         Outcome::Rows(_) | Outcome::Done | Outcome::Noted(_) => Ok(0),
     }
 }

@@ -31,6 +31,8 @@ pub(super) struct Registration {
     /// `None` for an empty data directory.
     pub dnode: Option<DnodeId>,
     pub endpoint: String,
+    /// The node's setting `timezone`, as the name of a zone.
+    pub zone: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -161,11 +163,24 @@ async fn explain_failed_join(connector: &Connector, endpoint: &str, error: Error
 pub(super) struct JoinService {
     pub peers: Arc<Peers>,
     pub endpoint: String,
+    pub zone: String,
 }
 
 impl JoinService {
+    /// Refuses a node with another time zone: a statement would mean different times on the two.
+    fn check_zone(&self, registration: &Registration) -> Result<()> {
+        if registration.zone == self.zone {
+            return Ok(());
+        }
+        let Registration { endpoint, zone, .. } = registration;
+        let detail =
+            format!("{endpoint} has timezone={zone}, but {} has timezone={}", self.endpoint, self.zone);
+        Err(Error::with(Code::InvalidConfig, detail)
+            .hint("give all nodes the same timezone; to change it, stop all of them first"))
+    }
+
     /// Refuses a second process with the id or the address of a running node: both would vote as one dnode.
-    async fn check_unique(&self, Registration { dnode, endpoint }: &Registration) -> Result<()> {
+    async fn check_unique(&self, Registration { dnode, endpoint, .. }: &Registration) -> Result<()> {
         let mut known = self.peers.links.identity().peers;
         known.insert(self.peers.id(), self.endpoint.clone());
         let clashes = known.into_iter().filter(|(id, known)| (Some(*id) == *dnode) != (known == endpoint));
@@ -212,6 +227,7 @@ impl PeerHandler for JoinService {
         let links = &self.peers.links;
         // Refuses an address that no peer could dial.
         (links.connector.dialer)(&registration.endpoint)?;
+        self.check_zone(&registration)?;
         self.check_unique(&registration).await?;
         // Without this, nodes that have all moved could not elect the leader that records their addresses.
         if let Some(dnode) = registration.dnode.filter(|dnode| links.endpoint(*dnode).is_some()) {

@@ -43,6 +43,7 @@ use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
 use crate::local::clock_file::ClockKeeper;
 use crate::local::data_dir::DataDir;
+use crate::local::disk_reserve;
 use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
@@ -70,6 +71,8 @@ pub struct ClusterOptions {
     pub channels: ChannelFactory,
     /// Overrides [`MnodeOptions::checkpoint_records`], so that a short run can need metadata snapshots.
     pub mnode_checkpoint_records: Option<u64>,
+    /// The name of the server's time zone. The same on every node.
+    pub zone: String,
 }
 
 /// A running node of a cluster.
@@ -107,14 +110,21 @@ impl ClusterNode {
         options: ClusterOptions,
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
-            let ClusterOptions { secret, endpoint, mut join, dialer, channels, mnode_checkpoint_records } =
-                options;
+            let ClusterOptions {
+                secret,
+                endpoint,
+                mut join,
+                dialer,
+                channels,
+                mnode_checkpoint_records,
+                zone,
+            } = options;
             join.retain(|address| *address != endpoint);
             let connector = Connector { secret, dialer, channels, origin: endpoint.clone() };
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
-            let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
+            let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
-            let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
+            let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), zone.clone(), join);
             // Before this node sends Raft messages: a copy of another node's directory is refused here.
             let expects_quorum = registrar.announce().await?;
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
@@ -159,7 +169,8 @@ impl ClusterNode {
             let host = Host::new(peers, vnodes, reporter, opened);
             opener.control.0.get_or_init(|| host.clone());
 
-            let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
+            let joins =
+                Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone(), zone });
             let mqtt_relay =
                 Arc::new(MqttRelay::in_cluster(Arc::<Peers>::clone(&host.peers), &endpoint, random_id()));
             let leaders = Arc::new(ClusterLeaders::new(Arc::clone(&host.peers), Arc::clone(&host.vnodes)));
@@ -180,6 +191,7 @@ impl ClusterNode {
                     () = until => {}
                 }
             });
+            tasks.spawn(disk_reserve::keep(Arc::clone(&host.vnodes), stop.clone()));
             let reconciler = Reconciler::new(host.clone(), stop);
             tasks.spawn(async move {
                 if current.wait_for(|current| *current).await.is_ok() {
@@ -260,7 +272,7 @@ impl ClusterNode {
         })
     }
 
-    /// Returns if the cluster has dropped this node.
+    /// Returns if the cluster has dropped this node, or refuses its settings.
     #[inline(never)]
     pub fn dropped(&self) -> BoxFuture<'_, Error> {
         Box::pin(async move {
@@ -345,6 +357,7 @@ fn identify<'a>(
     data_dir: &'a DataDir,
     connector: &'a Connector,
     endpoint: &'a str,
+    zone: &'a str,
     join: &'a [String],
 ) -> BoxFuture<'a, Result<Identity>> {
     Box::pin(async move {
@@ -362,7 +375,8 @@ fn identify<'a>(
             return Err(Error::with(Code::ClusterMismatch, "its data directory holds a database of its own")
                 .hint(hint));
         } else {
-            let registration = Registration { dnode: None, endpoint: endpoint.to_owned() };
+            let registration =
+                Registration { dnode: None, endpoint: endpoint.to_owned(), zone: zone.to_owned() };
             let attempt = || async {
                 match register(connector, None, &registration, join.to_vec()).await {
                     Attempt::Registered(registered) => Ok(registered),
@@ -456,7 +470,15 @@ impl ClusterOptions {
     #[must_use]
     pub fn new(secret: ClusterSecret, endpoint: String, join: Vec<String>, dialer: Dialer) -> Self {
         let channels: ChannelFactory = Arc::new(Endpoint::connect_lazy);
-        Self { secret, endpoint, join, dialer, channels, mnode_checkpoint_records: None }
+        Self {
+            secret,
+            endpoint,
+            join,
+            dialer,
+            channels,
+            mnode_checkpoint_records: None,
+            zone: "UTC".to_owned(),
+        }
     }
 
     /// Whether `join` names a node other than this one.

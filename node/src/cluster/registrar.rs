@@ -25,8 +25,8 @@ pub(super) struct Registrar {
 }
 
 impl Registrar {
-    pub fn new(links: Arc<Links>, endpoint: String, join: Vec<String>) -> Self {
-        Self { registration: Registration { dnode: Some(links.id), endpoint }, links, join }
+    pub fn new(links: Arc<Links>, endpoint: String, zone: String, join: Vec<String>) -> Self {
+        Self { registration: Registration { dnode: Some(links.id), endpoint, zone }, links, join }
     }
 
     pub fn endpoint(&self) -> &str {
@@ -52,7 +52,7 @@ impl Registrar {
     }
 
     /// Sets `current` once this node has the metadata that the leader had at some time after startup. Returns when the
-    /// node has been dropped.
+    /// node has been dropped, or if the leader refuses its settings before that.
     pub async fn run(&self, joins: &JoinService, vnodes: &Vnodes, current: &watch::Sender<bool>) -> Error {
         let peers = &joins.peers;
         let storing = async {
@@ -67,6 +67,8 @@ impl Registrar {
                 let registered = match self.register(joins).await {
                     Ok(version) => peers.await_metadata(version).await,
                     Err(error) if error.code() == Code::DnodeNotExist => return error,
+                    // Nodes that start together do not hear each other's announcements.
+                    Err(error) if error.code() == Code::InvalidConfig && !*current.borrow() => return error,
                     Err(error) => Err(error),
                 };
                 peers.network.set_peers(self.links.identity().peers.into_keys().collect());

@@ -4,6 +4,7 @@ mod executor;
 mod layer;
 mod mqtt;
 mod roles;
+pub(super) mod zone;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -11,7 +12,8 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use model::{CLOCK_GRACE, Code, Error, Result};
+use engine::SqlSettings;
+use model::{CLOCK_GRACE, Code, Error, Result, Zone};
 use query::engine::EngineSettings;
 use wal::ReadMode;
 
@@ -95,6 +97,10 @@ pub struct Config {
     pub session_idle_timeout_ms: Setting<u64>,
     /// How long nothing is deleted by age after the clock has jumped. 0 turns that off.
     pub clock_grace_ms: Setting<u64>,
+    /// The time zone of connections that name none: a name, `system`, or empty for UTC.
+    pub timezone: Setting<String>,
+    /// The directory from which `INSERT .. FILE` may read.
+    pub insert_file_dir: Setting<Option<PathBuf>>,
     /// How sealed WAL segments are read.
     pub wal_read_mode: Setting<ReadMode>,
     /// Filter of the log on stderr, as `tracing` writes it.
@@ -148,6 +154,8 @@ impl Config {
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
             session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
             clock_grace_ms: Setting::by_default(u64::try_from(CLOCK_GRACE.as_millis()).unwrap_or(u64::MAX)),
+            timezone: Setting::by_default(String::new()),
+            insert_file_dir: Setting::by_default(None),
             wal_read_mode: Setting::by_default(ReadMode::default()),
             log: Setting::by_default("info,openraft=error".to_owned()),
             http_body_bytes_max: Setting::by_default(64 << 20),
@@ -175,6 +183,8 @@ impl Config {
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
             lay(&mut config.session_idle_timeout_ms, origin, layer.session_idle_timeout_ms);
             lay(&mut config.clock_grace_ms, origin, layer.clock_grace_ms);
+            lay(&mut config.timezone, origin, layer.timezone);
+            lay(&mut config.insert_file_dir, origin, layer.insert_file_dir.map(non_empty));
             lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
             lay(&mut config.log, origin, layer.log);
             lay(&mut config.http_body_bytes_max, origin, layer.http_body_bytes_max);
@@ -205,8 +215,43 @@ impl Config {
         config.executor.settings.check()?;
         config.share_memory()?;
         config.check_listeners()?;
+        config.zone()?;
         config.executor.mqtt.check(&config)?;
         Ok(config)
+    }
+
+    /// The time zone of connections that name none.
+    ///
+    /// # Errors
+    /// [`Code::InvalidConfig`] if `timezone` is no zone.
+    pub fn zone(&self) -> Result<Zone> {
+        zone::resolve(&self.timezone.value, zone::of_host)
+    }
+
+    /// The engine's settings. Logs a warning if a user of TDengine would expect another time zone.
+    ///
+    /// # Errors
+    /// [`Code::InvalidConfig`] if `insert_file_dir` is no directory.
+    pub fn sql_settings(&self) -> Result<SqlSettings> {
+        let host = zone::of_host();
+        if self.timezone.value.is_empty() && host != Some(Zone::UTC) {
+            tracing::warn!(
+                host_zone = host.map_or("unknown", zone::name),
+                "connections that name no time zone use UTC; set timezone = \"system\" (--timezone system) to use the \
+                 host's zone as TDengine does, or timezone = \"UTC\" to keep UTC"
+            );
+        }
+        let directory = |dir: &PathBuf| {
+            std::path::absolute(dir).ok().filter(|dir| dir.is_dir()).ok_or_else(|| {
+                Error::with(
+                    Code::InvalidConfig,
+                    format!("insert_file_dir={} is not a directory", dir.display()),
+                )
+                .hint("create it, or remove the setting")
+            })
+        };
+        let insert_file_dir = self.insert_file_dir.value.as_ref().map(directory).transpose()?;
+        Ok(SqlSettings { zone: self.zone()?, insert_file_dir })
     }
 
     /// Whether nobody chose the HTTP address. A file saved from `--print-config` merely repeats the default.
@@ -345,6 +390,8 @@ impl fmt::Display for Config {
         print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
         print(f, "session_idle_timeout_ms", &self.session_idle_timeout_ms, ToString::to_string)?;
         print(f, "clock_grace_ms", &self.clock_grace_ms, ToString::to_string)?;
+        print(f, "timezone", &self.timezone, quoted)?;
+        print(f, "insert_file_dir", &self.insert_file_dir, path)?;
         print(f, "wal_read_mode", &self.wal_read_mode, quoted)?;
         print(f, "log", &self.log, quoted)?;
         print(f, "http_body_bytes_max", &self.http_body_bytes_max, ToString::to_string)?;

@@ -58,7 +58,7 @@ impl FromRequestParts<Gateway> for Operator {
             services: Arc::clone(&gateway.services),
             session,
             params: Params::of(&parts.uri),
-            zone: zone.unwrap_or_default(),
+            zone: zone.unwrap_or(gateway.engine.time_zone()),
             csrf_token,
             theme: cookies::read(&parts.headers, "tidemark_theme"),
         })

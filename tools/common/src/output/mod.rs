@@ -58,6 +58,11 @@ impl<W: Write> Printer<W> {
         }
     }
 
+    /// Prints later times in `zone`.
+    pub const fn set_zone(&mut self, zone: Zone) {
+        self.zone = zone;
+    }
+
     /// Shows rows as they arrive.
     #[must_use]
     pub fn live(mut self) -> Self {

@@ -60,7 +60,7 @@ pub struct SqlArgs {
     /// Continue after an error; the exit status is still 1
     #[arg(long = "continue")]
     pub go_on: bool,
-    /// Time zone for output and for timestamps without an offset [default: UTC in scripts, else local]
+    /// Time zone for output and for timestamps without an offset [default: the server's in scripts, else local]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
     pub zone: Option<String>,
     /// Server and user
@@ -82,10 +82,16 @@ pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
         (None, None) if !io::stdin().is_terminal() => Some(Script::of_stdin(args.encoding, args.dialect)?),
         (None, None) => None,
     };
-    let default_zone = if script.is_some() { "UTC".to_owned() } else { machine_zone() };
-    let zone_name = args.zone.clone().unwrap_or(default_zone);
-    let zone = Zone::parse(&zone_name).unwrap_or_default();
+    let zone_name = args.zone.clone().or_else(|| script.is_none().then(machine_zone)).unwrap_or_default();
     let connection = args.connect.connect(&args.database, &zone_name).await?;
+    if zone_name.is_empty() {
+        // The answer names the server's zone. A release without the statement is always in UTC.
+        match connection.sql("SET TIMEZONE DEFAULT").await {
+            Err(error) if error.code() != model::Code::Syntax => return Err(error),
+            _ => {}
+        }
+    }
+    let zone = Zone::parse(&connection.zone()).unwrap_or_default();
     if !args.database.is_empty() {
         // Else nothing would say that it is not there before a statement needs it, and then in other words.
         connection.sql(&format!("USE {}", quote_name(&args.database))).await?;

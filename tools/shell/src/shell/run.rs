@@ -7,12 +7,13 @@ use arrow::array::RecordBatch;
 use client::{Column, Connection, QueryResult};
 use indicatif::ProgressBar;
 use model::{Code, Error, Result, SqlDialect, Zone};
+use sql::insert::file::InsertFile;
 use sql::lexer::with_dialect_quotes;
 use tool_common::connect::ConnectArgs;
 use tool_common::output::{Format, Printer};
 use tool_common::{Signals, note, output_failed};
 
-use super::insert_file::InsertFile;
+use super::insert_file;
 use super::quoted_names;
 use super::script::Script;
 use super::split::{Statement, first_word};
@@ -75,6 +76,8 @@ impl Runner {
         } else {
             print(&mut result, printer, interactive, signals).await?;
         }
+        self.zone = Zone::parse(&connection.zone()).unwrap_or(zone);
+        printer.set_zone(self.zone);
         self.tell(&statement.text, &result);
         Ok(Ended::Done)
     }
@@ -86,7 +89,9 @@ impl Runner {
     ) -> Result<Ended> {
         let started = tokio::time::Instant::now();
         let mut affected = 0;
-        let done = unless_cancelled(&mut self.signals, insert.run(&self.connection, &mut affected)).await;
+        let done =
+            unless_cancelled(&mut self.signals, insert_file::run(insert, &self.connection, &mut affected))
+                .await;
         done.map_err(|error| match affected {
             0 => error,
             _ => error.about(format_args!("({} written before the error)", rows(affected))),
@@ -107,7 +112,10 @@ impl Runner {
             (true, _) => format!("{} ({seconds:.3} s)", rows(summary.rows)),
             (false, _) if changes_database(statement) => "Database changed.".to_owned(),
             (false, _) if first_word(statement).eq_ignore_ascii_case("set") => {
-                format!("SQL mode is {}.", self.connection.dialect())
+                match statement.to_ascii_lowercase().contains("sql_dialect") {
+                    true => format!("SQL mode is {}.", self.connection.dialect()),
+                    false => format!("Time zone is {}.", self.connection.zone()),
+                }
             }
             (false, Some(affected)) => format!("ok, {} affected ({seconds:.3} s)", rows(affected)),
             (false, None) => format!("ok ({seconds:.3} s)"),

@@ -3,7 +3,7 @@
 use model::DatabaseChange;
 use query::ast::{
     AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DnodeName, DropMode, IntegrationStatement,
-    MqttStatement, ObjectName, RuleStatement, Statement, StreamStatement, TableOptions,
+    MqttStatement, ObjectName, RuleStatement, SetTags, Statement, StreamStatement, TableOptions,
 };
 
 /// The most tables that one sentence names.
@@ -41,6 +41,11 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         }
         Statement::AlterDatabase { name, changes } => return changes.iter().find_map(|c| of_option(name, c)),
         Statement::AlterTable { name, change, .. } => return of_table_change(&full(name), change),
+        Statement::SetTags(change) => {
+            let SetTags::Filtered { stable, filter, .. } = &**change else { return None };
+            let which = if filter.is_some() { "the matching" } else { "all" };
+            format!("Overwrite tags of {which} child tables of {}.", full(stable))
+        }
         Statement::DropView { name, .. } => format!("Drop the view {}.", full(name)),
         Statement::CreateView { or_replace: true, name, .. } => {
             format!("Replace the view {}, if it exists.", full(name))
@@ -53,7 +58,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         }
         Statement::ReloadTopic(topic) => format!("Replace the query of the topic {}.", topic.name),
         Statement::DropUser { name, .. } => format!("Drop the user {name} with their privileges and tokens."),
-        Statement::AlterUserEnable { name, enable: false } => {
+        Statement::AlterUser { name, enable: Some(false), .. } => {
             format!("Disable the user {name} and end their sessions.")
         }
         Statement::DropToken { name, .. } => format!("Drop the token {name}. Its clients lose access."),
@@ -68,6 +73,9 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         Statement::CreateDatabase { .. }
         | Statement::Use(_)
         | Statement::SetDialect(_)
+        | Statement::SetZone(_)
+        | Statement::CreateIndex { .. }
+        | Statement::DropIndex
         | Statement::FlushDatabase(_)
         | Statement::CheckDatabase(_)
         | Statement::Compact(_)
@@ -81,8 +89,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         | Statement::CreateTopic(_)
         | Statement::Show(_)
         | Statement::CreateUser { .. }
-        | Statement::AlterUserPassword { .. }
-        | Statement::AlterUserEnable { .. }
+        | Statement::AlterUser { .. }
         | Statement::CreateToken { .. }
         | Statement::AlterToken { .. }
         | Statement::Grant { .. }

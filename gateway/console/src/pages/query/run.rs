@@ -153,6 +153,12 @@ impl Runner {
                 self.dialect = dialect;
                 Output::Done(String::new())
             }
+            Outcome::Zone { zone, note } => {
+                self.operator.zone = zone;
+                let scope =
+                    "the zone applies to the rest of this script; results are shown in the zone of the page";
+                Output::Done(format!("{scope}\n{note}").trim_end().to_owned())
+            }
         })
     }
 
