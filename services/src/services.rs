@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Engine, Limits};
+use engine::{Engine, Limits, SqlSettings};
 use futures::future::BoxFuture;
 use ingest::RowWriter;
 use integrations::Integrations;
@@ -25,6 +25,8 @@ pub struct ServiceSettings {
     pub chain_compiler: Arc<dyn ChainCompiler>,
     /// How MQTT messages and the telemetry of rule chains become rows.
     pub mqtt: MqttStoreSettings,
+    /// The engine's settings.
+    pub sql: SqlSettings,
 }
 
 /// An engine and its services. The engine refuses the services' statements once this is dropped.
@@ -50,9 +52,9 @@ impl Services {
     /// As [`Engine::new`].
     pub fn new(components: Components, limits: &Limits, settings: ServiceSettings) -> Result<Arc<Self>> {
         let (relay, leaders) = (Arc::clone(&components.mqtt_relay), Arc::clone(&components.leaders));
-        let engine = Engine::new(components, limits)?;
+        let engine = Engine::with_settings(components, limits, settings.sql)?;
         let logs = Arc::new(SystemLogs::new(engine.clone()));
-        let writer = Arc::new(RowWriter::new(engine.clone(), settings.mqtt.ingest()));
+        let writer = Arc::new(RowWriter::new(engine.clone(), settings.mqtt.ingest(engine.time_zone())));
         let mqtt = MqttState::new(engine.clone(), logs.clone(), writer.clone(), relay.clone(), settings.mqtt);
         let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone());
         let rules =

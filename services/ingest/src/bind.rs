@@ -153,7 +153,8 @@ impl<'a> Binder<'a> {
                 return Err(bad_payload("a row has two timestamps"));
             }
         }
-        let tick = time.map(|time| self.accept(time.ticks(self.precision))).transpose()?;
+        let tick =
+            time.map(|time| self.accept(time.ticks(self.precision, self.settings.zone))).transpose()?;
         cells.sort_unstable_by_key(|(position, _)| *position);
         match (self.schema.key(), cells.first()) {
             (_, None) => Ok(None),
@@ -256,11 +257,21 @@ impl<'a> Binder<'a> {
                 return Ok(());
             }
         }
+        let (holder, bytes_max) = match role {
+            Role::Column => ("the columns of a row", model::limits::ROW_BYTES_MAX),
+            Role::Tag => ("the tags of a table", model::limits::TAG_BYTES_MAX),
+        };
+        let limit = match is_key {
+            true => "a composite key cannot be widened".to_owned(),
+            false => format!(
+                "{holder} hold at most {bytes_max} bytes together, and an NCHAR character counts as 4"
+            ),
+        };
         Err(Error::with(
             Code::MqttTooLarge,
-            format_args!("the column cannot grow enough: key={name} length={length}"),
+            format_args!("the value is too long: key={name} length={length}; {limit}"),
         )
-        .hint("send a shorter value; docs/mqtt-tables.md lists the limits"))
+        .hint("send a shorter value, or create a VARCHAR or BLOB column for it"))
     }
 
     fn list_mut(&mut self, role: Role) -> &mut Vec<ColumnDef> {

@@ -120,7 +120,7 @@ impl<'a> Datum<'a> {
             (DataType::Varbinary(_) | DataType::Blob, _) => Some(Value::Bytes(self.text()?.into())),
             (DataType::Varchar(_) | DataType::NChar(_), _) => Some(Value::Text(self.text()?.to_owned())),
             (DataType::Geometry(_) | DataType::Json, _) => parse(Raw::Quoted(self.text()?)),
-            (DataType::Timestamp, _) => self.ticks(precision).map(Value::Timestamp),
+            (DataType::Timestamp, _) => self.ticks(precision, settings.zone).map(Value::Timestamp),
             (DataType::Bool, _) => self.scalar(settings)?.parse().ok().map(Value::Bool),
             (DataType::Float | DataType::Double, Self::Text(text)) if is_identifier(text) => None,
             _ => {
@@ -136,10 +136,10 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// As a time: milliseconds since the epoch, or a date and time that is in UTC unless it has an offset.
-    pub fn ticks(&self, precision: Precision) -> Option<i64> {
+    /// As a time: milliseconds since the epoch, or a date and time that is in `zone` unless it has an offset.
+    pub fn ticks(&self, precision: Precision, zone: Zone) -> Option<i64> {
         let text = self.text()?.trim();
-        let Some(ms) = DecimalText::parse(text) else { return parse_timestamp(text, precision, Zone::UTC) };
+        let Some(ms) = DecimalText::parse(text) else { return parse_timestamp(text, precision, zone) };
         let digits_below_ms = u8::try_from(precision.digits() - Precision::Ms.digits()).ok()?;
         ms.truncate(digits_below_ms)?.unscaled.try_into().ok()
     }

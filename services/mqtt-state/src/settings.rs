@@ -41,8 +41,8 @@ impl Default for MqttStoreSettings {
 impl MqttStoreSettings {
     /// The conversion rules, which also apply to the writes of rule chains.
     #[must_use]
-    pub const fn ingest(&self) -> IngestSettings {
+    pub const fn ingest(&self, zone: model::Zone) -> IngestSettings {
         let Self { auto_columns, type_cast, integers_as_bigint, max_string_bytes, .. } = *self;
-        IngestSettings { auto_columns, type_cast, integers_as_bigint, max_string_bytes }
+        IngestSettings { auto_columns, type_cast, integers_as_bigint, max_string_bytes, zone }
     }
 }

@@ -129,8 +129,8 @@ impl RowWriter {
         Ok(())
     }
 
-    /// Assigns the missing timestamps of rows that reach the table `name` through a queue, and so keep them. In a cluster,
-    /// the table's leader reserves them.
+    /// Assigns the missing timestamps of rows that reach the table `name` through a queue, and so keep them. The
+    /// table's leader reserves them.
     ///
     /// # Errors
     /// The leader cannot be reached.
@@ -146,7 +146,7 @@ impl RowWriter {
             let precision = database.options.precision;
             self.limit_lead(table, precision, rows).await;
             table.lane.lock(|| table.times.assign(rows, precision, received_ns));
-            if !self.engine.is_clustered() || !rows.iter().any(|row| row.is_generated) {
+            if !rows.iter().any(|row| row.is_generated) {
                 return Ok(());
             }
             let ticks = rows.iter().filter(|row| row.is_generated).filter_map(|row| row.tick).collect();
@@ -258,8 +258,8 @@ impl RowWriter {
         Box::pin(async move { self.tables.recoveries.acquire().await.map_err(Error::internal) })
     }
 
-    /// The table's latest timestamp in [`Self::recovered_range_ns`], or 0. Its vnode does not know the timestamps that were
-    /// assigned to queued readings on a single node, or by an earlier release.
+    /// The table's latest timestamp in [`Self::recovered_range_ns`], or 0. Its vnode does not know the timestamps that an
+    /// earlier release has assigned, or whose reservation was lost with the power.
     #[inline(never)]
     pub fn last_stored<'a>(
         &'a self,

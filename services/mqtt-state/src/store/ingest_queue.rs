@@ -10,7 +10,7 @@ use ingest::{
 use mnode::MqttDevice;
 use model::mqtt::Message as Published;
 use model::rules::{MAIN, Message, Originator, POST_ATTRIBUTES, POST_TELEMETRY, Queued, Route, Uuid};
-use model::{Clock as _, Code, DatabaseInfo, Error, Precision, Result};
+use model::{Clock as _, Code, DatabaseInfo, Error, Precision, Result, Zone};
 use routing::relay::rpc;
 use serde_json::{Map, Value as Json, json};
 use system_logs::{latest_queued_time_ns, queue_rows};
@@ -96,7 +96,7 @@ impl Store {
         let (mut all, now_ns) =
             (Vec::with_capacity(run.len()), run.first().map_or(0, |first| first.received_ns));
         for published in run {
-            push_readings(&published.payload, &mut all)?;
+            push_readings(&published.payload, self.engine.time_zone(), &mut all)?;
         }
         let Some(bound) = self.bind_readings(device, all, now_ns).await? else { return Ok(()) };
         let table = self.table(&bound).await?;
@@ -113,7 +113,7 @@ impl Store {
         let now_ns = published.received_ns;
         if matches!(target, Target::Telemetry) {
             let mut readings = Vec::new();
-            push_readings(&published.payload, &mut readings)?;
+            push_readings(&published.payload, self.engine.time_zone(), &mut readings)?;
             return Ok(Vec::from_iter(self.bind_readings(device, readings, now_ns).await?));
         }
         let document = json::parse(&published.payload)?;
@@ -247,16 +247,16 @@ fn message(originator: Arc<Originator>, kind: &str, ts_ns: i64, data: String) ->
     Queued { message, route: Route::default() }
 }
 
-fn push_readings(payload: &[u8], all: &mut Vec<Reading>) -> Result<()> {
+fn push_readings(payload: &[u8], zone: Zone, all: &mut Vec<Reading>) -> Result<()> {
     match json::flat_object(payload) {
         Some(values) => all.push(Reading { ts_ns: None, values: values.into() }),
-        None => all.extend(readings(json::parse(payload)?)?),
+        None => all.extend(readings(json::parse(payload)?, zone)?),
     }
     Ok(())
 }
 
 /// One reading for each timestamp, and one for each entry without a time. Entries without values are left out.
-fn readings(document: Json) -> Result<Vec<Reading>> {
+fn readings(document: Json, zone: Zone) -> Result<Vec<Reading>> {
     json::telemetry(&document)?;
     let entries = if let Json::Array(entries) = document { entries } else { vec![document] };
     let (mut readings, mut by_time) = (Vec::<(_, Map<_, _>)>::new(), BTreeMap::new());
@@ -273,7 +273,7 @@ fn readings(document: Json) -> Result<Vec<Reading>> {
                 _ => return Err(bad_payload("a row has two timestamps")),
             }
         }
-        let to_ns = |time: Datum<'_>| time.ticks(Precision::Ns).ok_or_else(invalid_timestamp);
+        let to_ns = |time: Datum<'_>| time.ticks(Precision::Ns, zone).ok_or_else(invalid_timestamp);
         let ts_ns = time.as_ref().and_then(Datum::of_json).map(to_ns).transpose()?;
         if values.values().all(Json::is_null) {
             continue;
@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     fn read(document: Json) -> Result<Vec<(Option<i64>, Json)>> {
-        Ok(readings(document)?
+        Ok(readings(document, Zone::UTC)?
             .into_iter()
             .map(|reading| (reading.ts_ns, reading.values.parse().unwrap()))
             .collect())
