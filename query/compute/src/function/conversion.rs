@@ -4,6 +4,8 @@
 //! the first to the second, fails on times that a clock change skips or repeats, and overflows between units.
 
 mod interval;
+mod interval_text;
+mod number;
 mod text;
 mod ticks;
 pub mod time;
@@ -29,11 +31,17 @@ use super::vector::floats::round_ties_even;
 use super::vector::widen::cast;
 use crate::calendar::{zone_serde, zone_text};
 
+pub use interval::length as interval_length;
+pub(crate) use interval::shifted;
+pub use interval_text::parse_interval;
+
 /// The registered name of the UDF.
 pub(crate) const NAME: &str = "convert_to";
 
 /// The type of [`Target::Nanos`].
 const NANOS: Arrow = Arrow::Decimal128(38, 0);
+/// The type of [`Target::Sortable`].
+const SORTABLE: Arrow = Arrow::Decimal256(76, 0);
 /// The type of intervals.
 pub const INTERVAL: Arrow = Arrow::Interval(IntervalUnit::MonthDayNano);
 
@@ -66,6 +74,26 @@ pub enum Target {
     Earlier,
     /// The value of a scalar subquery, or an error if the number of its rows, the second argument, is above one.
     OnlyRow,
+    /// The first argument, hidden from the optimizer: it may be NULL, has no order, and depends on all arguments.
+    Opaque,
+    /// A decimal of this precision and scale, from a number or text.
+    Decimal(u8, u8),
+    /// A DOUBLE that is a number times ten to this power.
+    Scaled(i8),
+    /// A DOUBLE that stands for a decimal, rounded to as many digits as the second argument says, ties away from zero.
+    RoundedAway,
+    /// A timestamp or time of day, rounded to so many digits after the second.
+    RoundedTime(u8),
+    /// An interval, from text, a difference of timestamps or a time of day.
+    Interval,
+    /// The length of an interval, as a difference of timestamps.
+    Duration(Precision),
+    /// A number that sorts as the length of an interval, and keeps its parts.
+    Sortable,
+    /// The inverse of [`Self::Sortable`].
+    FromSortable,
+    /// An interval, or NULL if the second argument has the same length.
+    NullIfSameLength,
 }
 
 /// A conversion in a time zone.
@@ -111,8 +139,17 @@ impl Conversion {
             Target::Time => Arrow::Time64(TimeUnit::Nanosecond),
             Target::Nanos => NANOS,
             Target::Text | Target::Varchar => Arrow::Utf8,
-            Target::Rounded => Arrow::Float64,
-            Target::Later | Target::Earlier | Target::OnlyRow => input.clone(),
+            Target::Rounded | Target::Scaled(_) | Target::RoundedAway => Arrow::Float64,
+            Target::Decimal(precision, scale) => Arrow::Decimal128(precision, scale.cast_signed()),
+            Target::Interval | Target::FromSortable => INTERVAL,
+            Target::Duration(precision) => Arrow::Duration(arrow_unit(precision)),
+            Target::Sortable => SORTABLE,
+            Target::Later
+            | Target::Earlier
+            | Target::OnlyRow
+            | Target::Opaque
+            | Target::RoundedTime(_)
+            | Target::NullIfSameLength => input.clone(),
         }
     }
 
@@ -144,6 +181,16 @@ impl Conversion {
             },
             Target::Later => interval::shift(input, last, 1, zone),
             Target::Earlier => interval::shift(input, last, -1, zone),
+            Target::Opaque => Ok(Arc::clone(input)),
+            Target::Decimal(precision, scale) => number::decimals(input, precision, scale),
+            Target::Scaled(digits) => number::scaled(input, digits),
+            Target::RoundedAway => number::round_away(input, last),
+            Target::RoundedTime(digits) => time::round(input, digits),
+            Target::Interval => Ok(Arc::new(interval::intervals(input)?)),
+            Target::Duration(_) => time::from_nanos(&interval::lengths(input)?, &to),
+            Target::Sortable => interval::sortable(input),
+            Target::FromSortable => interval::from_sortable(input),
+            Target::NullIfSameLength => interval::null_if(input, last),
         }
     }
 
@@ -212,6 +259,9 @@ impl ScalarUDFImpl for ConversionUdf {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> DfResult<ColumnarValue> {
+        if let (Target::Opaque, Some(value)) = (self.conversion.target, args.args.first()) {
+            return Ok(value.clone());
+        }
         let is_constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
         let result = match ticks::convert(self.conversion, &args.args, args.return_type()) {
             Some(result) => result,

@@ -17,6 +17,7 @@
 
 mod aggregate;
 mod blob;
+pub mod calendar_frame;
 mod call;
 pub mod cast;
 mod catalog;
@@ -34,6 +35,7 @@ pub mod conversion;
 pub mod decimal;
 mod encoding;
 mod evaluator;
+pub mod extreme;
 pub(crate) mod geometry;
 pub(crate) mod hash;
 mod hyperloglog;

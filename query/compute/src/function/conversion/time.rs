@@ -15,7 +15,7 @@ use crate::calendar::{WallClock, within_time};
 use crate::error::to_datafusion;
 
 pub(super) const SECOND_NS: i128 = 1_000_000_000;
-pub(super) const DAY_NS: i128 = 86_400 * SECOND_NS;
+pub(crate) const DAY_NS: i128 = 86_400 * SECOND_NS;
 
 /// Nanoseconds in one tick.
 pub const fn unit_ns(unit: TimeUnit) -> i128 {
@@ -73,11 +73,34 @@ pub fn parse_instant(text: &str, zone: Zone) -> DfResult<i128> {
     })
 }
 
-/// Reads a wall-clock time. A time with an offset is converted to `zone`.
-fn parse_wall_clock(text: &str, zone: Zone) -> DfResult<i128> {
-    let utc = parse_instant(text, Zone::UTC)?;
-    let has_offset = utc == parse_instant(text, Zone::Fixed(60))?;
-    Ok(if has_offset { wall_clock(utc, zone) } else { utc })
+/// Whether `text` is a time with an offset or a zone name.
+pub fn has_zone(text: &str) -> bool {
+    matches!((parse_instant(text, Zone::UTC), parse_instant(text, Zone::Fixed(60))), (Ok(one), Ok(other)) if one == other)
+}
+
+/// Reads a wall-clock time. An offset or zone name is ignored.
+fn parse_wall_clock(text: &str) -> DfResult<i128> {
+    let mut local = text.trim();
+    if has_zone(local) {
+        // The hyphens of the date are among the first eight characters.
+        let mut rest = local.char_indices().skip(8);
+        let zone = rest.find(|(_, c)| !matches!(c, '0'..='9' | ':' | '.' | ' ' | 'T' | 't'));
+        local = zone.map_or(local, |(index, _)| local.split_at(index).0).trim_end_matches(['T', 't', ' ']);
+    }
+    parse_instant(local, Zone::UTC)
+}
+
+/// Rounds timestamps or times of day to `digits` after the second.
+pub(super) fn round(array: &ArrayRef, digits: u8) -> DfResult<ArrayRef> {
+    /// PostgreSQL counts from the year 2000, and rounds halves away from it.
+    const ORIGIN_NS: i128 = 946_684_800 * SECOND_NS;
+    let step = SECOND_NS / 10_i128.pow(digits.min(9).into());
+    let origin = if matches!(array.data_type(), Arrow::Timestamp(..)) { ORIGIN_NS } else { 0 };
+    let rounded = to_nanos(array)?.unary(|nanos| {
+        let since = nanos - origin;
+        origin + (since + since.signum() * (step / 2)) / step * step
+    });
+    from_nanos(&rounded, array.data_type())
 }
 
 /// The same 64-bit values under another type.
@@ -88,17 +111,17 @@ pub(crate) fn relabel(array: &ArrayRef, to: &Arrow) -> DfResult<ArrayRef> {
 /// The values of timestamps, dates or durations in nanoseconds, without regard to a zone.
 pub(super) fn to_nanos(array: &ArrayRef) -> DfResult<Decimal128Array> {
     let tick_ns = match array.data_type() {
-        Arrow::Timestamp(unit, _) | Arrow::Duration(unit) => unit_ns(*unit),
+        Arrow::Timestamp(unit, _) | Arrow::Duration(unit) | Arrow::Time64(unit) => unit_ns(*unit),
         Arrow::Date64 => unit_ns(TimeUnit::Millisecond),
         _ => DAY_NS,
     };
     Ok(cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().unary(|ticks| i128::from(ticks) * tick_ns))
 }
 
-/// Nanoseconds as timestamps, dates or times of day, rounded down.
+/// Nanoseconds as timestamps, durations, dates or times of day, rounded down.
 pub(super) fn from_nanos(nanos: &Decimal128Array, to: &Arrow) -> DfResult<ArrayRef> {
     let ticks: Int64Array = match to {
-        Arrow::Timestamp(unit, _) => nanos
+        Arrow::Timestamp(unit, _) | Arrow::Duration(unit) => nanos
             .try_unary(|nanos| i64::try_from(nanos.div_euclid(unit_ns(*unit))).map_err(|_| out_of_range()))?,
         Arrow::Time64(_) => nanos.unary(|nanos| within_time(nanos.rem_euclid(DAY_NS))),
         _ => {
@@ -138,7 +161,7 @@ pub(super) fn wall_clocks(array: &ArrayRef, zone: Zone) -> DfResult<Decimal128Ar
     match array.data_type() {
         Arrow::Timestamp(_, Some(_)) => Ok(to_nanos(array)?.unary(|instant| wall_clock(instant, zone))),
         Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64 => to_nanos(array),
-        _ => parse_all(array, |text| parse_wall_clock(text, zone)),
+        _ => parse_all(array, parse_wall_clock),
     }
 }
 
