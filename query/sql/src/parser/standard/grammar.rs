@@ -133,7 +133,11 @@ impl Dialect for Grammar {
     }
 
     fn is_select_item_alias(&self, explicit: bool, word: &Keyword, parser: &mut Parser<'_>) -> bool {
-        self.reach_alias(POSTGRES.is_select_item_alias(explicit, word, parser), parser)
+        // In PostgreSQL it is an operator, so `SELECT v ISNULL` must not return `v`.
+        let is_operator = !explicit
+            && matches!(&parser.get_current_token().token, Token::Word(word)
+                if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("ISNULL"));
+        self.reach_alias(!is_operator && POSTGRES.is_select_item_alias(explicit, word, parser), parser)
     }
 
     fn is_table_factor_alias(&self, explicit: bool, word: &Keyword, parser: &mut Parser<'_>) -> bool {

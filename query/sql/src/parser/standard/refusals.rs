@@ -49,6 +49,9 @@ fn row_locks() -> Error {
 /// The refusal for a syntax error at `word`, which follows `before`, if it begins a known construct.
 pub(super) fn of_word(word: &str, before: &str) -> Option<Error> {
     let is_one_of = |words: &[&str]| words.iter().any(|known| word.eq_ignore_ascii_case(known));
+    if is_one_of(&["ISNULL"]) {
+        return Some(Error::not_supported("ISNULL").hint("write IS NULL"));
+    }
     if before.eq_ignore_ascii_case("FOR") {
         return is_one_of(&["UPDATE", "NO", "KEY"]).then(row_locks);
     }
