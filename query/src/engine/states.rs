@@ -29,7 +29,6 @@ use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
 use datafusion::optimizer::push_down_limit::PushDownLimit;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
-use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::{Optimizer, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
@@ -45,7 +44,7 @@ use datafusion::prelude::SessionConfig;
 use model::SqlDialect;
 
 use super::EngineSettings;
-use crate::plan::{FilterPushdown, MarkJoins};
+use crate::plan::{ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify};
 
 /// The states for the plans of one SQL mode.
 pub(super) struct States {
@@ -67,6 +66,7 @@ impl States {
             SqlDialect::Tdengine => dialect_rules(),
             SqlDialect::Standard => standard_rules(),
         };
+        logical.insert(0, Arc::new(ConstantFloatKeys));
         let mut physical = physical_rules(dialect, settings.memory_bytes);
         logical.retain(|rule| !disabled.contains(&rule.name()));
         physical.retain(|rule| !disabled.contains(&rule.name()));
@@ -120,7 +120,7 @@ fn config(dialect: SqlDialect, partitions: usize) -> SessionConfig {
 /// The rules that plans of the dialect profit from. Each one costs every query some time.
 fn dialect_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     vec![
-        Arc::new(SimplifyExpressions::new()),
+        Arc::new(Simplify::default()),
         Arc::new(ReplaceDistinctWithAggregate::new()),
         Arc::new(ExtractEquijoinPredicate::new()),
         Arc::new(EliminateDuplicatedExpr::new()),
@@ -135,12 +135,18 @@ fn dialect_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     ]
 }
 
-/// All of DataFusion's rules with our filter pushdown, and mark joins after the first, which rewrites ANY and ALL.
+/// All of DataFusion's rules with our guarded variants, and mark joins after the first, which rewrites ANY and ALL.
 fn standard_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
-    let pushdown: Arc<dyn OptimizerRule + Send + Sync> = Arc::new(FilterPushdown::default());
-    for rule in rules.iter_mut().filter(|rule| rule.name() == pushdown.name()) {
-        *rule = Arc::clone(&pushdown);
+    let guarded: [Arc<dyn OptimizerRule + Send + Sync>; 3] = [
+        Arc::new(Simplify::default()),
+        Arc::new(EqualityKeys::default()),
+        Arc::new(FilterPushdown::default()),
+    ];
+    for rule in &mut rules {
+        if let Some(ours) = guarded.iter().find(|ours| ours.name() == rule.name()) {
+            *rule = Arc::clone(ours);
+        }
     }
     rules.insert(rules.len().min(1), Arc::new(MarkJoins));
     rules

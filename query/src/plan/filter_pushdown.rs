@@ -1,9 +1,11 @@
 //! DataFusion's filter pushdown, without the cases in which it changes the answer.
 
-use datafusion::common::Result as DfResult;
+use compute::expr::binary;
+use compute::tree::Tree as _;
 use datafusion::common::tree_node::Transformed;
+use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, lit};
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
@@ -21,8 +23,37 @@ impl OptimizerRule for FilterPushdown {
     }
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> DfResult<Transformed<LogicalPlan>> {
-        if must_stay(&plan) { Ok(Transformed::no(plan)) } else { self.0.rewrite(plan, config) }
+        if must_stay(&plan) { Ok(Transformed::no(plan)) } else { self.0.rewrite(canonical(plan)?, config) }
     }
+}
+
+/// Writes the comparisons of adjacent filters as `column < constant`, with a constant that is not NULL. DataFusion
+/// keeps only the strictest one for each column, and misjudges other forms.
+fn canonical(plan: LogicalPlan) -> DfResult<LogicalPlan> {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq};
+    let LogicalPlan::Filter(mut filter) = plan else { return Ok(plan) };
+    let predicate = filter.predicate.rewrite_up(&mut |part| {
+        let Expr::BinaryExpr(BinaryExpr { left, op: op @ (Eq | Gt | GtEq | Lt | LtEq), right }) = &part
+        else {
+            return Ok(Transformed::no(part));
+        };
+        Ok(match (&**left, &**right, op.swap()) {
+            (Expr::Column(_), Expr::Literal(value, _), _) | (Expr::Literal(value, _), Expr::Column(_), _)
+                if value.is_null() =>
+            {
+                Transformed::yes(lit(ScalarValue::Boolean(None)))
+            }
+            (constant @ Expr::Literal(..), column @ Expr::Column(_), Some(op)) => {
+                Transformed::yes(binary(column.clone(), op, constant.clone()))
+            }
+            _ => Transformed::no(part),
+        })
+    });
+    filter.predicate = predicate?.data;
+    if matches!(*filter.input, LogicalPlan::Filter(_)) {
+        filter.input = canonical(filter.input.as_ref().clone())?.into();
+    }
+    Ok(LogicalPlan::Filter(filter))
 }
 
 /// Whether `plan` is a filter that must stay above its input. DataFusion merges adjacent filters and pushes them in one

@@ -10,17 +10,20 @@ mod empty_children;
 mod expansion;
 mod fill;
 mod filter_pushdown;
+mod float_keys;
 mod from;
 mod group;
 mod input;
 mod interp;
 mod join;
+mod notes;
 mod output;
 mod over;
 mod parameterize;
 mod query;
 mod select;
 mod sequence;
+mod simplify;
 mod standard;
 mod subquery;
 mod union;
@@ -31,9 +34,14 @@ pub use compute::session::Session;
 pub use compute::source::{Relations, no_table};
 pub use delete::{DeletePlan, plan_delete};
 pub(crate) use filter_pushdown::FilterPushdown;
+pub(crate) use float_keys::{ConstantFloatKeys, unify_floats};
+pub use notes::note_on;
 pub(crate) use parameterize::parameterize;
+pub(crate) use simplify::Simplify;
 pub use sql::ast::relations_named;
-pub(crate) use standard::{MarkJoins, RowQuery, finish_standard, plan_row_query, standard_error};
+pub(crate) use standard::{
+    EqualityKeys, MarkJoins, RowQuery, finish_standard, plan_row_query, standard_error,
+};
 pub use view::check_view_columns;
 
 use compute::operator::scan::Reading;
