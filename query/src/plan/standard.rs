@@ -5,26 +5,39 @@
 //! 3. `analyze` coerces types and corrects comparisons and casts. Views are opaque in this step, because those of the
 //!    dialect have other rules.
 //! 4. `result` converts the result columns to our types.
+//! 5. After the optimizer, [`finish_standard`] corrects the operators that it may have added.
 
 mod analyze;
+mod arguments;
 mod bytes;
+mod calls;
 mod cast_names;
 mod casts;
 mod comparisons;
 mod correlation;
+mod dependent_join;
 mod errors;
 mod float_windows;
 mod floats;
+mod frames;
 mod from_columns;
+mod grouping_sets;
+mod guards;
 mod intervals;
+mod join_keys;
 mod lineage;
+mod literals;
 mod mark_joins;
+mod named_windows;
 mod names;
 mod operands;
 mod operators;
+mod ordering;
 mod patterns;
 mod provider;
+mod quotients;
 mod rank_limits;
+mod recursion;
 mod result;
 mod row_query;
 mod select_list;
@@ -42,9 +55,10 @@ use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::planner::SqlToRel;
 use model::{Error, Result};
-use sqlparser::ast::Statement;
+use sqlparser::ast::{Query, Statement};
 
 pub(crate) use errors::standard_error;
+pub(crate) use join_keys::EqualityKeys;
 pub(crate) use mark_joins::MarkJoins;
 pub(crate) use row_query::{RowQuery, plan_row_query};
 
@@ -55,9 +69,13 @@ use sql::ast::StandardQuery;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::output::{Output, Planned};
+use cast_names::Marks;
 use provider::Provider;
 use source::Source;
 use types::TimeTypes;
+
+/// How often the columns of recursive queries are widened. Each time, one column may widen the next.
+const WIDENINGS_MAX: usize = 8;
 
 /// Plans a query in standard SQL. `plan_named` plans its views and system tables.
 pub(super) fn plan_standard(
@@ -103,15 +121,14 @@ fn logical_plan(
     syntax::rewrite(&mut tree, session, times)?;
     let provider = Provider::new(sources, session, times);
     let planned = catch_unwind(AssertUnwindSafe(|| {
-        let build = |tree| SqlToRel::new(&provider).sql_statement_to_plan(Statement::Query(Box::new(tree)));
-        let plan = match build(tree.clone()) {
-            Ok(plan) if !cast_names::has_collision(&plan) => plan,
-            first => {
-                cast_names::mark(&mut tree);
-                build(tree).or(first)?
+        let mut plan = analyze::analyze(unanalyzed(&tree, &provider)?, times)?;
+        for _ in 0..WIDENINGS_MAX {
+            if !recursion::widen(&plan, &mut tree)? {
+                break;
             }
-        };
-        analyze::analyze(plan, times)
+            plan = analyze::analyze(unanalyzed(&tree, &provider)?, times)?;
+        }
+        Ok(plan)
     }));
     match planned {
         Ok(planned) => planned.map_err(|error| errors::planning_error(error, query)),
@@ -119,10 +136,24 @@ fn logical_plan(
     }
 }
 
+/// DataFusion's plan for `tree`. If names collide in it, the parts that they omit are given names.
+fn unanalyzed(tree: &Query, provider: &Provider<'_>) -> DfResult<LogicalPlan> {
+    let build = |tree| SqlToRel::new(provider).sql_statement_to_plan(Statement::Query(Box::new(tree)));
+    match build(tree.clone()) {
+        Ok(plan) if !cast_names::has_collision(&plan) => Ok(plan),
+        first => build(cast_names::marked(tree, Marks::Casts))
+            .or_else(|_| build(cast_names::marked(tree, Marks::CastsAndParentheses)))
+            .or(first),
+    }
+}
+
 /// The rewrites of standard SQL that follow DataFusion's optimizer.
 pub(crate) fn finish_standard(optimized: LogicalPlan) -> DfResult<LogicalPlan> {
-    let plan = semi_joins::deduplicate_semi_joins(optimized)?;
+    let plan = semi_joins::deduplicate_semi_joins(join_keys::match_nulls(optimized)?)?;
+    let plan = ordering::correct_orders(intervals::compare_lengths(plan)?)?;
+    let plan = grouping_sets::hide_keys(plan)?;
     // It needs keys that are still plain columns.
     let plan = rank_limits::limit_ranks(plan)?;
-    windows::use_window_operators(float_windows::correct_float_windows(plan)?)
+    let plan = frames::use_calendar(float_windows::correct_float_windows(plan)?)?;
+    windows::use_window_operators(plan)
 }

@@ -26,6 +26,15 @@ const SCHEMA: &[&str] = &[
     "INSERT INTO k1 USING kinds TAGS ('2020-01-01 00:00:00')
      VALUES ('2024-03-30 02:30:00', 1, 18446744073709551615, 19.99, 'ab', '2024-03-31 12:00:00')
             ('2500-01-01 00:00:00', 2, 7, 0.01, NULL, NULL)",
+    "CREATE TABLE t (ts TIMESTAMP, k INT, g INT, c DECIMAL(10,2), v INT, f FLOAT, d DOUBLE, flag BOOL, s VARCHAR(20))",
+    "INSERT INTO t VALUES ('2024-01-10T00:00:00.700Z', 1, 1, 2.50, 1, 10.3, 1.005, true, 'a')
+                          ('2024-01-20T00:00:00Z', 2, 2, 3.49, NULL, -2.5, 2.5, false, '12')
+                          ('2024-01-30T00:00:00Z', 3, 1, 4.00, 5, NULL, NULL, NULL, NULL)",
+    "CREATE TABLE u (ts TIMESTAMP, k INT, g INT, v INT)",
+    "INSERT INTO u VALUES ('2024-02-01T00:00:00Z', 1, 1, 1) ('2024-02-02T01:00:00Z', 2, 1, NULL)
+                          ('2024-02-03T02:00:00Z', 3, 2, 5) ('2024-02-04T03:00:00Z', 4, NULL, 5)
+                          ('2024-02-05T04:00:00Z', 5, 3, 2) ('2024-02-06T05:00:00Z', 6, 1, 1)
+                          ('2024-02-07T06:00:00Z', 7, NULL, NULL)",
     "CREATE DATABASE nano PRECISION 'ns' KEEP 36500",
     "CREATE TABLE nano.t (ts TIMESTAMP, v INT)",
     "INSERT INTO nano.t VALUES ('2024-01-01 00:00:00.000000001', 1) ('2024-01-01 00:00:10', 2)",
@@ -135,4 +144,18 @@ cases! {
     values in "+05:30";
     time in "Europe/Berlin";
     errors in "UTC";
+    correlated in "UTC";
+    optimizer in "UTC";
+    casts in "Europe/Berlin";
+    intervals in "Europe/Berlin";
+    frames in "Europe/Berlin";
+    repeated_hour in "America/New_York";
+}
+
+/// The dialect shares the optimizer's rules for these conditions.
+#[test]
+fn lists_are_not_merged_in_the_dialect() {
+    let store = Store::with("UTC", SCHEMA);
+    let answer = store.query("SELECT k FROM t WHERE v NOT IN (1, 2) OR v NOT IN (3, 4)").unwrap();
+    assert_eq!(lines(&answer, Zone::UTC), "1\n3");
 }

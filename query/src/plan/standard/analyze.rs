@@ -10,29 +10,44 @@ use datafusion::functions_window::expr_fn::row_number;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprFunctionExt as _, Join, JoinType, LogicalPlan, LogicalPlanBuilder};
-use datafusion::optimizer::Analyzer;
+use datafusion::optimizer::analyzer::resolve_grouping_function::ResolveGroupingFunction;
+use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use datafusion::optimizer::{Analyzer, AnalyzerRule as _};
 
 use super::source::column_named;
 use super::types::TimeTypes;
-use super::{bytes, cast_names, casts, comparisons, floats, subqueries};
+use super::{
+    bytes, cast_names, casts, comparisons, floats, frames, grouping_sets, guards, intervals, literals,
+    quotients, subqueries,
+};
+use crate::plan::simplify::simplified;
 
 pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
-    let plan = plan.rewrite_up_with_subqueries(&mut count_duplicates)?.data;
-    let plan = plan.rewrite_up_with_subqueries(&mut |node| subqueries::rewrite(node, times))?.data;
-    let plan = rewrite_expressions(plan, |expr, schema| {
-        let mut expr = cast_names::unnamed(expr);
+    let options = times.options();
+    // It finds the arguments of GROUPING among the keys only while both are as they were written.
+    let plan = ResolveGroupingFunction::new().analyze(plan, &options)?;
+    let plan = plan.rewrite_up_with_subqueries(&mut |mut node| {
+        floats::align_join(&mut node);
+        let node = quotients::round_away(grouping_sets::name_keys(count_duplicates(node)?)?, times)?;
+        subqueries::rewrite(node, times).map(Transformed::yes)
+    })?;
+    let plan = rewrite_expressions(plan.data, |expr, schema| {
+        let mut expr = standard::for_argument_types(cast_names::unnamed(expr), schema);
+        frames::allow_any_key(&mut expr, schema);
+        literals::align(&mut expr, schema);
         comparisons::align(&mut expr, schema, times)?;
         bytes::decode_literals(&mut expr, schema)?;
         floats::align(&mut expr, schema);
         Ok(casts::before_coercion(expr, schema, times))
     })?;
     let mut analyzer = Analyzer::new();
+    analyzer.rules.retain(|rule| rule.name() != ResolveGroupingFunction::new().name());
     analyzer.rules.extend(standard::analyzer_rules());
-    let plan = analyzer.execute_and_check(plan, &times.options(), |_, _| {})?;
+    let plan = analyzer.execute_and_check(plan, &options, |_, _| {})?;
     rewrite_expressions(plan, |mut expr, schema| {
         // Coercion adds casts for the columns of a UNION and for IN with a subquery.
         bytes::decode_literals(&mut expr, schema)?;
-        casts::after_coercion(expr, schema, times)
+        guards::guard(casts::after_coercion(intervals::in_call(expr, schema), schema, times)?, schema, times)
     })
 }
 
@@ -61,7 +76,7 @@ fn rewrite_expressions(
 
 /// Makes INTERSECT ALL and EXCEPT ALL match each row once, by numbering equal rows. DataFusion plans them as plain
 /// semi and anti joins.
-fn count_duplicates(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
+fn count_duplicates(node: LogicalPlan) -> DfResult<LogicalPlan> {
     let join = match node {
         LogicalPlan::Join(join)
             if matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
@@ -70,7 +85,7 @@ fn count_duplicates(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
         {
             join
         }
-        other => return Ok(Transformed::no(other)),
+        other => return Ok(other),
     };
     let columns =
         |plan: &LogicalPlan| plan.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
@@ -89,8 +104,7 @@ fn count_duplicates(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
         join.null_equality,
         false,
     )?;
-    let plan = LogicalPlanBuilder::from(LogicalPlan::Join(counted)).project(columns(&join.left))?.build()?;
-    Ok(Transformed::yes(plan))
+    LogicalPlanBuilder::from(LogicalPlan::Join(counted)).project(columns(&join.left))?.build()
 }
 
 /// Evaluates the constant parts of a coerced expression.
@@ -99,5 +113,5 @@ pub(super) fn simplify(expr: Expr, schema: &Arc<DFSchema>, times: TimeTypes) -> 
         .with_schema(Arc::clone(schema))
         .with_config_options(Arc::new(times.options()))
         .build();
-    datafusion::optimizer::simplify_expressions::ExprSimplifier::new(context).simplify(expr)
+    simplified(&ExprSimplifier::new(context), expr)
 }

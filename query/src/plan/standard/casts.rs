@@ -1,11 +1,12 @@
 //! Replaces Arrow's casts and timestamp arithmetic where they differ from PostgreSQL's.
 
 use arrow_schema::{DataType as Arrow, TimeUnit};
-use compute::function::conversion::{Target, instant_type};
+use compute::function::conversion::{INTERVAL, Target, instant_type, of_udf};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, cast};
+use model::{DECIMAL_DIGITS_MAX, arrow_unit};
 
-use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
+use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of, scale_of};
 
 /// Corrects what the user wrote, before type coercion adds casts of its own.
 pub(super) fn before_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) -> Expr {
@@ -19,6 +20,13 @@ pub(super) fn before_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) -
                 *digits = narrow;
             }
             Expr::ScalarFunction(call)
+        }
+        // The mark of EXTRACT has served its purpose.
+        Expr::ScalarFunction(mut call)
+            if of_udf(&call.func) == Some(times.conversion(Target::Scaled(0)))
+                && call.args.iter().all(|value| type_of(value) == Arrow::Float64) =>
+        {
+            call.args.pop().unwrap_or_default()
         }
         // An integer counts ticks of the database, as in the dialect.
         Expr::Cast(to)
@@ -46,6 +54,10 @@ pub(super) fn after_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) ->
         Expr::TryCast(to) if is_time(&to.expr.get_type(schema)?) && is_time(to.field.data_type()) => {
             let from = to.expr.get_type(schema)?;
             convert(*to.expr, &from, to.field.data_type(), times)
+        }
+        // DataFusion would compare the operand instead of the result, which may be rounded or NULL.
+        Expr::TryCast(to) if to.expr.get_type(schema)?.is_numeric() && to.field.data_type().is_numeric() => {
+            Ok(times.conversion(Target::Opaque).call(vec![Expr::TryCast(to)]))
         }
         Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::Plus | Operator::Minus), right }) => {
             let shift = times.conversion(if op == Operator::Plus { Target::Later } else { Target::Earlier });
@@ -76,21 +88,40 @@ fn convert(value: Expr, from: &Arrow, to: &Arrow, times: TimeTypes) -> DfResult<
         Arrow::Time32(_) | Arrow::Time64(_) if matches!(from, Arrow::Timestamp(..)) => {
             (Target::Time, Arrow::Time64(TimeUnit::Nanosecond))
         }
-        _ if is_text(to) && (matches!(from, Arrow::Timestamp(..) | Arrow::List(_)) || is_interval(from)) => {
-            (Target::Text, Arrow::Utf8)
+        Arrow::Interval(_) if is_text(from) || matches!(from, Arrow::Duration(_) | Arrow::Time64(_)) => {
+            (Target::Interval, INTERVAL)
         }
-        _ if to.is_integer() => return Ok(cast(rounded(value, from, times), to.clone())),
+        Arrow::Duration(unit) if is_text(from) || matches!(from, Arrow::Interval(_)) => {
+            (Target::Duration(precision_of(*unit)), Arrow::Duration(arrow_unit(precision_of(*unit))))
+        }
+        // DataFusion would drop a cast that rounds from a comparison with a constant.
+        Arrow::Decimal128(precision, scale @ 0..)
+            if from.is_floating() || is_text(from) || scale_of(from) > *scale =>
+        {
+            (Target::Decimal(*precision, scale.cast_unsigned()), to.clone())
+        }
+        _ if is_text(to) && is_printed(from) => (Target::Text, Arrow::Utf8),
+        _ if to.is_integer() => return Ok(cast(whole(value, from, times), to.clone())),
         _ => return Ok(cast(value, to.clone())),
     };
     let converted = times.conversion(target).of(value)?;
     Ok(if result == *to { converted } else { cast(converted, to.clone()) })
 }
 
+/// Whether Arrow's text for the type differs from PostgreSQL's.
+fn is_printed(data_type: &Arrow) -> bool {
+    matches!(data_type, Arrow::Timestamp(..) | Arrow::Time64(_) | Arrow::List(_))
+        || data_type.is_floating()
+        || is_interval(data_type)
+}
+
 /// Rounds a number that is cast to an integer: floats to even, decimals away from zero.
-fn rounded(value: Expr, from: &Arrow, times: TimeTypes) -> Expr {
+fn whole(value: Expr, from: &Arrow, times: TimeTypes) -> Expr {
     match (value, from) {
         (value, Arrow::Float32 | Arrow::Float64) => times.conversion(Target::Rounded).call(vec![value]),
-        (value, Arrow::Decimal128(_, 1..)) => cast(value, Arrow::Decimal128(38, 0)),
+        (value, Arrow::Decimal128(_, 1..)) => {
+            times.conversion(Target::Decimal(DECIMAL_DIGITS_MAX, 0)).call(vec![value])
+        }
         (value, _) => value,
     }
 }

@@ -4,10 +4,10 @@
 //! compare intervals field by field. Operands of different types are compared as nanoseconds instead.
 
 use arrow_schema::DataType as Arrow;
-use compute::function::conversion::time::{parse_instant, unit_ns};
+use compute::function::conversion::time::{has_zone, parse_instant, unit_ns};
 use compute::function::conversion::{INTERVAL, Target};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast, lit};
+use datafusion::logical_expr::{Case, Expr, ExprSchemable as _, Operator, cast, lit};
 
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
 
@@ -33,6 +33,9 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema, times: TimeTypes) -> DfR
         }
         Expr::Between(between) => vec![&mut between.expr, &mut between.low, &mut between.high],
         Expr::InList(list) => [&mut *list.expr].into_iter().chain(&mut list.list).collect(),
+        Expr::Case(Case { expr: Some(value), when_then_expr, .. }) => {
+            [&mut **value].into_iter().chain(when_then_expr.iter_mut().map(|(when, _)| &mut **when)).collect()
+        }
         _ => return Ok(()),
     };
     let types: DfResult<Vec<Arrow>> = operands.iter().map(|operand| operand.get_type(schema)).collect();
@@ -66,6 +69,8 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema, times: TimeTypes) -> DfR
 /// `operand` in the timestamp type `to`, if it has that type or is a literal that the type holds exactly.
 fn in_type(operand: &Expr, own: &Arrow, to: &Arrow, times: TimeTypes) -> DfResult<Option<Expr>> {
     if let (Some(text), Arrow::Timestamp(unit, zone)) = (literal_text(uncast(operand).unwrap_or(operand)), to)
+        // The offset of an instant must not be dropped.
+        && (zone.is_some() || !matches!(own, Arrow::Timestamp(_, Some(_))))
     {
         let (nanos, tick_ns) = (parse_instant(text, times.zone)?, unit_ns(*unit));
         let is_exact = nanos % tick_ns == 0 && i64::try_from(nanos / tick_ns).is_ok();
@@ -79,8 +84,9 @@ fn in_type(operand: &Expr, own: &Arrow, to: &Arrow, times: TimeTypes) -> DfResul
 /// The string in a timestamp literal. It may be outside the range of its type, as `'9999-12-31'` is for nanoseconds.
 fn uncast(expr: &Expr) -> Option<&Expr> {
     match expr {
-        Expr::Cast(cast) if matches!(cast.field.data_type(), Arrow::Timestamp(..)) => {
-            literal_text(&cast.expr).map(|_| &*cast.expr)
+        // Without a zone, the cast ignores the offset in the string.
+        Expr::Cast(cast) if let Arrow::Timestamp(_, zone) = cast.field.data_type() => {
+            literal_text(&cast.expr).filter(|text| zone.is_some() || !has_zone(text)).map(|_| &*cast.expr)
         }
         _ => None,
     }

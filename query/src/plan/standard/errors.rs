@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use compute::error::{from_datafusion, plain_text};
-use compute::function;
+use compute::function::{self, standard};
 use datafusion::common::{Column, DataFusionError, SchemaError};
 use model::{Code, Error, Place};
 use regex::Regex;
@@ -15,6 +15,7 @@ use sql::visitor::{Node, for_each_expr};
 use sqlparser::ast::{Expr, Spanned as _};
 
 use super::names::{folded, folded_parts, shown_name};
+use super::series;
 
 pub(super) const DIALECT: &str =
     "this belongs to the TDengine dialect: run SET sql_dialect = 'tdengine' first";
@@ -118,6 +119,9 @@ fn classified(text: &str, otherwise: Code) -> Error {
     static GROUPING: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r#"column "(.*?)" must appear in the GROUP BY"#).ok());
     let lower = text.to_lowercase();
+    if lower.contains("cannot be larger than end bound") {
+        return Error::not_supported("a frame that starts after its end").hint("swap its bounds");
+    }
     let kind = KINDS.iter().find(|(part, ..)| lower.contains(part));
     let (code, hint) = kind.map_or((otherwise, REPHRASE), |(_, code, hint)| (*code, *hint));
     let column = GROUPING.as_ref().and_then(|pattern| pattern.captures(text)?.get(1));
@@ -133,6 +137,10 @@ fn not_implemented(text: &str) -> Error {
     let lower = text.to_lowercase();
     if ["subquery", "exists(", "outerreference", "setcomparison"].iter().any(|part| lower.contains(part)) {
         return Error::not_supported("a subquery in this position").hint("move it to WHERE, or use a join");
+    }
+    if lower.contains("retract_batch") {
+        let error = Error::not_supported("this aggregate over a sliding frame");
+        return error.hint("start the frame at UNBOUNDED PRECEDING");
     }
     if lower.contains("aggregatefunction") || lower.contains("windowfunction") {
         let hint = "compute it in a subquery, and use its result in the outer query";
@@ -154,6 +162,14 @@ fn not_implemented(text: &str) -> Error {
 fn unknown_function(text: &str) -> Option<Error> {
     let (name, rest) = text.strip_prefix("Invalid function '")?.split_once('\'')?;
     let hint = match rest.split('\'').nth(1) {
+        _ if name == series::NAME => {
+            let hint = "it belongs in FROM: write SELECT * FROM generate_series(first, last [, step])";
+            return Some(Error::not_supported(format_args!("'{name}' outside FROM")).hint(hint));
+        }
+        _ if standard::window(name).is_some() => {
+            let error = Error::with(Code::Syntax, format_args!("'{name}' is a window function"));
+            return Some(error.hint("add a window, such as OVER (ORDER BY ts)"));
+        }
         _ if function::category(name).is_some() => DIALECT.to_owned(),
         Some(similar) => {
             format!("did you mean {similar}? docs/sql/standard-functions.md lists the functions")

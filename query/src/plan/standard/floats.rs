@@ -30,6 +30,22 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema) {
     }
 }
 
+/// Converts the keys of INTERSECT and EXCEPT.
+pub(super) fn align_join(node: &mut LogicalPlan) {
+    let LogicalPlan::Join(join) = node else { return };
+    for (left, right) in &mut join.on {
+        let (Ok(one), Ok(other)) = (left.get_type(join.left.schema()), right.get_type(join.right.schema()))
+        else {
+            continue;
+        };
+        for (key, own, other) in [(left, &one, &other), (right, &other, &one)] {
+            if own.is_decimal() && other.is_floating() {
+                *key = cast(std::mem::take(key), other.clone());
+            }
+        }
+    }
+}
+
 /// Converts the columns of the inputs of a union.
 pub(super) fn align_union(node: LogicalPlan) -> DfResult<LogicalPlan> {
     let LogicalPlan::Union(union) = &node else { return Ok(node) };

@@ -2,6 +2,9 @@
 //!
 //! USING and NATURAL become ON here, because DataFusion does not merge the join columns of an outer join.
 
+use std::cell::Cell;
+use std::collections::HashSet;
+
 use model::{Code, Error, Result};
 use sql::ast::span_place;
 use sqlparser::ast::{
@@ -9,7 +12,7 @@ use sqlparser::ast::{
     TableAliasColumnDef, TableFactor, TableWithJoins, Value,
 };
 
-use super::names::{folded, folded_parts, quoted};
+use super::names::{folded, folded_parts, quoted, shown_name, unique_name};
 use super::source::Source;
 use super::syntax::{binary, call};
 
@@ -27,6 +30,8 @@ pub(super) struct Cte {
     /// Its name for DataFusion, which does not let it hide an outer one.
     pub(super) unique_name: String,
     pub(super) columns: Vec<String>,
+    /// Whether a FROM clause has named it so far.
+    pub(super) is_read: Cell<bool>,
 }
 
 /// Collects the columns of one FROM clause.
@@ -76,6 +81,7 @@ impl<'a> FromColumns<'a> {
             TableFactor::Table { name, alias, args: None, sample: None, .. } => {
                 let parts = folded_parts(name);
                 let cte = self.ctes.iter().rfind(|cte| parts == [cte.name.as_str()]);
+                cte.iter().for_each(|cte| cte.is_read.set(true));
                 if let Some(cte) = cte.filter(|cte| cte.unique_name != cte.name) {
                     alias.get_or_insert_with(|| alias_named(&cte.name));
                     *name = vec![quoted(&cte.unique_name)].into();
@@ -182,11 +188,19 @@ fn alias_named(name: &str) -> TableAlias {
     TableAlias { explicit: true, name: quoted(name), columns: Vec::new(), at: None }
 }
 
+/// The names by which an outer query refers to selected columns. Only those that repeat keep a number.
+pub(super) fn exposed_names(names: &[String]) -> Vec<String> {
+    let mut taken = HashSet::new();
+    names.iter().enumerate().map(|(index, name)| unique_name(shown_name(name), index, &mut taken)).collect()
+}
+
 /// Applies the column list of `alias` to `names`, and completes the list: DataFusion needs a name for every column.
 pub(super) fn rename(alias: &mut TableAlias, names: &mut [String]) {
-    if alias.columns.is_empty() {
+    let exposed = exposed_names(names);
+    if alias.columns.is_empty() && exposed == names {
         return;
     }
+    names.iter_mut().zip(exposed).for_each(|(name, exposed)| *name = exposed);
     names.iter_mut().zip(&alias.columns).for_each(|(name, column)| *name = folded(&column.name));
     let rest = names.iter().skip(alias.columns.len());
     alias.columns.extend(rest.map(|name| TableAliasColumnDef { name: quoted(name), data_type: None }));
@@ -212,4 +226,13 @@ pub(super) fn selected_names(items: &[SelectItem]) -> Vec<String> {
         _ => None,
     };
     items.iter().filter_map(alias).collect()
+}
+
+/// The selected expression that `key` refers to, if it is the number of a column in an expanded select list.
+pub(super) fn selected_at<'s>(key: &Expr, items: &'s [SelectItem]) -> Option<&'s Expr> {
+    let Expr::Value(number) = key else { return None };
+    match items.get(number.to_string().parse::<usize>().ok()?.checked_sub(1)?)? {
+        SelectItem::ExprWithAlias { expr, .. } => Some(expr),
+        _ => None,
+    }
 }

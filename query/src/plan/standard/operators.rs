@@ -2,17 +2,17 @@
 
 use arrow_schema::DataType as Arrow;
 use compute::error::to_datafusion;
-use compute::function::conversion::time::parse_instant;
+use compute::function::conversion::time::{parse_instant, unit_ns};
 use compute::function::conversion::{Conversion, INTERVAL, Target};
-use datafusion::common::{DFSchema, Result as DfResult};
+use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 use model::{Code, Error, Zone};
 use sqlparser::ast::BinaryOperator as Op;
 
-use super::cast_names;
 use super::comparisons::literal_text;
-use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
+use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of, scale_of};
+use super::{arguments, cast_names, frames, literals};
 
 // Syntax whose meaning depends on types is rewritten to these operators: only their planning can see the schema.
 /// `left AT TIME ZONE right`.
@@ -21,6 +21,18 @@ pub(super) const AT_TIME_ZONE: &str = "AT TIME ZONE";
 pub(super) const NEGATE: &str = "NEGATE";
 /// The string literal `right` in the type of `left`.
 pub(super) const TYPED_AS: &str = "TYPED AS";
+/// `left`, a DOUBLE that is a `numeric` in PostgreSQL.
+pub(super) const NUMERIC: &str = "NUMERIC";
+/// The time `left`, rounded to `right` digits after the second.
+pub(super) const ROUNDED_TIME: &str = "ROUNDED TIME";
+/// `left` as the key of a RANGE frame with the offset `right`.
+pub(super) const RANGE_KEY: &str = "RANGE KEY";
+/// `left` as the argument of SUM.
+pub(super) const SUMMED: &str = "SUMMED";
+/// `left` as the argument of AVG.
+pub(super) const AVERAGED: &str = "AVERAGED";
+/// `left` as the argument of LAG or LEAD with the default `right`.
+pub(super) const WITH_DEFAULT: &str = "WITH DEFAULT";
 
 #[derive(Debug)]
 pub(super) struct Operators(pub(super) TimeTypes);
@@ -32,21 +44,9 @@ impl ExprPlanner for Operators {
         schema: &DFSchema,
     ) -> DfResult<PlannerResult<RawBinaryExpr>> {
         match &raw.op {
-            Op::Custom(name) if name == AT_TIME_ZONE => {
-                return self.at_time_zone(raw.left, &raw.right, schema).map(PlannerResult::Planned);
-            }
-            Op::Custom(name) if name == NEGATE => {
-                return Ok(PlannerResult::Planned(negate(raw.right, schema)));
-            }
-            Op::Custom(name) if name == cast_names::NAMED => {
-                return Ok(PlannerResult::Planned(cast_names::named(raw.left)));
-            }
-            Op::Custom(name) if name == TYPED_AS => {
-                let data_type = raw.left.get_type(schema).ok().filter(|ty| !is_text(ty) && !ty.is_null());
-                return Ok(PlannerResult::Planned(data_type.into_iter().fold(raw.right, cast)));
-            }
+            Op::Custom(_) => return self.custom(raw, schema),
             Op::Plus | Op::Minus | Op::Divide => {}
-            Op::Eq | Op::NotEq | Op::Lt | Op::LtEq | Op::Gt | Op::GtEq
+            Op::Multiply | Op::Modulo | Op::Eq | Op::NotEq | Op::Lt | Op::LtEq | Op::Gt | Op::GtEq
                 if literal_text(&raw.left).or(literal_text(&raw.right)).is_some() => {}
             _ => return Ok(PlannerResult::Original(raw)),
         }
@@ -55,6 +55,22 @@ impl ExprPlanner for Operators {
             return Ok(PlannerResult::Original(raw));
         };
         let RawBinaryExpr { op, left, right } = raw;
+        let needs_type = |value: &Expr, other: &Arrow| {
+            let computes = matches!(op, Op::Plus | Op::Minus | Op::Multiply | Op::Divide | Op::Modulo);
+            literal_text(value).is_some() && (*other == Arrow::Boolean || (computes && other.is_numeric()))
+        };
+        if needs_type(&left, &right_type) {
+            return self.plan_binary_op(
+                RawBinaryExpr { op, left: literals::typed(left, &right_type), right },
+                schema,
+            );
+        }
+        if needs_type(&right, &left_type) {
+            return self.plan_binary_op(
+                RawBinaryExpr { op, left, right: literals::typed(right, &left_type) },
+                schema,
+            );
+        }
         let left = self.operand(left, &left_type, &op, &right_type);
         let right = self.operand(right, &right_type, &op, &left_type);
         Ok(PlannerResult::Original(RawBinaryExpr { op, left, right }))
@@ -64,22 +80,65 @@ impl ExprPlanner for Operators {
 fn negate(value: Expr, schema: &DFSchema) -> Expr {
     match value.get_type(schema) {
         Ok(Arrow::UInt64) => -cast(value, Arrow::Decimal128(20, 0)),
+        Ok(Arrow::Duration(_)) => -cast(value, INTERVAL),
         Ok(data_type) if data_type.is_unsigned_integer() => -cast(value, Arrow::Int64),
         _ => -value,
     }
 }
 
 impl Operators {
+    fn custom(&self, raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
+        let RawBinaryExpr { op, left, right } = raw;
+        let name = if let Op::Custom(name) = &op { name.as_str() } else { "" };
+        Ok(PlannerResult::Planned(match name {
+            AT_TIME_ZONE => self.at_time_zone(left, &right, schema)?,
+            NEGATE => negate(right, schema),
+            cast_names::NAMED => cast_names::named(left),
+            TYPED_AS => literals::typed(right, &left.get_type(schema).unwrap_or(Arrow::Null)),
+            NUMERIC => self.0.conversion(Target::Scaled(0)).call(vec![left]),
+            ROUNDED_TIME => self.rounded_time(left, &right, schema),
+            RANGE_KEY => frames::range_key(left, &right, schema, self.0)?,
+            SUMMED => arguments::summed(left, schema),
+            AVERAGED => arguments::averaged(left, schema, self.0),
+            WITH_DEFAULT => arguments::with_default(left, &right, schema)?,
+            _ => return Ok(PlannerResult::Original(RawBinaryExpr { op, left, right })),
+        }))
+    }
+
+    /// `time` is a cast. If its operand has no more digits, it stays a plain one, which a scan can use.
+    fn rounded_time(&self, time: Expr, digits: &Expr, schema: &DFSchema) -> Expr {
+        let Some(&ScalarValue::Int64(Some(digits @ 0..9))) = digits.as_literal() else { return time };
+        let digits = u8::try_from(digits).unwrap_or_default();
+        if let Expr::Cast(to) = &time
+            && let Ok(Arrow::Timestamp(unit, _)) = to.expr.get_type(schema)
+            && unit_ns(unit) >= 10_i128.pow((9 - digits).into())
+        {
+            return time;
+        }
+        self.0.conversion(Target::RoundedTime(digits)).call(vec![time])
+    }
+
     /// One operand, cast to the type that the operation needs.
     fn operand(&self, value: Expr, own: &Arrow, op: &Op, other: &Arrow) -> Expr {
         let is_interval_text = |text: &str| *op == Op::Plus || parse_instant(text, self.0.zone).is_err();
         let to = match (own, other) {
             // Arrow would keep only four more digits than the dividend has.
             _ if *op == Op::Divide && own.is_numeric() && (own.is_decimal() || other.is_decimal()) => {
+                if own.is_floating() {
+                    return if *own == Arrow::Float64 { value } else { cast(value, Arrow::Float64) };
+                }
+                // Whole numbers divide with one rounding, so that 0.3 / 0.1 is 3.
+                let digits = if other.is_floating() { 0 } else { scale_of(own).max(scale_of(other)) };
+                return self.0.conversion(Target::Scaled(digits)).call(vec![value]);
+            }
+            (Arrow::Utf8, _) if is_interval(other) && matches!(op, Op::Multiply | Op::Divide) => {
                 Arrow::Float64
             }
             (Arrow::Utf8, _) if is_interval(other) => INTERVAL,
             _ if !matches!(op, Op::Plus | Op::Minus) => return value,
+            // Its days follow the calendar, and add apart from its time.
+            (Arrow::Duration(_), _) => INTERVAL,
+            (Arrow::Utf8, Arrow::Date32) if *op == Op::Minus => Arrow::Date32,
             (Arrow::Date32, _) if is_interval(other) => self.0.wall_clock(),
             (Arrow::Date32 | Arrow::Timestamp(_, None), Arrow::Timestamp(_, Some(_))) => self.0.instant(),
             (Arrow::Date32, Arrow::Timestamp(..)) => self.0.wall_clock(),

@@ -15,6 +15,7 @@ use sql::ast::StandardQuery;
 
 use super::analyze::simplify;
 use super::source::{Source, SourceColumn, column_named, zoned};
+use super::subqueries::has_subquery;
 use super::types::{TimeTypes, precision_of};
 use super::{logical_plan, result, standard_error};
 use crate::plan::OutputColumn;
@@ -81,16 +82,6 @@ pub(crate) fn plan_row_query(
         items.push((column.output, value));
     }
     Ok(RowQuery { filter: filter.map(|filter| finish(load(filter)?)).transpose()?, items })
-}
-
-fn has_subquery(expr: &Expr) -> bool {
-    let mut is_subquery = |part: &Expr| {
-        Ok(matches!(
-            part,
-            Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) | Expr::SetComparison(_)
-        ))
-    };
-    expr.any_node(&mut is_subquery).unwrap_or(true)
 }
 
 fn over_storage(expr: Expr, input: &Schema, times: TimeTypes) -> DfResult<Expr> {

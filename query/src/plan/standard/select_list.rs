@@ -2,6 +2,7 @@
 //!
 //! DataFusion would include `tbname` in `*`, refuse repeated names, and name columns after its own expressions.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
@@ -13,22 +14,25 @@ use sqlparser::ast::{
     Spanned as _, Value, WildcardAdditionalOptions,
 };
 
-use super::from_columns::{Cte, FromColumns, Named, output_names, rename, selected_names};
+use super::from_columns::{Cte, FromColumns, Named, exposed_names, output_names, rename, selected_names};
 use super::names::{default_name, folded, folded_parts, numbered, quoted, shown_name, unique_name};
 use super::source::Source;
+use super::{grouping_sets, ordering, recursion};
 
 /// The most columns in one select list. Repeating `*` in nested queries multiplies them.
 const COLUMNS_MAX: usize = 8192;
 
 /// Rewrites every select list of `query`.
 pub(super) fn expand(query: &mut Query, sources: &[Source]) -> Result<()> {
-    visit_mut(NodeMut::Query(query), &mut Expander { sources, frames: Vec::new() })
+    visit_mut(NodeMut::Query(query), &mut Expander { sources, frames: Vec::new(), cte_names: Vec::new() })
 }
 
 struct Expander<'a> {
     sources: &'a [Source],
     /// The queries being visited, innermost last.
     frames: Vec<Frame>,
+    /// The names of all WITH queries so far.
+    cte_names: Vec<String>,
 }
 
 #[derive(Default)]
@@ -47,13 +51,14 @@ impl VisitorMut for Expander<'_> {
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         let ctes = query.with.iter_mut().flat_map(|with| &mut with.cte_tables).map(|cte| {
             let name = folded(&cte.alias.name);
-            let is_inner = self.frames.iter().flat_map(|frame| &frame.ctes).any(|outer| outer.name == name);
-            let unique_name = if is_inner { numbered(&name, self.frames.len()) } else { name.clone() };
+            let is_taken = self.cte_names.contains(&name);
+            let unique_name = if is_taken { numbered(&name, self.cte_names.len()) } else { name.clone() };
             cte.alias.name = quoted(&unique_name);
             let columns = cte.alias.columns.iter().map(|column| folded(&column.name)).collect();
-            Cte { name, unique_name, columns }
+            Cte { name, unique_name, columns, is_read: Cell::new(false) }
         });
-        let ctes = ctes.collect();
+        let ctes: Vec<Cte> = ctes.collect();
+        self.cte_names.extend(ctes.iter().map(|cte| cte.name.clone()));
         self.frames.push(Frame {
             ctes,
             is_recursive: query.with.as_ref().is_some_and(|with| with.recursive),
@@ -82,11 +87,17 @@ impl VisitorMut for Expander<'_> {
                 }
             }
         }
+        ordering::align_distinct_on(query);
         if let Some(parent) = self.frames.last_mut()
             && let Some(cte) = parent.ctes.get_mut(parent.finished)
         {
-            cte.columns.extend(names.into_iter().skip(cte.columns.len()));
+            cte.columns.extend(exposed_names(&names).into_iter().skip(cte.columns.len()));
             parent.finished += 1;
+            if parent.is_recursive
+                && let Err(error) = recursion::prepare(query, cte.is_read.get())
+            {
+                return ControlFlow::Break(error);
+            }
         }
         ControlFlow::Continue(())
     }
@@ -112,7 +123,6 @@ impl Expander<'_> {
                 );
             }
         }
-        let is_outermost = matches!(self.frames.as_slice(), [frame] if frame.is_select);
         let inputs: HashSet<&String> = from.names.iter().collect();
         let mut taken = HashSet::new();
         for (index, Named { name, expr }) in items.into_iter().enumerate() {
@@ -120,13 +130,14 @@ impl Expander<'_> {
             let is_column = matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
                 && default_name(&expr) == name
                 && from.merged.iter().all(|merged| merged.name != name);
-            let name = match is_outermost && !is_column && inputs.contains(&name) {
+            let name = match !is_column && inputs.contains(&name) {
                 true => numbered(&name, index),
                 false => unique_name(&name, index, &mut taken),
             };
             select.projection.push(SelectItem::ExprWithAlias { expr, alias: quoted(&name) });
         }
         resolve_distinct_on(select);
+        grouping_sets::resolve_positions(select);
         let merged = from.merged;
         replace_merged(NodeMut::Select(select), &merged);
 
@@ -134,7 +145,8 @@ impl Expander<'_> {
         if let [.., parent, _] = self.frames.as_mut_slice()
             && let Some(cte) = parent.ctes.get_mut(parent.finished)
         {
-            cte.columns.extend(selected_names(&select.projection).into_iter().skip(cte.columns.len()));
+            let names = exposed_names(&selected_names(&select.projection));
+            cte.columns.extend(names.into_iter().skip(cte.columns.len()));
         }
         if let Some(frame) = self.frames.last_mut() {
             frame.merged = merged;

@@ -7,56 +7,105 @@ use model::{Error, Precision, Result, Zone, format_timestamp};
 use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{
     BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo,
-    UnaryOperator, Value,
+    FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, Select, SetExpr,
+    TimezoneInfo, UnaryOperator, Value, WindowType,
 };
 
+use super::named_windows::NamedWindows;
 use super::names::folded_parts;
-use super::operators::{AT_TIME_ZONE, NEGATE, TYPED_AS};
+use super::operators::{AT_TIME_ZONE, NEGATE, NUMERIC, ROUNDED_TIME};
 use super::types::TimeTypes;
-use super::{intervals, patterns};
+use super::{arguments, calls, frames, intervals, literals, patterns};
 
 /// The longest argument that is copied for its type. Copies of nested calls would multiply.
 const COPIED_BYTES_MAX: usize = 200;
 
 /// Rewrites `query` and all of its subqueries.
 pub(super) fn rewrite(query: &mut Query, session: &Session, times: TimeTypes) -> Result<()> {
-    visit_mut(NodeMut::Query(query), &mut Rewriter { session, times })
+    visit_mut(NodeMut::Query(query), &mut Rewriter { session, times, windows: Vec::new() })
 }
 
 struct Rewriter<'a> {
     session: &'a Session,
     times: TimeTypes,
+    /// The WINDOW clauses of the queries being visited, innermost last.
+    windows: Vec<NamedWindows>,
+}
+
+fn flow(result: Result<()>) -> ControlFlow<Error> {
+    result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
 }
 
 impl VisitorMut for Rewriter<'_> {
-    /// Turns FETCH FIRST into LIMIT.
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
-        let Some(fetch) = query.fetch.take() else { return ControlFlow::Continue(()) };
-        let offset = match query.limit_clause.take() {
-            _ if fetch.with_ties || fetch.percent => {
-                let hint = "use LIMIT, or filter on rank() in a subquery";
-                return ControlFlow::Break(Error::not_supported(fetch).hint(hint));
-            }
-            None => None,
-            Some(LimitClause::LimitOffset { limit: None, offset, .. }) => offset,
-            Some(_) => {
-                return ControlFlow::Break(Error::not_supported("LIMIT with FETCH").hint("use one of them"));
-            }
-        };
-        let limit = Some(fetch.quantity.unwrap_or_else(|| number(1)));
-        query.limit_clause = Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() });
+        flow(fetch_as_limit(query))?;
+        // ORDER BY can use the windows of the SELECT.
+        let windows = query.body.as_select().map(|select| select.named_window.clone());
+        flow(NamedWindows::new(windows.unwrap_or_default()).map(|windows| self.windows.push(windows)))
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        self.windows.pop();
+        if let SetExpr::Values(values) = &mut *query.body {
+            literals::mark_values(values);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        select.selection.iter_mut().chain(&mut select.having).for_each(literals::as_condition);
+        flow(
+            NamedWindows::new(std::mem::take(&mut select.named_window))
+                .map(|windows| self.windows.push(windows)),
+        )
+    }
+
+    fn post_visit_select(&mut self, _: &mut Select) -> ControlFlow<Error> {
+        self.windows.pop();
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        if let Expr::Function(function) = expr
+            && let Some(windows) = self.windows.last()
+            && let Some(over) = function.over.take()
+        {
+            let window = windows.resolve(over).and_then(|mut window| {
+                frames::mark_key(&mut window)?;
+                Ok(window)
+            });
+            return flow(window.map(|window| function.over = Some(WindowType::WindowSpec(window))));
+        }
         ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        if let Err(error) = patterns::rewrite(expr) {
-            return ControlFlow::Break(error);
+        flow(patterns::rewrite(expr))?;
+        flow(calls::rewrite(expr))?;
+        flow(intervals::rewrite(expr))?;
+        if let Expr::Function(function) = expr {
+            flow(arguments::mark(function))?;
         }
-        intervals::rewrite(expr);
-        *expr = self.rewritten(std::mem::replace(expr, Expr::value(Value::Null)));
+        literals::mark_operands(expr);
+        *expr = self.rewritten(take(expr));
         ControlFlow::Continue(())
     }
+}
+
+/// Turns FETCH FIRST into LIMIT.
+fn fetch_as_limit(query: &mut Query) -> Result<()> {
+    let Some(fetch) = query.fetch.take() else { return Ok(()) };
+    let offset = match query.limit_clause.take() {
+        _ if fetch.with_ties || fetch.percent => {
+            return Err(Error::not_supported(fetch).hint("use LIMIT, or filter on rank() in a subquery"));
+        }
+        None => None,
+        Some(LimitClause::LimitOffset { limit: None, offset, .. }) => offset,
+        Some(_) => return Err(Error::not_supported("LIMIT with FETCH").hint("use one of them")),
+    };
+    let limit = Some(fetch.quantity.unwrap_or_else(|| number(1)));
+    query.limit_clause = Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() });
+    Ok(())
 }
 
 impl Rewriter<'_> {
@@ -66,6 +115,15 @@ impl Rewriter<'_> {
             Expr::Substring { expr, substring_from, substring_for, .. } => {
                 let start = substring_from.map_or_else(|| number(1), |start| *start);
                 call("substr", [*expr, start].into_iter().chain(substring_for.map(|count| *count)).collect())
+            }
+            Expr::Extract { .. } => operator(expr, NUMERIC, Expr::value(Value::Null)),
+            Expr::TypedString(literal) if rounded_time(&literal.data_type).is_some() => {
+                self.rewritten(cast(Expr::Value(literal.value), literal.data_type))
+            }
+            Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr, data_type, .. }
+                if let Some((digits, unrounded)) = rounded_time(&data_type) =>
+            {
+                cast(operator(cast(*expr, unrounded), ROUNDED_TIME, number(digits)), data_type)
             }
             Expr::Cast { ref data_type, .. } => match text_length(data_type) {
                 Some(length) => call("left", vec![expr, number(length)]),
@@ -77,11 +135,12 @@ impl Rewriter<'_> {
                 }
                 _ => expr,
             },
-            Expr::Function(function) => {
-                self.session_function(&function).unwrap_or_else(|| type_strings(function))
-            }
+            Expr::Function(function) => self.session_function(&function).unwrap_or(Expr::Function(function)),
             Expr::UnaryOp { op: UnaryOperator::Minus, expr } if !matches!(*expr, Expr::Value(_)) => {
                 operator(Expr::value(Value::Null), NEGATE, *expr)
+            }
+            Expr::UnaryOp { op: UnaryOperator::BitwiseNot, expr } => {
+                binary(*expr, BinaryOperator::PGBitwiseXor, cast(text("-1"), DataType::BigInt(None)))
             }
             Expr::AnyOp { left, compare_op: BinaryOperator::Eq, right, .. }
                 if !elements(&right).is_empty() =>
@@ -125,6 +184,7 @@ impl Rewriter<'_> {
             ("current_database" | "current_schema", []) => {
                 cast(self.session.database.as_deref().map_or(Expr::value(Value::Null), text), DataType::Text)
             }
+            ("age", [time]) => call("age", vec![cast(now(), DataType::Date), (*time).clone()]),
             ("date", [value]) => cast((*value).clone(), DataType::Date),
             ("timezone", [zone, time]) => operator((*time).clone(), AT_TIME_ZONE, (*zone).clone()),
             _ => return None,
@@ -157,6 +217,7 @@ fn plain_argument(arg: &FunctionArg) -> Option<&Expr> {
 fn text_length(data_type: &DataType) -> Option<u64> {
     use DataType::{Char, CharVarying, Character, CharacterVarying, Varchar};
     match data_type {
+        Char(None) | Character(None) => Some(1),
         Varchar(length)
         | Char(length)
         | Character(length)
@@ -169,32 +230,30 @@ fn text_length(data_type: &DataType) -> Option<u64> {
     }
 }
 
-/// Gives the string literals in COALESCE and similar functions the type of another argument.
-fn type_strings(mut function: Function) -> Expr {
-    let is_string = |expr: &Expr| matches!(expr, Expr::Value(literal) if matches!(literal.value, Value::SingleQuotedString(_)));
-    let name = folded_parts(&function.name).pop().unwrap_or_default();
-    if matches!(name.as_str(), "coalesce" | "nullif" | "greatest" | "least")
-        && let FunctionArguments::List(list) = &mut function.args
-        && let Some(typed) = list.args.iter().filter_map(plain_argument).find(|arg| !is_string(arg))
-        && typed.to_string().len() <= COPIED_BYTES_MAX
-    {
-        let typed = typed.clone();
-        for arg in &mut list.args {
-            if let FunctionArg::Unnamed(FunctionArgExpr::Expr(literal)) = arg
-                && is_string(literal)
-            {
-                *literal = operator(typed.clone(), TYPED_AS, literal.clone());
-            }
-        }
+/// The digits after the second to which a cast to `data_type` rounds, and the same type without them.
+fn rounded_time(data_type: &DataType) -> Option<(u64, DataType)> {
+    match *data_type {
+        DataType::Timestamp(Some(digits @ ..=6), zone) => Some((digits, DataType::Timestamp(None, zone))),
+        DataType::Time(Some(digits), zone) => Some((digits, DataType::Time(None, zone))),
+        _ => None,
     }
-    Expr::Function(function)
+}
+
+/// A copy of `expr`, unless it is long.
+pub(super) fn copy(expr: &Expr) -> Option<Expr> {
+    (expr.to_string().len() <= COPIED_BYTES_MAX).then(|| expr.clone())
+}
+
+/// Moves `expr` out of the tree.
+pub(super) fn take(expr: &mut Expr) -> Expr {
+    std::mem::replace(expr, Expr::value(Value::Null))
 }
 
 pub(super) fn operator(left: Expr, name: &str, right: Expr) -> Expr {
     binary(left, BinaryOperator::Custom(name.to_owned()), right)
 }
 
-fn number(value: u64) -> Expr {
+pub(super) fn number(value: u64) -> Expr {
     Expr::value(Value::Number(value.to_string(), false))
 }
 
@@ -202,7 +261,7 @@ pub(super) fn text(value: &str) -> Expr {
     Expr::value(Value::SingleQuotedString(value.to_owned()))
 }
 
-fn cast(expr: Expr, data_type: DataType) -> Expr {
+pub(super) fn cast(expr: Expr, data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
 }
 

@@ -11,6 +11,9 @@ use datafusion::logical_expr::planner::TypePlanner;
 use model::{Precision, Zone, arrow_unit};
 use sqlparser::ast::{DataType as Sql, ExactNumberInfo, TimezoneInfo};
 
+/// The digits after the point of `numeric` without a precision.
+pub(super) const NUMERIC_SCALE: i8 = 10;
+
 /// What the time types of one query depend on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TimeTypes {
@@ -60,6 +63,11 @@ pub(super) fn precision_of(unit: arrow_schema::TimeUnit) -> Precision {
         .unwrap_or(Precision::Ms)
 }
 
+/// The digits after the point of a decimal, and 0 for other types.
+pub(super) fn scale_of(data_type: &Arrow) -> i8 {
+    if let Arrow::Decimal128(_, scale) = data_type { *scale } else { 0 }
+}
+
 /// Whether values of the type are text.
 pub(super) fn is_text(data_type: &Arrow) -> bool {
     match data_type {
@@ -92,6 +100,9 @@ impl TypePlanner for TimeTypes {
                     TimezoneInfo::Tz | TimezoneInfo::WithTimeZone => instant_type(precision, self.zone),
                     _ => Arrow::Timestamp(arrow_unit(precision), None),
                 }
+            }
+            Sql::Time(Some(_), TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
+                Arrow::Time64(arrow_schema::TimeUnit::Nanosecond)
             }
             Sql::Float(ExactNumberInfo::Precision(..=24)) => Arrow::Float32,
             Sql::Float(_) => Arrow::Float64,

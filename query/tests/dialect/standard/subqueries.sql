@@ -113,7 +113,8 @@ SELECT id FROM staff s WHERE EXISTS (SELECT 1 FROM staff c WHERE c.boss = s.id A
 
 SELECT s.id, c.id FROM staff s, LATERAL (SELECT id FROM staff WHERE boss = s.id ORDER BY id DESC LIMIT 1) c ORDER BY 1
 ----
-error NotSupported: use a join
+1|3
+3|4
 
 SELECT s.id, c.id FROM staff s LEFT JOIN LATERAL (SELECT id FROM staff WHERE id > s.id + 2) c ON true ORDER BY 1
 ----
@@ -124,7 +125,8 @@ SELECT s.id, c.id FROM staff s LEFT JOIN LATERAL (SELECT id FROM staff WHERE id 
 
 SELECT s.id, c.id FROM staff s, LATERAL (SELECT id, row_number() OVER (ORDER BY id) AS n FROM staff WHERE boss = s.id) c WHERE n = 1 ORDER BY 1
 ----
-error NotSupported: PARTITION BY
+1|2
+3|4
 
 SELECT id FROM staff s WHERE 0 IN (SELECT count(*) FROM staff WHERE boss = s.id) ORDER BY id
 ----
