@@ -412,11 +412,14 @@ impl Proposer {
     pub(crate) async fn reserve_times(self: &Arc<Self>, requests: Vec<TimesRequest>) -> Result<Vec<i64>> {
         let mut pipeline = self.lock().await?;
         let context = self.receive(&mut pipeline);
-        context.check_not_sealed(&self.state.read())?;
-        requests
-            .iter()
-            .try_for_each(|request| context.check_not_moved(&self.state.read(), &request.table))?;
-        let (ticks, checked) = Self::assigner(&mut pipeline, &context).reserve(requests)?;
+        let is_alone = self.group.status().borrow().voters.len() == 1;
+        let (ticks, checked) = {
+            let state = self.state.read();
+            context.check_not_sealed(&state)?;
+            requests.iter().try_for_each(|request| context.check_not_moved(&state, &request.table))?;
+            Self::assigner(&mut pipeline, &context).reserve(requests, is_alone.then_some(&state.generated))?
+        };
+        let Some(checked) = checked else { return Ok(ticks) };
         let queued = self.queue(pipeline, checked, |_, queued| queued).await?.1?;
         queued.outcome().await.map(|_| ticks)
     }

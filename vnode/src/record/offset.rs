@@ -65,14 +65,27 @@ pub enum OffsetRecord {
     Superseded(ChangeAttempt),
     /// Timestamps were generated for rows that will be written later.
     Reserved(Vec<ReservedTime>),
+    /// Retention has deleted records that held nothing for a group without an owner. Its committed offset moves past them.
+    Pass {
+        /// Topic.
+        topic: TopicId,
+        /// Group.
+        group: String,
+        /// The committed offset. If the group has another one by now, or an owner, nothing changes.
+        from: Version,
+        /// The new one.
+        to: Version,
+    },
 }
 
-/// The last timestamp that was generated for a table.
+/// Timestamps that were generated for a table, or that its only replica may generate without another record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReservedTime {
-    /// The 64-bit FNV-1a hash of the table's name.
-    pub table: u64,
-    /// Nanoseconds since the epoch.
+    /// The 64-bit FNV-1a hash of the table's name. `None` stands for all tables.
+    pub table: Option<u64>,
+    /// The first, in nanoseconds since the epoch.
+    pub first_ns: i64,
+    /// The last, in nanoseconds since the epoch.
     pub last_ns: i64,
 }
 
@@ -83,6 +96,16 @@ pub struct Fence {
     pub stream: u64,
     /// Rises when a node takes the stream over, and when it is paused or dropped.
     pub epoch: u64,
+}
+
+impl Fence {
+    /// Takes the place of a stream's id in the fence of the mnode's orders.
+    pub(crate) const ORDERS: u64 = u64::MAX;
+
+    /// Refuses the orders that the mnode issued before it had applied `version`.
+    pub(crate) const fn of_orders(version: Version) -> Self {
+        Self { stream: Self::ORDERS, epoch: version.0 }
+    }
 }
 
 impl OffsetRecord {

@@ -1,6 +1,9 @@
 //! The last timestamp that the server has generated for each table, so that the next one can be later.
 //!
 //! Only a table whose last timestamp is recent or ahead of the clock needs an entry. The others share one upper bound.
+//!
+//! After the clock was set far back, the tables return to it if no timestamp was ever generated around its new time.
+//! They later skip the times that were used before that step.
 
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::{TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType};
@@ -12,23 +15,38 @@ use model::Precision;
 use super::VnodeState;
 use crate::block::RowBlock;
 
-/// A generated timestamp that is further ahead of the clock came from a wrong clock. The table does not continue from it, because
-/// its rows would have wrong times until the clock got there.
+/// Generated timestamps that begin further ahead of the clock came from a wrong clock. The tables do not continue from
+/// them, because their rows would have wrong times until the clock got there.
 pub const GENERATED_AHEAD_MAX_NS: i64 = 2 * 3_600 * 1_000_000_000;
 /// An entry stays this long, so that the shared bound does not shift rows that are still on their way.
 const KEPT_NS: i64 = 1_000_000_000;
 /// No entry is removed while there are fewer.
 const SWEEP_ENTRIES_MIN: u64 = 1_024;
+/// In a longer list, the two closest spans are joined.
+const SPANS_MAX: usize = 32;
 
 /// In the applied state, a function of the log. All times are nanoseconds since the epoch.
+///
+/// A time is unused in a table if it is after the table's [bound](Self::bound_ns) and outside `ahead`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GeneratedTimes {
     /// By [`table_key`].
     pub(crate) last_ns: HashMap<u64, i64>,
-    /// No table without an entry has a later generated timestamp.
+    /// A bound for all tables.
     pub(crate) others_ns: i64,
     /// The entries that the last sweep has left. The next one is due at twice as many.
     pub(crate) swept_to: u64,
+    /// With `ahead`, they contain the generated timestamps of all tables. Ascending.
+    pub(crate) used: Vec<TimeSpan>,
+    /// The spans that a step back of the clock has left in the future. Ascending.
+    pub(crate) ahead: Vec<TimeSpan>,
+}
+
+/// A range of times that includes both ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeSpan {
+    pub(crate) first_ns: i64,
+    pub(crate) last_ns: i64,
 }
 
 /// The 64-bit FNV-1a hash of a name, because a table may get timestamps before it exists. Part of the stored format. Two
@@ -40,34 +58,96 @@ pub(crate) fn table_key(name: &str) -> u64 {
 
 impl GeneratedTimes {
     /// The time that the table's next generated timestamp must exceed.
-    pub(crate) fn bound_ns(&self, table: u64, now_ns: i64) -> i64 {
-        let is_credible = |ns: &i64| *ns <= now_ns.saturating_add(GENERATED_AHEAD_MAX_NS);
-        let own = self.last_ns.get(&table).copied();
-        own.into_iter().chain([self.others_ns]).filter(is_credible).max().unwrap_or(0)
+    pub(crate) fn bound_ns(&self, table: u64) -> i64 {
+        self.last_ns.get(&table).map_or(self.others_ns, |own| self.others_ns.max(*own))
     }
 
-    /// Notes the last timestamp of a table.
-    pub(crate) fn record(&mut self, table: u64, time_ns: i64, now_ns: i64) {
-        let last_ns = self.last_ns.entry(table).or_insert(time_ns);
-        // A reservation can overtake a batched write. A far earlier time means that the table is back at the clock.
-        if time_ns > *last_ns || last_ns.saturating_sub(time_ns) > GENERATED_AHEAD_MAX_NS / 2 {
-            *last_ns = time_ns;
+    /// Whether the table would get none of these times again.
+    pub(crate) fn covers(&self, table: u64, span: TimeSpan) -> bool {
+        let contains = |used: &TimeSpan| used.first_ns <= span.first_ns && span.last_ns <= used.last_ns;
+        span.last_ns <= self.bound_ns(table) && self.used.iter().rev().any(contains)
+    }
+
+    /// From this time on, a timestamp must [`pass`](Self::pass) first.
+    pub(crate) fn first_ahead_ns(&self) -> i64 {
+        self.ahead.first().map_or(i64::MAX, |span| span.first_ns)
+    }
+
+    /// Moves all tables behind the spans ahead that begin by `time_ns`, and returns their bound.
+    pub(crate) fn pass(&mut self, time_ns: i64) -> i64 {
+        while let Some(span) = self.ahead.first().copied().filter(|span| span.first_ns <= time_ns) {
+            self.ahead.remove(0);
+            self.others_ns = self.others_ns.max(span.last_ns);
+            add(&mut self.used, span);
         }
+        self.others_ns
+    }
+
+    /// Moves the tables back before the spans that begin far ahead of the clock.
+    pub(crate) fn follow_clock(&mut self, now_ns: i64) {
+        let horizon_ns = now_ns.saturating_add(GENERATED_AHEAD_MAX_NS);
+        if self.used.last().is_none_or(|span| span.first_ns <= horizon_ns) {
+            return;
+        }
+        while let Some(span) = self.used.pop_if(|span| span.first_ns > horizon_ns) {
+            add(&mut self.ahead, span);
+        }
+        let bound_ns = self.used.last().map_or(0, |span| span.last_ns);
+        for last_ns in self.last_ns.values_mut().chain([&mut self.others_ns]) {
+            *last_ns = bound_ns.min(*last_ns);
+        }
+    }
+
+    /// Notes timestamps of one table, or of all.
+    pub(crate) fn record(&mut self, table: Option<u64>, span: TimeSpan, now_ns: i64) {
+        self.follow_clock(now_ns);
+        self.pass(span.last_ns);
+        add(&mut self.used, span);
+        let last_ns = match table {
+            Some(table) => self.last_ns.entry(table).or_insert(span.last_ns),
+            None => &mut self.others_ns,
+        };
+        *last_ns = span.last_ns.max(*last_ns);
         if self.last_ns.len() as u64 >= self.swept_to.saturating_mul(2).max(SWEEP_ENTRIES_MIN) {
             self.sweep(now_ns);
         }
     }
 
     fn sweep(&mut self, now_ns: i64) {
-        let kept = now_ns.saturating_sub(KEPT_NS)..=now_ns.saturating_add(GENERATED_AHEAD_MAX_NS);
-        if self.others_ns > *kept.end() {
-            self.others_ns = *kept.start();
-        }
-        let past = self.last_ns.values().filter(|ns| *ns < kept.start());
+        let kept_ns = now_ns.saturating_sub(KEPT_NS);
+        let past = self.last_ns.values().filter(|ns| **ns < kept_ns);
         self.others_ns = past.copied().fold(self.others_ns, i64::max);
-        self.last_ns.retain(|_, ns| kept.contains(&*ns));
+        self.last_ns.retain(|_, ns| *ns >= kept_ns);
         self.swept_to = self.last_ns.len() as u64;
         self.last_ns.shrink_to(2 * self.last_ns.len());
+    }
+}
+
+/// Adds a span to an ascending list, and joins it with those within [`GENERATED_AHEAD_MAX_NS`].
+fn add(spans: &mut Vec<TimeSpan>, new: TimeSpan) {
+    let join = |one: TimeSpan, other: TimeSpan| TimeSpan {
+        first_ns: one.first_ns.min(other.first_ns),
+        last_ns: one.last_ns.max(other.last_ns),
+    };
+    let gap_ns = |earlier: &TimeSpan, later: &TimeSpan| later.first_ns.saturating_sub(earlier.last_ns);
+    if let Some(last) = spans.last_mut()
+        && last.first_ns <= new.first_ns
+        && gap_ns(last, &new) <= GENERATED_AHEAD_MAX_NS
+    {
+        *last = join(*last, new);
+        return;
+    }
+    let from = spans.partition_point(|span| gap_ns(span, &new) > GENERATED_AHEAD_MAX_NS);
+    let to = spans.partition_point(|span| gap_ns(&new, span) <= GENERATED_AHEAD_MAX_NS).max(from);
+    let joined = spans.drain(from..to).fold(new, join);
+    spans.insert(from, joined);
+    if spans.len() > SPANS_MAX {
+        let pairs = spans.iter().zip(spans.iter().skip(1)).enumerate();
+        let closest = pairs.min_by_key(|(_, (earlier, later))| gap_ns(earlier, later));
+        if let Some((at, joined)) = closest.map(|(at, (earlier, later))| (at, join(*earlier, *later))) {
+            spans.drain(at..=at + 1);
+            spans.insert(at, joined);
+        }
     }
 }
 
@@ -77,10 +157,18 @@ impl VnodeState {
         let Some((precision, ticks)) = block.columns.first().and_then(|(_, times)| ticks_of(times)) else {
             return;
         };
+        let (to_ns, mut start) = (|tick: &i64| precision.convert(*tick, Precision::Ns), 0);
         for run in &block.runs {
-            let last = (run.end as usize).checked_sub(1).and_then(|row| ticks.get(row));
-            if let Some((name, last)) = self.tables.name(run.table).zip(last) {
-                self.generated.record(table_key(name), precision.convert(*last, Precision::Ns), now_ns);
+            let mut rest = ticks.get(start..run.end as usize).unwrap_or_default();
+            start = run.end as usize;
+            let Some(table) = self.tables.name(run.table).map(table_key) else { continue };
+            // A run of batched writes can span a jump of the clock, and the times between its parts are unused.
+            while let Some(first_ns) = rest.first().map(to_ns) {
+                let is_near = |tick: &i64| to_ns(tick).saturating_sub(first_ns) <= GENERATED_AHEAD_MAX_NS;
+                let (part, later) = rest.split_at(rest.partition_point(is_near).max(1));
+                let last_ns = part.last().map_or(first_ns, to_ns);
+                self.generated.record(Some(table), TimeSpan { first_ns, last_ns }, now_ns);
+                rest = later;
             }
         }
     }
@@ -110,17 +198,21 @@ mod tests {
 
     const NOW_NS: i64 = 1_700_000_000_000_000_000;
 
+    const fn at(time_ns: i64) -> TimeSpan {
+        TimeSpan { first_ns: time_ns, last_ns: time_ns }
+    }
+
     #[test]
     fn idle_tables_lose_their_entries_but_not_their_bound() {
         let (mut times, ahead_ns) = (GeneratedTimes::default(), NOW_NS + 600 * KEPT_NS);
-        times.record(0, ahead_ns, NOW_NS);
+        times.record(Some(0), at(ahead_ns), NOW_NS);
         // A hundred new tables a second.
         let time_of = |table: u64| NOW_NS + table.cast_signed() * KEPT_NS / 100;
-        (1..10_000).for_each(|table| times.record(table, time_of(table), time_of(table)));
+        (1..10_000).for_each(|table| times.record(Some(table), at(time_of(table)), time_of(table)));
         let now_ns = time_of(10_000);
         assert!(times.last_ns.len() as u64 <= SWEEP_ENTRIES_MIN);
-        assert!((1..10_000).all(|table| (time_of(table)..now_ns).contains(&times.bound_ns(table, now_ns))));
-        assert_eq!(times.bound_ns(0, now_ns), ahead_ns);
+        assert!((1..10_000).all(|table| (time_of(table)..now_ns).contains(&times.bound_ns(table))));
+        assert_eq!(times.bound_ns(0), ahead_ns);
     }
 
     #[test]

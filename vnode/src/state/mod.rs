@@ -31,8 +31,8 @@ use wal::Kind;
 
 use crate::flush_trigger::FlushTrigger;
 use crate::record::{
-    ChangeHeader, DataRecord, DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, OffsetRecord,
-    OwnerRecord, RecordError, TopicRecord,
+    ChangeHeader, DataRecord, DeleteRecord, DeleteScope, Fence, MetaRecord, NewTable, NewTableKind,
+    OffsetRecord, OrderHeader, OwnerRecord, RecordError, ReservedTime, TopicRecord,
 };
 use crate::store::{DeleteScope as Hidden, Store};
 
@@ -42,7 +42,7 @@ pub(crate) use dirty::Dirty;
 pub(crate) use fences::Fences;
 pub(crate) use forgotten::ForgottenIds;
 pub use generated::GENERATED_AHEAD_MAX_NS;
-pub(crate) use generated::{GeneratedTimes, table_key, ticks_of};
+pub(crate) use generated::{GeneratedTimes, TimeSpan, table_key, ticks_of};
 pub use groups::{Committed, GroupKey, GroupState, Groups};
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
 pub(crate) use snapshots::HOLD_IDLE_NS;
@@ -200,6 +200,11 @@ impl VnodeState {
         {
             self.change_ids.record(id, ChangeOutcome::Applied { version, affected_rows });
         }
+        if matches!(kind, Kind::Meta | Kind::Topic | Kind::Owner | Kind::Offset)
+            && let Some(OrderHeader { issued_at }) = OrderHeader::of(body)?
+        {
+            self.fences.raise(Fence::of_orders(issued_at));
+        }
         match kind {
             Kind::Data => self.apply_data(version, time_ns, DataRecord::decode(body)?),
             Kind::Meta => self.apply_meta(version, time_ns, MetaRecord::decode(body)?),
@@ -269,6 +274,12 @@ impl VnodeState {
             MetaRecord::SetTags { uid, tags, schema_version, .. } => {
                 self.dirty.table(uid);
                 self.tables.set_tags(uid, tags, schema_version, version);
+            }
+            MetaRecord::SetTagsOfMany { children, .. } => {
+                for child in children {
+                    self.dirty.table(child.uid);
+                    self.tables.set_tags(child.uid, child.tags, child.schema_version, version);
+                }
             }
             MetaRecord::DropTables(tables) => {
                 for table in tables {
@@ -367,6 +378,7 @@ impl VnodeState {
                 self.groups.commit(topic, &group, epoch, Committed { offset, consumer, sequence });
             }
             OffsetRecord::Start { topic, group, at } => self.groups.start(topic, &group, at),
+            OffsetRecord::Pass { topic, group, from, to } => self.groups.pass(topic, &group, from..to),
             OffsetRecord::DropGroup { topic, group } => self.groups.drop_group(topic, &group),
             OffsetRecord::Keep { from } => self.keep = Some(KeepVersion { from, set_ns: time_ns }),
             OffsetRecord::Snapshot(record) => self.apply_snapshot(version, time_ns, record),
@@ -375,8 +387,8 @@ impl VnodeState {
                 self.change_ids.record(attempt.id, ChangeOutcome::Superseded { by: attempt.number });
             }
             OffsetRecord::Reserved(times) => {
-                for time in times {
-                    self.generated.record(time.table, time.last_ns, time_ns);
+                for ReservedTime { table, first_ns, last_ns } in times {
+                    self.generated.record(table, TimeSpan { first_ns, last_ns }, time_ns);
                 }
             }
             OffsetRecord::Expire { first_kept } => self.store.expire(version, first_kept),

@@ -56,10 +56,14 @@ async fn rows_and_reservations_survive_a_checkpoint_and_a_crash() {
     vnode.flush().await.unwrap();
     let reserved = vnode.reserve_times(["b", "c", "b"].map(request).into()).await.unwrap();
     assert_eq!(reserved, [START_MS, START_MS, START_MS + 1]);
+    // The only replica has reserved ahead.
+    let applied = vnode.positions().applied;
+    assert_eq!(vnode.reserve_times(["a", "d"].map(request).into()).await.unwrap(), [START_MS + 2, START_MS]);
+    assert_eq!(vnode.positions().applied, applied);
     crash(vnode).await;
 
     let vnode = open(dir.path(), &clock()).await;
-    assert_eq!(vnode.reserve_times(["a", "b"].map(request).into()).await.unwrap(), [START_MS + 2; 2]);
+    assert_eq!(vnode.reserve_times(["a", "d"].map(request).into()).await.unwrap(), [START_MS + 101; 2]);
     vnode.close().await.unwrap();
 }
 
@@ -94,7 +98,7 @@ async fn the_clock_of_the_sender_changes_neither_the_order_nor_the_time() {
 async fn a_table_stays_ahead_after_a_small_jump_of_the_clock_and_returns_after_a_large_one() {
     let (dir, clock) = (tempfile::tempdir().unwrap(), clock());
     let vnode = start(dir.path(), &clock).await;
-    for (table, jump_ms) in [("a", HOUR_MS), ("b", 24 * HOUR_MS)] {
+    for (table, jump_ms) in [("b", 24 * HOUR_MS), ("a", HOUR_MS)] {
         clock.advance_ns(jump_ms * 1_000_000);
         vnode.write(generated(table, jump_ms, &[1])).await.unwrap();
         clock.advance_ns(-jump_ms * 1_000_000);
@@ -107,5 +111,25 @@ async fn a_table_stays_ahead_after_a_small_jump_of_the_clock_and_returns_after_a
     let expected =
         [("a", HOUR_MS, 1), ("a", HOUR_MS + 1, 2), ("b", 0, 2), ("b", 1, 3), ("b", 24 * HOUR_MS, 1)];
     assert_eq!(scan(&vnode).await, expected.map(|(table, tick, v)| row(table, tick, v)));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_table_skips_the_times_that_it_has_used_before_a_step_back_of_the_clock() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), clock());
+    let mut vnode = start(dir.path(), &clock).await;
+    // Right, a day ahead, right again, and at the same time a day later. Then a day behind, where it has been before.
+    let mut before_ms = 0;
+    for (v, now_ms) in (1..).zip([0, 24 * HOUR_MS, 1, 24 * HOUR_MS, 0]) {
+        clock.advance_ns((now_ms - std::mem::replace(&mut before_ms, now_ms)) * 1_000_000);
+        vnode.write(generated("a", now_ms, &[v])).await.unwrap();
+        if v % 2 == 1 {
+            vnode.flush().await.unwrap();
+        }
+        crash(vnode).await;
+        vnode = open(dir.path(), &clock).await;
+    }
+    let expected = [(0, 1), (1, 3), (2, 5), (24 * HOUR_MS, 2), (24 * HOUR_MS + 1, 4)];
+    assert_eq!(scan(&vnode).await, expected.map(|(tick, v)| row("a", tick, v)));
     vnode.close().await.unwrap();
 }

@@ -36,6 +36,7 @@ message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
 message!(state::SplitState = pb::SplitState { origin, seal });
 message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_released });
 message!(state::SealedGroup = pb::SealedGroup { topic, group, is_new, hold_ns });
+message!(state::TimeSpan = pb::TimeSpan { first_ns, last_ns });
 message!(state::Fences = pb::Fences { fences });
 message!(record::Fence = pb::Fence { stream, epoch });
 message!(record::WriteId = pb::WriteId { producer, sequence });
@@ -99,18 +100,21 @@ impl FromStored<pb::Producers> for state::Producers {
 
 impl ToStored<pb::GeneratedTimes> for state::GeneratedTimes {
     fn to_stored(&self) -> pb::GeneratedTimes {
-        let Self { ref last_ns, others_ns, swept_to } = *self;
+        let Self { ref last_ns, others_ns, swept_to, ref used, ref ahead } = *self;
         pb::GeneratedTimes {
             last_ns: last_ns.iter().map(|(table, ns)| (*table, *ns)).collect(),
             others_ns,
             swept_to,
+            used: used.to_stored(),
+            ahead: ahead.to_stored(),
         }
     }
 }
 
 impl FromStored<pb::GeneratedTimes> for state::GeneratedTimes {
     fn from_stored(stored: pb::GeneratedTimes) -> model::Result<Self> {
-        let pb::GeneratedTimes { last_ns, others_ns, swept_to } = stored;
-        Ok(Self { last_ns: last_ns.into_iter().collect(), others_ns, swept_to })
+        let pb::GeneratedTimes { last_ns, others_ns, swept_to, used, ahead } = stored;
+        let (used, ahead) = (Vec::from_stored(used)?, Vec::from_stored(ahead)?);
+        Ok(Self { last_ns: last_ns.into_iter().collect(), others_ns, swept_to, used, ahead })
     }
 }
