@@ -1,6 +1,9 @@
 //! The functions and operators of standard SQL. Expected answers are PostgreSQL's unless the manual says otherwise.
 
 mod answers;
+mod calendar;
+mod numbers;
+mod patterns;
 mod remote;
 mod sweep;
 mod topics;

@@ -44,13 +44,8 @@ impl Comoments {
 
     pub(crate) fn correlation(&self) -> Option<f64> {
         let count = self.count as f64;
-        match (self.mean_x.is_nan(), self.mean_y.is_nan()) {
-            (true, true) => Some(f64::NAN),
-            (false, false) if self.count > 1 && self.xx != 0.0 && self.yy != 0.0 => {
-                Some(self.xy / count / (self.xx / count).sqrt() / (self.yy / count).sqrt())
-            }
-            _ => None,
-        }
+        (self.xx != 0.0 && self.yy != 0.0)
+            .then(|| self.xy / count / (self.xx / count).sqrt() / (self.yy / count).sqrt())
     }
 }
 

@@ -11,16 +11,23 @@ pub(super) mod codec;
 mod corr;
 mod date_part;
 mod definition;
+mod format;
+mod interval;
 mod math;
 mod ordered_set;
+mod overloads;
 mod percentile_cont;
 mod planner;
 mod regex;
+mod regex_search;
+mod regex_syntax;
 mod sums;
 mod text;
 mod time;
+mod time_bucket;
 mod time_pattern;
 mod udf;
+mod width_bucket;
 
 use std::sync::Arc;
 
@@ -32,6 +39,7 @@ use datafusion::optimizer::AnalyzerRule;
 use crate::session::Session;
 
 pub use catalog::{aggregate, aggregate_names, scalar, scalar_names, window, window_names};
+pub use overloads::for_argument_types;
 
 /// The names of the scalar, aggregate and window functions of standard SQL.
 #[must_use]

@@ -26,12 +26,6 @@ pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {
                 **pattern = text(&like_pattern(&written, escape_of(escape.into_string())?)?);
             }
         }
-        // DataFusion simplifies a match of `.*` to IS NOT NULL, which is false instead of NULL.
-        Expr::BinaryOp {
-            op: BinaryOperator::PGRegexMatch | BinaryOperator::PGRegexIMatch, right, ..
-        } if constant(right).as_deref() == Some(".*") => {
-            **right = text("(?s)^(?:.*)$");
-        }
         _ => {}
     }
     Ok(())
@@ -96,5 +90,5 @@ fn similar_regex(pattern: &str, escape: Option<char>) -> Result<String> {
             _ => regex.push(character),
         }
     }
-    Ok(format!("(?s)^(?:{regex})$"))
+    Ok(format!("^(?:{regex})$"))
 }

@@ -21,6 +21,7 @@ pub(super) const NUMBERS: Calls = &[
     ("asin acos atanh", &["f / 4"], ""),
     ("acosh factorial", &["i + 1"], ""),
     ("atan2 power pow log mod div gcd lcm round trunc", &["i + 2", "2"], ""),
+    ("width_bucket", &["d", "0", "n + 9", "3"], ""),
     ("pi random version", &[], ""),
     ("coalesce greatest least nullif nvl ifnull", &["i", "2"], ""),
 ];
@@ -38,6 +39,7 @@ pub(super) const TEXTS: Calls = &[
     ("left right repeat lpad rpad", &["s", "2"], ""),
     ("substr substring", &["s", "1", "2"], ""),
     ("replace translate regexp_replace", &["s", "'b'", "'c'"], ""),
+    ("format", &["'%*s'", "i", "s"], ""),
     ("split_part", &["s", "'b'", "1"], ""),
     ("encode decode", &["md5(s)", "'hex'"], ""),
 ];
@@ -45,6 +47,10 @@ pub(super) const TEXTS: Calls = &[
 pub(super) const TIMES: Calls = &[
     ("date_trunc date_part", &["'month'", "ts"], ""),
     ("date_bin time_bucket", &["INTERVAL '1 day'", "ts", "'2024-01-01'"], ""),
+    ("time_bucket", &["'1 month'", "ts", "'Asia/Tokyo'", "ts", "INTERVAL '1 hour'"], ""),
+    ("time_bucket", &["3", "i", "1"], ""),
+    ("age", &["ts", "'2024-01-01'"], ""),
+    ("make_interval", &["i", "1"], ""),
     ("to_char", &["ts", "'DD HH24'"], ""),
     ("to_timestamp", &["d"], ""),
     ("to_timestamp to_date", &["'2024' || i", "'YYYY'"], ""),

@@ -1,12 +1,13 @@
 //! Values as text, in PostgreSQL's formats.
 
+use std::fmt::{Display, LowerExp};
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, StringArray};
 use arrow::compute::cast;
-use arrow::datatypes::IntervalMonthDayNano;
+use arrow::datatypes::{Float32Type, Float64Type, IntervalMonthDayNano, Time64NanosecondType};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use arrow_schema::DataType as Arrow;
+use arrow_schema::{DataType as Arrow, TimeUnit};
 use datafusion::common::Result as DfResult;
 use model::{Code, Error, VARCHAR_BYTES_MAX, Zone};
 
@@ -27,6 +28,16 @@ pub(super) fn print(array: &ArrayRef, zone: Zone) -> DfResult<ArrayRef> {
         }
         data_type if is_interval(data_type) => {
             intervals(array)?.iter().map(|value| value.map(interval)).collect()
+        }
+        Arrow::Float32 => {
+            array.as_primitive::<Float32Type>().iter().map(|value| Some(float(value?, 6))).collect()
+        }
+        Arrow::Float64 => {
+            array.as_primitive::<Float64Type>().iter().map(|value| Some(float(value?, 15))).collect()
+        }
+        Arrow::Time32(_) | Arrow::Time64(_) => {
+            let times = cast(array, &Arrow::Time64(TimeUnit::Nanosecond))?;
+            times.as_primitive::<Time64NanosecondType>().iter().map(|nanos| nanos.map(clock)).collect()
         }
         Arrow::List(_) => {
             let lists = array.as_list::<i32>().iter();
@@ -71,18 +82,37 @@ fn fraction(nanos: i128) -> String {
     format!(".{:09}", nanos.rem_euclid(SECOND_NS)).trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
+/// The shortest digits that identify `value`. A number below 0.0001, or with more than `digits` digits before the point,
+/// gets an exponent.
+fn float(value: impl Display + LowerExp, digits: i32) -> String {
+    let scientific = format!("{value:e}");
+    let parts: Option<(&str, i32)> =
+        scientific.split_once('e').and_then(|(mantissa, exponent)| Some((mantissa, exponent.parse().ok()?)));
+    match parts {
+        None => scientific.replace("inf", "Infinity"),
+        Some((_, exponent)) if (-4..digits).contains(&exponent) => value.to_string(),
+        Some((mantissa, exponent)) => format!("{mantissa}e{exponent:+03}"),
+    }
+}
+
+/// `HH:MM:SS` and the fraction, without a sign.
+fn clock(nanos: i64) -> String {
+    let nanos = i128::from(nanos).abs();
+    let seconds = nanos / SECOND_NS;
+    format!("{:02}:{:02}:{:02}{}", seconds / 3600, seconds / 60 % 60, seconds % 60, fraction(nanos))
+}
+
+/// A positive part gets a sign if the part before it is negative.
 fn interval(value: IntervalMonthDayNano) -> String {
     let counts = [(value.months / 12, "year"), (value.months % 12, "mon"), (value.days, "day")];
-    let mut parts: Vec<String> = counts
-        .into_iter()
-        .filter(|(count, _)| *count != 0)
-        .map(|(count, unit)| format!("{count} {unit}{}", if count == 1 { "" } else { "s" }))
-        .collect();
+    let (mut parts, mut plus) = (Vec::new(), "");
+    for (count, unit) in counts.into_iter().filter(|(count, _)| *count != 0) {
+        let (sign, plural) = (if count < 0 { "" } else { plus }, if count == 1 { "" } else { "s" });
+        parts.push(format!("{sign}{count} {unit}{plural}"));
+        plus = if count < 0 { "+" } else { "" };
+    }
     if value.nanoseconds != 0 || parts.is_empty() {
-        let nanos = i128::from(value.nanoseconds).abs();
-        let (sign, seconds) = (if value.nanoseconds < 0 { "-" } else { "" }, nanos / SECOND_NS);
-        let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-        parts.push(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}{}", fraction(nanos)));
+        parts.push(format!("{}{}", if value.nanoseconds < 0 { "-" } else { plus }, clock(value.nanoseconds)));
     }
     parts.join(" ")
 }

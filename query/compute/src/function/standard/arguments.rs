@@ -4,10 +4,11 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayAccessor, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BinaryBuilder, Float64Array,
-    Int64Array, PrimitiveArray, PrimitiveBuilder, StringArray,
+    Array, ArrayAccessor, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BinaryBuilder, Decimal128Array,
+    Float64Array, Int64Array, PrimitiveArray, PrimitiveBuilder, StringArray,
 };
 use arrow::buffer::NullBuffer;
+use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{ArrowNativeType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
 use arrow_schema::{DataType as Arrow, TimeUnit};
 use model::{Code, Error, Result, Zone};
@@ -101,6 +102,21 @@ impl Arguments<'_> {
 
     pub(super) fn integers(&self, index: usize) -> Result<Column<Int64Array>> {
         self.primitive(index)
+    }
+
+    pub(super) fn integers_or(&self, index: usize, default: i64) -> Result<Column<Int64Array>> {
+        if self.has(index) {
+            return self.integers(index);
+        }
+        Ok(Column { array: Int64Array::from(vec![default]), is_constant: true })
+    }
+
+    /// Integers or decimals, in units of the last of `scale` digits after the point.
+    pub(super) fn decimals(&self, index: usize, scale: i8) -> Result<Column<Decimal128Array>> {
+        let strict = CastOptions { safe: false, ..CastOptions::default() };
+        let decimals = cast_with_options(self.array(index)?, &Arrow::Decimal128(38, scale), &strict)
+            .map_err(|_| self.out_of_range("DECIMAL"))?;
+        self.column(index, |_| decimals.as_primitive_opt().cloned())
     }
 
     pub(super) fn doubles(&self, index: usize) -> Result<Column<Float64Array>> {

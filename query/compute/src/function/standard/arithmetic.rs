@@ -5,22 +5,20 @@ use arrow::array::{ArrayRef, AsArray as _, Datum};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::kernels::numeric;
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{
-    Decimal128Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, UInt64Type,
-};
+use arrow::datatypes::{Decimal128Type, Int64Type, UInt64Type};
 use arrow_schema::{ArrowError, DataType as Arrow};
 use datafusion::logical_expr::Operator;
 use model::{Code, Error, Result};
 
-use super::arguments::{Arguments, NS_PER_DAY};
-use super::definition::Param::{Any, Double, Interval};
+use super::arguments::Arguments;
+use super::definition::Param::Any;
 use super::definition::{Definition, Eval, Returns};
-use crate::function::vector::{bits, floats, integers};
+use crate::function::conversion::time::relabel;
+use crate::function::vector::{bits, floats, integers, zip_map};
 
 pub(super) const NEGATE: &str = "checked_negate";
 pub(super) const NARROW: &str = "checked_aggregate";
-pub(super) const INTERVAL_MULTIPLY: &str = "interval_multiply";
-pub(super) const INTERVAL_DIVIDE: &str = "interval_divide";
+pub(super) const XOR: &str = "bitwise_xor";
 
 pub(super) const OPERATORS: &[Definition] = &[
     binary("checked_add", |args| apply(args, integers::sums, numeric::add, i128::checked_add)),
@@ -32,13 +30,7 @@ pub(super) const OPERATORS: &[Definition] = &[
         numeric::neg(args.array(0)?).map_err(|error| failure(args, &error))
     }),
     Definition::new(NARROW, &[Any, Any], Returns::Argument(1), narrow),
-    Definition::new(INTERVAL_MULTIPLY, &[Interval, Double], Returns::Interval, |args| {
-        scale(args, |part, factor| part * factor)
-    }),
-    Definition::new(INTERVAL_DIVIDE, &[Interval, Double], Returns::Interval, |args| {
-        check_divisor(args)?;
-        scale(args, |part, divisor| part / divisor)
-    }),
+    binary(XOR, xor),
 ];
 
 const fn binary(name: &'static str, eval: Eval) -> Definition {
@@ -71,8 +63,8 @@ pub(super) fn remainder(args: &Arguments<'_>) -> Result<ArrayRef> {
     apply(args, integers::remainders, numeric::rem, i128::checked_rem)
 }
 
-/// NULL divided by zero is NULL.
-fn check_divisor(args: &Arguments<'_>) -> Result<()> {
+/// NULL divided by zero is NULL, and NaN stays NaN.
+pub(super) fn check_divisor(args: &Arguments<'_>) -> Result<()> {
     let divisors = args.doubles(1)?;
     if !bits::any(divisors.array.values(), |divisor| divisor == 0.0) {
         return Ok(());
@@ -80,6 +72,11 @@ fn check_divisor(args: &Arguments<'_>) -> Result<()> {
     let mut failing = args.nulls().map_or_else(|| BooleanBuffer::new_set(args.rows), NullBuffer::into_inner);
     if let Some(divisors) = divisors.rows() {
         failing = &failing & &bits::pack(divisors.values(), |divisor| divisor == 0.0);
+    }
+    if args.result.is_floating() {
+        let dividends = args.doubles(0)?;
+        failing = &failing
+            & &BooleanBuffer::collect_bool(args.rows, |row| !dividends.get(row).is_some_and(f64::is_nan));
     }
     if failing.count_set_bits() > 0 { Err(Error::of(Code::DivisionByZero)) } else { Ok(()) }
 }
@@ -137,20 +134,12 @@ fn narrow(args: &Arguments<'_>) -> Result<ArrayRef> {
     cast_with_options(args.array(0)?, args.result, &strict).map_err(|_| overflow(args.result))
 }
 
-/// A fraction of a month becomes days of which 30 make a month, and a fraction of a day becomes time.
-fn scale(args: &Arguments<'_>, by: fn(f64, f64) -> f64) -> Result<ArrayRef> {
-    let (intervals, factors) = (args.intervals(0)?, args.doubles(1)?);
-    // Keeps a third of 30 days from becoming 9.999.. days.
-    let snap = |value: f64| if (value - value.round()).abs() < 1e-12 { value.round() } else { value };
-    args.map::<IntervalMonthDayNanoType>(|row| {
-        let (interval, factor) = (intervals.get(row)?, factors.get(row)?);
-        let months = snap(by(interval.months.into(), factor));
-        let days = snap(by(interval.days.into(), factor) + months.fract() * 30.0);
-        let nanos = by(interval.nanoseconds as f64, factor) + days.fract() * NS_PER_DAY as f64;
-        let small = |value: f64| i32::try_from(whole(value.trunc())?).ok();
-        let scaled = || Some(IntervalMonthDayNano::new(small(months)?, small(days)?, whole(nanos.round())?));
-        Some(scaled().ok_or_else(|| args.out_of_range("interval")))
-    })
+/// The operands are BIGINT or BIGINT UNSIGNED. DataFusion would simplify `a # a` to 0, also for NULL.
+fn xor(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let words = |index| relabel(args.array(index)?, &Arrow::Int64).map_err(Error::internal);
+    let (left, right) = (words(0)?, words(1)?);
+    let [left, right] = [&left, &right].map(|operand| operand.as_primitive::<Int64Type>().values());
+    args.finish(zip_map(left, right, |left: i64, right: i64| left ^ right))
 }
 
 /// A whole number as an integer, if it fits.

@@ -8,7 +8,7 @@ use chrono::{Datelike, Timelike};
 use model::{Error, Result};
 
 use super::arguments::Arguments;
-use super::definition::Param::{Interval, Text, Time};
+use super::definition::Param::{Interval, Local, Text, TimeOfDay};
 use super::definition::{Definition, Returns};
 use super::time::{Memo, Unit};
 use crate::calendar::{Calendar, local};
@@ -18,8 +18,9 @@ use crate::function::vector::time::{DAY_S, Runs, map_elapsed};
 pub(super) const NAME: &str = "date_part";
 
 pub(super) const FUNCTIONS: &[Definition] = &[
-    Definition::new(NAME, &[Text, Time], Returns::Double, of_times),
+    Definition::new(NAME, &[Text, Local], Returns::Double, of_times),
     Definition::new(NAME, &[Text, Interval], Returns::Double, of_intervals),
+    Definition::new(NAME, &[Text, TimeOfDay], Returns::Double, of_times_of_day),
 ];
 
 const NS_PER_MINUTE: i64 = 60_000_000_000;
@@ -159,6 +160,23 @@ fn of_intervals(args: &Arguments<'_>) -> Result<ArrayRef> {
     })
 }
 
+fn of_times_of_day(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (names, times) = (args.texts(0)?, args.integers(1)?);
+    let mut last = Memo(None);
+    args.map::<Float64Type>(|row| {
+        let (name, since_midnight) = (names.get(row)?, IntervalMonthDayNano::new(0, 0, times.get(row)?));
+        let missing = || {
+            args.invalid(format_args!("a time has no field {name:?}"))
+                .hint("use hour, minute, second or epoch")
+        };
+        Some(last.get(name, |name| field(args, name)).and_then(|field| {
+            let is_of_clock =
+                matches!(field, Field::Epoch | Field::Unit(Unit::Fraction(_) | Unit::Minute | Unit::Hour));
+            of_interval(*field, since_midnight).filter(|_| is_of_clock).ok_or_else(missing)
+        }))
+    })
+}
+
 /// In the epoch, a year has 365.25 days and a month 30.
 fn of_interval(field: Field, interval: IntervalMonthDayNano) -> Option<f64> {
     let IntervalMonthDayNano { months, days, nanoseconds } = interval;
@@ -166,7 +184,8 @@ fn of_interval(field: Field, interval: IntervalMonthDayNano) -> Option<f64> {
         Field::Unit(unit) => unit,
         Field::Epoch => {
             let days = f64::from(months / 12) * 365.25 + f64::from(months % 12) * 30.0 + f64::from(days);
-            return Some(days * 86_400.0 + nanoseconds as f64 / 1e9);
+            // Whole microseconds are exact, so the result is rounded only once.
+            return Some((days * 86_400e6 + nanoseconds as f64 / 1e3) / 1e6);
         }
         _ => return None,
     };

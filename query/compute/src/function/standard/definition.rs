@@ -36,8 +36,16 @@ pub(super) enum Param {
     Integer,
     /// Any number, as DOUBLE.
     Double,
+    /// An integer or a decimal, unconverted.
+    Exact,
     /// A timestamp, or a date or text as a timestamp in the session's zone.
     Time,
+    /// The same, but a date becomes a timestamp without zone.
+    Local,
+    /// Any of these as a timestamp in the session's zone.
+    Instant,
+    /// A time of day, in nanoseconds.
+    TimeOfDay,
     /// An interval, a difference of timestamps, or text as an interval.
     Interval,
     /// Any value, unconverted.
@@ -46,6 +54,7 @@ pub(super) enum Param {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Returns {
+    Boolean,
     Text,
     Bytes,
     Integer,
@@ -112,6 +121,15 @@ impl Param {
             (Self::Bytes, _) => (is_text || is_binary(plain)).then_some(Arrow::Binary),
             (Self::Integer, _) => (plain.is_null() || plain.is_integer()).then_some(Arrow::Int64),
             (Self::Double, _) => (plain.is_null() || plain.is_numeric()).then_some(Arrow::Float64),
+            (Self::Exact, Arrow::Null) => Some(Arrow::Int64),
+            (Self::Exact, _) => {
+                (plain.is_integer() || matches!(plain, Arrow::Decimal128(..))).then(|| plain.clone())
+            }
+            (Self::Local, Arrow::Date32) => Some(Arrow::Timestamp(arrow_unit(calendar.precision), None)),
+            (Self::Instant, Arrow::Timestamp(_, None)) => Some(instant(calendar)),
+            (Self::Local | Self::Instant, _) => Self::Time.coerce(argument, calendar),
+            (Self::TimeOfDay, _) => matches!(plain, Arrow::Null | Arrow::Time32(_) | Arrow::Time64(_))
+                .then_some(Arrow::Time64(TimeUnit::Nanosecond)),
             (Self::Time, Arrow::Timestamp(TimeUnit::Second, zone)) => {
                 Some(Arrow::Timestamp(TimeUnit::Millisecond, zone.clone()))
             }
@@ -127,8 +145,9 @@ impl Param {
             Self::Printed | Self::Any => "value",
             Self::Bytes => "bytea",
             Self::Integer => "integer",
-            Self::Double => "number",
-            Self::Time => "timestamp",
+            Self::Double | Self::Exact => "number",
+            Self::Time | Self::Local | Self::Instant => "timestamp",
+            Self::TimeOfDay => "time",
             Self::Interval => "interval",
         }
     }
@@ -138,6 +157,7 @@ impl Returns {
     pub(super) fn data_type(self, arguments: &[Arrow], calendar: Calendar) -> Arrow {
         let argument = |index: usize| arguments.get(index).cloned().unwrap_or(Arrow::Null);
         match self {
+            Self::Boolean => Arrow::Boolean,
             Self::Text => Arrow::Utf8,
             Self::Bytes => Arrow::Binary,
             Self::Integer => Arrow::Int64,

@@ -11,6 +11,11 @@ use super::definition::Param::{Double, Integer};
 use super::definition::{Definition, Eval, Returns};
 use crate::function::vector::{floats, zip_map};
 
+pub(super) const TRUNCATE: &str = "truncate_double";
+
+/// Implementations that a query cannot call by name.
+pub(super) const INTERNAL: &[Definition] = &[of_one(TRUNCATE, |args| unary(args, f64::trunc))];
+
 pub(super) const FUNCTIONS: &[Definition] = &[
     of_one("sqrt", |args| unary(args, f64::sqrt)),
     of_one("exp", |args| unary(args, f64::exp)),
@@ -19,6 +24,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     of_two("log", |args| binary(args, |bases, values| zip_map(bases, values, logarithm))),
     of_one("log10", |args| unary(args, f64::log10)),
     of_one("log2", |args| unary(args, f64::log2)),
+    of_one("sin", |args| unary(args, f64::sin)),
+    of_one("cos", |args| unary(args, f64::cos)),
+    of_one("tan", |args| unary(args, f64::tan)),
+    of_one("degrees", |args| unary(args, |radians| radians / 1_f64.to_radians())),
     of_one("asin", |args| unary(args, f64::asin)),
     of_one("acos", |args| unary(args, f64::acos)),
     of_one("acosh", |args| unary(args, f64::acosh)),
@@ -27,7 +36,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("sign", &[Integer], Returns::Integer, |args| {
         args.finish(args.integers(0)?.array.values().iter().map(|value| value.signum()).collect())
     }),
-    of_one("sign", |args| unary(args, |value| if value == 0.0 { 0.0 } else { value.signum() })),
+    of_one("sign", |args| {
+        unary(args, |value| if value == 0.0 || value.is_nan() { 0.0 } else { value.signum() })
+    }),
     Definition::new("mod", &[Integer, Integer], Returns::Integer, remainder),
     of_two("mod", remainder),
     Definition::new("div", &[Integer, Integer], Returns::Integer, divide),
@@ -60,7 +71,7 @@ fn binary(args: &Arguments<'_>, f: fn(&[f64], &[f64]) -> Vec<f64>) -> Result<Arr
     finite(args, f(args.doubles(0)?.array.values(), args.doubles(1)?.array.values()))
 }
 
-/// Finite arguments must have a finite result.
+/// Finite arguments must have a finite result, and only NaN may give NaN.
 fn finite(args: &Arguments<'_>, results: Vec<f64>) -> Result<ArrayRef> {
     let Some(mut suspects) = floats::not_finite(&results) else { return args.finish(results) };
     let nulls = args.nulls();
@@ -71,7 +82,9 @@ fn finite(args: &Arguments<'_>, results: Vec<f64>) -> Result<ArrayRef> {
     let columns = (0..args.values.len()).map(|index| args.doubles(index)).collect::<Result<Vec<_>>>()?;
     for row in suspects.set_indices() {
         let arguments: Vec<f64> = columns.iter().filter_map(|column| column.get(row)).collect();
-        if arguments.iter().all(|argument| argument.is_finite()) {
+        let is_undefined = results.get(row).is_some_and(|result| result.is_nan())
+            && !arguments.iter().any(|argument| argument.is_nan());
+        if is_undefined || arguments.iter().all(|argument| argument.is_finite()) {
             let error =
                 args.invalid(format_args!("the result for {arguments:?} is undefined or out of range"));
             return Err(error.hint("exclude such values with WHERE, CASE or NULLIF"));

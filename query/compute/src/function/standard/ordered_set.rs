@@ -6,7 +6,6 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::Float64Type;
 use arrow_schema::DataType as Arrow;
-use datafusion::common::utils::normalize_float_zero;
 use datafusion::common::{Result as DfResult, internal_datafusion_err, internal_err};
 use datafusion::logical_expr::AggregateUDF;
 use hashbrown::DefaultHashBuilder;
@@ -14,6 +13,7 @@ use model::{Code, Error};
 use serde::{Deserialize, Serialize};
 
 use crate::error::to_datafusion;
+use crate::float_order;
 use crate::function::statistics::reduction::{Reduction, ReductionUdaf};
 use crate::function::statistics::row_codec::{decode, encode, value_fields};
 
@@ -90,7 +90,7 @@ impl Reduction for OrderedSet {
                 Error::with(Code::ParameterValue, "percentile_disc").hint("use a fraction from 0 to 1");
             return Err(to_datafusion(error));
         }
-        let (nulls, rows) = (values.logical_nulls(), encode(&[normalize_float_zero(values)])?);
+        let (nulls, rows) = (values.logical_nulls(), encode(&[float_order::keys(values)])?);
         for (row, group) in groups.iter().enumerate() {
             let is_valid = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
             if let Some(state) = states.get_mut(*group).filter(|_| is_valid) {

@@ -5,19 +5,22 @@ use std::sync::Arc;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
 use datafusion::functions::unicode::strpos;
+use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::planner::{
     ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawWindowExpr,
 };
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, WindowFunctionDefinition, cast, lit};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable as _, Operator, WindowFunctionDefinition, cast, lit, when,
+};
 use model::{Code, Error};
 use sqlparser::ast::BinaryOperator;
 
-use super::arithmetic::{INTERVAL_DIVIDE, INTERVAL_MULTIPLY, checked};
+use super::arithmetic::{XOR, checked};
 use super::ordered_set::OrderedSet;
 use super::udf::{StandardUdf, call};
-use super::{date_part, text};
+use super::{date_part, interval, regex, text};
 use crate::calendar::Calendar;
 use crate::error::to_datafusion;
 use crate::expr::binary;
@@ -40,6 +43,9 @@ type Planned<T> = DfResult<PlannerResult<T>>;
 
 impl ExprPlanner for Planner {
     fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> Planned<RawBinaryExpr> {
+        if let Some(planned) = self.time_arithmetic(&raw, schema) {
+            return Ok(PlannerResult::Planned(planned));
+        }
         let function = match raw.op {
             BinaryOperator::StringConcat => text::CONCATENATE,
             BinaryOperator::Arrow => text::JSON_MEMBER,
@@ -49,6 +55,11 @@ impl ExprPlanner for Planner {
             BinaryOperator::Multiply => return Ok(arithmetic(raw, Operator::Multiply, schema)),
             BinaryOperator::Divide => return Ok(arithmetic(raw, Operator::Divide, schema)),
             BinaryOperator::Modulo => return Ok(arithmetic(raw, Operator::Modulo, schema)),
+            BinaryOperator::PGBitwiseXor => return Ok(xor(raw, schema)),
+            BinaryOperator::PGRegexMatch => return matches(raw, false).map(PlannerResult::Planned),
+            BinaryOperator::PGRegexIMatch => return matches(raw, true).map(PlannerResult::Planned),
+            BinaryOperator::PGRegexNotMatch => return Ok(PlannerResult::Planned(!matches(raw, false)?)),
+            BinaryOperator::PGRegexNotIMatch => return Ok(PlannerResult::Planned(!matches(raw, true)?)),
             _ => return Ok(PlannerResult::Original(raw)),
         };
         Ok(PlannerResult::Planned(call(function, vec![raw.left, raw.right])))
@@ -106,7 +117,8 @@ impl ExprPlanner for Planner {
             raw.func_def = WindowFunctionDefinition::AggregateUDF(extreme);
             raw.args = raw.args.into_iter().map(|value| value.and(lit(true))).collect();
         }
-        if !UNSIGNED_RESULTS.contains(&raw.func_def.name()) {
+        let is_xor = raw.func_def.name() == "bit_xor";
+        if !is_xor && !UNSIGNED_RESULTS.contains(&raw.func_def.name()) {
             return Ok(PlannerResult::Original(raw));
         }
         let RawWindowExpr {
@@ -128,8 +140,62 @@ impl ExprPlanner for Planner {
             null_treatment,
             distinct,
         };
-        Ok(PlannerResult::Planned(cast(Expr::from(WindowFunction { fun: func_def, params }), Arrow::Int64)))
+        // DataFusion's result stays 0 when the last value has left the frame.
+        let count =
+            is_xor.then(|| Expr::from(WindowFunction { fun: count_udaf().into(), params: params.clone() }));
+        let value = Expr::from(WindowFunction { fun: func_def, params });
+        Ok(PlannerResult::Planned(match count {
+            Some(count) => when(count.gt(lit(0_i64)), value).end()?,
+            None => cast(value, Arrow::Int64),
+        }))
     }
+}
+
+impl Planner {
+    /// The operators on intervals and times of day that DataFusion lacks.
+    fn time_arithmetic(
+        &self,
+        RawBinaryExpr { op, left, right }: &RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> Option<Expr> {
+        use Arrow::{Duration, Interval, Time32, Time64};
+        use BinaryOperator::{Divide, Minus, Multiply, Plus};
+        if !matches!(op, Plus | Minus | Multiply | Divide) {
+            return None;
+        }
+        let (function, first, second) = match (left.get_type(schema).ok()?, op, right.get_type(schema).ok()?)
+        {
+            (Interval(_) | Duration(_), Multiply, _) => (interval::MULTIPLY, left, right),
+            (_, Multiply, Interval(_) | Duration(_)) => (interval::MULTIPLY, right, left),
+            (Interval(_) | Duration(_), Divide, _) => (interval::DIVIDE, left, right),
+            (Time32(_) | Time64(_), Plus, Interval(_) | Duration(_) | Arrow::Utf8) => {
+                (interval::TIME_PLUS, left, right)
+            }
+            (Interval(_) | Duration(_), Plus, Time32(_) | Time64(_)) => (interval::TIME_PLUS, right, left),
+            (Time32(_) | Time64(_), Minus, Interval(_) | Duration(_)) => (interval::TIME_MINUS, left, right),
+            (Time32(_) | Time64(_), Minus, Time32(_) | Time64(_)) => (interval::TIME_DIFFERENCE, left, right),
+            _ => return None,
+        };
+        Some(StandardUdf::build(function, self.calendar).call(vec![first.clone(), second.clone()]))
+    }
+}
+
+fn matches(raw: RawBinaryExpr, ignores_case: bool) -> DfResult<Expr> {
+    regex::operator(raw.left, raw.right, ignores_case).map_err(to_datafusion)
+}
+
+/// Computes in 64 bits. Operands of one type keep it.
+fn xor(raw: RawBinaryExpr, schema: &DFSchema) -> PlannerResult<RawBinaryExpr> {
+    let (left, right) = match (raw.left.get_type(schema), raw.right.get_type(schema)) {
+        (Ok(left), Ok(right)) if left.is_integer() && right.is_integer() => (left, right),
+        _ => return PlannerResult::Original(raw),
+    };
+    let widen = |operand, from: &Arrow| match from {
+        Arrow::Int64 | Arrow::UInt64 => operand,
+        _ => cast(operand, Arrow::Int64),
+    };
+    let result = call(XOR, vec![widen(raw.left, &left), widen(raw.right, &right)]);
+    PlannerResult::Planned(if left == right { cast(result, left) } else { result })
 }
 
 /// Chooses the type that an operator computes in. `checks` later replaces the operators that could wrap.
@@ -137,7 +203,6 @@ fn arithmetic(raw: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> Plan
     let (Ok(left_type), Ok(right_type)) = (raw.left.get_type(schema), raw.right.get_type(schema)) else {
         return PlannerResult::Original(raw);
     };
-    let is_interval = |data_type: &Arrow| matches!(data_type, Arrow::Interval(_) | Arrow::Duration(_));
     let convert =
         |operand: Expr, from: &Arrow, to: Arrow| if *from == to { operand } else { cast(operand, to) };
     let types = [&left_type, &right_type];
@@ -160,9 +225,6 @@ fn arithmetic(raw: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> Plan
                 convert(right, &right_type, Arrow::Float64),
             )
         }
-        (Operator::Multiply, _) if is_interval(&left_type) => call(INTERVAL_MULTIPLY, vec![left, right]),
-        (Operator::Multiply, _) if is_interval(&right_type) => call(INTERVAL_MULTIPLY, vec![right, left]),
-        (Operator::Divide, _) if is_interval(&left_type) => call(INTERVAL_DIVIDE, vec![left, right]),
         _ => return PlannerResult::Original(RawBinaryExpr { op, left, right }),
     })
 }

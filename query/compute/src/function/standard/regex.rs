@@ -1,129 +1,198 @@
-//! Functions that return text found by a regular expression.
+//! The functions and operators that match regular expressions.
 
-use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
+use std::sync::Arc;
 
-use arrow::array::ArrayRef;
-use model::{Code, Error, Result};
-use regex::{Captures, Regex, RegexBuilder};
+use arrow::array::{ArrayRef, BooleanArray, StringArray};
+use arrow::datatypes::Int64Type;
+use datafusion::logical_expr::{Expr, Operator, lit};
+use model::Result;
 
-use super::arguments::Arguments;
-use super::definition::Param::Text;
+use super::arguments::{Arguments, Cell, Column};
+use super::definition::Param::{Integer, Text};
 use super::definition::{Definition, Returns};
+use super::regex_search::Pattern;
+use super::regex_syntax::translate;
+use super::udf::call;
+use crate::expr::binary;
+use crate::function::vector::text::split;
 
-/// The memory of one compiled pattern.
-const COMPILED_BYTES_MAX: usize = 1 << 20;
+const LIKE: &str = "regexp_like";
 
 pub(super) const FUNCTIONS: &[Definition] = &[
+    Definition::new(LIKE, &[Text, Text, Text], Returns::Boolean, like).optional(1),
+    Definition::new("regexp_count", &[Text, Text, Integer, Text], Returns::Integer, count).optional(2),
     Definition::new("regexp_replace", &[Text, Text, Text, Text], Returns::Text, replace).optional(1),
-    Definition::new("regexp_substr", &[Text, Text], Returns::Text, |args| find(args, 0)),
+    Definition::new("regexp_substr", &[Text, Text, Integer, Integer, Text, Integer], Returns::Text, nth)
+        .optional(4),
     // SUBSTRING(text FROM pattern)
-    Definition::new("substr", &[Text, Text], Returns::Text, |args| find(args, 1)),
+    Definition::new("substr", &[Text, Text], Returns::Text, first_group),
 ];
 
-/// Patterns that each thread keeps compiled between batches.
-const CACHED_MAX: usize = 4;
-
-/// A pattern, its flags and its compiled form.
-type Entry = (String, String, Rc<Regex>);
-
-thread_local! {
-    /// The most recently used pattern is first.
-    static CACHE: RefCell<Vec<Entry>> = const { RefCell::new(Vec::new()) };
-}
-
-fn cached(args: &Arguments<'_>, pattern: &str, flags: &str) -> Result<Rc<Regex>> {
-    CACHE.with_borrow_mut(|cache| {
-        let entry = match cache.iter().position(|entry| entry.0 == pattern && entry.1 == flags) {
-            Some(index) => cache.remove(index),
-            None => (pattern.to_owned(), flags.to_owned(), Rc::new(compile(args, pattern, flags)?)),
-        };
-        let regex = Rc::clone(&entry.2);
-        cache.truncate(CACHED_MAX - 1);
-        cache.insert(0, entry);
-        Ok(regex)
+/// `text ~ pattern`, or `~*`.
+pub(super) fn operator(text: Expr, pattern: Expr, ignores_case: bool) -> Result<Expr> {
+    let flags = if ignores_case { "i" } else { "" };
+    let constant = pattern.as_literal().and_then(|value| value.try_as_str().flatten());
+    if let Some(constant) = constant {
+        Pattern::cached(constant, flags)?;
+    }
+    // DataFusion turns simple patterns into LIKE, which is faster, but it does not escape their backslashes.
+    Ok(match constant.filter(|constant| !constant.contains('\\')) {
+        Some(constant) => {
+            let operator = if ignores_case { Operator::RegexIMatch } else { Operator::RegexMatch };
+            binary(text, operator, lit(translate(constant, "")?.pattern))
+        }
+        None => call(LIKE, vec![text, pattern, lit(flags)]),
     })
 }
 
-/// The pattern of the previous row, which rarely changes.
-#[derive(Default)]
-struct LastPattern<'a>(Option<((&'a str, &'a str), Rc<Regex>)>);
-
-impl<'a> LastPattern<'a> {
-    fn compile(&mut self, args: &Arguments<'_>, pattern: &'a str, flags: &'a str) -> Result<&Regex> {
-        let entry = match self.0.take().filter(|(key, _)| *key == (pattern, flags)) {
-            Some(entry) => entry,
-            None => ((pattern, flags), cached(args, pattern, flags)?),
-        };
-        Ok(&self.0.insert(entry).1)
-    }
+/// The text, the pattern and the flags of each row.
+struct Searches {
+    texts: Column<StringArray>,
+    patterns: Column<StringArray>,
+    flags: Column<StringArray>,
 }
 
-fn compile(args: &Arguments<'_>, pattern: &str, flags: &str) -> Result<Regex> {
-    let mut builder = RegexBuilder::new(pattern);
-    builder.size_limit(COMPILED_BYTES_MAX).dot_matches_new_line(true);
-    for flag in flags.chars() {
-        match flag {
-            'g' => &mut builder,
-            'i' | 'c' => builder.case_insensitive(flag == 'i'),
-            'n' | 'm' | 's' => builder.multi_line(flag != 's').dot_matches_new_line(flag == 's'),
-            'x' => builder.ignore_whitespace(true),
-            _ => {
-                return Err(args
-                    .invalid(format_args!("unknown flag {flag}"))
-                    .hint("use g, i, c, n, m, s or x"));
+/// The pattern and flags of the previous row, which rarely change.
+type Last<'a> = Option<((&'a str, &'a str), Rc<Pattern>)>;
+
+impl Searches {
+    fn new(args: &Arguments<'_>, flags_index: usize) -> Result<Self> {
+        Ok(Self { texts: args.texts(0)?, patterns: args.texts(1)?, flags: args.texts_or(flags_index, "")? })
+    }
+
+    /// Calls `search` with the text and the compiled pattern of a row.
+    #[inline]
+    fn run<'a, T>(
+        &'a self,
+        row: usize,
+        last: &mut Last<'a>,
+        search: impl FnOnce(&'a str, &Pattern) -> Cell<T>,
+    ) -> Cell<T> {
+        let (text, key) = (self.texts.get(row)?, (self.patterns.get(row)?, self.flags.get(row)?));
+        if last.as_ref().is_none_or(|(known, _)| *known != key) {
+            match Pattern::cached(key.0, key.1) {
+                Ok(pattern) => *last = Some((key, pattern)),
+                Err(error) => return Some(Err(error)),
             }
-        };
+        }
+        search(text, &last.as_ref()?.1)
     }
-    builder.build().map_err(|error| Error::with(Code::RegexSyntax, error))
 }
 
-/// Returns the group with the index `group` if the pattern has it, and otherwise the whole match.
-fn find(args: &Arguments<'_>, group: usize) -> Result<ArrayRef> {
-    let (texts, patterns) = (args.texts(0)?, args.texts(1)?);
-    let mut last = LastPattern::default();
+fn like(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (searches, mut last) = (Searches::new(args, 2)?, None);
+    let matches = (0..args.rows).map(|row| {
+        searches.run(row, &mut last, |text, pattern| Some(Ok(pattern.is_match(text)))).transpose()
+    });
+    Ok(Arc::new(matches.collect::<Result<BooleanArray>>()?))
+}
+
+/// The matches from the character `start` on, of which the first is 1.
+fn matches_from(
+    args: &Arguments<'_>,
+    pattern: &Pattern,
+    text: &str,
+    start: i64,
+) -> Result<impl Iterator<Item = Range<usize>>> {
+    let skipped = index(args, start, "start")?;
+    let is_within = skipped == 0 || text.chars().nth(skipped - 1).is_some();
+    Ok(pattern.matches(text, split(text, skipped).0.len()).filter(move |_| is_within))
+}
+
+/// A number that counts from 1, as an index.
+fn index(args: &Arguments<'_>, number: i64, what: &str) -> Result<usize> {
+    usize::try_from(number.saturating_sub(1))
+        .map_err(|_| args.invalid(format_args!("the {what} must be at least 1")))
+}
+
+fn count(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (searches, starts, mut last) = (Searches::new(args, 3)?, args.integers_or(2, 1)?, None);
+    args.map::<Int64Type>(|row| {
+        let start = starts.get(row)?;
+        searches.run(row, &mut last, |text, pattern| {
+            Some(matches_from(args, pattern, text, start).map(|matches| matches.map(|_| 1).sum()))
+        })
+    })
+}
+
+/// The group of a match. A pattern without groups has the whole match as its first.
+fn group<'a>(pattern: &Pattern, text: &'a str, found: Range<usize>, group: usize) -> Option<&'a str> {
+    if group == 0 || (group == 1 && !pattern.has_groups()) {
+        return text.get(found);
+    }
+    text.get(pattern.groups(text, found).get_group(group)?.range())
+}
+
+fn first_group(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (searches, mut last) = (Searches::new(args, 2)?, None);
     args.map_bytes(|row| {
-        let text = texts.get(row)?;
-        let found = last.compile(args, patterns.get(row)?, "").map(|regex| {
-            if group == 0 || regex.captures_len() == 1 {
-                return Some(regex.find(text)?.as_str());
-            }
-            let captures = regex.captures(text)?;
-            Some(captures.get(group)?.as_str())
-        });
-        found.transpose()
+        searches.run(row, &mut last, |text, pattern| {
+            group(pattern, text, pattern.matches(text, 0).next()?, 1).map(Ok)
+        })
+    })
+}
+
+fn nth(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (searches, mut last) = (Searches::new(args, 4)?, None);
+    let (starts, numbers, groups) =
+        (args.integers_or(2, 1)?, args.integers_or(3, 1)?, args.integers_or(5, 0)?);
+    args.map_bytes(|row| {
+        let (start, number, wanted) = (starts.get(row)?, numbers.get(row)?, groups.get(row)?);
+        searches.run(row, &mut last, |text, pattern| {
+            let search = || -> Result<Option<&str>> {
+                let wanted =
+                    usize::try_from(wanted).map_err(|_| args.invalid("the group must not be negative"))?;
+                let found = matches_from(args, pattern, text, start)?.nth(index(
+                    args,
+                    number,
+                    "number of the match",
+                )?);
+                Ok(found.and_then(|found| group(pattern, text, found, wanted)))
+            };
+            search().transpose()
+        })
     })
 }
 
 fn replace(args: &Arguments<'_>) -> Result<ArrayRef> {
-    let (texts, patterns, templates) = (args.texts(0)?, args.texts(1)?, args.texts(2)?);
-    let flags = args.texts_or(3, "")?;
-    let mut last = LastPattern::default();
+    let (searches, templates, mut last) = (Searches::new(args, 3)?, args.texts(2)?, None);
     args.map_bytes(|row| {
-        let (text, template, flags) = (texts.get(row)?, templates.get(row)?, flags.get(row)?);
-        let matches_max = if flags.contains('g') { usize::MAX } else { 1 };
-        Some(last.compile(args, patterns.get(row)?, flags).and_then(|regex| {
+        let template = templates.get(row)?;
+        let matches_max = if searches.flags.get(row)?.contains('g') { usize::MAX } else { 1 };
+        searches.run(row, &mut last, |text, pattern| {
             let (mut result, mut copied) = (String::new(), 0);
-            for captures in regex.captures_iter(text).take(matches_max) {
-                let found = captures.get_match();
-                result.push_str(text.get(copied..found.start()).unwrap_or_default());
-                expand(args, template, &captures, &mut result)?;
-                copied = found.end();
+            for found in pattern.matches(text, 0).take(matches_max) {
+                result.push_str(text.get(copied..found.start)?);
+                copied = found.end;
+                let mut groups = None;
+                let expanded = expand(args, template, &mut result, &mut |index| {
+                    let groups = groups.get_or_insert_with(|| pattern.groups(text, found.clone()));
+                    text.get(groups.get_group(index)?.range())
+                });
+                if let Err(error) = expanded {
+                    return Some(Err(error));
+                }
             }
-            Ok(result + text.get(copied..).unwrap_or_default())
-        }))
+            Some(Ok(result + text.get(copied..)?))
+        })
     })
 }
 
 /// Appends `template`, in which `\1` to `\9` stand for groups, `\&` for the match and `\\` for a backslash.
-fn expand(args: &Arguments<'_>, template: &str, captures: &Captures<'_>, result: &mut String) -> Result<()> {
+fn expand<'a>(
+    args: &Arguments<'_>,
+    template: &str,
+    result: &mut String,
+    group: &mut dyn FnMut(usize) -> Option<&'a str>,
+) -> Result<()> {
     let mut characters = template.chars().peekable();
     while let Some(character) = characters.next() {
         match characters.next_if(|next| character == '\\' && matches!(next, '1'..='9' | '&' | '\\')) {
             None | Some('\\') => result.push(character),
             Some(reference) => {
-                let group = captures.get(reference.to_digit(10).unwrap_or(0) as usize);
-                result.push_str(group.map_or("", |group| group.as_str()));
+                result.push_str(group(reference.to_digit(10).unwrap_or(0) as usize).unwrap_or(""))
             }
         }
         args.check_length(result.len())?;

@@ -12,17 +12,13 @@ use super::definition::{Definition, Returns};
 use crate::calendar::{Calendar, WallClock, checked_add_months, local};
 use crate::function::vector::time::{Runs, floor_to_step, map_elapsed};
 
-/// Monday 2000-01-03, so that weekly buckets start on Mondays.
-const BUCKET_ORIGIN_S: i64 = 946_857_600;
+/// 2000-01-01, from which bins of months count.
+pub(super) const YEAR_2000_S: i64 = 946_684_800;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("date_trunc", &[Text, Time, Text], Returns::Argument(1), date_trunc).optional(1),
     Definition::new("date_bin", &[Interval, Time, Time], Returns::Argument(1), |args| bin(args, 0))
         .optional(1),
-    Definition::new("time_bucket", &[Interval, Time, Time], Returns::Argument(1), |args| {
-        bin(args, BUCKET_ORIGIN_S)
-    })
-    .optional(1),
     Definition::new("to_timestamp", &[Double], Returns::Instant, from_epoch),
 ];
 
@@ -44,20 +40,21 @@ pub(super) enum Unit {
 }
 
 impl Unit {
-    /// Reads a lowercase name, singular or plural.
+    /// Reads a lowercase name, singular or plural, or its abbreviation.
     pub(super) fn parse(name: &str) -> Option<Self> {
-        Some(match name.strip_suffix('s').unwrap_or(name) {
+        let singular = name.strip_suffix('s').filter(|singular| singular.len() > 1);
+        Some(match singular.unwrap_or(name) {
             "nanosecond" => Self::Fraction(1),
-            "microsecond" => Self::Fraction(1_000),
-            "millisecond" => Self::Fraction(1_000_000),
-            "second" | "sec" => Self::Fraction(1_000_000_000),
-            "minute" | "min" => Self::Minute,
-            "hour" => Self::Hour,
-            "day" => Self::Day,
-            "week" => Self::Week,
+            "microsecond" | "us" => Self::Fraction(1_000),
+            "millisecond" | "ms" => Self::Fraction(1_000_000),
+            "second" | "sec" | "s" => Self::Fraction(1_000_000_000),
+            "minute" | "min" | "m" => Self::Minute,
+            "hour" | "hr" | "h" => Self::Hour,
+            "day" | "d" => Self::Day,
+            "week" | "w" => Self::Week,
             "month" | "mon" => Self::Month,
             "quarter" => Self::Quarter,
-            "year" => Self::Year,
+            "year" | "yr" | "y" => Self::Year,
             "decade" => Self::Decade,
             "century" => Self::Century,
             "millennium" => Self::Millennium,
@@ -109,6 +106,11 @@ impl<'a, T> Memo<'a, T> {
     }
 }
 
+pub(super) fn zone_named(args: &Arguments<'_>, name: &str) -> Result<Zone> {
+    let unknown = || args.invalid(format_args!("unknown time zone {name:?}"));
+    Zone::parse(name).ok_or_else(|| unknown().hint("use a name such as 'Europe/Berlin'"))
+}
+
 fn date_trunc(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (units, (times, calendar)) = (args.texts(0)?, args.times(1)?);
     let zones = args.has(2).then(|| args.texts(2)).transpose()?;
@@ -120,10 +122,7 @@ fn date_trunc(args: &Arguments<'_>) -> Result<ArrayRef> {
             args.invalid(format_args!("unknown unit {name:?}")).hint(hint)
         })
     };
-    let zone = |name: &str| {
-        let unknown = || args.invalid(format_args!("unknown time zone {name:?}"));
-        Zone::parse(name).ok_or_else(|| unknown().hint("use a name such as 'Europe/Berlin'"))
-    };
+    let zone = |name: &str| zone_named(args, name);
     let constant_zone = zones.as_ref().map_or(Some(calendar.zone), |zones| Zone::parse(zones.constant()?));
     if let (Some(Ok(unit)), Some(zone), Some(times)) =
         (units.constant().map(unit), constant_zone, times.rows())
@@ -186,12 +185,12 @@ fn truncate(ticks: i64, unit: Unit, Calendar { precision, zone }: Calendar) -> O
 }
 
 /// The length of a bin.
-enum Stride {
+pub(super) enum Stride {
     Ticks(i64),
     Months(i64),
 }
 
-fn stride(args: &Arguments<'_>, interval: IntervalMonthDayNano, tick_ns: i64) -> Result<Stride> {
+pub(super) fn stride(args: &Arguments<'_>, interval: IntervalMonthDayNano, tick_ns: i64) -> Result<Stride> {
     let ns = i128::from(interval.days) * i128::from(NS_PER_DAY) + i128::from(interval.nanoseconds);
     let refused =
         |reason| -> Error { args.invalid(reason).hint("use a stride such as INTERVAL '15 minutes'") };
@@ -209,12 +208,12 @@ fn stride(args: &Arguments<'_>, interval: IntervalMonthDayNano, tick_ns: i64) ->
 }
 
 /// Without an origin, fixed bins count from `origin_s` and months from the start of the local year 2000.
-fn bin(args: &Arguments<'_>, origin_s: i64) -> Result<ArrayRef> {
+pub(super) fn bin(args: &Arguments<'_>, origin_s: i64) -> Result<ArrayRef> {
     let (intervals, (times, calendar)) = (args.intervals(0)?, args.times(1)?);
     let origins = args.has(2).then(|| args.times(2)).transpose()?;
     let Calendar { precision, zone } = calendar;
     let clock = WallClock::new(zone, precision);
-    let year_2000 = clock.instant((946_684_800 * precision.ticks_per_second()).into());
+    let year_2000 = clock.instant((YEAR_2000_S * precision.ticks_per_second()).into());
     let is_instant = |index| args.array(index).is_ok_and(|array| has_zone(array.data_type()));
     // An origin without a zone is a local time.
     let is_origin_local = is_instant(1) && !is_instant(2);
@@ -271,7 +270,12 @@ fn has_zone(data_type: &arrow_schema::DataType) -> bool {
     matches!(data_type, arrow_schema::DataType::Timestamp(_, Some(_)))
 }
 
-fn month_bin(ticks: i64, origin: i64, months: i64, Calendar { precision, zone }: Calendar) -> Option<i64> {
+pub(super) fn month_bin(
+    ticks: i64,
+    origin: i64,
+    months: i64,
+    Calendar { precision, zone }: Calendar,
+) -> Option<i64> {
     let month =
         |ticks| local(ticks, precision, zone).map(|t| i64::from(t.year()) * 12 + i64::from(t.month0()));
     let elapsed = (month(ticks)? - month(origin)?).div_euclid(months) * months;

@@ -12,20 +12,26 @@ use model::{Code, Error, Precision, Zone};
 
 use super::arguments::Arguments;
 use super::definition::{Definition, Returns};
-use super::{arithmetic, date_part, math, regex, text, time, time_pattern};
+use super::{
+    arithmetic, date_part, format, interval, math, regex, text, time, time_bucket, time_pattern, width_bucket,
+};
 use crate::calendar::Calendar;
 use crate::error::to_datafusion;
 use crate::function::vector::Operand;
 use crate::session::Session;
 
 /// The functions that a query can call by name.
-const CALLABLE: [&[Definition]; 6] = [
+const CALLABLE: [&[Definition]; 10] = [
     math::FUNCTIONS,
     text::FUNCTIONS,
     regex::FUNCTIONS,
     time::FUNCTIONS,
     date_part::FUNCTIONS,
     time_pattern::FUNCTIONS,
+    time_bucket::FUNCTIONS,
+    interval::FUNCTIONS,
+    format::FUNCTIONS,
+    width_bucket::FUNCTIONS,
 ];
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
@@ -36,7 +42,7 @@ pub(super) fn callable() -> impl Iterator<Item = &'static Definition> {
 
 /// Includes the implementations of operators.
 pub(super) fn definitions() -> impl Iterator<Item = &'static Definition> {
-    arithmetic::OPERATORS.iter().chain(callable())
+    [arithmetic::OPERATORS, interval::OPERATORS, math::INTERNAL].into_iter().flatten().chain(callable())
 }
 
 /// The session's zone, and the precision of timestamps that are not derived from an argument.

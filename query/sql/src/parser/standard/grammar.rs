@@ -161,6 +161,14 @@ impl Dialect for Grammar {
                 let operand = parser.parse_subexpr(self.prec_value(Precedence::Caret));
                 Some(operand.map(|expr| Expr::UnaryOp { op: UnaryOperator::Minus, expr: Box::new(expr) }))
             }
+            // `~1 + 1` is `~2`.
+            Token::Tilde => {
+                parser.advance_token();
+                let operand = parser.parse_subexpr(self.prec_value(Precedence::PgOther));
+                Some(
+                    operand.map(|expr| Expr::UnaryOp { op: UnaryOperator::BitwiseNot, expr: Box::new(expr) }),
+                )
+            }
             Token::Word(word) => {
                 let is_member = parser.get_current_token().token == Token::Period;
                 if !is_member && RESERVED.contains(&word.keyword) {

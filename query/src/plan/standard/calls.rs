@@ -1,0 +1,98 @@
+//! Rewrites the calls whose arguments have names, or whose string arguments can have several meanings.
+
+use compute::function::conversion::time::parse_instant;
+use model::{Code, Error, Result, Zone};
+use sqlparser::ast::{DataType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, TimezoneInfo, Value};
+
+use super::literals::string;
+use super::names::{folded, folded_parts};
+use super::syntax::{cast, number};
+
+const MAKE_INTERVAL: &[&str] = &["years", "months", "weeks", "days", "hours", "mins", "secs"];
+const TIME_BUCKET: &[&str] = &["bucket_width", "ts", "timezone", "origin", "offset"];
+
+/// Gives `expr` its arguments by position, if it is such a call.
+pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {
+    let Expr::Function(function) = expr else { return Ok(()) };
+    let FunctionArguments::List(list) = &mut function.args else { return Ok(()) };
+    let name = folded_parts(&function.name).pop().unwrap_or_default();
+    let has_names = list.args.iter().any(|arg| matches!(arg, FunctionArg::Named { .. }));
+    let values = match name.as_str() {
+        "make_interval" if has_names => {
+            let values = by_position(&name, &mut list.args, MAKE_INTERVAL)?;
+            values.into_iter().map(|value| value.unwrap_or_else(|| number(0))).collect()
+        }
+        "time_bucket" if has_names => time_bucket(by_position(&name, &mut list.args, TIME_BUCKET)?)?,
+        "time_bucket" => {
+            if let [_, _, FunctionArg::Unnamed(FunctionArgExpr::Expr(third))] = list.args.as_mut_slice() {
+                type_third_argument(third);
+            }
+            return Ok(());
+        }
+        _ => return Ok(()),
+    };
+    list.args = values.into_iter().map(|value| FunctionArg::Unnamed(FunctionArgExpr::Expr(value))).collect();
+    Ok(())
+}
+
+fn misused(function: &str, names: &[&str]) -> Error {
+    let hint =
+        format!("give each argument once, and those with names last; the names are {}", names.join(", "));
+    Error::with(Code::ParameterValue, function).hint(hint)
+}
+
+/// Takes the arguments, and returns the one for each of `names`.
+fn by_position(function: &str, args: &mut Vec<FunctionArg>, names: &[&str]) -> Result<Vec<Option<Expr>>> {
+    let (mut values, mut has_names) = (vec![None; names.len()], false);
+    for (index, arg) in args.drain(..).enumerate() {
+        let (index, value) = match arg {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) if !has_names => (Some(index), value),
+            FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
+                has_names = true;
+                (names.iter().position(|known| *known == folded(&name)), value)
+            }
+            _ => return Err(misused(function, names)),
+        };
+        match index.and_then(|index| values.get_mut(index)) {
+            Some(slot @ None) => *slot = Some(value),
+            _ => return Err(misused(function, names)),
+        }
+    }
+    Ok(values)
+}
+
+/// Without a zone, the third argument is the origin or the offset.
+fn time_bucket(values: Vec<Option<Expr>>) -> Result<Vec<Expr>> {
+    let null = || Expr::value(Value::Null);
+    match <[Option<Expr>; 5]>::try_from(values) {
+        Ok([Some(width), Some(time), Some(zone), origin, offset]) => {
+            Ok(vec![width, time, zone, origin.unwrap_or_else(null), offset.unwrap_or_else(null)])
+        }
+        Ok([Some(width), Some(time), None, None, None]) => Ok(vec![width, time]),
+        Ok([Some(width), Some(time), None, Some(origin), None]) => {
+            Ok(vec![width, time, typed(origin, INSTANT)])
+        }
+        Ok([Some(width), Some(time), None, None, Some(offset)]) => {
+            Ok(vec![width, time, typed(offset, INTERVAL)])
+        }
+        _ => Err(Error::with(Code::ParameterCount, "time_bucket")
+            .hint("give the width and the time, and also a zone to use both an origin and an offset")),
+    }
+}
+
+const INSTANT: DataType = DataType::Timestamp(None, TimezoneInfo::Tz);
+const INTERVAL: DataType = DataType::Interval { fields: None, precision: None };
+
+/// Gives a string a type, because `time_bucket` takes text as a zone.
+fn typed(value: Expr, data_type: DataType) -> Expr {
+    if string(&value).is_some() { cast(value, data_type) } else { value }
+}
+
+/// A string that starts with a digit is an origin or an offset.
+fn type_third_argument(third: &mut Expr) {
+    let Some(text) = string(third).filter(|text| Zone::parse(text).is_none()) else { return };
+    if text.trim_start_matches([' ', '-']).starts_with(|first: char| first.is_ascii_digit()) {
+        let data_type = if parse_instant(text, Zone::UTC).is_ok() { INSTANT } else { INTERVAL };
+        *third = cast(third.clone(), data_type);
+    }
+}

@@ -1,0 +1,96 @@
+//! Intervals, times of day and `time_bucket`.
+
+use model::Code;
+
+use super::{assert_answers, assert_refused, store};
+use crate::store::Layout;
+
+#[test]
+fn intervals_are_made_scaled_and_printed() {
+    let store = store("Europe/Berlin", Layout::Local);
+    assert_answers(
+        &store,
+        &[
+            ("age(DATE '2001-04-10', DATE '1957-06-13')", "43 years 9 mons 27 days"),
+            (
+                "age('2024-03-01', '2024-01-31 12:00'), age('2024-01-31', '2024-03-01')",
+                "1 mon 12:00:00,-1 mons -1 days",
+            ),
+            // One hour passes, and the clock moves by two.
+            ("age(max(ts), min(ts)) FROM d1", "01:59:44.75"),
+            ("age(current_date - 3), age(NULL, now())", "3 days,NULL"),
+            (
+                "make_interval(1, 2, 1, 1, 25, 1, 0.5), make_interval()",
+                "1 year 2 mons 8 days 25:01:00.5,00:00:00",
+            ),
+            ("make_interval(mins => i, days => -1) FROM d2 ORDER BY ts", "-1 days +00:02:00;NULL"),
+            (
+                "make_interval(0, 1, 0, -1) * 1.5, INTERVAL '1 second' / 3",
+                "1 mon 14 days -12:00:00,00:00:00.333333",
+            ),
+        ],
+    );
+    let misnamed = ["make_interval(day => 1)", "make_interval(1, years => 1)", "make_interval(days => 1, 2)"];
+    assert_refused(&store, Code::ParameterValue, &misnamed);
+    assert_refused(&store, Code::ValueOutOfRange, &["make_interval(hours => b) FROM m"]);
+}
+
+#[test]
+fn dates_and_times_of_day_have_no_zone() {
+    let store = store("Europe/Berlin", Layout::Remote);
+    assert_answers(
+        &store,
+        &[
+            (
+                "date_part('ms', ts), date_part('m', ts), ts::time + '1 hour' FROM d1 WHERE i = 7",
+                "15250.0,30.0,02:30:15.25",
+            ),
+            ("EXTRACT(epoch FROM ts::date) FROM d1 WHERE i = 7", "1711843200.0"),
+            (
+                "ts::time, EXTRACT(hour FROM ts::time), EXTRACT(epoch FROM ts::time) FROM d1 WHERE i = 7",
+                "01:30:15.25,1.0,5415.25",
+            ),
+            (
+                "ts::time - INTERVAL '4 hours', ts::time - TIME '04:00' FROM d1 WHERE i = 0",
+                "23:30:00,-00:30:00",
+            ),
+        ],
+    );
+    assert_refused(&store, Code::ParameterValue, &["EXTRACT(day FROM ts::time) FROM m"]);
+}
+
+#[test]
+fn time_bucket_takes_an_origin_an_offset_and_a_zone() {
+    let store = store("UTC", Layout::Remote);
+    let cases = [
+        ("'1 day', ts", "2024-04-01T00:00:00"),
+        ("'1 week', ts, '2024-01-07'", "2024-03-31T00:00:00"),
+        ("'1 week', ts, origin => DATE '2024-01-07'", "2024-03-31T00:00:00"),
+        ("'1 day', ts, INTERVAL '12 hours'", "2024-03-31T12:00:00"),
+        (r#"'1 day', ts, "offset" => '-2 hours'"#, "2024-03-31T22:00:00"),
+        ("'1 month', ts, '1 day'", "2024-03-02T00:00:00"),
+        ("'1 day', ts, 'Europe/Berlin'", "2024-03-31T22:00:00"),
+        ("'1 week', ts, 'Pacific/Pago_Pago'", "2024-03-25T11:00:00"),
+        ("'1 year', ts, timezone => 'Europe/Berlin'", "2023-12-31T23:00:00"),
+        ("'3 months', ts, 'Asia/Kolkata', '2000-02-01 00:00+05:30'", "2024-01-31T18:30:00"),
+        // Local 13:00 of the day before, which has the same offset.
+        (r#"'1 day', ts, 'Europe/Berlin', "offset" => '13 hours'"#, "2024-03-31T11:00:00"),
+        // 02:30 is skipped, so this bucket starts with the clock change.
+        ("'1 day', ts - INTERVAL '1 day', 'Europe/Berlin', NULL, '150 minutes'", "2024-03-31T01:00:00"),
+        ("'1 hour', TIMESTAMPTZ '2024-10-27 00:30Z', 'Europe/Berlin'", "2024-10-27T00:00:00"),
+        ("'1 hour', TIMESTAMPTZ '2024-10-27 01:30Z', 'Europe/Berlin'", "2024-10-27T01:00:00"),
+        ("'1 day', TIMESTAMPTZ '2024-10-27 22:30Z', 'Europe/Berlin'", "2024-10-26T22:00:00"),
+        ("'1 day', ts, NULL", "NULL"),
+        ("10, -i", "-10"),
+        ("10, i, 5", "-5"),
+    ];
+    for (arguments, expected) in cases {
+        assert_answers(&store, &[(&format!("time_bucket({arguments}) FROM d2 WHERE i = 2"), expected)]);
+    }
+    let invalid = [
+        "time_bucket('1 day', ts, 'Mars') FROM m",
+        "time_bucket('1 month 1 day', ts, 'UTC') FROM m",
+        "time_bucket(0, 1)",
+    ];
+    assert_refused(&store, Code::ParameterValue, &invalid);
+}
