@@ -46,20 +46,20 @@ mod verify;
 mod vnode;
 mod wire;
 
-pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, restore};
+pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
 pub use options::{OptionsSource, VnodeOptions};
 pub use propose::{
-    CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl,
-    WriteOutcome, WriteRequest,
+    ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
+    DropTable, NewChildren, Order, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl,
+    TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub use record::{ChangeAttempt, Fence, WriteId};
 pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 pub use store::VnodeMemory;
-pub use verify::{FileReport, check_recoverable, verify_files};
-pub use vnode::{PendingWrite, Vnode};
+pub use verify::{FileReport, check_recoverable, has_released_rows, verify_files};
+pub use vnode::{Backlog, BacklogRequest, PendingWrite, Vnode};
 
 #[cfg(test)]
 mod tests;

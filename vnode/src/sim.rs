@@ -9,14 +9,13 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use model::{Clock, DatabaseInfo, Error, Result, TopicId, Version, VgroupId};
+use model::{Clock, DatabaseInfo, Error, Result, Version, VgroupId};
 use parking_lot::{RwLock, RwLockReadGuard};
 use wal::{Disk, NewRecord, Options, Wal};
 
 use crate::propose::write::{self, SchemaBlocks};
 use crate::propose::{
-    self, Checked, CommitRequest, Context, Overlay, OwnerChange, RecordBuilder, StableDdl, TopicDdl,
-    WriteRequest, control, ddl,
+    self, Checked, CommitRequest, Context, Order, Overlay, RecordBuilder, WriteRequest, control, order,
 };
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions};
@@ -24,6 +23,7 @@ use crate::subscribe::{
     Core, Log, Read, ReadTracker, Resolved, SubscribeRequest, TopicCache, resolve, start_record,
     stored_position,
 };
+use crate::vnode::orders::note_order;
 
 /// Identifies a queued record.
 pub type Ticket = u64;
@@ -127,40 +127,14 @@ impl SimVnode {
         Ok(checked.map(|checked| self.queue(checked, self.clock.now_ns())))
     }
 
-    /// As [`Vnode::set_owner`](crate::Vnode::set_owner).
+    /// As [`Vnode::carry_out`](crate::Vnode::carry_out), without the fsync.
     ///
     /// # Errors
-    /// None is known.
-    pub fn set_owner(&mut self, change: OwnerChange) -> Result<()> {
-        self.exclusive(|state, _, _| control::owner(state, change)).map(drop)
-    }
-
-    /// As [`Vnode::apply_stable`](crate::Vnode::apply_stable).
-    ///
-    /// # Errors
-    /// None is known.
-    pub fn apply_stable(&mut self, change: StableDdl) -> Result<()> {
-        self.exclusive(|state, _, _| ddl::stable(state, change)).map(drop)
-    }
-
-    /// As [`Vnode::apply_topic`](crate::Vnode::apply_topic).
-    ///
-    /// # Errors
-    /// None is known.
-    pub fn apply_topic(&mut self, change: TopicDdl) -> Result<()> {
-        let (id, is_drop) = change.topic();
-        let applied = self.exclusive(|state, _, _| control::topic(state, change))?;
-        self.tracker.topic_changed(id, is_drop, applied);
-        Ok(())
-    }
-
-    /// As [`Vnode::drop_group`](crate::Vnode::drop_group).
-    ///
-    /// # Errors
-    /// None is known.
-    pub fn drop_group(&mut self, topic: TopicId, group: &str) -> Result<()> {
-        self.exclusive(|state, _, _| control::drop_group(state, topic, group))?;
-        self.tracker.forget_group(topic, group);
+    /// The order is late.
+    pub fn carry_out(&mut self, order: &Order, issued_at: Option<Version>) -> Result<()> {
+        let mut is_change = false;
+        self.exclusive(|state, context, _| order::check(state, context, order, issued_at, &mut is_change))?;
+        note_order(&self.tracker, order, is_change);
         Ok(())
     }
 
@@ -263,7 +237,7 @@ impl SimVnode {
     fn exclusive(
         &mut self,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
-    ) -> Result<bool> {
+    ) -> Result<()> {
         while self.apply_next()?.is_some() {}
         let context = self.context();
         let checked = {
@@ -271,10 +245,9 @@ impl SimVnode {
             self.overlay.remove_applied(&state);
             check(&state, &context, &mut self.overlay)?
         };
-        let Some(checked) = checked else { return Ok(false) };
+        let Some(checked) = checked else { return Ok(()) };
         self.queue(checked, context.now_ns);
-        self.apply_next()?;
-        Ok(true)
+        self.apply_next().map(drop)
     }
 
     fn queue(&mut self, checked: Checked, time_ns: i64) -> Ticket {

@@ -13,6 +13,7 @@ use wal::Watermark;
 
 use super::host::{Host, HostRequest};
 use super::wire::{PeerHandler, Service, decode, encode};
+use crate::local::control::{owner_change, stable_order, topic_order};
 
 /// What a vgroup's leader is asked. Each may be repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,17 +24,8 @@ enum Order {
     Seal,
     IsDrained,
     HasBacklog(TopicId, String),
-    Stable(StableDdl, Origin),
-    Topic(TopicDdl),
-    DropGroup(TopicId, String),
-    SetOwner(OwnerChange),
-}
-
-impl Order {
-    /// Whether it could undo a newer order if it arrived late.
-    const fn needs_fence(&self) -> bool {
-        matches!(self, Self::Stable(..) | Self::Topic(_) | Self::DropGroup(..) | Self::SetOwner(_))
-    }
+    /// It could undo a newer one if it arrived late, so it is sent with the mnode's version.
+    Fenced(Box<vnode::Order>),
 }
 
 /// The leader's side.
@@ -50,10 +42,6 @@ impl PeerHandler for ControlService {
 
 async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option<Version>) -> Result<Bytes> {
     let Host { peers, vnodes, .. } = host;
-    let _turn = match issued_at {
-        Some(issued_at) => Some(host.orders.admit(vgroup, issued_at).await?),
-        None => None,
-    };
     match order {
         Order::Ready => encode(&vnodes.ready(vgroup).await?),
         Order::TransferLeader(to) => encode(&vnodes.transfer_leader(vgroup, *to).await?),
@@ -73,10 +61,7 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::Seal => encode(&vnodes.get(vgroup)?.seal().await?),
         Order::IsDrained => encode(&vnodes.is_drained(vgroup).await?),
         Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
-        Order::Stable(ddl, origin) => encode(&vnodes.apply_stable(vgroup, ddl, *origin).await?),
-        Order::Topic(ddl) => encode(&vnodes.apply_topic(vgroup, ddl).await?),
-        Order::DropGroup(topic, group) => encode(&vnodes.drop_group(vgroup, *topic, group).await?),
-        Order::SetOwner(change) => encode(&vnodes.set_owner(vgroup, change).await?),
+        Order::Fenced(order) => encode(&vnodes.carry_out(vgroup, (**order).clone(), issued_at).await?),
     }
 }
 
@@ -104,11 +89,12 @@ impl ClusterControl {
         let peers = &host.peers;
         peers.await_metadata(peers.metadata_version()).await?;
         let attempt = |dnode| async move {
-            let issued_at = match order.needs_fence().then(|| version_as_leader(host)).transpose() {
-                Ok(issued_at) => issued_at,
-                // The inner error is not retried.
-                Err(deposed) => return Ok(Err(deposed)),
-            };
+            let issued_at =
+                match matches!(order, Order::Fenced(_)).then(|| version_as_leader(host)).transpose() {
+                    Ok(issued_at) => issued_at,
+                    // The inner error is not retried.
+                    Err(deposed) => return Ok(Err(deposed)),
+                };
             if dnode == peers.id() {
                 return execute(host, vgroup, order, issued_at).await.map(Ok);
             }
@@ -205,18 +191,18 @@ impl VnodeControl for ClusterControl {
     }
 
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
-        self.order(vgroup, Order::Stable(ddl.clone(), origin)).await
+        self.order(vgroup, Order::Fenced(Box::new(stable_order(ddl, origin)))).await
     }
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
-        self.order(vgroup, Order::Topic(ddl.clone())).await
+        self.order(vgroup, Order::Fenced(Box::new(topic_order(ddl)))).await
     }
 
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
-        self.order(vgroup, Order::DropGroup(topic, group.to_owned())).await
+        self.order(vgroup, Order::Fenced(Box::new(vnode::Order::DropGroup(topic, group.to_owned())))).await
     }
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
-        self.order(vgroup, Order::SetOwner(change.clone())).await
+        self.order(vgroup, Order::Fenced(Box::new(vnode::Order::SetOwner(owner_change(change))))).await
     }
 }

@@ -16,7 +16,6 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
 use super::freshness::check_ready;
-use super::order_fence::OrderFence;
 use super::peers::{LEADER_TIMEOUT, Peers};
 use super::route::Route;
 use super::snapshot::{self, SnapshotRequest};
@@ -55,7 +54,6 @@ pub(super) struct Host {
     pub peers: Arc<Peers>,
     pub vnodes: Arc<Vnodes>,
     pub reporter: Arc<Reporter>,
-    pub orders: Arc<OrderFence>,
     exports: Arc<Semaphore>,
     /// Whether every replica on disk has been tried since the start.
     pub opened: watch::Receiver<bool>,
@@ -72,7 +70,6 @@ impl Host {
             peers,
             vnodes,
             reporter: Arc::new(reporter),
-            orders: Arc::default(),
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
             opened,
         }

@@ -8,7 +8,7 @@
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `peers`: the gRPC services, directory transfer, the age of the
 //!    metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
-//! 6. `links`, `connection`, `route`, `credentials`, `wire`, `rebuild`, `mnode_slot`, `order_fence`: connections and the types below them.
+//! 6. `links`, `connection`, `route`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
 
 mod backup;
 mod connection;
@@ -26,7 +26,6 @@ mod mnode_slot;
 mod mqtt;
 mod node;
 mod options;
-mod order_fence;
 mod peers;
 mod prober;
 mod query;

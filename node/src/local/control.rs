@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use mnode::{Database, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
-use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, VgroupId};
-use vnode::Vnode;
+use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, Version, VgroupId};
+use vnode::{Order, Vnode};
 use wal::{Disk, Watermark};
 
 use super::convert::{schema_change, topic_definition};
@@ -49,6 +49,26 @@ impl Vnodes {
                 tracing::warn!(vgroup = %vnode.vgroup(), %error, "vgroup could not catch up with the catalog");
             }
         })
+    }
+
+    /// See [`Vnode::carry_out`]. A [lost](Self::is_lost) vgroup skips what [`Self::catch_up`] does when it is next opened,
+    /// and blocks no drop.
+    pub(crate) async fn carry_out(
+        &self,
+        vgroup: VgroupId,
+        order: Order,
+        issued_at: Option<Version>,
+    ) -> Result<()> {
+        let may_skip = matches!(
+            order,
+            Order::Stable(vnode::StableDdl::Drop { .. }, _)
+                | Order::Topic(vnode::TopicDdl::Create(_) | vnode::TopicDdl::Drop(_))
+                | Order::DropGroup(..)
+        );
+        if may_skip && self.is_lost(vgroup) {
+            return Ok(());
+        }
+        self.get(vgroup)?.carry_out(order, issued_at).await.map(drop)
     }
 
     /// The vnode, or `None` if the vgroup is [lost](Self::is_lost). That must not make anything undroppable.
@@ -147,40 +167,47 @@ impl VnodeControl for Vnodes {
     }
 
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
-        let ddl = match ddl {
-            StableDdl::Create(stable) => vnode::StableDdl::Create((**stable).clone()),
-            StableDdl::Alter { stable, change } => vnode::StableDdl::Alter {
-                stable: (**stable).clone(),
-                change: schema_change(change, &stable.schema),
-            },
-            StableDdl::Drop { .. } if self.is_lost(vgroup) => return Ok(()),
-            StableDdl::Drop { uid, .. } => vnode::StableDdl::Drop { uid: *uid },
-        };
-        self.get(vgroup)?.apply_stable(ddl, origin).await.map(drop)
+        self.carry_out(vgroup, stable_order(ddl, origin), None).await
     }
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
-        let ddl = match ddl {
-            // `catch_up` creates or drops the topic when the vnode is next opened.
-            TopicDdl::Create(_) | TopicDdl::Drop(_) if self.is_lost(vgroup) => return Ok(()),
-            TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
-            TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),
-            TopicDdl::Drop(id) => vnode::TopicDdl::Drop(*id),
-        };
-        self.get(vgroup)?.apply_topic(ddl).await.map(drop)
+        self.carry_out(vgroup, topic_order(ddl), None).await
     }
 
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
-        let Some(vnode) = self.get_unless_lost(vgroup)? else { return Ok(()) };
-        vnode.drop_group(topic, group).await.map(drop)
+        self.carry_out(vgroup, Order::DropGroup(topic, group.to_owned()), None).await
     }
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
-        self.get(vgroup)?.set_owner(owner_change(change)).await.map(drop)
+        self.carry_out(vgroup, Order::SetOwner(owner_change(change)), None).await
     }
 }
 
-fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
+pub(crate) fn stable_order(ddl: &StableDdl, origin: Origin) -> Order {
+    let ddl = match ddl {
+        StableDdl::Create(stable) => vnode::StableDdl::Create((**stable).clone()),
+        StableDdl::Alter { stable, change } => vnode::StableDdl::Alter {
+            stable: (**stable).clone(),
+            change: schema_change(change, &stable.schema),
+        },
+        StableDdl::Drop { uid, .. } => vnode::StableDdl::Drop { uid: *uid },
+    };
+    Order::Stable(ddl, origin)
+}
+
+/// The vnode's form of the mnode's change of a topic.
+#[must_use]
+pub fn topic_order(ddl: &TopicDdl) -> Order {
+    Order::Topic(match ddl {
+        TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
+        TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),
+        TopicDdl::Drop(id) => vnode::TopicDdl::Drop(*id),
+    })
+}
+
+/// The vnode's form of the mnode's change of an owner.
+#[must_use]
+pub fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
     let OwnerChange { topic, group, epoch, owner } = change.clone();
     vnode::OwnerChange { topic, group, epoch, owner }
 }

@@ -4,15 +4,16 @@
 //!
 //! 1. `node`: opens and closes a node without a cluster.
 //! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
-//! 3. `control`, `convert`: apply the mnode's changes to the vnodes.
+//! 3. `control`, `convert`, `disk_reserve`: apply the mnode's changes to the vnodes, and keep room for their expiry.
 //! 4. `vnodes`, `vnode_client`, `write_meter`, `clock_file`: the open vnodes, their clients, and the stored clock.
 //! 5. [`data_dir`], `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
 mod checked_text;
 pub(crate) mod clock_file;
-mod control;
+pub(crate) mod control;
 mod convert;
 pub mod data_dir;
+pub(crate) mod disk_reserve;
 pub(crate) mod identity;
 pub(crate) mod leaders;
 pub(crate) mod mnode_client;
@@ -26,4 +27,6 @@ pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
 mod write_meter;
 
+#[doc(hidden)] // Public for the simulation of consumer groups.
+pub use control::{owner_change, topic_order};
 pub use node::LocalNode;

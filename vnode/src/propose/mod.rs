@@ -12,7 +12,8 @@
 //! request that writes no record is answered after a read barrier, because a deposed leader's state may be stale.
 //!
 //! A write with an id is appended at most once, and never after a later write of its producer (`resend`). A DELETE or
-//! table DDL with an id is appended at most once too (`once`). Generated timestamps get their final values in `times`.
+//! table DDL with an id is appended at most once too (`once`). A late order of the mnode is refused (`order`).
+//! Generated timestamps get their final values in `times`.
 
 mod check;
 pub(crate) mod control;
@@ -20,6 +21,7 @@ pub(crate) mod ddl;
 pub(crate) mod delete;
 pub(crate) mod expire;
 mod once;
+pub(crate) mod order;
 mod overlay;
 mod proposer;
 mod record_builder;
@@ -27,20 +29,22 @@ mod request;
 mod resend;
 mod rows;
 pub(crate) mod schema_diff;
+mod set_tags;
 mod tags;
 mod times;
 pub(crate) mod write;
 
 pub(crate) use check::{Checked, Context, no_stable, vgroup_split};
 pub(crate) use delete::DeletePlan;
-pub(crate) use once::{Answer, Once};
+pub(crate) use once::{Answer, Once, admit_writes};
+pub use order::Order;
 pub(crate) use overlay::Overlay;
 pub(crate) use proposer::{AcceptedWrite, Proposer};
 pub(crate) use record_builder::RecordBuilder;
 pub use request::{
-    CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl,
-    WriteOutcome, WriteRequest,
+    ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
+    DropTable, NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest,
+    TopicDdl, WriteOutcome, WriteRequest,
 };
 pub(crate) use rows::ticks;
 pub(crate) use write::ResolvedWrite;

@@ -1,6 +1,7 @@
-//! The ids of DELETE and table DDL, by which a vnode recognizes a resend.
+//! The ids of DELETE and table DDL, and the versions of the mnode's orders, by which a vnode recognizes a resend.
 
 use bytes::Bytes;
+use model::Version;
 use serde::{Deserialize, Serialize};
 
 use super::{RecordError, WriteId, small};
@@ -25,12 +26,31 @@ pub(crate) struct ChangeHeader {
 impl ChangeHeader {
     /// Adds this header to a body that has none.
     pub(crate) fn prepend_to(&self, body: &[u8]) -> Result<Bytes, RecordError> {
-        small::with_header(self, body)
+        small::with_header(small::FORMAT_WITH_CHANGE, self, body)
     }
 
     /// The header of a body, if it has one.
     pub(crate) fn of(body: &[u8]) -> Result<Option<Self>, RecordError> {
-        small::split(body).map(|(header, _)| header)
+        small::header(small::FORMAT_WITH_CHANGE, body)
+    }
+}
+
+/// Precedes the body of a record that the mnode of a cluster has ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OrderHeader {
+    /// The version that the mnode had applied. Orders of earlier versions are refused from this record on.
+    pub(crate) issued_at: Version,
+}
+
+impl OrderHeader {
+    /// Adds this header to a body that has none.
+    pub(crate) fn prepend_to(self, body: &[u8]) -> Result<Bytes, RecordError> {
+        small::with_header(small::FORMAT_WITH_ORDER, &self, body)
+    }
+
+    /// The header of a body, if it has one.
+    pub(crate) fn of(body: &[u8]) -> Result<Option<Self>, RecordError> {
+        small::header(small::FORMAT_WITH_ORDER, body)
     }
 }
 
@@ -51,5 +71,11 @@ mod tests {
         assert_eq!(MetaRecord::decode(&body).unwrap(), record);
         assert_eq!([&plain, &body].map(|body| ChangeHeader::of(body).unwrap()), [None, Some(header)]);
         assert!((0..body.len()).all(|len| MetaRecord::decode(&body[..len]).is_err()));
+
+        let order = OrderHeader { issued_at: Version(9) };
+        let ordered = order.prepend_to(&plain).unwrap();
+        assert_eq!(&ordered[..], [3, 9, 2, 3, 2, b's', b't']);
+        assert_eq!(MetaRecord::decode(&ordered).unwrap(), record);
+        assert_eq!([&body, &ordered].map(|body| OrderHeader::of(body).unwrap()), [None, Some(order)]);
     }
 }

@@ -17,10 +17,11 @@ pub mod owner;
 pub mod schema;
 mod small;
 pub mod snapshot;
+mod tag_update;
 pub mod topic;
 
 pub use change::ChangeAttempt;
-pub(crate) use change::ChangeHeader;
+pub(crate) use change::{ChangeHeader, OrderHeader};
 pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteId, WriteRecord};
 pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;
@@ -28,6 +29,7 @@ pub use meta::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, T
 pub use offset::{Fence, OffsetRecord, ReservedTime};
 pub use owner::OwnerRecord;
 pub use snapshot::{RowPosition, SnapshotCursor, SnapshotRecord, SnapshotStep};
+pub use tag_update::{TagReplacement, TagsUsing, UpdatedChild};
 pub use topic::{TopicDefinition, TopicKind, TopicMeta, TopicRecord};
 
 /// Bit of a record's header flags: replication brought this Meta or Delete record. A Data record holds several writes and

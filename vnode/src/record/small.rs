@@ -4,35 +4,40 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{ChangeHeader, RecordError};
+use super::{ChangeHeader, OrderHeader, RecordError};
 
 const FORMAT: u8 = 1;
 /// A [`ChangeHeader`] comes first.
-const FORMAT_WITH_HEADER: u8 = 2;
+pub(super) const FORMAT_WITH_CHANGE: u8 = 2;
+/// An [`OrderHeader`] comes first.
+pub(super) const FORMAT_WITH_ORDER: u8 = 3;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, RecordError> {
     Ok(Bytes::from(postcard::to_extend(value, vec![FORMAT])?))
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError> {
-    Ok(postcard::from_bytes(split(bytes)?.1)?)
+    Ok(postcard::from_bytes(value_of(bytes)?)?)
 }
 
-/// Encodes the value in `bytes` again, after `header`.
-pub(super) fn with_header(header: &ChangeHeader, bytes: &[u8]) -> Result<Bytes, RecordError> {
-    let mut out = postcard::to_extend(header, vec![FORMAT_WITH_HEADER])?;
-    out.extend_from_slice(split(bytes)?.1);
+/// Encodes the value in `bytes` again, after the header of `format`.
+pub(super) fn with_header<H: Serialize>(format: u8, header: &H, bytes: &[u8]) -> Result<Bytes, RecordError> {
+    let mut out = postcard::to_extend(header, vec![format])?;
+    out.extend_from_slice(value_of(bytes)?);
     Ok(Bytes::from(out))
 }
 
-/// The header, if there is one, and the encoded value.
-pub(super) fn split(bytes: &[u8]) -> Result<(Option<ChangeHeader>, &[u8]), RecordError> {
+/// The header, if the body has this `format`.
+pub(super) fn header<H: DeserializeOwned>(format: u8, bytes: &[u8]) -> Result<Option<H>, RecordError> {
+    let Some(rest) = bytes.strip_prefix(&[format]) else { return Ok(None) };
+    Ok(Some(postcard::take_from_bytes(rest)?.0))
+}
+
+fn value_of(bytes: &[u8]) -> Result<&[u8], RecordError> {
     match bytes.split_first() {
-        Some((&FORMAT, value)) => Ok((None, value)),
-        Some((&FORMAT_WITH_HEADER, rest)) => {
-            let (header, value) = postcard::take_from_bytes(rest)?;
-            Ok((Some(header), value))
-        }
+        Some((&FORMAT, value)) => Ok(value),
+        Some((&FORMAT_WITH_CHANGE, rest)) => Ok(postcard::take_from_bytes::<ChangeHeader>(rest)?.1),
+        Some((&FORMAT_WITH_ORDER, rest)) => Ok(postcard::take_from_bytes::<OrderHeader>(rest)?.1),
         Some((&format, _)) => Err(RecordError::Format(format)),
         None => Err(RecordError::Truncated { at: 0, have: 0 }),
     }

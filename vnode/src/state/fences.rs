@@ -1,4 +1,4 @@
-//! The newest epoch of each stream that writes to this vnode.
+//! The newest epoch of each stream that writes to this vnode, and the version of the mnode's newest order.
 
 use crate::record::Fence;
 
@@ -15,6 +15,11 @@ pub(crate) struct Fences {
 impl Fences {
     pub(crate) fn epoch(&self, stream: u64) -> Option<u64> {
         self.fences.iter().rfind(|fence| fence.stream == stream).map(|fence| fence.epoch)
+    }
+
+    /// For a vnode that no earlier order can reach: the child of a split, or one with a restored mnode.
+    pub(crate) fn forget_orders(&mut self) {
+        self.fences.retain(|fence| fence.stream != Fence::ORDERS);
     }
 
     pub(super) fn raise(&mut self, fence: Fence) {

@@ -1,11 +1,15 @@
 //! The public handle of a vnode: an async facade over the state machine, proposer, background tasks and
 //! subscriptions.
 
+mod backlogs;
 mod check;
+pub(crate) mod orders;
 mod replication;
 mod split;
 mod statements;
 mod streams;
+
+pub use backlogs::{Backlog, BacklogRequest};
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -23,7 +27,7 @@ use query::source::{
 };
 use raft::{Group, GroupOptions};
 use tokio::sync::watch;
-use wal::{Disk, Kind, Watermark};
+use wal::{Disk, Watermark};
 
 use crate::background::{Compactor, Expiry, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
@@ -31,8 +35,8 @@ use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::options::VnodeOptions;
 use crate::propose::{
-    self, AcceptedWrite, CommitRequest, OwnerChange, Proposer, SnapshotCommit, StableDdl, TimesRequest,
-    TopicDdl, WriteOutcome, WriteRequest,
+    self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, StableDdl, TimesRequest, WriteOutcome,
+    WriteRequest,
 };
 use crate::record::{MetaRecord, SnapshotCursor, WriteId};
 use crate::replica::Replica;
@@ -40,12 +44,12 @@ use crate::scan::ScanPlanner;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 use crate::store::{CompactionProgress, CompactionScope};
-use crate::subscribe::{Behind, ReadTracker, Since, SubscribeRequest, Subscription, TopicCache, find_since};
+use crate::subscribe::{
+    Behind, ReadTracker, Since, SubscribeRequest, Subscription, TopicCache, UnreadSearch, find_since,
+};
 
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
-/// How many commits and other internal records [`Vnode::oldest_unread_ns`] reads past.
-const SKIPPED_RECORDS_MAX: usize = 10_000;
 
 /// One replica of a partition of a database. Only the leader accepts changes; any other replica answers
 /// [`Code::NotLeader`](model::Code::NotLeader). Lookups and scans read the local state, so call
@@ -119,7 +123,14 @@ impl Vnode {
             checkpoints.remove_orphans(&replica).await;
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
             let cache_loader = LastCacheLoader::start(Arc::clone(&replica));
-            let expiry = Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), options.current_options);
+            let (topics, tracker) = (Arc::<TopicCache>::default(), Arc::new(ReadTracker::new(vgroup)));
+            let unread = UnreadSearch {
+                replica: Arc::clone(&replica),
+                topics: Arc::clone(&topics),
+                tracker: Arc::clone(&tracker),
+            };
+            let expiry =
+                Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread, options.current_options);
             let maintenance = Maintenance::start(
                 Arc::clone(&replica),
                 Arc::clone(&checkpoints),
@@ -132,8 +143,8 @@ impl Vnode {
                 planner: Opaque::new(ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader))),
                 replica: Opaque::new(replica),
                 checkpoints: Opaque::new(checkpoints),
-                topics: Opaque::new(Arc::default()),
-                tracker: Arc::new(ReadTracker::new(vgroup)),
+                topics: Opaque::new(topics),
+                tracker,
                 maintenance: Opaque::new(maintenance),
                 expiry: Opaque::new(expiry),
                 compactor: Opaque::new(compactor),
@@ -199,6 +210,12 @@ impl Vnode {
         self.queue_write(Some(term), Some(id), request.borrow()).await
     }
 
+    /// Whether neither this write nor a later one of its producer is applied.
+    #[must_use]
+    pub fn is_new_write(&self, id: WriteId) -> bool {
+        self.replica.state.read().producers.status(id) == WriteStatus::New
+    }
+
     #[inline(never)]
     fn queue_write<'a>(
         &'a self,
@@ -209,7 +226,7 @@ impl Vnode {
         Box::pin(async move {
             self.serving_term()?;
             // Refusing an applied write for lack of memory would make its client send a second copy.
-            if id.is_none_or(|id| self.replica.state.read().producers.status(id) == WriteStatus::New) {
+            if id.is_none_or(|id| self.is_new_write(id)) {
                 self.maintenance.wait_for_memory().await?;
             }
             let _foreground = self.replica.memory.scheduler.foreground().enter();
@@ -226,24 +243,6 @@ impl Vnode {
     #[inline(never)]
     pub fn reserve_times(&self, requests: Vec<TimesRequest>) -> BoxFuture<'_, Result<Vec<i64>>> {
         Box::pin(self.replica.proposer.reserve_times(requests))
-    }
-
-    /// Applies a super table change from the mnode. Idempotent: returns `None` if it was already applied.
-    ///
-    /// # Errors
-    /// WAL errors.
-    #[inline(never)]
-    pub fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
-        Box::pin(async move {
-            let check = |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
-                let checked = propose::ddl::stable(state, ddl)?;
-                if checked.is_some() {
-                    context.check_not_sealed(state)?;
-                }
-                Ok(checked.map(|checked| checked.with_origin(origin)))
-            };
-            self.replica.proposer.durable(check).await
-        })
     }
 
     /// Updates a super table to its catalog definition if the WAL has lost records of it. Does nothing to a sealed
@@ -281,34 +280,6 @@ impl Vnode {
         })
     }
 
-    /// Applies a topic change from the mnode. Idempotent: returns `None` if it was already applied.
-    ///
-    /// # Errors
-    /// WAL errors.
-    #[inline(never)]
-    pub fn apply_topic(&self, ddl: TopicDdl) -> BoxFuture<'_, Result<Option<Version>>> {
-        Box::pin(async move {
-            let (id, is_drop) = ddl.topic();
-            let applied =
-                self.replica.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
-            self.tracker.topic_changed(id, is_drop, applied.is_some());
-            self.replica.proposer.sync().await?;
-            Ok(applied)
-        })
-    }
-
-    /// Sets the consumer that owns this vgroup for a topic and group. Once this returns, the previous owner's reads
-    /// and commits are rejected, including running reads. Idempotent: returns `None` unless the epoch is newer.
-    ///
-    /// # Errors
-    /// WAL errors.
-    #[inline(never)]
-    pub fn set_owner(&self, change: OwnerChange) -> BoxFuture<'_, Result<Option<Version>>> {
-        Box::pin(async move {
-            self.replica.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
-        })
-    }
-
     /// Commits an offset, as durably as the database's WAL level requires. Also succeeds if this commit, or a later
     /// one by the same consumer, is already stored.
     ///
@@ -338,26 +309,6 @@ impl Vnode {
                 self.maintenance.keep_from(offset);
             }
             Ok(())
-        })
-    }
-
-    /// Removes a group's offset, owner and start position for one topic. Idempotent.
-    ///
-    /// # Errors
-    /// WAL errors.
-    #[inline(never)]
-    pub fn drop_group<'a>(
-        &'a self,
-        topic: TopicId,
-        group: &'a str,
-    ) -> BoxFuture<'a, Result<Option<Version>>> {
-        Box::pin(async move {
-            let drop = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
-                propose::control::drop_group(state, topic, group)
-            };
-            let dropped = self.replica.proposer.durable(drop).await?;
-            self.tracker.forget_group(topic, group);
-            Ok(dropped)
         })
     }
 
@@ -444,6 +395,12 @@ impl Vnode {
         self.replica.state.read().store.manifest().files
     }
 
+    /// Whether this replica has data files that are past KEEP by a trusted clock.
+    #[must_use]
+    pub fn has_expired_files(&self) -> bool {
+        self.expiry.due_cut_off().is_some()
+    }
+
     /// The keep version; `None` if no consumer has set one.
     #[must_use]
     pub fn keep_version(&self) -> Option<KeepVersion> {
@@ -502,7 +459,7 @@ impl Vnode {
         })
     }
 
-    /// The lag of a group that resumes at `position`.
+    /// The lag of a group that resumes at `position`, as far as it is known without reading the WAL.
     #[must_use]
     pub fn behind(&self, topic: TopicId, group: &str, position: Option<Version>) -> Behind {
         let key = (topic, group.to_owned());
@@ -513,36 +470,6 @@ impl Vnode {
         let shown_end = self.shown_end();
         let log = self.replica.group.log();
         self.tracker.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
-    }
-
-    /// When the oldest record was written that a group at `position` has yet to read. `None` if there is none.
-    ///
-    /// # Errors
-    /// If the WAL cannot be read.
-    #[inline(never)]
-    pub fn oldest_unread_ns<'a>(
-        &'a self,
-        topic: TopicId,
-        group: &'a str,
-        position: Version,
-    ) -> BoxFuture<'a, Result<Option<i64>>> {
-        Box::pin(async move {
-            let log = self.replica.group.log();
-            let first =
-                self.tracker.unread_from(&(topic, group.to_owned()), position).max(log.first_version());
-            let (mut reader, end) = (log.reader(first), self.shown_end());
-            blocking(move || {
-                // The group's own commit often comes first, and can be much older than the next row.
-                for _ in 0..SKIPPED_RECORDS_MAX {
-                    match reader.next().map_err(Error::internal)?.filter(|record| record.version < end) {
-                        Some(record) if !matches!(record.kind, Kind::Data | Kind::Meta | Kind::Delete) => {}
-                        found => return Ok(found.map(|record| record.time_ns)),
-                    }
-                }
-                Ok(reader.next_identity().map_err(Error::internal)?.map(|record| record.time_ns))
-            })
-            .await
-        })
     }
 
     /// Whether this vnode has the table that a topic reads. Also true for topics over many tables and for unknown

@@ -1,0 +1,77 @@
+//! Validates the mnode's orders, and keeps a late one from undoing a newer one.
+//!
+//! An order can arrive after its resend, after its sender was deposed, or after this replica has lost and regained the
+//! leadership. By then it may drop a consumer group that was created again, or bring back a dropped topic. So each attempt
+//! carries the version that the mnode's leader had applied. Its record raises a fence, below which orders are refused.
+
+use model::{Error, Origin, Result, TopicId, Version};
+use serde::{Deserialize, Serialize};
+use wal::Kind;
+
+use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl};
+use crate::record::{Fence, OffsetRecord, OrderHeader};
+use crate::state::VnodeState;
+
+/// A change that the mnode has decided. Each is idempotent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Order {
+    /// Changes a super table.
+    Stable(StableDdl, Origin),
+    /// Changes a topic.
+    Topic(TopicDdl),
+    /// Sets the consumer that owns this vgroup for a topic and group.
+    SetOwner(OwnerChange),
+    /// Removes a group's offset, owner and start position for one topic.
+    DropGroup(TopicId, String),
+}
+
+/// The record to propose for an order. `is_change` is set unless the order is already applied.
+pub(crate) fn check(
+    state: &VnodeState,
+    context: &Context,
+    order: &Order,
+    issued_at: Option<Version>,
+    is_change: &mut bool,
+) -> Result<Option<Checked>> {
+    let checked = change(state, context, order.clone());
+    *is_change = matches!(checked, Ok(Some(_)));
+    match issued_at {
+        Some(issued_at) => fence(state, context, issued_at, checked),
+        None => checked,
+    }
+}
+
+fn change(state: &VnodeState, context: &Context, order: Order) -> Result<Option<Checked>> {
+    match order {
+        Order::Stable(stable, origin) => {
+            let Some(checked) = ddl::stable(state, stable)? else { return Ok(None) };
+            context.check_not_sealed(state).map(|()| Some(checked.with_origin(origin)))
+        }
+        Order::Topic(topic) => control::topic(state, topic),
+        Order::SetOwner(owner) => control::owner(state, owner),
+        Order::DropGroup(topic, group) => control::drop_group(state, topic, &group),
+    }
+}
+
+/// Makes the result of [`change`] raise the fence, or refuses it. A sender that still wants the order tries again.
+fn fence(
+    state: &VnodeState,
+    context: &Context,
+    issued_at: Version,
+    checked: Result<Option<Checked>>,
+) -> Result<Option<Checked>> {
+    let newest = state.fences.epoch(Fence::ORDERS).map(Version);
+    if newest > Some(issued_at) {
+        return Err(Error::not_leader(context.vgroup.0, None));
+    }
+    match checked? {
+        Some(checked) => {
+            Ok(Some(Checked { body: OrderHeader { issued_at }.prepend_to(&checked.body)?, ..checked }))
+        }
+        None if newest == Some(issued_at) => Ok(None),
+        // A drop with nothing to do must still refuse the late order that would create it.
+        None => {
+            Checked::new(Kind::Offset, OffsetRecord::Fence(Fence::of_orders(issued_at)).encode()).map(Some)
+        }
+    }
+}

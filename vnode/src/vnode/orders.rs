@@ -1,0 +1,80 @@
+//! The methods of a [`Vnode`] for the mnode's orders. Each is durable when it returns, and gives `None` if it has changed
+//! nothing.
+
+use futures::future::BoxFuture;
+use model::{Origin, Result, TopicId, Version};
+
+use super::Vnode;
+use crate::propose::{Context, Order, Overlay, OwnerChange, StableDdl, TopicDdl, order};
+use crate::state::VnodeState;
+use crate::subscribe::ReadTracker;
+
+impl Vnode {
+    /// Carries out an order. In a cluster, `issued_at` is the version that the mnode had applied when it sent this attempt.
+    ///
+    /// # Errors
+    /// WAL errors; [`Code::NotLeader`](model::Code::NotLeader), also if the vgroup has taken an order of a later version.
+    #[inline(never)]
+    pub fn carry_out(
+        &self,
+        order: Order,
+        issued_at: Option<Version>,
+    ) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(async move {
+            let mut is_change = false;
+            let check = |state: &VnodeState, context: &Context, _: &mut Overlay| {
+                order::check(state, context, &order, issued_at, &mut is_change)
+            };
+            let version = self.replica.proposer.exclusive(check).await?;
+            note_order(&self.tracker, &order, is_change);
+            // Also with nothing to do, because an earlier attempt may be unsynced.
+            self.replica.proposer.sync().await?;
+            Ok(version.filter(|_| is_change))
+        })
+    }
+
+    /// Applies a super table change.
+    ///
+    /// # Errors
+    /// WAL errors.
+    pub fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
+        self.carry_out(Order::Stable(ddl, origin), None)
+    }
+
+    /// Applies a topic change.
+    ///
+    /// # Errors
+    /// WAL errors.
+    pub fn apply_topic(&self, ddl: TopicDdl) -> BoxFuture<'_, Result<Option<Version>>> {
+        self.carry_out(Order::Topic(ddl), None)
+    }
+
+    /// Sets the consumer that owns this vgroup for a topic and group, if the epoch is newer. Once this returns, the
+    /// previous owner's reads and commits are rejected, including running reads.
+    ///
+    /// # Errors
+    /// WAL errors.
+    pub fn set_owner(&self, change: OwnerChange) -> BoxFuture<'_, Result<Option<Version>>> {
+        self.carry_out(Order::SetOwner(change), None)
+    }
+
+    /// Removes a group's offset, owner and start position for one topic.
+    ///
+    /// # Errors
+    /// WAL errors.
+    pub fn drop_group(&self, topic: TopicId, group: &str) -> BoxFuture<'_, Result<Option<Version>>> {
+        self.carry_out(Order::DropGroup(topic, group.to_owned()), None)
+    }
+}
+
+/// Tells the readers' bookkeeping of an applied order.
+pub(crate) fn note_order(tracker: &ReadTracker, order: &Order, is_change: bool) {
+    match order {
+        Order::Topic(ddl) => {
+            let (topic, is_drop) = ddl.topic();
+            tracker.topic_changed(topic, is_drop, is_change);
+        }
+        Order::DropGroup(topic, group) => tracker.forget_group(*topic, group),
+        Order::Stable(..) | Order::SetOwner(_) => {}
+    }
+}
