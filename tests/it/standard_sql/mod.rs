@@ -2,6 +2,8 @@
 
 mod access;
 mod cli;
+#[cfg(target_os = "linux")]
+mod generated;
 mod sdk;
 mod statements;
 

@@ -1,0 +1,50 @@
+"""The documented differences from PostgreSQL that generated queries can meet.
+
+No form is avoided because it differs. Both servers first get the same text. If they disagree, PostgreSQL gets the query
+again with the documented behaviour spelled out, and that answer must match.
+"""
+
+from enum import Enum
+
+
+class Difference(Enum):
+    """Each value is a quotation from docs/sql/standard.md or standard-functions.md."""
+
+    BIGINT = "Integer arithmetic is done in BIGINT"
+    DOUBLE = "are DOUBLE, with about 16 digits"
+    MATH = "These are computed in DOUBLE"
+    OVERFLOW = "A float that is too large for its type becomes infinity"
+    ROUND = "`round` rounds halves away from zero, also for DOUBLE"
+    NUMERIC = "Without a precision it has 10 digits after the point"
+    SCALE = "All values of a decimal expression have the same scale"
+    FLOAT = "A decimal that is compared with a FLOAT is converted to FLOAT"
+    REPEATED_TIME = "A local time that occurs twice is the earlier instant"
+    OFFSET = "means two hours east of UTC"
+    BOOLEAN_TEXT = "Booleans become `true` and `false`"
+    INTERVAL_SETS = "keep `'1 day'` and `'24 hours'` apart"
+    CASE = "`upper('ß')` is `SS`"
+
+
+# What the spelled-out queries call, and `time_bucket` as TimescaleDB's manual describes it.
+FUNCTIONS = """
+CREATE FUNCTION time_bucket(width interval, t timestamptz) RETURNS timestamptz
+RETURN date_bin(width, t, '2000-01-03 00:00Z');
+
+CREATE FUNCTION time_bucket(width interval, t timestamptz, shift interval) RETURNS timestamptz
+RETURN time_bucket(width, t - shift) + shift;
+
+CREATE FUNCTION time_bucket(width interval, t timestamptz, timezone text) RETURNS timestamptz
+RETURN date_trunc(CASE width WHEN '1 day' THEN 'day' WHEN '1 week' THEN 'week' WHEN '3 months' THEN 'quarter' END,
+                  t, timezone);
+
+CREATE FUNCTION earlier(t timestamptz, zone text DEFAULT current_setting('TimeZone')) RETURNS timestamptz
+RETURN (SELECT min(t - step) FROM unnest('{0, 30 min, 1 hour}'::interval[]) step
+        WHERE (t - step) AT TIME ZONE zone = t AT TIME ZONE zone);
+
+CREATE FUNCTION shift(t timestamptz, step interval) RETURNS timestamptz
+RETURN CASE WHEN date_trunc('day', step)::text = '00:00:00' THEN t + step
+            ELSE earlier((t::timestamp + date_trunc('day', step))::timestamptz) + (step - date_trunc('day', step)) END;
+
+CREATE FUNCTION round_away(x float8) RETURNS float8
+RETURN CASE WHEN abs(x - trunc(x)) = 0.5 THEN trunc(x) + sign(x) ELSE round(x) END;
+"""

@@ -1,0 +1,90 @@
+"""Runs one query on both servers, and says what their answers mean."""
+
+import re
+from dataclasses import dataclass
+from enum import Enum
+
+from postgresql.compare import difference, without_scale
+from postgresql.documented import Difference
+from postgresql.servers import Answer, Failure, Postgres, Rows, Tidemark
+from postgresql.tree import FINAL_ORDER, TYPES, Node
+
+# No code at all, "Function internal error" and "internal error".
+INTERNAL_CODES = ("", "0x2800", "0x6f05")
+# The classes of SQLSTATE for a value that cannot be computed. Any other error means that the query is invalid.
+DATA_ERRORS = ("21", "22")
+
+
+class Outcome(Enum):
+    AGREES = "agree"
+    BOTH_FAIL = "fail on both servers"
+    DOCUMENTED = "differ as documented"
+    REFUSED = "are refused"
+    WRONG = "give a wrong answer"
+    NO_ERROR = "give an answer instead of an error"
+    INTERNAL = "give an internal error"
+    INVALID = "are not valid in PostgreSQL"
+
+
+FAULTS = (Outcome.WRONG, Outcome.NO_ERROR, Outcome.INTERNAL, Outcome.INVALID)
+
+
+@dataclass(frozen=True)
+class Verdict:
+    outcome: Outcome
+    reason: str = ""
+
+
+@dataclass(frozen=True)
+class Judge:
+    tidemark: Tidemark
+    postgres: Postgres
+    zone: str
+
+    def verdict(self, query: Node) -> Verdict:
+        sql = query.sql()
+        expected = self.postgres.query(sql, self.zone)
+        if isinstance(expected, Failure) and not expected.code.startswith(DATA_ERRORS):
+            return Verdict(Outcome.INVALID, expected.message)
+        found = self.tidemark.query(sql, self.zone)
+        if isinstance(found, Failure):
+            if found.code in INTERNAL_CODES or re.search("internal|panic|assert", found.message, re.IGNORECASE):
+                return Verdict(Outcome.INTERNAL, found.message)
+            if isinstance(expected, Failure):
+                return Verdict(Outcome.BOTH_FAIL, generalized(expected.message))
+            return Verdict(Outcome.REFUSED, f"{found.code} {generalized(found.message)}")
+        is_ordered = any(part.kind == FINAL_ORDER for part in query.walk())
+        if isinstance(expected, Rows) and not difference(found, expected, is_ordered):
+            return Verdict(Outcome.AGREES, "with rows" if found.columns[0] else "without rows")
+
+        # One difference at a time finds its name, and the last attempt has them all.
+        met = list(dict.fromkeys(part.documented[0] for part in query.walk() if part.documented))
+        for differences in [[one] for one in met] + [met] * (len(met) > 1):
+            expected = self.postgres.query(query.sql(differences), self.zone)
+            adjust = without_scale if Difference.SCALE in differences else lambda rows: rows
+            if isinstance(expected, Rows) and not difference(adjust(found), adjust(expected), is_ordered):
+                return Verdict(Outcome.DOCUMENTED, differences[0].value if len(differences) == 1 else "several")
+        if isinstance(expected, Rows):
+            return Verdict(Outcome.WRONG, difference(found, expected, is_ordered) or "")
+        return self.missing_error(query, expected)
+
+    def missing_error(self, query: Node, failure: Failure) -> Verdict:
+        """SQL leaves open which expressions are evaluated. So the one that fails must fail in Tidemark on its own."""
+        if not failure.code.startswith(DATA_ERRORS):
+            return Verdict(Outcome.INVALID, failure.message)
+        if re.fullmatch("value out of range: (over|under)flow", failure.message):
+            return Verdict(Outcome.DOCUMENTED, Difference.OVERFLOW.value)
+        values = [part for part in query.walk() if part.kind in TYPES and part.children]
+        for value in sorted(values, key=lambda part: len(part.sql())):
+            source = f" FROM {value.source}" if value.source else ""
+            expected: Answer = self.postgres.query(f"SELECT {value.sql(list(Difference))}{source}", self.zone)
+            if isinstance(expected, Failure) and expected.code == failure.code:
+                if isinstance(self.tidemark.query(f"SELECT {value.sql()}{source}", self.zone), Failure):
+                    return Verdict(Outcome.BOTH_FAIL, "in an expression that Tidemark does not need to evaluate")
+                break
+        return Verdict(Outcome.NO_ERROR, failure.message)
+
+
+def generalized(message: str) -> str:
+    """The start of a message, without the values in it."""
+    return re.sub(r"""'[^']*'|"[^"]*"|\[.*\]|-?\b\d[\d.e+-]*""", "_", message.splitlines()[0])[:90]
