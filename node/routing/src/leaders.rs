@@ -6,9 +6,12 @@ use std::sync::Weak;
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Result, VgroupId};
-use vnode::{WriteId, WriteRequest};
+use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use crate::vnode_client::PendingWrite;
+
+/// Encodes the next attempt of a [call](Leaders::call).
+pub type NextAttempt<'a> = &'a (dyn Fn() -> Result<Bytes> + Sync);
 
 /// Lets a vgroup's leader be the only writer of a table, so that it can decide from what it holds in memory.
 #[async_trait]
@@ -16,11 +19,16 @@ pub trait Leaders: fmt::Debug + Send + Sync {
     /// Sets who answers on this node.
     fn set_handler(&self, handler: Weak<dyn LeaderHandler>);
 
-    /// Calls the handler of the node that leads `vgroup`. After a failover, the call may run a second time.
-    async fn call(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes>;
+    /// Calls the handler of the node that leads `vgroup`. It is sent again after an unknown outcome, and attempts
+    /// can arrive in any order, so the handler must [`admit`](Self::admit) a change.
+    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes>;
 
     /// Checks that this node leads and has applied every acknowledged write, and returns its term.
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64>;
+
+    /// Refuses the earlier attempts of a change from now on, and returns the sequences of the writes that they have made.
+    /// See [`vnode::Vnode::admit_writes`].
+    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>>;
 
     /// Queues a write if this node still leads in `term`. It is never sent to another leader.
     async fn begin_write_in(

@@ -2,7 +2,8 @@
 //!
 //! The engine calls these traits, and the crate `node` implements them. Neither depends on the other, and the engine
 //! never names a `Vnode` or an `Mnode`. Any async method here may become a network round trip, so methods take batches,
-//! and metadata that every request needs is read from the [`CatalogCache`]. This crate opens no file or connection.
+//! and metadata that every request needs is read from the [`CatalogCache`]. This crate opens no connection,
+//! and no file outside `/proc`.
 //!
 //! Each module imports only those listed after it:
 //!
@@ -28,10 +29,10 @@ mod vnode_client;
 
 pub use admission::Admission;
 pub use catalog_cache::{CatalogCache, Freshness};
-pub use clock::SystemClock;
+pub use clock::{Boot, JumpRecord, SystemClock};
 pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
 pub use components::Components;
-pub use leaders::{LeaderHandler, Leaders};
+pub use leaders::{LeaderHandler, Leaders, NextAttempt};
 pub use load::{DiskSpace, DnodeLoad, MemoryMeter, MemoryUse, ReplicaLoad};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;

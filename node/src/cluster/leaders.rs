@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{DnodeId, Result, VgroupId};
-use routing::{LeaderHandler, Leaders, PendingWrite};
-use vnode::{WriteId, WriteRequest};
+use routing::{LeaderHandler, Leaders, NextAttempt, PendingWrite};
+use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode};
@@ -31,11 +31,11 @@ impl Leaders for ClusterLeaders {
         self.local.set_handler(handler);
     }
 
-    async fn call(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
-        let request = &request;
+    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes> {
         let attempt = |leader| async move {
+            let request = request()?;
             if leader == self.peers.id() {
-                return self.local.call(vgroup, request.clone()).await;
+                return self.local.answer(vgroup, request).await;
             }
             self.peers.call(leader, Service::Leader, encode(&(vgroup, &request[..]))?).await
         };
@@ -44,6 +44,10 @@ impl Leaders for ClusterLeaders {
 
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
         self.local.confirm(vgroup).await
+    }
+
+    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
+        self.local.admit(vgroup, attempt).await
     }
 
     async fn begin_write_in(
@@ -61,6 +65,6 @@ impl Leaders for ClusterLeaders {
 impl PeerHandler for ClusterLeaders {
     async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
         let (vgroup, request): (VgroupId, Vec<u8>) = decode(&body)?;
-        self.local.call(vgroup, request.into()).await
+        self.local.answer(vgroup, request.into()).await
     }
 }

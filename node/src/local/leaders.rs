@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Error, Result, VgroupId};
 use parking_lot::RwLock;
-use routing::{LeaderHandler, Leaders, PendingWrite, VnodeClient as _};
-use vnode::{WriteId, WriteRequest};
+use routing::{LeaderHandler, Leaders, NextAttempt, PendingWrite, VnodeClient as _};
+use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use super::vnodes::Vnodes;
 
@@ -21,6 +21,11 @@ impl LocalLeaders {
     pub(crate) fn new(vnodes: Arc<Vnodes>) -> Self {
         Self { vnodes, handler: RwLock::default() }
     }
+
+    pub(crate) async fn answer(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
+        let handler = self.handler.read().as_ref().and_then(Weak::upgrade);
+        handler.ok_or_else(|| Error::not_leader(vgroup.0, None))?.answer(vgroup, request).await
+    }
 }
 
 #[async_trait]
@@ -29,9 +34,8 @@ impl Leaders for LocalLeaders {
         *self.handler.write() = Some(handler);
     }
 
-    async fn call(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
-        let handler = self.handler.read().as_ref().and_then(Weak::upgrade);
-        handler.ok_or_else(|| Error::not_leader(vgroup.0, None))?.answer(vgroup, request).await
+    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes> {
+        self.answer(vgroup, request()?).await
     }
 
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
@@ -39,6 +43,10 @@ impl Leaders for LocalLeaders {
         // Passes the read barrier, and refuses a vgroup that is sealed for a split.
         vnode.locate().await?;
         vnode.0.serving_term()
+    }
+
+    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
+        self.vnodes.get(vgroup)?.admit_writes(attempt).await
     }
 
     async fn begin_write_in(

@@ -11,7 +11,7 @@ use routing::LeaderHandler;
 use crate::alarms::Alarms;
 use crate::held::HeldMessages;
 use crate::service::RuleState;
-use crate::state::{Kind, Writer, malformed};
+use crate::state::{Header, Kind, Writer, malformed};
 
 /// This node's writers of alarms and held messages. It answers calls until it is dropped.
 pub struct StateLeader {
@@ -33,9 +33,11 @@ impl StateLeader {
 #[async_trait]
 impl LeaderHandler for StateLeader {
     async fn answer(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
-        match postcard::take_from_bytes(&request).map_err(malformed)? {
-            (Kind::Alarms, operation) => self.alarms.call(&self.rules, vgroup, operation).await,
-            (Kind::Held, operation) => self.held.call(&self.rules, vgroup, operation).await,
+        let (Header { kind, attempt }, operations) =
+            postcard::take_from_bytes(&request).map_err(malformed)?;
+        match kind {
+            Kind::Alarms => self.alarms.call(&self.rules, vgroup, attempt, operations).await,
+            Kind::Held => self.held.call(&self.rules, vgroup, attempt, operations).await,
         }
     }
 }

@@ -32,6 +32,15 @@ pub struct RuleState {
     /// The names that have been logged as missing.
     pub(crate) missing_queues: Mutex<BTreeSet<String>>,
     pub(crate) alarm_events: Outbox,
+    /// This node's changes of each state table. A task sends them from first use until this is dropped.
+    pub(crate) alarm_changes: OnceLock<mpsc::Sender<QueuedChange>>,
+    pub(crate) held_changes: OnceLock<mpsc::Sender<QueuedChange>>,
+}
+
+/// An encoded change of a state table, and who waits for its encoded answer.
+pub(crate) struct QueuedChange {
+    pub operation: Vec<u8>,
+    pub answer: oneshot::Sender<Result<Vec<u8>>>,
 }
 
 /// The message about a change of an alarm, and a sender that is dropped once it is stored.
@@ -65,6 +74,8 @@ impl RuleState {
             query_permits: Semaphore::new(QUERIES_MAX),
             missing_queues: Mutex::default(),
             alarm_events: Outbox::default(),
+            alarm_changes: OnceLock::new(),
+            held_changes: OnceLock::new(),
         })
     }
 

@@ -1,8 +1,10 @@
 //! The services on the engine of a single node, without a socket.
 
 mod alarms;
+mod ignored_rows;
 mod integrations;
 mod mqtt_catalog;
+mod resends;
 mod rule_calls;
 mod streams;
 
@@ -32,6 +34,10 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
+        Self::with(|_| {}).await
+    }
+
+    async fn with(edit: impl FnOnce(&mut routing::Components)) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits {
             memory_bytes: 256 << 20,
@@ -50,9 +56,14 @@ impl Fixture {
         )
         .await
         .unwrap();
-        let settings =
-            ServiceSettings { chain_compiler: Arc::new(NoFiles), mqtt: MqttStoreSettings::default() };
-        let services = Services::new(node.components(String::new()), &limits, settings).unwrap();
+        let settings = ServiceSettings {
+            chain_compiler: Arc::new(NoFiles),
+            mqtt: MqttStoreSettings::default(),
+            sql: engine::SqlSettings::default(),
+        };
+        let mut components = node.components(String::new());
+        edit(&mut components);
+        let services = Services::new(components, &limits, settings).unwrap();
         let engine = Arc::clone(&services.engine);
         let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
         let fixture = Self { engine, services, root, _node: node, _dir: dir };
@@ -102,8 +113,8 @@ impl ChainCompiler for NoFiles {
         unreachable!()
     }
 
-    fn node_ids(&self, _: &Chain) -> Result<Vec<NodeId>> {
-        unreachable!()
+    fn node_ids(&self, chain: &Chain) -> Result<Vec<NodeId>> {
+        Ok(vec![NodeId { chain: chain.id, node: 1 }])
     }
 
     fn test_script(&self, _: &str) -> Result<String> {

@@ -3,7 +3,7 @@
 //! The id is stored in the change's own record. A resend must be proposed exclusively: the applied state then has every
 //! earlier attempt that reached the WAL, and an attempt that arrives later waits for the resend's record.
 
-use model::{Code, Error, Result, Version};
+use model::{Code, Error, Result, Version, VgroupId};
 use wal::Kind;
 
 use super::{Checked, Context};
@@ -52,9 +52,7 @@ impl Once {
                 self.known = Some(Ok(Answer { version: Some(version), affected_rows }));
                 Ok(None)
             }
-            (ChangeStatus::TooLate, _) => {
-                Err(unknown(format!("resent change is too old to be recognized: vgroup={}", context.vgroup)))
-            }
+            (ChangeStatus::TooLate, _) => Err(too_late(context.vgroup)),
             (ChangeStatus::New, Ok(Some(checked))) => {
                 let body = ChangeHeader { id: attempt.id, affected_rows }.prepend_to(&checked.body)?;
                 Ok(Some(Checked { body, ..checked }))
@@ -84,6 +82,16 @@ impl Once {
             Err(error) => Err(error),
         }
     }
+}
+
+/// For a change that is made of writes with ids from `attempt.id` on: the sequences of those that are applied.
+pub(crate) fn admit_writes(state: &VnodeState, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
+    let is_current = state.change_ids.status(attempt) != ChangeStatus::TooLate;
+    state.producers.applied_from(attempt.id).filter(|_| is_current).ok_or_else(|| too_late(vgroup))
+}
+
+fn too_late(vgroup: VgroupId) -> Error {
+    unknown(format!("resent change is too old to be recognized: vgroup={vgroup}"))
 }
 
 fn unknown(text: String) -> Error {

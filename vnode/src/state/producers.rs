@@ -56,6 +56,14 @@ impl Producers {
         }
     }
 
+    /// The sequences of the producer's applied writes from `first` on. `None` if some may be forgotten.
+    pub(crate) fn applied_from(&self, first: WriteId) -> Option<Vec<u64>> {
+        let newest_first = self.writes.get(&first.producer).into_iter().flatten().rev();
+        let sequences =
+            newest_first.map(|write| write.sequence).take_while(|sequence| *sequence >= first.sequence);
+        (self.status(first) != WriteStatus::Forgotten).then(|| sequences.collect())
+    }
+
     pub(super) fn record(&mut self, id: WriteId, version: Version) {
         if self.writes.len() >= PRODUCERS_MAX && !self.writes.contains_key(&id.producer) {
             self.evict();

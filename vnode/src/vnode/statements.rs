@@ -1,11 +1,11 @@
-//! The methods of a [`Vnode`] for DELETE and table DDL, which a node of a cluster may resend.
+//! The methods of a [`Vnode`] for the changes that a node of a cluster may resend in any order.
 
 use futures::future::BoxFuture;
 use model::{Origin, Result, Version};
 
 use super::Vnode;
-use crate::propose::{self, Answer, Context, DeleteOutcome, DeleteRequest, Once, Overlay, TableDdl};
-use crate::record::ChangeAttempt;
+use crate::propose::{self, Answer, Checked, Context, DeleteOutcome, DeleteRequest, Once, Overlay, TableDdl};
+use crate::record::{ChangeAttempt, OffsetRecord};
 use crate::state::VnodeState;
 
 impl Vnode {
@@ -54,6 +54,28 @@ impl Vnode {
         request: DeleteRequest,
     ) -> BoxFuture<'_, Result<DeleteOutcome>> {
         Box::pin(self.answer_delete(Once::new(Some(attempt)), request))
+    }
+
+    /// Admits an attempt of a change that the caller makes of writes with ids from `attempt.id` on. Returns the sequences
+    /// of the producer's applied writes from there on. Earlier attempts are refused once this has returned.
+    ///
+    /// # Errors
+    /// [`Code::OutcomeUnknown`](model::Code::OutcomeUnknown) after a later attempt, or if the ids are too old to be
+    /// recognized. For a resend, also those of a write.
+    #[inline(never)]
+    pub fn admit_writes(&self, attempt: ChangeAttempt) -> BoxFuture<'_, Result<Vec<u64>>> {
+        Box::pin(async move {
+            if attempt.number > 0 {
+                // Exclusive, so that the writes of earlier attempts are applied or lost by then.
+                let supersede = |state: &VnodeState, context: &Context, _: &mut Overlay| {
+                    context.check_not_sealed(state)?;
+                    propose::admit_writes(state, self.vgroup, attempt)?;
+                    Checked::new(wal::Kind::Offset, OffsetRecord::Superseded(attempt).encode()).map(Some)
+                };
+                self.replica.proposer.exclusive(supersede).await?;
+            }
+            propose::admit_writes(&self.replica.state.read(), self.vgroup, attempt)
+        })
     }
 
     async fn propose_ddl(&self, mut once: Once, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {

@@ -34,6 +34,17 @@ pub(crate) enum Operation {
     Mark { id: Uuid, mark: Mark, databases: Option<Vec<i64>> },
 }
 
+impl Operation {
+    fn may_see(&self, row: &Row) -> bool {
+        match self {
+            Self::Call(database, _) => row.database == *database,
+            Self::Mark { id, databases, .. } => {
+                row.alarm.id == *id && databases.as_ref().is_none_or(|ids| ids.contains(&row.database))
+            }
+        }
+    }
+}
+
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Mark {
     Acknowledged,
@@ -101,6 +112,13 @@ impl StateTable for Alarms {
         Ok(alarms)
     }
 
+    fn is_change(operation: &Operation) -> bool {
+        !matches!(
+            operation,
+            Operation::Call(_, AlarmCall { action: AlarmAction::Current | AlarmAction::Get(_), .. })
+        )
+    }
+
     async fn apply(
         &mut self,
         rules: &RuleState,
@@ -114,12 +132,11 @@ impl StateTable for Alarms {
         };
         let (database, state) = match &operation {
             Operation::Call(database, call) => {
-                let found = found.as_ref().filter(|row| row.database == *database);
+                let found = found.as_ref().filter(|row| operation.may_see(row));
                 (*database, self.answer(call, found.map(|row| row.alarm.clone()), now_ns)?)
             }
-            Operation::Mark { id, mark, databases } => {
-                let is_allowed = |row: &Row| databases.as_ref().is_none_or(|ids| ids.contains(&row.database));
-                let Some(row) = found.clone().filter(|row| row.alarm.id == *id && is_allowed(row)) else {
+            Operation::Mark { mark, .. } => {
+                let Some(row) = found.clone().filter(|row| operation.may_see(row)) else {
                     return Ok(None);
                 };
                 let alarm = marked(row.alarm, *mark, now_ns / NS_PER_MS);
@@ -134,6 +151,33 @@ impl StateTable for Alarms {
             changes.push((key, row));
         }
         Ok(Some(Answer { state, is_changed }))
+    }
+
+    /// Gives the alarm as it is now. It counts as changed, because the caller has sent no event yet.
+    async fn recall(
+        &mut self,
+        rules: &RuleState,
+        operation: Operation,
+        changes: &Changes<Self>,
+    ) -> Result<Option<Answer>> {
+        let (key, raised_by) = match &operation {
+            Operation::Mark { id, .. } => (Some(key_of(*id)), None),
+            Operation::Call(database, call) => {
+                let subject = subject(*database, call.originator.id(), &call.kind);
+                let cleared = self.cleared.peek(&subject).copied();
+                if matches!(call.action, AlarmAction::Raise { .. }) {
+                    (self.active.get(&subject).copied().or(cleared.map(|(key, _)| key)), Some(call.cause))
+                } else {
+                    (cleared.filter(|(_, cause)| *cause == call.cause).map(|(key, _)| key), None)
+                }
+            }
+        };
+        let Some(key) = key else { return Ok(None) };
+        let row = self.row(rules, key, changes).await?.filter(|row| operation.may_see(row));
+        Ok(row.map(|Row { alarm, .. }| {
+            let is_new = raised_by.is_some_and(|cause| alarm.id == id_of(key, cause));
+            Answer { state: AlarmState { alarm, is_new }, is_changed: true }
+        }))
     }
 
     fn columns(rows: &[&Row]) -> Vec<ArrayRef> {

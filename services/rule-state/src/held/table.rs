@@ -94,6 +94,13 @@ impl StateTable for HeldMessages {
         }
     }
 
+    fn is_change(operation: &Self::Operation) -> bool {
+        matches!(
+            operation,
+            Some((_, HeldCall::Hold { .. } | HeldCall::Release { .. } | HeldCall::SaveState(_)))
+        )
+    }
+
     async fn apply(
         &mut self,
         rules: &RuleState,
@@ -139,6 +146,10 @@ impl StateTable for HeldMessages {
                 }
             }
         }
+        Ok(Reply::Done)
+    }
+
+    async fn recall(&mut self, _: &RuleState, _: Self::Operation, _: &Changes<Self>) -> Result<Reply> {
         Ok(Reply::Done)
     }
 

@@ -2,20 +2,22 @@
 //!
 //! Each is one child table, and only the node that leads its vgroup writes it. A task there applies all operations in
 //! order to what it holds in memory, and answers them once their rows are written. Its writes are bound to its Raft
-//! term, so a former leader cannot change what the next one has loaded.
+//! term, so a former leader cannot change what the next one has loaded. A change that is resent applies once (`batch`).
 
+mod batch;
+mod caller;
+mod round;
 mod rows;
 mod writer;
 
 use arrow::array::ArrayRef;
 use async_trait::async_trait;
-use bytes::Bytes;
 use engine::service::{CheckedStable, SystemStable};
 use model::{Code, Error, Result};
-use routing::layout::vgroup_for;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::batch::Header;
 pub(crate) use self::rows::{Cells, damaged};
 pub(crate) use self::writer::Writer;
 use crate::service::RuleState;
@@ -43,12 +45,23 @@ pub(crate) trait StateTable: Sized + Send + 'static {
     /// Runs before each batch of operations, and after each change of the rule catalog.
     async fn follow_catalog(&mut self, _engine: &RuleState, _changes: &mut Changes<Self>) {}
 
-    /// Changes nothing if it fails. After a failover it may run again.
+    /// Whether the operation can change a row.
+    fn is_change(operation: &Self::Operation) -> bool;
+
+    /// An operation that fails may run again.
     async fn apply(
         &mut self,
         rules: &RuleState,
         operation: Self::Operation,
         changes: &mut Changes<Self>,
+    ) -> Result<Self::Answer>;
+
+    /// The answer to a resent change that is already applied, perhaps by an earlier leader.
+    async fn recall(
+        &mut self,
+        rules: &RuleState,
+        operation: Self::Operation,
+        changes: &Changes<Self>,
     ) -> Result<Self::Answer>;
 
     /// All columns after the key.
@@ -73,32 +86,19 @@ impl RuleState {
             if T::STABLE.find(&self.engine.metadata())?.is_none() {
                 self.logs.ensure_event_tables().await?;
                 self.engine.run_as_system(&T::STABLE.create_statement()).await?;
-                self.logs.replicate_when_online(DATABASE.to_owned());
             }
         }
         Ok(())
     }
-
-    /// Applies an operation on the table's leader. `None` if the table does not exist.
-    pub(crate) async fn on_state_table<T: StateTable>(
-        &self,
-        operation: &T::Operation,
-    ) -> Result<Option<T::Answer>> {
-        let Some(CheckedStable { mut database, .. }) = T::STABLE.find(&self.engine.metadata())? else {
-            return Ok(None);
-        };
-        let request = encode(&(T::KIND, operation))?;
-        loop {
-            match self.leaders.call(vgroup_for(&database, T::CHILD)?, request.clone()).await {
-                Ok(answer) => return postcard::from_bytes(&answer).map(Some).map_err(malformed),
-                Err(error) => database = self.engine.await_new_layout(&database, error).await?,
-            }
-        }
-    }
 }
 
-fn encode(value: &impl Serialize) -> Result<Bytes> {
-    postcard::to_stdvec(value).map(Bytes::from).map_err(Error::internal)
+fn locate<T: StateTable>(rules: &RuleState) -> Result<CheckedStable> {
+    let dropped = || Error::with(Code::Conflict, format_args!("{} was dropped", T::STABLE.name));
+    T::STABLE.find(&rules.engine.metadata())?.ok_or_else(dropped)
+}
+
+fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
+    postcard::to_stdvec(value).map_err(Error::internal)
 }
 
 pub(crate) fn malformed(cause: postcard::Error) -> Error {

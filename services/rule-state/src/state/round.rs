@@ -1,0 +1,181 @@
+//! Applies the requests that have waited for the leader of a state table, and writes their rows.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array};
+use arrow::compute::cast;
+use engine::service::CheckedStable;
+use futures::future::try_join_all;
+use model::{Code, Error, Precision, Result, StableInfo, TableUid, Value, VgroupId};
+use proto::write::{TableName, TableRun, WriteBlock};
+use rand::TryRngCore as _;
+use rand::rngs::OsRng;
+use routing::PendingWrite;
+use routing::layout::vgroup_for;
+use vnode::{ChangeAttempt, WriteId, WriteRequest};
+
+use super::batch::{Answers, positions_of, write_id};
+use super::{Changes, StateTable, encode, locate};
+use crate::service::RuleState;
+
+/// The rows in one block.
+const BLOCK_ROWS_MAX: usize = 256;
+
+/// What is in memory is valid for as long as this stays the same.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Tenure {
+    stable: TableUid,
+    vgroup: VgroupId,
+    term: u64,
+}
+
+/// A table in memory.
+pub(super) struct Loaded<T> {
+    tenure: Tenure,
+    /// Of the writes that belong to no batch.
+    last_write: WriteId,
+    table: T,
+}
+
+/// After any error, memory may differ from the table, so it must be loaded again.
+pub(super) struct Round<'a, T: StateTable> {
+    rules: &'a RuleState,
+    stable: Arc<StableInfo>,
+    loaded: Loaded<T>,
+    changes: Changes<T>,
+    /// How many of `changes` are in `writes`.
+    written: usize,
+    writes: Vec<PendingWrite>,
+}
+
+impl<'a, T: StateTable> Round<'a, T> {
+    /// Confirms that this node leads, and loads the table unless `loaded` is still valid.
+    pub async fn begin(rules: &'a RuleState, loaded: Option<Loaded<T>>) -> Result<Self> {
+        let CheckedStable { database, stable } = locate::<T>(rules)?;
+        let vgroup = vgroup_for(&database, T::CHILD)?;
+        let tenure = Tenure { stable: stable.uid, vgroup, term: rules.leaders.confirm(vgroup).await? };
+        let loaded = match loaded.filter(|loaded| loaded.tenure == tenure) {
+            Some(loaded) => loaded,
+            None => {
+                let producer = OsRng.try_next_u64().map_err(Error::internal)?;
+                Loaded { tenure, last_write: WriteId { producer, sequence: 0 }, table: T::load(rules).await? }
+            }
+        };
+        let mut round = Self { rules, stable, loaded, changes: Vec::new(), written: 0, writes: Vec::new() };
+        round.loaded.table.follow_catalog(rules, &mut round.changes).await;
+        round.write(None, round.changes.len()).await?;
+        Ok(round)
+    }
+
+    /// Answers a request. The inner error refuses it, and has changed nothing.
+    pub async fn answer(
+        &mut self,
+        attempt: Option<ChangeAttempt>,
+        operations: Vec<T::Operation>,
+    ) -> Result<Result<Answers>> {
+        let Some(attempt) = attempt else { return self.apply(None, operations).await.map(Ok) };
+        let admitted = self.rules.leaders.admit(self.loaded.tenure.vgroup, attempt).await;
+        match admitted.and_then(|sequences| applied_positions(attempt.id, &sequences)) {
+            Ok(applied) if applied.is_empty() => self.apply(Some(attempt.id), operations).await.map(Ok),
+            Ok(applied) => Ok(self.recall(&applied, operations).await),
+            Err(error) => Ok(Err(error)),
+        }
+    }
+
+    /// Waits until all rows are written.
+    pub async fn finish(self) -> Result<Loaded<T>> {
+        try_join_all(self.writes).await?;
+        Ok(self.loaded)
+    }
+
+    async fn apply(&mut self, batch: Option<WriteId>, operations: Vec<T::Operation>) -> Result<Answers> {
+        let mut answers = Vec::with_capacity(operations.len());
+        // The operations that have succeeded since the last write.
+        let mut succeeded: Option<RangeInclusive<u8>> = None;
+        let id = |positions: Option<RangeInclusive<u8>>| Some(write_id(batch?, &positions?));
+        for (position, operation) in (0..=u8::MAX).zip(operations) {
+            let before = self.changes.len();
+            let answer = self.loaded.table.apply(self.rules, operation, &mut self.changes).await;
+            let answer = answer.and_then(|answer| encode(&answer));
+            if answer.is_ok() {
+                succeeded = Some(succeeded.map_or(position, |positions| *positions.start())..=position);
+            } else {
+                self.write(id(succeeded.take()), before).await?;
+                self.write(None, self.changes.len()).await?;
+            }
+            answers.push(Some(answer));
+        }
+        self.write(id(succeeded), self.changes.len()).await?;
+        Ok(answers)
+    }
+
+    /// Answers the changes that an earlier attempt has applied. The ids of the others would be out of order.
+    async fn recall(
+        &mut self,
+        applied: &[RangeInclusive<u8>],
+        operations: Vec<T::Operation>,
+    ) -> Result<Answers> {
+        let mut answers = Vec::with_capacity(operations.len());
+        for (position, operation) in (0..=u8::MAX).zip(operations) {
+            if applied.iter().any(|positions| positions.contains(&position)) {
+                let answer = self.loaded.table.recall(self.rules, operation, &self.changes).await?;
+                answers.push(Some(encode(&answer)));
+            } else {
+                answers.push(None);
+            }
+        }
+        Ok(answers)
+    }
+
+    /// Queues the unwritten changes before `end` as one write.
+    async fn write(&mut self, id: Option<WriteId>, end: usize) -> Result<()> {
+        let changes = self.changes.get(std::mem::replace(&mut self.written, end)..end).unwrap_or_default();
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let request = WriteRequest { blocks: blocks::<T>(&self.stable, changes)?, ..WriteRequest::default() };
+        let id = id.unwrap_or_else(|| {
+            self.loaded.last_write.sequence += 1;
+            self.loaded.last_write
+        });
+        let Tenure { vgroup, term, .. } = self.loaded.tenure;
+        let write = self.rules.leaders.begin_write_in(vgroup, term, id, &request).await?;
+        self.writes.push(write);
+        Ok(())
+    }
+}
+
+/// Fails if a write of a later batch is applied. The sender has then given this one up.
+fn applied_positions(batch: WriteId, sequences: &[u64]) -> Result<Vec<RangeInclusive<u8>>> {
+    let positions: Option<_> = sequences.iter().map(|sequence| positions_of(batch, *sequence)).collect();
+    positions
+        .ok_or_else(|| Error::text(Code::OutcomeUnknown, "a change of rule state arrived after later ones"))
+}
+
+/// A second change of a row starts a new block, so that a topic delivers both.
+fn blocks<T: StateTable>(stable: &StableInfo, changes: &[(i64, T::Row)]) -> Result<Vec<WriteBlock>> {
+    let (mut blocks, mut rows) = (Vec::new(), BTreeMap::new());
+    for (key, row) in changes {
+        if rows.len() == BLOCK_ROWS_MAX || rows.contains_key(key) {
+            blocks.push(block::<T>(stable, &std::mem::take(&mut rows))?);
+        }
+        rows.insert(*key, row);
+    }
+    if !rows.is_empty() {
+        blocks.push(block::<T>(stable, &rows)?);
+    }
+    Ok(blocks)
+}
+
+fn block<T: StateTable>(stable: &StableInfo, rows: &BTreeMap<i64, &T::Row>) -> Result<WriteBlock> {
+    let keys: ArrayRef = Arc::new(Int64Array::from_iter_values(rows.keys().copied()));
+    let arrays = [keys].into_iter().chain(T::columns(&Vec::from_iter(rows.values().copied())));
+    let columns = stable.schema.columns.iter().zip(arrays).map(|(column, array)| {
+        Ok((column.id, cast(&array, &column.data_type.arrow(Precision::Ns)).map_err(Error::internal)?))
+    });
+    let table = Arc::new(TableName::new(T::CHILD, Some(vec![Value::Int(0)])));
+    let runs = vec![TableRun { table, end: u32::try_from(rows.len()).map_err(Error::internal)? }];
+    Ok(WriteBlock { stable: Some(stable.uid), columns: columns.collect::<Result<_>>()?, runs })
+}

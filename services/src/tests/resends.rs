@@ -1,0 +1,206 @@
+//! Changes of alarms and held messages apply once, however often and late they reach the leader.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use model::rules::{
+    AlarmAction, AlarmCall, Call, EntityType, HeldCall, Message, NodeId, Originator, Queued, Reply, Request,
+    Route, Severity, Uuid,
+};
+use model::{Code, Result, VgroupId};
+use parking_lot::Mutex;
+use routing::{LeaderHandler, Leaders, NextAttempt, PendingWrite};
+use rule_state::StateLeader;
+use vnode::{ChangeAttempt, WriteId, WriteRequest};
+
+use super::Fixture;
+
+/// What happens to the first attempt of the next call, which is then sent again.
+enum Fault {
+    /// It is applied, but its answer is lost. The future runs before the resend.
+    AnswerLost(BoxFuture<'static, ()>),
+    Delayed,
+}
+
+#[derive(Default)]
+struct Network {
+    leaders: OnceLock<Arc<dyn Leaders>>,
+    fault: Mutex<Option<Fault>>,
+    delayed: Mutex<Option<(VgroupId, Bytes)>>,
+}
+
+impl std::fmt::Debug for Network {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Network")
+    }
+}
+
+impl Network {
+    fn leaders(&self) -> &dyn Leaders {
+        &**self.leaders.get().unwrap()
+    }
+
+    async fn deliver_delayed(&self) -> Result<Bytes, Code> {
+        let (vgroup, request) = self.delayed.lock().take().unwrap();
+        self.leaders().call(vgroup, &|| Ok(request.clone())).await.map_err(|error| error.code())
+    }
+}
+
+#[async_trait]
+impl Leaders for Network {
+    fn set_handler(&self, handler: Weak<dyn LeaderHandler>) {
+        self.leaders().set_handler(handler);
+    }
+
+    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes> {
+        let fault = self.fault.lock().take();
+        match fault {
+            Some(Fault::AnswerLost(meanwhile)) => {
+                self.leaders().call(vgroup, request).await?;
+                meanwhile.await;
+            }
+            Some(Fault::Delayed) => *self.delayed.lock() = Some((vgroup, request()?)),
+            None => {}
+        }
+        self.leaders().call(vgroup, request).await
+    }
+
+    async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
+        self.leaders().confirm(vgroup).await
+    }
+
+    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
+        self.leaders().admit(vgroup, attempt).await
+    }
+
+    async fn begin_write_in(
+        &self,
+        vgroup: VgroupId,
+        term: u64,
+        id: WriteId,
+        request: &WriteRequest,
+    ) -> Result<PendingWrite> {
+        self.leaders().begin_write_in(vgroup, term, id, request).await
+    }
+}
+
+async fn start() -> (Arc<Fixture>, Arc<Network>) {
+    let network = Arc::new(Network::default());
+    let fixture = Fixture::with(|components| {
+        let leaders = std::mem::replace(&mut components.leaders, Arc::<Network>::clone(&network));
+        network.leaders.set(leaders).unwrap();
+    });
+    (Arc::new(fixture.await), network)
+}
+
+fn device(number: u32) -> Arc<Originator> {
+    let (database, name, stable) = ("d".into(), format!("t{number}"), "s".into());
+    Arc::new(Originator { entity: EntityType::Device, database, name, stable })
+}
+
+fn hold(originator: u32, bytes: usize) -> HeldCall {
+    let message = Message {
+        id: Uuid::default(),
+        ts_ns: 1,
+        kind: "K".into(),
+        originator: device(originator),
+        data: "1".repeat(bytes).into(),
+        metadata: Default::default(),
+        is_stored: false,
+    };
+    let queued = Box::new(Queued { message, route: Route::default() });
+    HeldCall::Hold { due_ms: 1, queue: "Main".into(), queued, pending_max: 100, is_per_originator: false }
+}
+
+fn alarm(cause: u64, action: AlarmAction) -> Call {
+    Call::Alarm(AlarmCall { originator: device(1), kind: "Hot".into(), cause, is_quiet: true, action })
+}
+
+fn raise(cause: u64) -> Call {
+    alarm(cause, AlarmAction::Raise { severity: Severity::Major, start_ms: 1, details: "{}".into() })
+}
+
+impl Fixture {
+    async fn replies(&self, calls: Vec<Call>) -> Vec<Result<Reply>> {
+        let chain = self.engine.metadata().rules().chains[0].id;
+        let requests =
+            calls.into_iter().map(|call| Request { chain, mark: 1, executions: 0, call }).collect();
+        self.services.rules.rule_calls(&self.engine.executor_session(), requests).await.unwrap()
+    }
+
+    async fn reply(&self, call: Call) -> Reply {
+        self.replies(vec![call]).await.remove(0).unwrap()
+    }
+
+    fn held(&self, call: HeldCall) -> Call {
+        Call::Held { node: NodeId { chain: self.engine.metadata().rules().chains[0].id, node: 1 }, call }
+    }
+
+    async fn held_originators(&self) -> Vec<String> {
+        let due = self.held(HeldCall::Due { now_ms: 1, is_per_originator: false });
+        let Reply::Held(held) = self.reply(due).await else { panic!() };
+        let mut names = Vec::from_iter(held.iter().map(|held| held.queued.message.originator.name.clone()));
+        names.sort();
+        names
+    }
+}
+
+#[tokio::test]
+async fn resent_holds_are_held_once_and_a_refused_one_stays_refused() {
+    let (f, network) = start().await;
+    f.reply(f.held(hold(0, 1))).await;
+    // The table moves to another vgroup, whose leader loads it.
+    let splitter = Arc::clone(&f);
+    *network.fault.lock() = Some(Fault::AnswerLost(Box::pin(async move {
+        let vgroup = splitter.engine.metadata().catalog().database("_executor").unwrap().info.vgroups[0];
+        splitter.sql(&format!("SPLIT VGROUP {vgroup}")).await;
+    })));
+    let holds =
+        [(1, 1), (2, 65_100), (3, 1), (4, 1)].map(|(originator, bytes)| f.held(hold(originator, bytes)));
+    let codes = f.replies(holds.into()).await.into_iter().map(|reply| reply.err().map(|error| error.code()));
+    assert_eq!(Vec::from_iter(codes), [None, Some(Code::RuleLimit), None, None]);
+    assert_eq!(f.held_originators().await, ["t0", "t1", "t3", "t4"]);
+}
+
+#[tokio::test]
+async fn a_late_state_does_not_replace_a_newer_one() {
+    let (f, network) = start().await;
+    let save = |state: &str| f.held(HeldCall::SaveState(state.into()));
+    *network.fault.lock() = Some(Fault::Delayed);
+    f.reply(save("old")).await;
+    f.reply(save("new")).await;
+    assert_eq!(network.deliver_delayed().await, Err(Code::OutcomeUnknown));
+    assert!(matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new"));
+}
+
+#[tokio::test]
+async fn a_late_attempt_is_refused_after_a_resend_that_has_changed_nothing() {
+    let (f, network) = start().await;
+    f.sql("SHOW ALARMS").await;
+    *network.fault.lock() = Some(Fault::Delayed);
+    assert!(matches!(f.reply(alarm(1, AlarmAction::Clear { details: None })).await, Reply::Alarm(None)));
+    // A handler that remembers nothing, as on the next leader.
+    let _leader = StateLeader::register(Arc::clone(&f.services.rules));
+    assert_eq!(network.deliver_delayed().await, Err(Code::OutcomeUnknown));
+}
+
+#[tokio::test]
+async fn a_resent_change_of_an_alarm_gets_its_first_answer() {
+    let (f, network) = start().await;
+    let lose_answer = || *network.fault.lock() = Some(Fault::AnswerLost(Box::pin(async {})));
+    lose_answer();
+    let Reply::Alarm(Some(raised)) = f.reply(raise(1)).await else { panic!() };
+    assert!(raised.is_new);
+
+    lose_answer();
+    let cx = f.engine.context(None, model::Zone::UTC);
+    let acknowledged = f.engine.execute(&f.root, &cx, &format!("ACK ALARM '{}'", raised.alarm.id)).await;
+    assert!(matches!(acknowledged, Ok(engine::Outcome::Done)), "it was not acknowledged before");
+
+    lose_answer();
+    let cleared = f.reply(alarm(2, AlarmAction::Clear { details: None })).await;
+    assert!(matches!(cleared, Reply::Alarm(Some(state)) if state.alarm.id == raised.alarm.id));
+    assert_eq!(f.sql("SELECT `status` FROM _executor.alarms").await, ["CLEARED_ACK"]);
+}
