@@ -54,6 +54,20 @@ pub fn check_recoverable(disk: &Arc<dyn Disk>, dir: &Path) -> Result<()> {
         .map(drop)
 }
 
+/// Whether the stopped vnode in `dir` has deleted its data files after a split. Writes nothing. Blocks.
+///
+/// # Errors
+/// As [`check_recoverable`].
+pub fn has_released_rows(disk: &Arc<dyn Disk>, dir: &Path) -> Result<bool> {
+    let file = CheckpointFile::new(Arc::clone(disk), dir);
+    Ok(match inspect(&file, disk, dir, vgroup_of(dir), Writers::Possible)? {
+        Recovery::FromCheckpoint(contents) => {
+            contents.split.seal.as_ref().is_some_and(|seal| seal.rows_released)
+        }
+        Recovery::FromLog | Recovery::Rebuild(_) => false,
+    })
+}
+
 /// The files of the last checkpoint.
 fn named(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileMeta>> {
     let file = CheckpointFile::new(Arc::clone(disk), dir);

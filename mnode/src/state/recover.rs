@@ -21,18 +21,26 @@ pub struct LostVgroup {
 
 /// Offline changes. They bypass the log, so they are only for a state that begins a new log.
 impl MnodeState {
-    /// Leaves only the vgroups `present` and empty replacements of the others in the catalog.
-    pub fn keep_vgroups(&mut self, present: &BTreeSet<VgroupId>, now_ns: i64) -> Vec<LostVgroup> {
-        // The lost mnodes may have finished these, and then the new vgroups hold newer rows.
+    /// Finishes the statements whose new vgroups are `present`. The lost mnodes may have done so, and then those vgroups
+    /// hold newer rows.
+    pub fn finish_surviving(&mut self, present: &BTreeSet<VgroupId>, now_ns: i64) {
         let is_complete = |intent: &&Intent| match intent.kind.new_vgroups() {
             [] => false,
             _ if matches!(intent.kind, IntentKind::ReplaceVgroup { .. }) => true,
+            new if matches!(intent.kind, IntentKind::SplitVgroup { .. }) => {
+                new.iter().any(|child| present.contains(child))
+            }
             new => new.iter().all(|vgroup| present.contains(vgroup)),
         };
         let complete = self.intents().filter(|intent| !intent.undo).filter(is_complete);
         for id in Vec::from_iter(complete.map(|intent| intent.id)) {
             self.finish_intent(id, now_ns);
         }
+    }
+
+    /// Leaves only the vgroups `present` and empty replacements of the others in the catalog.
+    pub fn keep_vgroups(&mut self, present: &BTreeSet<VgroupId>, now_ns: i64) -> Vec<LostVgroup> {
+        self.finish_surviving(present, now_ns);
         let mut lost = Vec::new();
         for database in Vec::from_iter(self.catalog.databases().map(|database| Arc::clone(&database.info))) {
             for vgroup in database.log_vgroups().into_iter().filter(|vgroup| !present.contains(vgroup)) {
@@ -135,7 +143,8 @@ mod tests {
         assert_eq!(keep(state.clone(), &[3]), (vec![(2, Some(4))], vec![3, 4]));
         state.resume_split(VgroupId(2), 9);
         state.resume_split(VgroupId(2), 9);
-        assert_eq!(keep(state.clone(), &[2, 3, 4]), (vec![], vec![3, 4, 5]));
+        assert_eq!(keep(state.clone(), &[2, 3]), (vec![], vec![3, 4, 5]));
+        assert_eq!(keep(state.clone(), &[2, 3, 4]), (vec![(5, Some(6))], vec![3, 4, 6]));
         assert_eq!(keep(state.clone(), &[3, 4, 5]), (vec![(2, None)], vec![3, 4, 5]));
         assert_eq!(keep(state, &[3]), (vec![(2, Some(6))], vec![3, 6]));
     }

@@ -14,10 +14,14 @@ use vnode::VnodeRestore;
 use wal::disk::Access;
 use wal::{Disk, StdDisk};
 
-use super::survey::{Replica, Survey, unusable};
+use super::survey::{Replica, RescuedVgroup, Survey, unusable};
+use crate::local::clock_file::copy_with_grace;
 use crate::local::data_dir::write_format;
 use crate::local::scratch::io_error;
 use crate::restore::RestoreReport;
+
+/// Holds the copy of a split vgroup while a child is built from it.
+const RESCUE_DIR: &str = "rescue";
 
 impl Survey {
     /// Makes the empty directory `staged` the data directory of a new single node. After an error, it is of no use.
@@ -36,7 +40,8 @@ impl Survey {
         copy_dir(&*disk, &from, &source(MNODE_GROUP).dir)?;
         let mut mnode =
             MnodeRestore::read(&disk, source(MNODE_GROUP)).map_err(|error| unusable(&from, error))?;
-        let present = self.vgroups.keys().chain(self.unused.keys()).copied().collect();
+        let present =
+            self.vgroups.keys().chain(self.rescued.keys()).chain(self.unused.keys()).copied().collect();
         mnode.state_mut().keep_vgroups(&present, now_ns);
 
         let (mut ends, mut stables) = (BTreeMap::new(), Vec::new());
@@ -54,6 +59,9 @@ impl Survey {
                     used_next: Version::ZERO,
                     epoch,
                 };
+                if let Some(rescued) = self.rescued.get(&vgroup) {
+                    rescue(&disk, rescued, &restore, &staged.join(RESCUE_DIR))?;
+                }
                 let restored = vnode::restore(&disk, &restore)
                     .map_err(|error| unusable(from.as_ref().unwrap_or(&restore.source.dir), error))?;
                 if restored.is_sealed {
@@ -67,10 +75,22 @@ impl Survey {
 
         let metadata = Metadata::of(mnode.state());
         let changes = mnode.finish(&ends)?;
-        // Without a clock file, the first start pauses expiry. The metadata may lack a change of KEEP.
+        // The metadata may lack a change of KEEP, so the first start pauses expiry.
+        copy_with_grace(&*disk, &self.mnode.data_dir, staged)?;
         write_format(&*disk, staged)?;
         Ok(RestoreReport::new(&metadata, &changes, ends.len(), !self.groups.is_empty()))
     }
+}
+
+/// Fills the directory of `child` from its ancestor, which is copied to `scratch` meanwhile.
+fn rescue(disk: &Arc<dyn Disk>, rescued: &RescuedVgroup, child: &VnodeRestore, scratch: &Path) -> Result<()> {
+    let from = rescued.replica.data_dir.join(directory_of(rescued.ancestor.0));
+    copy_dir(&**disk, &from, scratch)?;
+    let source = RestoreSource { dir: scratch.to_owned(), ..child.source.clone() };
+    let ancestor = VnodeRestore { vgroup: rescued.ancestor, source, ..child.clone() };
+    vnode::rescue_child(disk, &ancestor, child.vgroup, &child.source.dir)
+        .map_err(|error| unusable(&from, error))?;
+    disk.remove_dir_all(scratch).map_err(|cause| io_error("cannot remove a directory", scratch, cause))
 }
 
 /// Copies a directory durably. Data files never change, so they are linked where the file system allows it.

@@ -8,4 +8,4 @@
 mod build;
 mod survey;
 
-pub use survey::{Replica, Survey, SurvivingVgroup};
+pub use survey::{Replica, RescuedVgroup, Survey, SurvivingVgroup};

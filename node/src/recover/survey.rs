@@ -30,6 +30,17 @@ pub struct SurvivingVgroup {
     pub replica: Replica,
 }
 
+/// A vgroup without a replica, whose rows from before a split are still in the vgroup that it was split from.
+#[derive(Clone, Debug)]
+pub struct RescuedVgroup {
+    /// The name of its database.
+    pub database: String,
+    /// The nearest vgroup that it descends from and that has its rows.
+    pub ancestor: VgroupId,
+    /// The newest replica of `ancestor` that has them.
+    pub replica: Replica,
+}
+
 /// What a recovery would give. The directories stay locked while it exists.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -38,7 +49,9 @@ pub struct Survey {
     pub mnode: Replica,
     /// The vgroups that have a replica.
     pub vgroups: BTreeMap<VgroupId, SurvivingVgroup>,
-    /// The vgroups that have none.
+    /// The vgroups that have none, and are split off again.
+    pub rescued: BTreeMap<VgroupId, RescuedVgroup>,
+    /// The other vgroups that have none.
     pub lost: Vec<LostVgroup>,
     /// Replicas that belong to no database in the metadata, and are left out.
     pub unused: BTreeMap<VgroupId, Replica>,
@@ -65,7 +78,9 @@ impl Survey {
         let dir = mnode.data_dir.join(directory_of(MNODE_GROUP));
         let state = mnode::stored_state(&disk, &dir).map_err(|error| unusable(&dir, error))?;
         let mut state = state.ok_or_else(no_metadata)?;
-        let lost = state.keep_vgroups(&replicas.keys().copied().collect(), 0);
+        state.finish_surviving(&replicas.keys().copied().collect(), 0);
+        let rescued = find_rescues(&disk, &state, &replicas)?;
+        let lost = state.keep_vgroups(&replicas.keys().chain(rescued.keys()).copied().collect(), 0);
         // A replacement can have the id of a vgroup that the metadata does not know.
         let replacements = BTreeSet::from_iter(lost.iter().filter_map(|lost| lost.replacement));
         let (mut vgroups, mut unused) = (BTreeMap::new(), BTreeMap::new());
@@ -78,7 +93,7 @@ impl Survey {
                 None => drop(unused.insert(vgroup, newest.first)),
             }
         }
-        Ok(Self { mnode, vgroups, lost, unused, groups: consumer_groups(&state), _locks: locks })
+        Ok(Self { mnode, vgroups, rescued, lost, unused, groups: consumer_groups(&state), _locks: locks })
     }
 }
 
@@ -113,27 +128,75 @@ fn newest_replicas(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<BTreeM
             let replica = Replica { data_dir: data_dir.clone(), last };
             match newest.get_mut(&group) {
                 Some(known) => known.offer(replica),
-                None => drop(newest.insert(group, Newest { first: replica, equals: Vec::new() })),
+                None => drop(newest.insert(group, Newest::of(replica))),
             }
         }
     }
     Ok(newest)
 }
 
+/// A replica of a split vgroup still has its rows if its node was stopped or cut off, or a group was reading a snapshot.
+fn find_rescues(
+    disk: &Arc<dyn Disk>,
+    state: &MnodeState,
+    replicas: &BTreeMap<VgroupId, Newest>,
+) -> Result<BTreeMap<VgroupId, RescuedVgroup>> {
+    let mut rescued = BTreeMap::new();
+    for database in state.catalog().databases().map(|database| &database.info) {
+        for &vgroup in database.vgroups.iter().filter(|vgroup| !replicas.contains_key(vgroup)) {
+            for ancestor in
+                std::iter::successors(database.parent_of(vgroup), |child| database.parent_of(*child))
+            {
+                let Some(surviving) = replicas.get(&ancestor) else { continue };
+                let Some(newest) = surviving.with_rows(disk, ancestor)? else { continue };
+                let replica = newest.intact(&|replica| verify_files(disk, replica, ancestor))?;
+                rescued.insert(vgroup, RescuedVgroup { database: database.name.clone(), ancestor, replica });
+                break;
+            }
+        }
+    }
+    Ok(rescued)
+}
+
 /// The replicas of a group whose WALs end with its newest surviving record.
 struct Newest {
     first: Replica,
     equals: Vec<Replica>,
+    /// The other replicas of the group.
+    older: Vec<Replica>,
 }
 
 impl Newest {
+    const fn of(replica: Replica) -> Self {
+        Self { first: replica, equals: Vec::new(), older: Vec::new() }
+    }
+
     fn offer(&mut self, replica: Replica) {
         let rank = |replica: &Replica| replica.last.map(|last| (last.term, last.version));
         match rank(&replica).cmp(&rank(&self.first)) {
-            Ordering::Less => {}
+            Ordering::Less => self.older.push(replica),
             Ordering::Equal => self.equals.push(replica),
-            Ordering::Greater => *self = Self { first: replica, equals: Vec::new() },
+            Ordering::Greater => {
+                self.older.push(std::mem::replace(&mut self.first, replica));
+                self.older.append(&mut self.equals);
+            }
         }
+    }
+
+    /// The newest of those replicas that have not deleted their rows after a split.
+    fn with_rows(&self, disk: &Arc<dyn Disk>, vgroup: VgroupId) -> Result<Option<Self>> {
+        let mut newest: Option<Self> = None;
+        for replica in [&self.first].into_iter().chain(&self.equals).chain(&self.older) {
+            let dir = replica.data_dir.join(directory_of(vgroup.0));
+            if vnode::has_released_rows(disk, &dir).map_err(|error| unusable(&dir, error))? {
+                continue;
+            }
+            match &mut newest {
+                Some(newest) => newest.offer(replica.clone()),
+                None => newest = Some(Self::of(replica.clone())),
+            }
+        }
+        Ok(newest)
     }
 
     /// The first that passes `verify`. An older replica never stands in, because it may lack acknowledged rows.
@@ -185,7 +248,7 @@ mod tests {
             last: Some(LastRecord { version: Version(version), term: 1, time_ns: 0 }),
         };
         let choose = |damaged: &[&str]| {
-            let mut newest = Newest { first: replica("old", 5), equals: Vec::new() };
+            let mut newest = Newest::of(replica("old", 5));
             [("a", 9), ("older", 4), ("b", 9)]
                 .into_iter()
                 .for_each(|(name, end)| newest.offer(replica(name, end)));

@@ -188,3 +188,30 @@ async fn each_vgroup_comes_from_the_survivor_with_the_newest_replica() {
     let refused = outcome(recover(&mixed, Path::new("unused")).arg("--dry-run")).unwrap_err();
     assert!(refused.contains("belongs to no cluster"), "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_children_are_split_again_from_a_replica_that_has_missed_the_split() {
+    let mut cluster = Cluster::start().await;
+    let connection = cluster.connect_to(1).await;
+    prepare(&connection, "VGROUPS 1 REPLICA 3").await;
+    write(&connection, 0..50).await;
+    await_replicated(&connection).await;
+    cluster.kill(3);
+    query(&connection, "SPLIT VGROUP 2").await;
+    write(&connection, 50..60).await;
+    [1, 2].into_iter().for_each(|id| cluster.kill(id));
+    let survivors = [1, 3].map(|id| cluster.node(id).data_dir());
+    ["vnode/3", "vnode/4"]
+        .into_iter()
+        .for_each(|child| std::fs::remove_dir_all(survivors[0].join(child)).unwrap());
+
+    let mut recovered = new_machine();
+    let report = outcome(&mut recover(&survivors, &recovered.data_dir())).unwrap();
+    assert_eq!(report.matches("SPLIT AGAIN from vgroup 2").count(), 2, "{report}");
+    outcome(tidemark().arg("verify").arg(recovered.data_dir())).unwrap();
+    recovered.start_again();
+    let connection = connect(&recovered).await;
+    assert_eq!(column::<i64>(&connection, STORED).await, Vec::from_iter(0..50));
+    write(&connection, 60..70).await;
+    assert_eq!(consume(&connection).await.1, Vec::from_iter((0..50).chain(60..70)));
+}

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use backup::Staging;
 use clap::Args;
 use model::{Code, Error, Result};
-use node::recover::{Replica, Survey};
+use node::recover::{Replica, RescuedVgroup, Survey};
 use tool_admin::backup::{counted, time_text};
 use tool_common::print::print_line;
 
@@ -87,6 +87,12 @@ fn describe(survey: &Survey) -> Vec<String> {
     let mut lines = vec![format!("metadata: {}", position(&survey.mnode))];
     for (vgroup, found) in &survey.vgroups {
         lines.push(format!("vgroup {vgroup} of database {}: {}", found.database, position(&found.replica)));
+    }
+    for (vgroup, RescuedVgroup { database, ancestor, replica }) in &survey.rescued {
+        lines.push(format!(
+            "vgroup {vgroup} of database {database}: SPLIT AGAIN from vgroup {ancestor}, without its changes since the split; {}",
+            position(replica)
+        ));
     }
     for lost in &survey.lost {
         let effect = match lost.replacement {

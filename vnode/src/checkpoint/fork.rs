@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use model::{Code, DatabaseInfo, DnodeId, Error, Result, TableUid, Version, VgroupId};
+use parking_lot::RwLock;
+use wal::Disk;
 
 use super::export::reset_dir;
 use super::snapshot::Marks;
@@ -43,7 +45,8 @@ impl Checkpoints {
         }
         let (replica, file) = (Arc::clone(replica), self.file.in_dir(&child.dir));
         blocking(move || {
-            let (header, snapshot) = write_child(&replica, &seal, &child)?;
+            let (header, snapshot) =
+                write_child(&replica.state, &replica.disk, replica.clock.now_ns(), &seal, &child)?;
             file.replace(&header, &snapshot)
         })
         .await
@@ -83,8 +86,14 @@ fn seal_of(replica: &Replica) -> Result<Seal> {
 }
 
 /// Writes the child's data files and WAL, and returns its checkpoint. Blocks.
-fn write_child(replica: &Replica, seal: &Seal, child: &Child) -> Result<(Header, Snapshot)> {
-    let state = replica.state.read();
+pub(super) fn write_child(
+    state: &RwLock<VnodeState>,
+    disk: &Arc<dyn Disk>,
+    now_ns: i64,
+    seal: &Seal,
+    child: &Child,
+) -> Result<(Header, Snapshot)> {
+    let state = state.read();
     let (snapshot, moved) = divide(&state, seal, child);
     let manifest = state.store.manifest().without_tables(&moved, seal.at.version);
     let links = state.store.links(&manifest);
@@ -92,9 +101,9 @@ fn write_child(replica: &Replica, seal: &Seal, child: &Child) -> Result<(Header,
     drop(state);
 
     let dir: &Path = &child.dir;
-    reset_dir(&*replica.disk, dir)?;
+    reset_dir(&**disk, dir)?;
     links.create(&dir.join(DATA_DIR))?;
-    let raft = raft::fork(&replica.disk, dir, seal.at, &child.voters, replica.clock.now_ns())?;
+    let raft = raft::fork(disk, dir, seal.at, &child.voters, now_ns)?;
     Ok((Header { vgroup: child.vgroup, raft, manifest, received_ns, next_table }, snapshot))
 }
 
@@ -124,12 +133,14 @@ fn divide(state: &VnodeState, seal: &Seal, child: &Child) -> (Snapshot, BTreeMap
     };
     let groups = seal.groups.iter().map(|key| ((key.topic, key.group.clone()), Some(inherited(key))));
     let keep = seal.has_keep_version.then(|| KeepVersion { from: origin, set_ns: state.received_ns() });
-    let snapshot = Snapshot {
+    let mut snapshot = Snapshot {
         marks: Some(Marks { shown_end: origin, keep }),
         split: SplitState { origin: Some(origin), seal: None },
         groups: groups.collect(),
         topics: seal.topics.iter().map(|topic| (topic.id, Some(Arc::clone(topic)))).collect(),
         ..Snapshot::of(state, &keys)
     };
+    // Orders continue after the seal, so this fence differs between replicas.
+    snapshot.fences.forget_orders();
     (snapshot, moved)
 }

@@ -8,9 +8,10 @@ use raft::{RestoreSource, RestoredLog};
 use wal::{Disk, Kind};
 
 use super::grace::Grace;
+use super::load::Loaded;
 use super::{CheckpointFile, Header, Loading, Snapshot};
 use crate::options::VnodeOptions;
-use crate::record::OwnerRecord;
+use crate::record::{OffsetRecord, OwnerRecord};
 use crate::replica::Schemas;
 use crate::state::VnodeState;
 use crate::store::VnodeMemory;
@@ -54,15 +55,7 @@ pub struct RestoredVnode {
 /// I/O errors; [`Code::Damaged`]; [`Code::TimeNotCovered`] if a split took the rows away before they were backed up.
 pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredVnode> {
     let VnodeRestore { vgroup, database, source, used_next, epoch } = restore;
-    let options = VnodeOptions {
-        vgroup: *vgroup,
-        database: Arc::clone(database),
-        dir: source.dir.clone(),
-        memory: Arc::new(VnodeMemory::new(MEMORY_BYTES)),
-        replication: raft::Replication::default(),
-        current_options: None,
-    };
-    let loaded = Loading::new(&options, disk).load()?;
+    let loaded = load(disk, restore)?;
     if let Some(damage) = loaded.state.store.damage() {
         return Err(damage);
     }
@@ -80,6 +73,13 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredV
     flush(&state)?;
 
     let mut state = state.write();
+    state.fences.forget_orders();
+    if database.is_retired(*vgroup) && state.sealed_at().is_none() {
+        // This replica has missed the split. Consumers move on to the children only at a seal.
+        let body = OffsetRecord::Seal { term: log.term() }.encode()?;
+        let appended = log.append(Kind::Offset, body.clone())?;
+        state.apply_record(appended.version, appended.time_ns, Kind::Offset, &body);
+    }
     let end = log.next_version();
     let padding = used_next.0.saturating_sub(end.0).min(PADDING_MAX) + PADDING_MIN;
     log.pad_to(Version(end.0.saturating_add(padding)))?;
@@ -99,6 +99,19 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredV
         is_sealed: state.split.seal.is_some(),
         stables: state.stables.iter().cloned().collect(),
     })
+}
+
+pub(super) fn load(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Loaded> {
+    let VnodeRestore { vgroup, database, source, .. } = restore;
+    let options = VnodeOptions {
+        vgroup: *vgroup,
+        database: Arc::clone(database),
+        dir: source.dir.clone(),
+        memory: Arc::new(VnodeMemory::new(MEMORY_BYTES)),
+        replication: raft::Replication::default(),
+        current_options: None,
+    };
+    Loading::new(&options, disk).load()
 }
 
 fn flush(state: &Arc<RwLock<VnodeState>>) -> Result<()> {

@@ -43,7 +43,7 @@ pub(crate) struct Contents {
     pub(super) format: u64,
     pub(super) shown_end: Option<Version>,
     pub(super) keep: Option<KeepVersion>,
-    pub(super) split: SplitState,
+    pub(crate) split: SplitState,
     pub(super) producers: Producers,
     pub(super) change_ids: ChangeIds,
     pub(super) generated: GeneratedTimes,

@@ -437,3 +437,65 @@ async fn generated_timestamps_continue_in_the_children() {
     assert_eq!(node.rows().await, [row("a", 0, 1), row("a", 1, 2), row("a", 2, 3)]);
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_replicated_parent_refuses_scans_from_its_seal_on() {
+    let cluster = super::cluster::Cluster::start(database(1)).await;
+    let (_, leader) = cluster.leader().await;
+    leader.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+    assert_eq!(scan(&leader).await, [row("a", 1, 1)]);
+    // Its metadata still shows it as live, while the other replicas may have finished the split.
+    leader.seal().await.unwrap();
+    assert_eq!(leader.scan(request_all()).err().map(|error| error.code()), Some(Code::VgroupSplit));
+    cluster.stop().await;
+
+    // No child can take writes without the only replica.
+    let node = Node::start().await;
+    node.vnodes[&PARENT].write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+    node.vnodes[&PARENT].seal().await.unwrap();
+    assert_eq!(node.rows().await, [row("a", 1, 1)]);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn lost_descendants_are_rescued_from_a_parent_that_has_its_rows() {
+    for is_sealed in [false, true] {
+        let mut node = Node::start().await;
+        let parent = node.vnodes.remove(&PARENT).unwrap();
+        let mut expected = Vec::new();
+        for v in 0..12 {
+            expected.push(row(&format!("t{v}"), 1, v));
+            parent.write(rows(&[(&format!("t{v}"), 1, v)], Some(1))).await.unwrap();
+            if v == 6 {
+                parent.flush().await.unwrap();
+            }
+        }
+        if is_sealed {
+            parent.seal().await.unwrap();
+        }
+        crash(parent).await;
+
+        let after = node.database.split(PARENT, CHILDREN).unwrap();
+        node.database = after.split(CHILDREN[0], [VgroupId(5), VgroupId(6)]).unwrap();
+        let (disk, dir): (Arc<dyn wal::Disk>, _) = (Arc::new(StdDisk), node.dir(PARENT));
+        let ancestor = VnodeRestore {
+            vgroup: PARENT,
+            database: Arc::new(node.database.clone()),
+            source: raft::RestoreSource { dir, later_logs: Vec::new(), until: None, now_ns: START_NS },
+            used_next: Version::ZERO,
+            epoch: Epoch(9),
+        };
+        for vgroup in node.database.vgroups.clone() {
+            rescue_child(&disk, &ancestor, vgroup, &node.dir(vgroup)).unwrap();
+            node.open(vgroup).await;
+        }
+        expected.sort();
+        assert_eq!(node.rows().await, expected);
+
+        assert!(!has_released_rows(&disk, &ancestor.source.dir).unwrap());
+        node.open(PARENT).await.release_rows().await.unwrap();
+        node.vnodes.remove(&PARENT).unwrap().close().await.unwrap();
+        assert!(has_released_rows(&disk, &ancestor.source.dir).unwrap());
+        node.stop().await;
+    }
+}
