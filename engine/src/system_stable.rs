@@ -83,7 +83,7 @@ impl Engine {
                 self.run_as_system(&format!(
                     "CREATE DATABASE IF NOT EXISTS {database} VGROUPS {vgroups} PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
                      WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
-                    self.default_replicas()
+                    self.system_replicas()
                 ))
                 .await?;
             }

@@ -17,6 +17,15 @@ pub struct DatabaseSpec {
     pub options: DatabaseOptions,
 }
 
+impl DatabaseSpec {
+    /// Whether it is one of the server's own databases. Those are created at first use, which cannot wait for an offline
+    /// dnode. They start with one replica then, and get the others as after ALTER DATABASE.
+    pub(crate) fn may_start_unreplicated(&self) -> bool {
+        let name = self.name.as_str();
+        [model::mqtt::DATABASE, "_executor"].contains(&name) || name.starts_with(model::rules::LOG_PREFIX)
+    }
+}
+
 /// A column or tag in DDL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnSpec {
@@ -197,6 +206,8 @@ pub struct DropTopicSpec {
     pub if_exists: bool,
     /// FORCE: deletes the consumers that subscribe to it.
     pub force: bool,
+    /// With FORCE, a consumer that has other topics loses only this one. Records of earlier releases have `false`.
+    pub keeps_other_topics: bool,
 }
 
 /// DROP CONSUMER GROUP.
@@ -210,6 +221,8 @@ pub struct DropGroupSpec {
     pub if_exists: bool,
     /// FORCE: deletes the members.
     pub force: bool,
+    /// With FORCE, a consumer that has other topics loses only this one. Records of earlier releases have `false`.
+    pub keeps_other_topics: bool,
 }
 
 /// A right that GRANT gives and REVOKE takes.

@@ -106,7 +106,13 @@ impl Engine {
         table
     }
 
-    /// The REPLICA option for a database that a service or a protocol creates: 3 if that many dnodes can take a replica.
+    /// The REPLICA option for one of the server's own databases: 3 if the cluster has that many dnodes. The mnode adds the
+    /// replicas of offline ones later.
+    pub fn system_replicas(&self) -> u8 {
+        if self.dnodes().iter().filter(|dnode| !dnode.leaving).count() >= 3 { 3 } else { 1 }
+    }
+
+    /// The REPLICA option for a database that a protocol creates for a user: 3 if that many dnodes can take a replica.
     pub fn default_replicas(&self) -> u8 {
         let is_usable = |dnode: &&Dnode| !dnode.leaving && self.cluster.is_online(dnode.id);
         if self.dnodes().iter().filter(is_usable).count() >= 3 { 3 } else { 1 }

@@ -5,14 +5,13 @@
 //! A module imports only those that are listed after it:
 //!
 //! 1. [`mqtt`]: the published and retained messages in `_mqtt`.
-//! 2. `queues`, `replicas`: the log of each queue.
+//! 2. `queues`: the log of each queue.
 //! 3. `events`: the events and dead letters of integrations and queues, in `_executor`.
 //! 4. `service`: the shared state.
 
 mod events;
 pub mod mqtt;
 mod queues;
-mod replicas;
 mod service;
 
 pub use events::{EventFilter, EventPage, dead_letters_query, events_query};

@@ -84,14 +84,7 @@ impl SystemLogs {
         &'a self,
         stable: &'a SystemStable,
     ) -> BoxFuture<'a, Result<CheckedStable>> {
-        Box::pin(async move {
-            let is_new = self.engine.cache().catalog().database(DATABASE).is_err();
-            let stable = self.engine.ensure_log_stable(stable, VGROUPS).await?;
-            if is_new {
-                self.replicate_when_online(DATABASE.to_owned());
-            }
-            Ok(stable)
-        })
+        self.engine.ensure_log_stable(stable, VGROUPS)
     }
 
     /// Reports the loss to the integrations that read any of `dropped`, if those are child tables of `messages`.

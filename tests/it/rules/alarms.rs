@@ -160,12 +160,14 @@ async fn databases_created_while_a_node_is_down_are_replicated_when_it_returns()
     })
     .await;
     session.read_out(0..1, 0, &[60]).await;
-    let sql =
-        "SELECT `replica` FROM information_schema.ins_databases WHERE name IN ('_executor', '_queue_main')";
-    wait_for("both databases exist", || async { session.column::<i64>(sql, "replica").await == [1, 1] })
-        .await;
+    let sql = "SELECT COUNT(*) AS n FROM information_schema.ins_vnodes WHERE db_name IN ('_executor', '_queue_main')";
+    wait_for("both databases exist", || async { session.column::<i64>(sql, "n").await == [2] }).await;
 
-    cluster.restart(3);
-    wait_for("both are replicated", || async { session.column::<i64>(sql, "replica").await == [3, 3] }).await;
+    // The node that has created them does not remember that.
+    [1, 2].into_iter().for_each(|id| cluster.kill(id));
+    (1..=3).for_each(|id| cluster.restart(id));
+    cluster.await_healthy().await;
+    let session = Session(cluster.connect_to(1).await);
+    wait_for("both are replicated", || async { session.column::<i64>(sql, "n").await == [6] }).await;
     session.await_alarms("SHOW ALARMS", "status", &["ACTIVE_UNACK"]).await;
 }

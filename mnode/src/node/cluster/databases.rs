@@ -17,7 +17,18 @@ impl Inner {
             if view.state.catalog().database(&spec.name).is_ok() {
                 return Ok(command(Vec::new()));
             }
-            let (mut planner, replica) = (view.planner(), spec.options.replica);
+            let (mut planner, mut replica) = (view.planner(), spec.options.replica);
+            let wanted = usize::from(replica);
+            if spec.may_start_unreplicated()
+                && planner.available() < wanted
+                && view.state.staying_dnodes().len() >= wanted
+            {
+                tracing::warn!(
+                    database = spec.name,
+                    "the database has one replica until {replica} dnodes are online"
+                );
+                replica = 1;
+            }
             let place = |_| {
                 let mut replicas = planner.place(replica.into())?;
                 // The first one is the preferred leader.

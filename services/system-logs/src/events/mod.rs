@@ -90,7 +90,7 @@ impl SystemLogs {
             if self.has_event_tables()? {
                 return Ok(());
             }
-            let replica = self.engine.default_replicas();
+            let replica = self.engine.system_replicas();
             let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
             let database = format!(
                 "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
@@ -100,7 +100,6 @@ impl SystemLogs {
                 // A user may have taken the name first.
                 self.has_event_tables()?;
             }
-            self.replicate_when_online(DATABASE.to_owned());
             Ok(())
         })
     }

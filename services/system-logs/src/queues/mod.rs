@@ -56,7 +56,6 @@ impl SystemLogs {
                 self.engine
                     .change_metadata(&self.engine.executor_session(), MetadataChange::Rules(attach))
                     .await?;
-                self.replicate_when_online(name.clone());
             }
             Ok(())
         })

@@ -33,7 +33,10 @@ async fn retired_vgroups_go_when_drained_or_without_a_topic() {
     until("the drained vgroup is dropped", || !exists(3)).await;
     assert!(exists(2));
     f.mnode
-        .drop_topic(ROOT, DropTopicSpec { name: "t".into(), if_exists: false, force: false })
+        .drop_topic(
+            ROOT,
+            DropTopicSpec { name: "t".into(), if_exists: false, force: false, keeps_other_topics: true },
+        )
         .await
         .unwrap();
     until("the other is dropped", || !exists(2)).await;
@@ -51,6 +54,21 @@ async fn new_databases_avoid_offline_dnodes() {
     f.kill(3);
     let refused = f.mnode.create_database(ROOT, database_spec("f", 1, 3)).await.unwrap_err();
     assert_eq!(refused.code(), Code::NotEnoughDnodes);
+}
+
+#[tokio::test]
+async fn a_database_of_the_server_starts_with_one_replica_while_a_dnode_is_offline() {
+    let f = Fixture::new(3, 1, 3).await;
+    f.kill(3);
+    f.mnode.create_database(ROOT, database_spec("_queue_q", 2, 3)).await.unwrap();
+    let counts = || {
+        Vec::from_iter(
+            f.mnode.watch_metadata().borrow().placements().map(|(_, placement)| placement.replicas.len()),
+        )
+    };
+    assert_eq!(counts(), [3, 1, 1]);
+    f.vnodes.0.lock().offline.clear();
+    until("the database has its replicas", || counts() == [3; 3]).await;
 }
 
 #[tokio::test]
@@ -144,7 +162,10 @@ async fn drop_database_ends_its_moves() {
     let moving = f.spawn(redistribute(2, &[2]));
     until("the move runs", || f.running_moves() == 1).await;
     f.mnode
-        .drop_topic(ROOT, DropTopicSpec { name: "t".into(), if_exists: false, force: false })
+        .drop_topic(
+            ROOT,
+            DropTopicSpec { name: "t".into(), if_exists: false, force: false, keeps_other_topics: true },
+        )
         .await
         .unwrap();
     f.mnode.drop_database(ROOT, "d", false).await.unwrap();
