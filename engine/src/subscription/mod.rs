@@ -24,3 +24,4 @@ pub use reset::{ResetOffset, ResetTarget};
 pub use service::Subscriptions;
 pub use status::{GroupManager, GroupStatus, GroupVgroup, TopicStatus, VgroupProgress};
 pub use tail::{TailStart, TopicTail};
+pub use wire::{assignment, message, position_report};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::sim::SimCommits;
-use mnode::{Command, ConsumerParameters, ConsumerSpec, OffsetReset, PlaceReport};
+use mnode::{Command, ConsumerParameters, ConsumerSpec, OffsetReset};
 use model::{ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::v1;
 use rand::Rng;
@@ -129,19 +129,10 @@ impl World {
                 nothing(result)
             }
             Unary::Heartbeat(request) => {
-                let places = request.progress.iter().map(|progress| PlaceReport {
-                    topic: TopicId(progress.topic),
-                    vgroup: VgroupId(progress.vgroup),
-                    epoch: Epoch(progress.epoch),
-                    place: mnode::Place {
-                        offset: progress.position.map_or(
-                            mnode::ReportedOffset::Policy(OffsetReset::Earliest),
-                            mnode::ReportedOffset::Log,
-                        ),
-                        end: progress.end,
-                    },
-                    rows: progress.rows,
-                });
+                let places = request
+                    .progress
+                    .iter()
+                    .map(|progress| engine::position_report(OffsetReset::Earliest, progress));
                 let heartbeat =
                     mnode::Heartbeat { consumer, polled: request.polled, places: places.collect() };
                 let reply = self.leader.coordinator.heartbeat(&self.leader.state, &heartbeat, self.now_ns);

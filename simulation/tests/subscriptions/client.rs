@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use client::sim::{SimCommits, SimConsumer};
 use client::{AutoOffsetReset, ConsumerConfig};
+use engine::assignment_to_wire;
 use mnode::ConsumerAssignment;
 use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 use proto::v1;
@@ -80,31 +81,6 @@ impl Client {
 
     pub fn has_session(&self) -> bool {
         self.session.is_some()
-    }
-}
-
-fn assignment_to_wire(assignment: &ConsumerAssignment) -> v1::Assignment {
-    let topics = assignment.topics.iter().map(|assigned| {
-        let hand_over = assigned.hand_over.as_ref();
-        let vgroups = assigned.vgroups.iter().map(|(vgroup, epoch)| v1::AssignedVgroup {
-            vgroup: vgroup.0,
-            epoch: epoch.0,
-            revoked: hand_over.is_some_and(|hand_over| hand_over.revoked.contains(vgroup)),
-        });
-        v1::AssignedTopic {
-            id: assigned.topic.id.0,
-            name: assigned.topic.name.clone(),
-            database: assigned.topic.database_name.clone(),
-            vgroups: vgroups.collect(),
-            hand_over: hand_over.map(|hand_over| hand_over.epoch.0),
-            ..v1::AssignedTopic::default()
-        }
-    });
-    v1::Assignment {
-        consumer_epoch: assignment.epoch,
-        ready: assignment.state == mnode::ConsumerState::Ready,
-        topics: topics.collect(),
-        has_history: true,
     }
 }
 
@@ -379,7 +355,7 @@ impl World {
         client.session = Some(Session {
             up: VecDeque::new(),
             stream: Some(Stream::new(open)),
-            watch: [assignment_to_wire(&known)].into(),
+            watch: [assignment_to_wire(self.leader.state.catalog(), &known)].into(),
             known,
             ended: false,
         });
@@ -393,7 +369,7 @@ impl World {
         };
         match self.leader.coordinator.assignment(&self.leader.state, ConsumerId(id)) {
             Ok(assignment) if assignment != session.known => {
-                session.watch.push_back(assignment_to_wire(&assignment));
+                session.watch.push_back(assignment_to_wire(self.leader.state.catalog(), &assignment));
                 session.known = assignment;
             }
             Ok(_) => {}

@@ -2,11 +2,8 @@
 //! a copy in small of `mnode/src/node/driver.rs` and `jobs.rs`; what it decides by is theirs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
-use mnode::{
-    Command, Coordinator, Event, Intent, IntentKind, MnodeState, OwnerChange, TopicDdl, TopicInfo, Work,
-};
+use mnode::{Command, Coordinator, Event, Intent, IntentKind, MnodeState, OwnerChange, TopicDdl, Work};
 use model::{Code, Epoch, Error, Result, TopicId, Version, VgroupId};
 
 use crate::world::{Planted, World};
@@ -27,6 +24,15 @@ pub struct ShardCall {
     pub vgroup: VgroupId,
     pub ask: Ask,
     pub answer: Option<Result<()>>,
+    /// The mnode's version when it was last sent. `None` while its sender would repeat it with a newer one.
+    pub issued_at: Option<Version>,
+}
+
+impl ShardCall {
+    /// A copy that nobody waits for, and that may arrive after any later order.
+    pub fn abandoned(&self, version: u64) -> Self {
+        Self { job: None, issued_at: self.issued_at.or(Some(Version(version))), ..self.clone() }
+    }
 }
 
 #[derive(Debug)]
@@ -209,6 +215,7 @@ impl World {
             vgroup,
             ask,
             answer: None,
+            issued_at: None,
         }));
         if self.planted == Some(Planted::OwnersNotAwaited)
             && matches!(self.leader.jobs[&id].work, Work::Switch(_))
@@ -274,8 +281,8 @@ impl World {
         self.note(|_| "another leader".into());
         let Leader { state, version, .. } = std::mem::take(&mut self.leader);
         self.leader = Leader { state, version, membership: true, ..Leader::default() };
-        self.shard_calls.retain(|call| call.answer.is_none() && matches!(call.ask, Ask::Owner(_)));
-        self.shard_calls.iter_mut().for_each(|call| call.job = None);
+        self.shard_calls.retain(|call| call.answer.is_none());
+        self.shard_calls.iter_mut().for_each(|call| *call = call.abandoned(version));
         let asked: BTreeSet<VgroupId> = self
             .leader
             .state
@@ -304,31 +311,6 @@ fn question(intent: &Intent) -> Option<Ask> {
         (IntentKind::DropGroup { key }, _) => Ask::DropGroup(key.topic, key.group.clone()),
         _ => return None,
     })
-}
-
-/// A topic as its shards know it.
-fn definition(topic: &Arc<TopicInfo>) -> vnode::record::TopicDefinition {
-    let kind = match topic.kind {
-        mnode::TopicKind::Query { .. } => vnode::record::TopicKind::Query,
-        _ => vnode::record::TopicKind::Database,
-    };
-    vnode::record::TopicDefinition {
-        id: topic.id,
-        name: topic.name.clone(),
-        kind,
-        meta: vnode::record::TopicMeta::Without,
-        definition: topic.definition.clone(),
-        definition_version: topic.definition_version,
-    }
-}
-
-/// The same change in the shards' words.
-pub fn to_shard(ddl: &TopicDdl) -> vnode::TopicDdl {
-    match ddl {
-        TopicDdl::Create(topic) => vnode::TopicDdl::Create(definition(topic)),
-        TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(definition(topic)),
-        TopicDdl::Drop(id) => vnode::TopicDdl::Drop(*id),
-    }
 }
 
 /// A call that nobody answers.

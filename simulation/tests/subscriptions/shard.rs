@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use model::{Code, ConsumerId, DatabaseInfo, Epoch, Error, Result, TopicId, Version, VgroupId};
+use model::{Code, ConsumerId, DatabaseInfo, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
 use proto::status::to_detail;
 use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use rand::Rng;
+use vnode::Order;
 use vnode::sim::{SimDisks, SimReader, SimVnode, Ticket};
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest};
 use wal_sim::SimDisk;
 
-use crate::leader::{Ask, ShardCall, to_shard, unreachable};
+use crate::leader::{Ask, ShardCall, unreachable};
 use crate::rows::{self, Filter, Row};
 use crate::world::{Planted, World};
 
@@ -97,7 +98,7 @@ impl Stream {
         self.down.push_back(v1::ConsumeResponse { event: Some(event) });
     }
 
-    fn push_batch(&mut self, start: &v1::ConsumeStart, batch: &Batch) {
+    fn push_batch(&mut self, start: &v1::ConsumeStart, batch: Batch) {
         let mut blocks = Vec::new();
         for block in &batch.blocks {
             let columns = block.schema.columns.iter().map(|(name, of)| v1::ResultColumn {
@@ -121,19 +122,7 @@ impl Stream {
                 frame: block.frame().unwrap(),
             });
         }
-        self.push(Event::Message(v1::Message {
-            topic: start.topic,
-            vgroup: start.vgroup,
-            generation: start.generation,
-            begin: batch.begin.0,
-            next: batch.next.0,
-            blocks,
-            log_first: batch.range.first.0,
-            log_end: batch.range.end.0,
-            record_versions: batch.records.iter().map(|run| run.version.0).collect(),
-            record_rows: batch.records.iter().map(|run| u32::try_from(run.rows).unwrap()).collect(),
-            ..v1::Message::default()
-        }));
+        self.push(Event::Message(engine::message_to_wire(start, batch, blocks)));
     }
 }
 
@@ -145,7 +134,10 @@ impl World {
         let disks = SimDisks { wal: Arc::new(wal_disk.clone()), data: Arc::new(SimDisk::new()) };
         let sim = SimVnode::new(vgroup, info.into(), self.clock.clone(), disks, &self.topics).unwrap();
         let mut shard = Shard { sim, wal_disk, broken: false, full: false, rows: BTreeMap::new() };
-        shard.sim.apply_stable(vnode::StableDdl::Create(rows::meter())).unwrap();
+        shard
+            .sim
+            .carry_out(&Order::Stable(vnode::StableDdl::Create(rows::meter()), Origin::Client), None)
+            .unwrap();
         shard.sim.sync().unwrap();
         self.shards.insert(vgroup, shard);
     }
@@ -295,24 +287,21 @@ impl World {
         self.note(|_| format!("{vgroup} is asked {:?}", call.ask));
         self.apply_all(vgroup);
         let Some(shard) = self.shards.get_mut(&vgroup) else { return };
+        let issued_at = call.issued_at.unwrap_or(Version(self.leader.version));
+        let issued_at = Some(issued_at).filter(|_| self.planted != Some(Planted::TakesOldOwners));
         let asked = match &call.ask {
             Ask::Owner(change) => {
-                let mut change = vnode::OwnerChange {
-                    topic: change.topic,
-                    group: change.group.clone(),
-                    epoch: change.epoch,
-                    owner: change.owner,
-                };
+                let mut change = node::local::owner_change(change);
                 if self.planted == Some(Planted::TakesOldOwners) {
                     let state = shard.sim.state();
                     let held = state.groups.get(change.topic, &change.group);
                     let over = held.map(|held| held.epoch).filter(|held| *held > change.epoch);
                     change.epoch = over.map_or(change.epoch, |held| Epoch(held.0 + 1));
                 }
-                shard.sim.set_owner(change)
+                shard.sim.carry_out(&Order::SetOwner(change), issued_at)
             }
             Ask::Topic(ddl) => {
-                let asked = shard.sim.apply_topic(to_shard(ddl));
+                let asked = shard.sim.carry_out(&node::local::topic_order(ddl), issued_at);
                 let from = shard.sim.state().applied();
                 if let mnode::TopicDdl::Create(topic) | mnode::TopicDdl::Reload(topic) = ddl {
                     let in_force = shard.sim.state().topics.get(topic.id).map(|t| t.definition_version);
@@ -328,9 +317,12 @@ impl World {
                 asked
             }
             Ask::DropGroup(topic, group) => {
-                self.oracle.forgotten(&(*topic, group.clone(), vgroup));
-                self.starts.remove(&(*topic, group.clone(), vgroup));
-                shard.sim.drop_group(*topic, group)
+                let asked = shard.sim.carry_out(&Order::DropGroup(*topic, group.clone()), issued_at);
+                if asked.is_ok() {
+                    self.oracle.forgotten(&(*topic, group.clone(), vgroup));
+                    self.starts.remove(&(*topic, group.clone(), vgroup));
+                }
+                asked
             }
         };
         if self.planted != Some(Planted::SkipsControlSync) {
@@ -422,7 +414,7 @@ impl World {
                 reader.told = Some(batch.range).filter(|range| range.position == range.end);
                 let start = reader.start.clone();
                 stream.credit = stream.credit.saturating_sub(1);
-                stream.push_batch(&start, &batch);
+                stream.push_batch(&start, *batch);
             }
             Read::CaughtUp(range) | Read::NoTable(range) | Read::Timeout(range) => {
                 reader.phase = Phase::Parking;

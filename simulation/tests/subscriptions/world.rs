@@ -195,7 +195,7 @@ impl World {
     fn recreate_topic(&mut self) {
         let at = self.rng.random_range(0..TOPICS.len());
         let (name, force) = (TOPICS[at].0, self.rng.random_bool(0.7));
-        let spec = DropTopicSpec { name: name.into(), if_exists: false, force };
+        let spec = DropTopicSpec { name: name.into(), if_exists: false, force, keeps_other_topics: false };
         let dropped = self.run(Command::DropTopic { by: "root".into(), spec });
         self.note(|_| format!("drop topic {name} force={force}: {dropped:?}"));
         self.drive();
@@ -232,7 +232,13 @@ impl World {
         let (topic, group) =
             (TOPICS[self.rng.random_range(0..3)].0, ["early", "late"][self.rng.random_range(0..2)]);
         let force = self.rng.random_bool(0.7);
-        let spec = DropGroupSpec { group: group.into(), topic: topic.into(), if_exists: false, force };
+        let spec = DropGroupSpec {
+            group: group.into(),
+            topic: topic.into(),
+            if_exists: false,
+            force,
+            keeps_other_topics: false,
+        };
         let dropped = self.run(Command::DropGroup { by: "root".into(), spec });
         self.note(|_| format!("drop group {group} on {topic}: {:?}", dropped.map(drop)));
         self.drive();
@@ -252,7 +258,7 @@ impl World {
         for (of, _) in TOPICS.iter().filter(|(_, of)| *of == name) {
             let Ok(topic) = self.leader.state.catalog().topic(of).cloned() else { continue };
             let ask = Ask::Topic(mnode::TopicDdl::Create(topic));
-            self.ask(&mut ShardCall { job: None, vgroup, ask, answer: None });
+            self.ask(&mut ShardCall { job: None, vgroup, ask, answer: None, issued_at: None });
         }
     }
 
@@ -302,18 +308,15 @@ impl World {
             }
             return;
         }
-        let may_be_late = self.storm && matches!(call.ask, Ask::Owner(_));
         if self.storm && self.rng.random_bool(0.05) && call.job.is_some() {
-            // Whoever asks gives up. Of an owner the shard may hear later; what a statement asks is asked by a call
-            // that goes with whoever gives up, or its record is in the log before that of the next try.
-            let late = ShardCall { job: None, ..call.clone() };
+            // The sender gives up, and the shard may hear of it later.
+            let late = call.abandoned(self.leader.version);
             call.answer = Some(Err(unreachable()));
-            self.shard_calls.push(call);
-            self.shard_calls.extend(may_be_late.then_some(late));
+            self.shard_calls.extend([call, late]);
             return;
         }
-        if may_be_late && self.rng.random_bool(0.05) {
-            self.shard_calls.push(ShardCall { job: None, ..call.clone() });
+        if self.storm && self.rng.random_bool(0.05) {
+            self.shard_calls.push(call.abandoned(self.leader.version));
         }
         self.ask(&mut call);
         self.shard_calls.push(call);
