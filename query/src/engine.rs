@@ -13,7 +13,6 @@ use compute::error::{from_datafusion, to_datafusion};
 use compute::memory::{Budget, QueryMemory, SpillSettings};
 use compute::operator::cooperative::hide_yields;
 use compute::operator::scan::VnodeTable;
-use compute::signed_zeros;
 use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result as DfResult};
@@ -33,7 +32,9 @@ use sql::opaque::Opaque;
 use tokio::runtime::Handle;
 
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
-use crate::plan::{OutputColumn, Plan, Relations, Session, finish_standard, plan, standard_error};
+use crate::plan::{
+    OutputColumn, Plan, Relations, Session, finish_standard, plan, standard_error, unify_floats,
+};
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
 use states::States;
 
@@ -213,7 +214,7 @@ impl Engine {
         let analyzed =
             state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
-        let optimized = signed_zeros::in_plan(state.optimizer().optimize(analyzed, state, |_, _| {})?)?;
+        let optimized = unify_floats(state.optimizer().optimize(analyzed, state, |_, _| {})?)?;
         let optimized = if plan.has_standard { finish_standard(optimized)? } else { optimized };
         tokio::task::yield_now().await;
         let bytes = (self.budget.bytes() / BATCH_BUDGET_PART).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX);

@@ -21,5 +21,5 @@ pub mod topic;
 
 pub use compute::calendar::zone_text;
 pub use compute::error::from_datafusion;
-pub use compute::{function, memory, operator, source};
-pub use sql::{ast, binding, insert, lexer, literal, opaque, parser, schemaless};
+pub use compute::{expr, float_order, function, memory, operator, source};
+pub use sql::{ast, binding, collisions, insert, lexer, literal, opaque, parser, schemaless};

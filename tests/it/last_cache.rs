@@ -70,6 +70,7 @@ fn cell(rng: &mut StdRng, column: &str) -> String {
     match column {
         _ if rng.random_bool(0.2) => "NULL".into(),
         "t" => format!("'{}'", "x".repeat(number % 17)),
+        "b" if number % 9 == 0 => "-0.0".into(),
         _ => number.to_string(),
     }
 }

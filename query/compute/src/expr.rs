@@ -12,6 +12,7 @@ use model::{DataType, Decimal, Error, Precision, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::error::from_datafusion;
+use crate::float_order::{Unify, is_float, unify_operands};
 
 /// Type of an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,9 +170,9 @@ impl Typed {
         Self::new(Expr::Column(column), ty)
     }
 
-    /// The expression as a key that is sorted or compared by its bits, in which -0.0 must equal 0.0.
+    /// The expression as a key that is sorted or compared by its bits. See [`crate::float_order`].
     pub fn as_key(&self) -> Expr {
-        crate::signed_zeros::unified(self.expr.clone(), &self.ty.arrow())
+        if self.ty.is_float() { Unify::Key.of(self.expr.clone()) } else { self.expr.clone() }
     }
 
     /// The value where the expression is a literal.
@@ -247,7 +248,7 @@ impl Typed {
 
 /// An expression over columns of `schema`, ready to evaluate.
 pub fn physical_expr(expr: &Expr, schema: &DFSchema) -> DfResult<Arc<dyn PhysicalExpr>> {
-    let expr = crate::signed_zeros::in_expr(expr.clone())?;
+    let expr = unify_operands(expr.clone(), &|operand| is_float(operand, schema))?;
     create_physical_expr(&expr, schema, &ExecutionProps::new(), &PhysicalPlanningContext::default())
 }
 

@@ -8,16 +8,16 @@
 //! 1. [`operator`]: physical operators and the optimizer rules that insert them
 //! 2. [`function`]: functions, casts and type coercion
 //! 3. [`source`], [`memory`]: scans and the memory budget
-//! 4. [`session`], [`calendar`], [`expr`], [`signed_zeros`], [`error`], [`tree`]: shared types
+//! 4. [`session`], [`calendar`], [`expr`], [`float_order`], [`error`], [`tree`]: shared types
 
 pub mod calendar;
 pub mod error;
 pub mod expr;
+pub mod float_order;
 pub mod function;
 pub mod memory;
 pub mod operator;
 pub mod session;
-pub mod signed_zeros;
 pub mod source;
 pub mod tree;
 

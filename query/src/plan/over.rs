@@ -191,6 +191,7 @@ impl Windows {
         let args = match source {
             [Expr::Star] if name == "count" => vec![Typed::bigint(lit(1_i64))],
             [Expr::Distinct(_)] => return Err(Error::not_supported("DISTINCT with OVER")),
+            _ if matches!(name, "count" | "first" | "last") => binder.arguments(function, source)?,
             _ => source.iter().map(|arg| binder.value(arg)).collect::<Result<_>>()?,
         };
         let partition =
@@ -224,10 +225,10 @@ impl Windows {
     }
 }
 
-/// Binds a key of a window. Adding zero replaces negative zero, which Arrow orders below zero.
+/// Binds a key of a window. A float becomes a DOUBLE, like the offsets of a RANGE frame.
 fn bind_key(binder: &mut Binder<'_, '_>, expr: &Expr) -> Result<Typed> {
     let key = binder.value(expr)?;
-    Ok(if key.ty.is_float() { Typed::double(to_double(key)?.expr + lit(0.0_f64)) } else { key })
+    Ok(if key.ty.is_float() { Typed::double(to_double(key)?.as_key()) } else { key })
 }
 
 fn sort_expr(key: SortKey) -> SortExpr {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::acceptance::answer;
 use crate::oracle::rows;
-use crate::store::Store;
+use crate::store::{Store, UNUSUAL_FLOATS};
 
 const RULES: [&str; 3] = ["RunLengthAggregate", "PushAggregateIntoScan", "FinalizePerVnode"];
 
@@ -29,8 +29,13 @@ fn store() -> Store {
                 (0.2, random.random_bool(0.3).to_string()),
                 (0.1, format!("'{}'", ["ok", "OK", "", "17", "failed"].choose(&mut random).unwrap())),
             ];
-            let values = values
+            let mut values = values
                 .map(|(nulls, value)| if random.random_bool(nulls) { "NULL".to_owned() } else { value });
+            // Only in `f` and `rare` of one table, so that most sums stay finite.
+            if table == 3 && row.is_multiple_of(23) {
+                UNUSUAL_FLOATS[row % 6].clone_into(&mut values[3]);
+                UNUSUAL_FLOATS[row / 50 % 6].clone_into(&mut values[5]);
+            }
             format!("({}, {})", row * 1_000 + table, values.join(", "))
         };
         let values: String = (0..500).map(row).collect();
@@ -170,7 +175,7 @@ fn the_mode_of_numbers_is_the_row_that_their_text_gives() {
     let store = store();
     for value in ["i", "u", "f", "rare"] {
         let [number, text] = [value.to_owned(), format!("CAST({value} AS VARCHAR(20))")].map(|value| {
-            let sql = format!("SELECT ts FROM (SELECT ts, MODE({value}) FROM s PARTITION BY b) ORDER BY ts");
+            let sql = format!("SELECT ts FROM (SELECT ts, MODE({value}) FROM s WHERE tbname <> 't3' PARTITION BY b) ORDER BY ts");
             rows(&store.query(&sql).unwrap())
         });
         assert_eq!((number.len(), number), (3, text), "{value}");

@@ -18,6 +18,7 @@ mod insert;
 mod interp;
 mod joins;
 mod local_days;
+mod nan;
 mod numbers;
 mod oracle;
 mod over;

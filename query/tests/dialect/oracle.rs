@@ -233,6 +233,16 @@ pub(crate) fn rows(answer: &Answer) -> Vec<Vec<Json>> {
     rows
 }
 
+fn float(value: f64) -> Json {
+    if value.is_finite() {
+        Json::from(value)
+    } else if value.is_nan() {
+        Json::from("NaN")
+    } else {
+        Json::from(if value > 0.0 { "Infinity" } else { "-Infinity" })
+    }
+}
+
 fn cell(array: &dyn Array, row: usize) -> Json {
     if array.is_null(row) {
         return Json::Null;
@@ -252,18 +262,9 @@ fn cell(array: &dyn Array, row: usize) -> Json {
         }
         Arrow::Float32 => {
             let value = array.as_primitive::<Float32Type>().value(row);
-            value.to_string().parse::<f64>().map_or(Json::Null, Json::from)
+            float(value.to_string().parse().unwrap())
         }
-        Arrow::Float64 => {
-            let value = array.as_primitive::<Float64Type>().value(row);
-            if value.is_finite() {
-                Json::from(value)
-            } else if value.is_nan() {
-                Json::from("NaN")
-            } else {
-                Json::from(if value > 0.0 { "Infinity" } else { "-Infinity" })
-            }
-        }
+        Arrow::Float64 => float(array.as_primitive::<Float64Type>().value(row)),
         Arrow::Utf8 => Json::from(array.as_string::<i32>().value(row)),
         Arrow::Binary => {
             let digits: String =

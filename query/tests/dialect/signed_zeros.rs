@@ -98,6 +98,13 @@ fn rows_keep_the_sign() {
 }
 
 #[test]
+fn nullif_keeps_the_sign() {
+    let store = store("-0.0", Layout::Remote).standard();
+    let found = rows(&store.query("SELECT nullif(d, 6), nullif(d, 0) FROM a ORDER BY k").unwrap());
+    assert_eq!(json!(found).to_string(), "[[0.0,null],[-0.0,null],[null,6.0]]");
+}
+
+#[test]
 fn a_float_tag_in_a_partition_key_needs_no_full_sort() {
     let store = store("-0.0", Layout::Local);
     for keys in ["g", "tbname, g"] {

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::acceptance::{answer, refused};
 use crate::oracle::rows;
-use crate::store::{Answer, Layout, Store};
+use crate::store::{Answer, Layout, Store, UNUSUAL_FLOATS};
 
 const MEMORY_BYTES: usize = 512 << 10;
 const ROWS: usize = 12_000;
@@ -51,7 +51,8 @@ fn fixture() -> Store {
             let id = random.random_range(0..ROWS);
             let text =
                 format!("'{}{id}{}'", "p".repeat(20), "s".repeat(if id % 50 == 0 { 1_900 } else { 350 }));
-            format!("({ts},{},{},{})", json!(k), json!(v), if id % 97 == 0 { "NULL" } else { &text })
+            let v = if ts % 41 == 0 { UNUSUAL_FLOATS[ts % 6].to_owned() } else { json!(v).to_string() };
+            format!("({ts},{},{v},{})", json!(k), if id % 97 == 0 { "NULL" } else { &text })
         });
         let values: String = values.collect();
         store.run(&format!("INSERT INTO t{table} USING m TAGS ({}) VALUES {values}", table % 3)).unwrap();
@@ -96,7 +97,7 @@ fn sorts_spill() {
 #[test]
 fn aggregations_spill() {
     let queries = [
-        "SELECT s, COUNT(*), SUM(v), MIN(k) FROM m GROUP BY s ORDER BY s",
+        "SELECT s, COUNT(*), SUM(v), MIN(k), MIN(v), MAX(v) FROM m GROUP BY s ORDER BY s",
         "SELECT s, k, AVG(v) FROM t1 GROUP BY s, k ORDER BY s, k",
         "SELECT tbname, s, MAX(ts) FROM m GROUP BY tbname, s ORDER BY 3",
         "SELECT g, s, COUNT(*) FROM m WHERE g = 0 GROUP BY g, s ORDER BY s",

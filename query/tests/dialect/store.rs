@@ -315,7 +315,10 @@ impl Store {
         };
         for (name, literal) in names.iter().zip(&child.values) {
             let (place, tag) = stable.schema.tag(name).expect("a tag");
-            tags[place] = parse_tag(tag.data_type, literal, name, &context)?;
+            tags[place] = match non_finite(tag.data_type, &literal.text).filter(|_| !literal.quoted) {
+                Some(value) => value,
+                None => parse_tag(tag.data_type, literal, name, &context)?,
+            };
         }
         let kind = TableKind::Child { stable: stable.uid, tags: tags.into() };
         self.add_table(&child.name, kind, Arc::clone(&stable.schema));
@@ -395,7 +398,30 @@ impl Store {
     }
 }
 
+/// Floats that a comparison can get wrong, as the tests' INSERT reads them.
+pub(crate) const UNUSUAL_FLOATS: [&str; 6] = ["NaN", "-NaN", "StaleNaN", "Infinity", "-Infinity", "-0.0"];
+
+/// A float that INSERT refuses, but other protocols can write. `StaleNaN` is the staleness marker of Prometheus.
+fn non_finite(ty: DataType, text: &str) -> Option<Value> {
+    let (double, float) = match text {
+        "NaN" => (f64::NAN, f32::NAN),
+        "-NaN" => (-f64::NAN, -f32::NAN),
+        "StaleNaN" => (f64::from_bits(0x7ff0_0000_0000_0002), f32::from_bits(0x7f80_0002)),
+        "Infinity" => (f64::INFINITY, f32::INFINITY),
+        "-Infinity" => (f64::NEG_INFINITY, f32::NEG_INFINITY),
+        _ => return None,
+    };
+    match ty {
+        DataType::Double => Some(Value::Double(double)),
+        DataType::Float => Some(Value::Float(float)),
+        _ => None,
+    }
+}
+
 fn value(ty: DataType, token: &Token, context: &LiteralContext) -> Result<Value> {
+    if let Some(value) = non_finite(ty, &token.text).filter(|_| !token.quoted) {
+        return Ok(value);
+    }
     let raw = match shift(&token.text) {
         Some((base, shift)) if !token.quoted && !base.is_empty() => {
             Raw::Shifted { base, quoted: false, shift }

@@ -145,6 +145,29 @@ fn filters_and_projects_and_outlives_renames() {
 }
 
 #[test]
+fn filters_take_nan_for_the_greatest_value() {
+    let store = store();
+    let values = [-f64::NAN, f64::NAN, f64::INFINITY, -0.0, -1.0].map(Value::Double);
+    for (condition, count) in [("c2 > 1", 3), ("c2 < 0", 1), ("c2 IN (0, 5, 6, 7)", 1), ("c2 >= -c2", 4)] {
+        let topic = create(&store, &format!("create topic t as select c2 from m where {condition}")).unwrap();
+        let rows = topic.evaluate(&batch(&topic, &|_| values.to_vec())).unwrap();
+        assert_eq!(rows.num_rows(), count, "{condition}");
+    }
+}
+
+#[test]
+fn names_with_dots_work_in_backticks() {
+    let mut store = store();
+    store.run("CREATE STABLE disk (ts TIMESTAMP, `io.read` INT) TAGS (`host.name` VARCHAR(4))").unwrap();
+    store.run("INSERT INTO disk_a USING disk TAGS ('a') VALUES (1, 5)").unwrap();
+    let sql = "SELECT `host.name`, MAX(d.`io.read`) FROM (SELECT * FROM disk) d WHERE `io.read` > 1 GROUP BY `host.name`";
+    crate::acceptance::answer(&store, sql, serde_json::json!([["a", 5]]));
+    let topic = create(&store, "create topic t as select `io.read` from disk where `io.read` > 1").unwrap();
+    let rows = topic.evaluate(&batch(&topic, &|_| vec![Value::Int(1), Value::Int(5)])).unwrap();
+    assert_eq!(rows.num_rows(), 1);
+}
+
+#[test]
 fn passes_whole_batches_untouched() {
     let store = store();
     let topic = create(&store, "create topic t as select c1 from m where c1 > 0").unwrap();

@@ -2,7 +2,7 @@
 
 use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
-use datafusion::functions_aggregate::{count, expr_fn as df, min_max, stddev, variance};
+use datafusion::functions_aggregate::{count, expr_fn as df, stddev, variance};
 use datafusion::logical_expr::{Expr, Operator, cast, lit, when};
 use model::{Code, Error, Result};
 
@@ -10,6 +10,7 @@ use super::call::{Aggregation, Call, type_error, unit_ticks};
 use super::cast::ticks;
 use super::coerce::to_double;
 use super::decimal::{self, types::Digits, wide::wide_type};
+use super::extreme::Extreme;
 use super::json;
 use super::registry::Registry;
 use super::selector::{RowOrder, SelectorUdaf};
@@ -29,16 +30,26 @@ pub(super) fn register(registry: &mut Registry) {
     registry.aggregate("var_pop", 1..=1, |call, into| statistic(call, into, df::var_pop));
     registry.aggregate("var_samp", 1..=1, |call, into| statistic(call, into, df::var_sample));
 
-    registry.selector("min", RowOrder::SMALLEST, value_key, Some(|call, into| extreme(call, into, df::min)));
-    registry.selector("max", RowOrder::LARGEST, value_key, Some(|call, into| extreme(call, into, df::max)));
+    registry.selector(
+        "min",
+        RowOrder::SMALLEST,
+        value_key,
+        Some(|call, into| extreme(call, into, Extreme::Min)),
+    );
+    registry.selector(
+        "max",
+        RowOrder::LARGEST,
+        value_key,
+        Some(|call, into| extreme(call, into, Extreme::Max)),
+    );
     registry.selector("first", RowOrder::SMALLEST, non_null_time_key, None);
     registry.selector("last", RowOrder::LAST, non_null_time_key, None);
     registry.selector("last_row", RowOrder::LAST, time_key, None);
 
     registry.udaf::<SelectorUdaf>("selector");
     registry.builtin_udaf(count::count_udaf);
-    registry.builtin_udaf(min_max::min_udaf);
-    registry.builtin_udaf(min_max::max_udaf);
+    registry.udaf::<Extreme>("min");
+    registry.udaf::<Extreme>("max");
     registry.builtin_udaf(stddev::stddev_udaf);
     registry.builtin_udaf(stddev::stddev_pop_udaf);
     registry.builtin_udaf(variance::var_pop_udaf);
@@ -76,13 +87,13 @@ fn elapsed(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> 
 /// MAX minus MIN as DOUBLE. 64-bit integers are subtracted as decimals, which is exact and cannot overflow.
 fn range(value: Typed, aggregation: &mut Aggregation<'_>) -> Result<Expr> {
     if let Some(Digits { scale, .. }) = Digits::of_decimal(value.ty) {
-        let [max, min] =
-            [df::max, df::min].map(|udaf| cast(aggregation.add(udaf(value.expr.clone())), wide_type(scale)));
+        let [max, min] = [Extreme::Max, Extreme::Min]
+            .map(|udaf| cast(aggregation.add(udaf.call(value.expr.clone())), wide_type(scale)));
         return Ok(decimal::convert::to_double(binary(max, Operator::Minus, min)).expr);
     }
     let wide = is_wide(value.ty);
     let value = if wide { value.expr } else { to_double(value)?.expr };
-    let [max, min] = [df::max(value.clone()), df::min(value)].map(|aggregate| {
+    let [max, min] = [Extreme::Max.call(value.clone()), Extreme::Min.call(value)].map(|aggregate| {
         let column = aggregation.add(aggregate);
         if wide { cast(column, WIDE) } else { column }
     });
@@ -90,10 +101,10 @@ fn range(value: Typed, aggregation: &mut Aggregation<'_>) -> Result<Expr> {
 }
 
 /// MIN or MAX without the rest of the row.
-fn extreme(call: &Call<'_>, aggregation: &mut Aggregation<'_>, udaf: fn(Expr) -> Expr) -> Result<Typed> {
+fn extreme(call: &Call<'_>, aggregation: &mut Aggregation<'_>, udaf: Extreme) -> Result<Typed> {
     let value = extreme_argument(call)?;
     let value = if value.ty.is_null() { Typed::bigint(lit(ScalarValue::Int64(None))) } else { value };
-    Ok(Typed::new(aggregation.add(udaf(value.expr)), value.ty))
+    Ok(Typed::new(aggregation.add(udaf.call(value.expr)), value.ty))
 }
 
 fn extreme_argument(call: &Call<'_>) -> Result<Typed> {

@@ -11,6 +11,7 @@ use super::catalog::REGISTRY;
 use super::conversion;
 use super::kernel::{self, base_name};
 use super::standard::codec as standard;
+use crate::float_order;
 
 const VERSION_HINT: &str = "run the same Tidemark version and time zone database on all nodes";
 
@@ -19,6 +20,9 @@ const VERSION_HINT: &str = "run the same Tidemark version and time zone database
 /// # Errors
 /// [`Code::FunctionNotExist`] if the UDF is not registered.
 pub fn encode_udf(udf: &ScalarUDF) -> Result<Vec<u8>> {
+    if float_order::udf_named(udf.name()).is_some_and(|ours| *ours == *udf) {
+        return Ok(Vec::new());
+    }
     let json = kernel::encode(udf).filter(|_| REGISTRY.udfs.contains_key(base_name(udf.name())));
     let bytes = json.map(String::into_bytes).or_else(|| standard::encode_udf(udf));
     bytes.or_else(|| conversion::encode(udf)).ok_or_else(|| unknown(udf.name()))
@@ -32,6 +36,9 @@ pub fn decode_udf(name: &str, bytes: &[u8]) -> Result<Arc<ScalarUDF>> {
     if let Some(parameters) = bytes.strip_prefix(standard::PREFIX) {
         let decoded = standard::decode_udf(name, parameters).ok_or_else(|| unknown(name))?;
         return decoded.map_err(|error| malformed(name, &error));
+    }
+    if let Some(udf) = float_order::udf_named(name) {
+        return Ok(udf);
     }
     if base_name(name) == conversion::NAME {
         return conversion::decode(bytes).map(Arc::new).map_err(|error| malformed(name, &error));

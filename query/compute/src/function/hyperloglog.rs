@@ -16,8 +16,7 @@ use crate::expr::{Ty, Typed};
 
 /// DataFusion's aggregate does not take floats, so they are counted by their bits.
 const FLOAT_BITS: Kernel = Kernel::new("float_bits", |(), args| {
-    // All NaNs count as one value. Adding zero turns -0.0 into 0.0.
-    let bits = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits();
+    let bits = |value: f64| crate::float_order::key(value).to_bits();
     Ok(Arc::new(args.doubles(0)?.unary::<_, UInt64Type>(bits)))
 });
 

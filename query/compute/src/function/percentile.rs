@@ -18,6 +18,7 @@ use super::call::{Aggregation, Call, range_error, type_error};
 use super::coerce::to_double;
 use super::registry::Registry;
 use crate::expr::{Ty, Typed};
+use crate::float_order::one_nan;
 
 const PERCENT_RANGE: RangeInclusive<f64> = 0.0..=100.0;
 const PERCENTAGES_MAX: usize = 10;
@@ -33,7 +34,11 @@ pub(super) fn register(registry: &mut Registry) {
 fn bind(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
     let value = call.arg(0)?;
     if !aggregation.single_table {
-        return Err(Error::text(Code::SingleTable, "percentile is only supported in single table query"));
+        let hint = "for a super table or a subquery use APERCENTILE, or percentile_cont(0.95) WITHIN GROUP (ORDER BY x) \
+                    after SET sql_dialect = 'standard'";
+        return Err(
+            Error::text(Code::SingleTable, "percentile is only supported in single table query").hint(hint)
+        );
     }
     if !value.ty.is_numeric() {
         return Err(type_error(call.name));
@@ -123,7 +128,8 @@ struct Percentile {
 
 impl Accumulator for Percentile {
     fn update_batch(&mut self, arrays: &[ArrayRef]) -> DfResult<()> {
-        self.values.extend(arrays.iter().flat_map(|array| array.as_primitive::<Float64Type>()).flatten());
+        let values = arrays.iter().flat_map(|array| array.as_primitive::<Float64Type>());
+        self.values.extend(values.flatten().map(one_nan));
         Ok(())
     }
 
@@ -158,11 +164,16 @@ fn percentile(values: &mut [f64], percent: f64) -> Option<f64> {
     let position = percent * last as f64;
     let (rank, weight) = (position.div_euclid(100.0) as usize, position % 100.0);
     let (_, &mut lower, above) = values.select_nth_unstable_by(rank.min(last), f64::total_cmp);
+    Some(interpolate(lower, || above.iter().copied().min_by(f64::total_cmp), weight))
+}
+
+/// The value that lies `weight` percent of the way from `lower` to the next value, if there is one.
+pub(super) fn interpolate(lower: f64, next: impl FnOnce() -> Option<f64>, weight: f64) -> f64 {
     if weight == 0.0 {
-        return Some(lower);
+        return lower;
     }
-    let upper = above.iter().copied().min_by(f64::total_cmp).unwrap_or(lower);
+    let upper = next().unwrap_or(lower);
     let value = lower + (upper - lower) * weight / 100.0;
     // The distance between two finite values can overflow.
-    Some(if value.is_finite() { value } else { lower * (1.0 - weight / 100.0) + upper * (weight / 100.0) })
+    if value.is_finite() { value } else { lower * (1.0 - weight / 100.0) + upper * (weight / 100.0) }
 }

@@ -62,10 +62,9 @@ impl Running for RankLimit {
         let (keys, mut kept) = (self.sort_keys(&batch)?, Vec::new());
         for (first, rows) in runs(&batch, &self.keys)? {
             let run = &keys[first..first + rows];
-            // The integers of -0.0 and 0.0 differ by one, and the two may be tied.
             let bound = match self.rows {
-                1 => run.iter().copied().fold(i64::MAX, i64::min).saturating_add(1),
-                limit if rows > limit => run.to_vec().select_nth_unstable(limit - 1).1.saturating_add(1),
+                1 => run.iter().copied().fold(i64::MAX, i64::min),
+                limit if rows > limit => *run.to_vec().select_nth_unstable(limit - 1).1,
                 _ => i64::MAX,
             };
             kept.extend((first as u64..).zip(run).filter(|(_, key)| **key <= bound).map(|(row, _)| row));

@@ -22,8 +22,8 @@ use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
 use super::aggregate::{non_null_operand, reads_unordered_rows};
 use super::scan::VnodeScan;
+use crate::float_order::key_operand;
 use crate::function::multi_row::best_rows;
-use crate::signed_zeros::unified_operand;
 use crate::source::TopN;
 use crate::tree::Tree as _;
 
@@ -111,7 +111,7 @@ fn of_call(call: &AggregateFunctionExpr, input: &Plan) -> Option<TopN> {
 
 /// The column of `input` that has the same order, ties and NULLs as `expr`.
 fn ordered_column(expr: &Arc<dyn PhysicalExpr>, input: &Plan) -> Option<usize> {
-    if let Some(operand) = unified_operand(expr) {
+    if let Some(operand) = key_operand(expr.as_ref()) {
         return ordered_column(operand, input);
     }
     let Some(cast) = expr.downcast_ref::<CastExpr>() else {

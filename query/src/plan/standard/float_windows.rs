@@ -1,9 +1,9 @@
 //! Corrects how DataFusion's windows treat floats.
 
 use arrow_schema::DataType;
+use compute::float_order::Unify;
 use compute::function::comoments::statistic;
 use compute::function::over::Sliding;
-use compute::signed_zeros::unify;
 use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{DFSchema, Result as DfResult};
@@ -20,7 +20,7 @@ pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> 
             let name = names.save(&expr);
             let corrected = expr.rewrite_up(&mut |mut part| {
                 if let Expr::WindowFunction(call) = &mut part {
-                    unify_zeros(call, &schema)?;
+                    unify_keys(call, &schema);
                     avoid_subtraction(call, &schema);
                 }
                 Ok(Transformed::yes(part))
@@ -31,18 +31,14 @@ pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> 
     rewritten.data()
 }
 
-/// Keys and the arguments of DISTINCT are compared by their bits.
-fn unify_zeros(call: &mut WindowFunction, schema: &DFSchema) -> DfResult<()> {
+/// Keys are compared by their bits.
+fn unify_keys(call: &mut WindowFunction, schema: &DFSchema) {
     let order = call.params.order_by.iter_mut().map(|key| &mut key.expr);
     for key in call.params.partition_by.iter_mut().chain(order) {
         // The optimizer aliases a shared key in only some calls, and the planner asserts that all have the same keys.
         *key = std::mem::take(key).unalias_nested().data;
-        unify(key, schema)?;
+        Unify::Key.apply(key, schema);
     }
-    if let Some(value) = call.params.args.first_mut().filter(|_| call.params.distinct) {
-        unify(value, schema)?;
-    }
-    Ok(())
 }
 
 /// DataFusion subtracts the values that leave a frame, so one large value would spoil all later results.

@@ -1,6 +1,6 @@
 //! Records which float columns of a file have no NaN.
 //!
-//! Parquet's statistics ignore NaN, which SQL orders outside all other values. The minimum and maximum of a float page
+//! Parquet's statistics ignore NaN, which SQL orders above all other values. The minimum and maximum of a float page
 //! are therefore bounds only if the footer lists the page's column.
 
 use arrow_array::ArrayRef;

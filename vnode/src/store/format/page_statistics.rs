@@ -7,6 +7,7 @@ use arrow_schema::DataType;
 use model::ColumnId;
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData as Index;
+use query::float_order;
 
 use super::nan_free::is_nan_free;
 use super::scaled::ScaledColumn;
@@ -27,15 +28,9 @@ pub(crate) enum Key<'a> {
 }
 
 impl Key<'_> {
-    /// A float in IEEE 754's total order, where NaN is outside the infinities and -0.0 is below 0.0.
+    /// NaN is the greatest float, and -0.0 equals 0.0.
     pub(crate) fn float(value: f64) -> Self {
-        Self::Float(flip_negative(value.to_bits().cast_signed()))
-    }
-
-    /// Reverses [`Key::float`].
-    pub(crate) fn as_float(&self) -> Option<f64> {
-        let Self::Float(bits) = self else { return None };
-        Some(f64::from_bits(flip_negative(*bits).cast_unsigned()))
+        Self::Float(float_order::ordinal(float_order::key(value)))
     }
 
     pub(crate) fn into_owned(self) -> Key<'static> {
@@ -47,10 +42,6 @@ impl Key<'_> {
             Self::Greatest => Key::Greatest,
         }
     }
-}
-
-fn flip_negative(bits: i64) -> i64 {
-    if bits < 0 { bits ^ i64::MAX } else { bits }
 }
 
 /// What is known of some consecutive rows of a column.

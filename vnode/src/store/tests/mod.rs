@@ -39,7 +39,7 @@ pub(super) const OWNER: TableUid = TableUid(7);
 pub(super) const DURATION: i64 = 1_000;
 
 /// A value as tests write and expect it.
-#[derive(Clone, Debug, PartialEq, PartialOrd)]
+#[derive(Clone, Debug, PartialOrd)]
 pub(super) enum Cell {
     Null,
     Float(f32),
@@ -47,6 +47,16 @@ pub(super) enum Cell {
     Text(String),
     Bool(bool),
     Time(i64),
+}
+
+/// The store keeps every bit of a float.
+impl PartialEq for Cell {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Float(own), Self::Float(other)) => own.to_bits() == other.to_bits(),
+            _ => self.partial_cmp(other).is_some_and(std::cmp::Ordering::is_eq),
+        }
+    }
 }
 
 /// Name of the table, time, and the columns asked for.

@@ -216,7 +216,7 @@ impl World {
         }
         let number = self.rng.random_range(-1_000..1_000);
         match schema.column_by_id(id).unwrap().1.data_type {
-            DataType::Float => Cell::Float(number as f32 / 4.0),
+            DataType::Float => float_cell(number),
             DataType::Int => Cell::Int(number),
             DataType::Bool => Cell::Bool(number > 0),
             DataType::Timestamp => Cell::Time(i64::from(number)),
@@ -573,7 +573,7 @@ impl Condition {
         let column = schema.columns[1..].choose(rng).unwrap();
         let number = rng.random_range(-1_000..1_000);
         let value = match column.data_type {
-            DataType::Float => Cell::Float(number as f32 / 4.0),
+            DataType::Float => float_cell(number),
             DataType::Int => Cell::Int(number),
             DataType::Bool => Cell::Bool(number > 0),
             _ => Cell::Text(format!("t{}", number % 4)),
@@ -586,7 +586,9 @@ impl Condition {
 
     fn filter(&self, schema: &TableSchema) -> query::source::RowFilter {
         filter(schema, self.column, |column| match &self.comparison {
-            Some((op, Cell::Float(value))) => binary(column, *op, lit(*value)),
+            Some((op, Cell::Float(value))) => {
+                super::pruning::comparison(column, *op, lit(*value), &Arrow::Float32)
+            }
             Some((op, Cell::Int(value))) => binary(column, *op, lit(*value)),
             Some((op, Cell::Bool(value))) => binary(column, *op, lit(*value)),
             Some((op, Cell::Text(value))) => binary(column, *op, lit(value.as_str())),
@@ -597,12 +599,25 @@ impl Condition {
     pub(super) fn holds(&self, row: &BTreeMap<ColumnId, Cell>) -> bool {
         let cell = row.get(&self.column).filter(|cell| **cell != Cell::Null);
         match (cell, &self.comparison) {
-            (Some(cell), Some((Operator::Lt, value))) => cell < value,
-            (Some(cell), Some((Operator::GtEq, value))) => cell >= value,
-            (Some(cell), Some((op, value))) => (cell == value) == (*op == Operator::Eq),
+            (Some(cell), Some((Operator::Lt, value))) => order(cell, value).is_lt(),
+            (Some(cell), Some((Operator::GtEq, value))) => order(cell, value).is_ge(),
+            (Some(cell), Some((op, value))) => order(cell, value).is_eq() == (*op == Operator::Eq),
             (cell, comparison) => cell.is_none() && comparison.is_none(),
         }
     }
+}
+
+/// One in ten is NaN, infinite or a zero.
+fn float_cell(number: i32) -> Cell {
+    let unusual = [f32::NAN, -f32::NAN, f32::INFINITY, f32::NEG_INFINITY, -0.0, 0.0];
+    let index = usize::try_from(number.rem_euclid(60)).unwrap();
+    Cell::Float(unusual.get(index).copied().unwrap_or(number as f32 / 4.0))
+}
+
+/// The order of SQL, in which NaN is the greatest float.
+fn order(cell: &Cell, other: &Cell) -> std::cmp::Ordering {
+    let is_nan = |cell: &Cell| matches!(cell, Cell::Float(value) if value.is_nan());
+    cell.partial_cmp(other).unwrap_or_else(|| is_nan(cell).cmp(&is_nan(other)))
 }
 
 /// What an aggregation reads of the row that it chooses: its time and some cells.

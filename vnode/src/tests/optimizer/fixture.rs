@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::Float32Type;
 use model::{CacheModel, DatabaseInfo, Origin, Result, StableInfo, TableUid, Value, vgroup_slot};
 use query::ast::{ObjectName, Statement, first_schema};
 use query::engine::QueryRequest;
@@ -137,7 +139,14 @@ impl Fixture {
             sql += &format!(" ({},{key},{})", time(hour) + shift_ms, values[..width].join(","));
         }
         let context = InsertContext { now_ns: START_NS, database: Some("plant"), ..InsertContext::default() };
-        for write in parse_insert(&sql, &context, self).unwrap().writes {
+        let has_unusual_floats = (first + shift_ms) % 3 == 0;
+        for mut write in parse_insert(&sql, &context, self).unwrap().writes {
+            for (_, values) in write.blocks.iter_mut().flat_map(|block| &mut block.columns) {
+                if let Some(floats) = values.as_primitive_opt::<Float32Type>().filter(|_| has_unusual_floats)
+                {
+                    *values = Arc::new(floats.unary::<_, Float32Type>(unusual));
+                }
+            }
             let request = WriteRequest { blocks: write.blocks, ..WriteRequest::default() };
             self.probe(table).vnode.write(request).await.unwrap();
         }
@@ -173,6 +182,18 @@ impl Fixture {
         for probe in &self.probes {
             probe.vnode.close().await.unwrap();
         }
+    }
+}
+
+/// Replaces some floats by those that INSERT cannot write.
+fn unusual(value: f32) -> f32 {
+    match value {
+        1.0 => f32::NAN,
+        2.0 => -f32::NAN,
+        3.0 => f32::INFINITY,
+        -3.0 => f32::NEG_INFINITY,
+        -1.0 => -0.0,
+        other => other,
     }
 }
 

@@ -101,9 +101,10 @@ async fn rows(stream: Result<QueryStream>, sql: &str) -> Result<Vec<String>> {
         let columns: Vec<_> =
             batch.columns().iter().map(|column| ArrayFormatter::try_new(column, &options).unwrap()).collect();
         for row in 0..batch.num_rows() {
-            rows.push(
-                columns.iter().map(|column| column.value(row).to_string()).collect::<Vec<_>>().join(","),
-            );
+            // Of equal zeros, an aggregate may return either.
+            let cells = columns.iter().map(|column| column.value(row).to_string());
+            let cells = cells.map(|cell| if cell == "-0.0" { "0.0".to_owned() } else { cell });
+            rows.push(cells.collect::<Vec<_>>().join(","));
         }
     }
     if sql.rsplit_once("ORDER BY").is_none_or(|(_, rest)| rest.contains(')')) {

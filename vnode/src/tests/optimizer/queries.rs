@@ -80,6 +80,7 @@ const SUMMED: &[&str] = &[
     "AVG(v)",
     "AVG(f)",
     "MIN(f)",
+    "MAX(f)",
     "MAX(u)",
     "FIRST(v)",
     "LAST(f)",
@@ -144,7 +145,10 @@ pub(super) fn template(rng: &mut ChaCha8Rng) -> String {
             format!("SELECT a.ts, n.v FROM (SELECT * {from}) a {join} n ON a.ts = n.ts {clause} {last}")
         }
         23 => {
-            format!("SELECT {}, ts {from}", pick(rng, &["TOP(v, 3)", "BOTTOM(f, 20)", "TOP(u, 1)", "MIN(f)"]))
+            format!(
+                "SELECT {}, ts {from}",
+                pick(rng, &["TOP(v, 3)", "BOTTOM(f, 20)", "TOP(f, 5)", "TOP(u, 1)", "MIN(f)"])
+            )
         }
         24 => format!("SELECT u {from} ORDER BY u {} {limit}", pick(rng, &["ASC", "DESC"])),
         25 => format!(

@@ -11,8 +11,9 @@ use datafusion::physical_expr::expressions::{
 };
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 
-use super::shortcut::Shortcut;
+use super::shortcut::{Shortcut, compares_keys};
 use super::{Action, Apply, Expr, Input, Step};
+use crate::float_order::key_operand;
 use crate::tree::Tree as _;
 
 /// Functions of either SQL mode that cost less than filtering their arguments would.
@@ -25,10 +26,13 @@ const CHEAP_FUNCTIONS: &[&str] = &[
     "checked_subtract",
     "coalesce",
     "divide",
+    "float_key",
+    "float_nullif",
     "floor",
     "greatest",
     "least",
     "nullif",
+    "one_nan",
     "round",
     "sign",
     "sqrt",
@@ -62,9 +66,9 @@ impl Compiler {
         if !is_divisible(expr) {
             return contains(expr, |part| part.is::<Column>()).then(|| self.delegate(expr));
         }
-        let mut operands = Vec::new();
+        let (mut operands, skips_keys) = (Vec::new(), compares_keys(expr));
         for child in expr.children() {
-            operands.push(self.add(child));
+            operands.push(self.add(key_operand(child.as_ref()).filter(|_| skips_keys).unwrap_or(child)));
         }
         operands.iter().any(Option::is_some).then(|| self.add_node(expr, &operands))
     }
@@ -73,8 +77,18 @@ impl Compiler {
     #[inline(never)]
     fn add_node(&mut self, expr: &Expr, operands: &[Option<usize>]) -> usize {
         let (mut children, mut inputs, mut steps) = (Vec::<Expr>::new(), Vec::new(), Vec::new());
+        let skips_keys = compares_keys(expr);
         for (child, step) in expr.children().into_iter().zip(operands) {
-            children.push(step.map_or_else(|| Arc::clone(child), |_| Arc::new(Column::new("", steps.len()))));
+            let column: Expr = Arc::new(Column::new("", steps.len()));
+            children.push(match step {
+                None => Arc::clone(child),
+                // The step has the floats themselves. Only the shortcut can do without their keys.
+                Some(_) if skips_keys => match Arc::clone(child).with_new_children(vec![column]) {
+                    Ok(key) => key,
+                    Err(_) => return self.delegate(expr),
+                },
+                Some(_) => column,
+            });
             inputs.push(step.map_or_else(|| Input::Constant(Arc::clone(child)), Input::Step));
             steps.extend(step);
         }

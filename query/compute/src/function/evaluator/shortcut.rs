@@ -15,7 +15,8 @@ use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Lik
 use regex::Regex;
 
 use super::Expr;
-use crate::function::vector::compare::compare;
+use crate::float_order::key_operand;
+use crate::function::vector::compare::{compare, compare_floats};
 use crate::function::vector::like::{Like, LikeOptions};
 use crate::function::vector::select::{extreme, select};
 use crate::function::vector::widen::widen;
@@ -27,21 +28,35 @@ const LIKE_BYTES_MAX: usize = 256;
 #[derive(Debug)]
 pub(super) enum Shortcut {
     Compare(Operator),
+    /// See [`compares_keys`]. It takes the floats instead of their keys.
+    CompareKeys(Operator),
     IsTrue,
     Cast(Arrow),
     Case,
-    Like { like: Like, ignores_case: bool, negated: bool },
-    Regex { regex: Regex, negated: bool },
+    Like {
+        like: Like,
+        ignores_case: bool,
+        negated: bool,
+    },
+    Regex {
+        regex: Regex,
+        negated: bool,
+    },
     Floor,
     Ceil,
     Round,
-    Extreme { is_greatest: bool },
+    Extreme {
+        is_greatest: bool,
+    },
 }
 
 impl Shortcut {
     /// The shortcut for the root of `expr`, if there is one.
     pub(super) fn of(expr: &Expr) -> Option<Self> {
         if let Some(binary) = expr.downcast_ref::<BinaryExpr>() {
+            if compares_keys(expr) {
+                return Some(Self::CompareKeys(*binary.op()));
+            }
             return Self::of_operator(*binary.op(), literal(binary.right()));
         }
         if let Some(cast) = expr.downcast_ref::<CastExpr>() {
@@ -99,6 +114,7 @@ impl Shortcut {
         let doubles = || first()?.as_primitive_opt::<Float64Type>();
         Some(match self {
             Self::Compare(op) => Arc::new(compare(operands.first()?, *op, operands.get(1)?)?),
+            Self::CompareKeys(op) => Arc::new(compare_floats(operands.first()?, *op, operands.get(1)?)?),
             Self::IsTrue => Arc::new(BooleanArray::from(bits::is_true(first()?.as_boolean_opt()?))),
             Self::Cast(to) => widen(first()?, to)?,
             Self::Case => case(operands, rows)?,
@@ -123,6 +139,17 @@ impl Shortcut {
             Self::Extreme { is_greatest } => extreme(operands, *is_greatest, rows).ok()?,
         })
     }
+}
+
+/// Whether `expr` compares the key of a float with another key or with a literal.
+pub(super) fn compares_keys(expr: &Expr) -> bool {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    let Some(binary) = expr.downcast_ref::<BinaryExpr>() else { return false };
+    let is_key = |operand: &Expr| key_operand(operand.as_ref()).is_some();
+    let operands = [binary.left(), binary.right()];
+    matches!(binary.op(), Eq | NotEq | Lt | LtEq | Gt | GtEq)
+        && operands.into_iter().any(is_key)
+        && operands.into_iter().all(|operand| is_key(operand) || operand.is::<Literal>())
 }
 
 fn literal(expr: &Expr) -> Option<&ScalarValue> {

@@ -31,8 +31,9 @@ fn array(rng: &mut StdRng, data_type: &Arrow, rows: usize) -> ArrayRef {
         let texts = (0..rows).map(|_| (!rng.random_ratio(nulls, 8)).then(|| *texts.choose(rng).unwrap()));
         return Arc::new(texts.collect::<StringArray>());
     }
-    let numbers = [0.0, -0.0, 1.0, -2.5, 0.125, 7.0, 100.0, f64::INFINITY, f64::NAN, -f64::NAN];
-    let numbers = &numbers[..rng.random_range(6..=10)];
+    let numbers =
+        [0.0, -0.0, 1.0, -2.5, 0.125, 7.0, 100.0, f64::INFINITY, f64::NAN, -f64::NAN, f64::NEG_INFINITY];
+    let numbers = &numbers[..rng.random_range(6..=11)];
     let numbers = (0..rows).map(|_| (!rng.random_ratio(nulls, 8)).then(|| *numbers.choose(rng).unwrap()));
     cast(&numbers.collect::<Float64Array>(), data_type).unwrap()
 }

@@ -13,6 +13,7 @@ use datafusion::common::{Result as DfResult, internal_err};
 use serde::{Deserialize, Serialize};
 
 use super::{list_type, lists};
+use crate::float_order;
 use crate::function::statistics::reduction::Reduction;
 use crate::function::statistics::row_codec::{decode, encode, value_fields};
 
@@ -73,7 +74,7 @@ impl TopRows {
             let numbers = (0..key.len()).map(|row| entropy.hash_one(row)).collect();
             Arc::new(UInt64Array::new(numbers, key.logical_nulls()))
         } else {
-            Arc::clone(key)
+            float_order::keys(key)
         };
         let options = SortOptions { descending: self.ranking == Ranking::Largest, nulls_first: false };
         let mut fields = vec![SortField::new_with_options(key.data_type().clone(), options)];

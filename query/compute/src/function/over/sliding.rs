@@ -14,7 +14,9 @@ use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
 
 use super::queue::AggregateQueue;
+use crate::float_order::{from_ordinal, one_nan, ordinal};
 use crate::function::comoments::{Comoments, Statistic, statistic};
+use crate::function::percentile::interpolate;
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
 
@@ -220,15 +222,10 @@ struct Percentile {
     left: u64,
 }
 
-/// Maps the bits of a DOUBLE to an integer with the same order, and back.
-fn flip(bits: i64) -> i64 {
-    if bits < 0 { bits ^ i64::MAX } else { bits }
-}
-
 impl Frame for Percentile {
     fn enter(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
         for value in doubles(arguments)?.iter().flatten() {
-            let entry = (flip(value.to_bits().cast_signed()), self.entered);
+            let entry = (ordinal(one_nan(value)), self.entered);
             let is_lower = self.lower.last().is_some_and(|last| entry < *last);
             if is_lower { &mut self.lower } else { &mut self.upper }.insert(entry);
             self.entered += 1;
@@ -238,7 +235,7 @@ impl Frame for Percentile {
 
     fn leave(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
         for value in doubles(arguments)?.iter().flatten() {
-            let entry = (flip(value.to_bits().cast_signed()), self.left);
+            let entry = (ordinal(one_nan(value)), self.left);
             if !self.lower.remove(&entry) {
                 self.upper.remove(&entry);
             }
@@ -261,17 +258,9 @@ impl Frame for Percentile {
         {
             self.lower.insert(entry);
         }
-        let value = |entry: &(i64, u64)| f64::from_bits(flip(entry.0).cast_unsigned());
-        ScalarValue::Float64(self.lower.last().map(value).map(|lower| {
-            let upper = self.upper.first().map_or(lower, value);
-            let between = lower + (upper - lower) * weight / 100.0;
-            // The distance between two finite values can overflow.
-            if between.is_finite() {
-                between
-            } else {
-                lower * (1.0 - weight / 100.0) + upper * (weight / 100.0)
-            }
-        }))
+        let value = |entry: &(i64, u64)| from_ordinal(entry.0);
+        let next = || self.upper.first().map(value);
+        ScalarValue::Float64(self.lower.last().map(|lower| interpolate(value(lower), next, weight)))
     }
 }
 

@@ -10,6 +10,8 @@ use arrow_schema::{DataType as Arrow, SortOptions};
 use datafusion::common::{Result as DfResult, internal_err};
 use serde::{Deserialize, Serialize};
 
+use crate::float_order::{self, ordinal};
+
 /// Which row a selector chooses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RowOrder {
@@ -73,7 +75,10 @@ impl Ranker {
     pub(super) fn ranks(&self, heads: &[ArrayRef]) -> DfResult<Ranks> {
         let order = match self {
             Self::Numbers(order) => order,
-            Self::Bytes(converter) => return Ok(Ranks::Bytes(converter.convert_columns(heads)?)),
+            Self::Bytes(converter) => {
+                let heads: Vec<ArrayRef> = heads.iter().map(float_order::keys).collect();
+                return Ok(Ranks::Bytes(converter.convert_columns(&heads)?));
+            }
         };
         let [key, time, ties @ ..] = heads else { return internal_err!("a key and a time expected") };
         let ties = ties.first().map(|tie| numbers(tie, order.time_largest)).transpose()?;
@@ -136,15 +141,8 @@ pub fn is_number(data_type: &Arrow) -> bool {
 /// Values as integers of the same order, or of the opposite one.
 pub(crate) fn numbers(array: &ArrayRef, largest: bool) -> DfResult<Int64Array> {
     let numbers: Int64Array = match array.data_type() {
-        // The bits of a float have its order, but for those of a negative one.
-        Arrow::Float32 => array.as_primitive::<Float32Type>().unary(|v| {
-            let bits = v.to_bits().cast_signed();
-            i64::from(if bits < 0 { bits ^ i32::MAX } else { bits })
-        }),
-        Arrow::Float64 => array.as_primitive::<Float64Type>().unary(|v| {
-            let bits = v.to_bits().cast_signed();
-            if bits < 0 { bits ^ i64::MAX } else { bits }
-        }),
+        Arrow::Float32 => array.as_primitive::<Float32Type>().unary(|v| ordinal(float_order::key(v.into()))),
+        Arrow::Float64 => array.as_primitive::<Float64Type>().unary(|v| ordinal(float_order::key(v))),
         Arrow::UInt64 => array.as_primitive::<UInt64Type>().unary(|v| (v ^ (1 << 63)).cast_signed()),
         _ => cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone(),
     };

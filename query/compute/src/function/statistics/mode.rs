@@ -6,13 +6,13 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, StructArray, UInt64Array};
 use arrow::compute::take_arrays;
 use arrow_schema::DataType as Arrow;
-use datafusion::common::utils::normalize_float_zero;
 use datafusion::common::{Result as DfResult, internal_err};
 use hashbrown::DefaultHashBuilder;
 use serde::{Deserialize, Serialize};
 
 use super::reduction::Reduction;
 use super::row_codec::{decode, encode, value_fields};
+use crate::float_order;
 use crate::function::selector::{is_number, numbers};
 
 /// Takes the arguments of a selector, and returns a struct of values like it.
@@ -98,7 +98,7 @@ impl Mode {
             return internal_err!("a key and a time expected");
         };
         let nulls = key.logical_nulls();
-        let (keys, times, values) = (encode(&[normalize_float_zero(key)])?, encode(time)?, encode(values)?);
+        let (keys, times, values) = (encode(&[float_order::keys(key)])?, encode(time)?, encode(values)?);
         for (row, (group, weight)) in rows.enumerate() {
             let Some(state) = states.get_mut(group) else { continue };
             let count = if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) { weight } else { 0 };

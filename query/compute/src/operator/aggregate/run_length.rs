@@ -33,6 +33,7 @@ use std::sync::Arc;
 use arrow_schema::{DataType, Schema};
 use datafusion::common::Result as DfResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
@@ -40,6 +41,7 @@ use datafusion::physical_plan::{ExecutionPlan, InputOrderMode, PhysicalExpr};
 
 use super::exec::{Strategy, StrategyExec};
 use super::rewrite::{AggregateRule, Replacement, replace_partial_stage};
+use crate::float_order::Unify;
 use crate::operator::spill::or_grand_totals;
 use crate::operator::window::NUMBER_PREFIX;
 pub(crate) use accumulator::groups_accumulator;
@@ -85,8 +87,13 @@ fn has_guard(aggregate: &AggregateExec) -> bool {
         })
 }
 
-/// False only for constants, columns and casts that widen them.
+/// False only for constants, columns, their keys and casts that widen them.
 fn can_fail(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
+    if let Some(call) =
+        expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.fun().inner().is::<Unify>())
+    {
+        return call.args().iter().any(|arg| can_fail(arg, schema));
+    }
     let Some(cast) = expr.downcast_ref::<CastExpr>() else {
         return !expr.is::<Column>() && !expr.is::<Literal>();
     };

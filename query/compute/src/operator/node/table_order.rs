@@ -22,11 +22,11 @@ use model::ColumnId;
 
 use super::concat::ConcatExec;
 use super::exec::OperatorExec;
+use crate::float_order::key_operand;
 use crate::operator::barrier::Barrier;
 use crate::operator::join::MergeJoinExec;
 use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
-use crate::signed_zeros::unified_operand;
 use crate::source::ScanColumn;
 use crate::tree::Tree as _;
 
@@ -196,7 +196,7 @@ fn origin<'p>(
     plan: &'p Arc<dyn ExecutionPlan>,
     expr: &Arc<dyn PhysicalExpr>,
 ) -> Option<(&'p VnodeScan, ScanColumn)> {
-    if let Some(operand) = unified_operand(expr) {
+    if let Some(operand) = key_operand(expr.as_ref()) {
         return origin(plan, operand).filter(|(_, column)| matches!(column, ScanColumn::Tag(_)));
     }
     match expr.downcast_ref::<CastExpr>() {

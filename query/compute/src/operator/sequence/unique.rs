@@ -7,10 +7,10 @@ use arrow::compute::filter_record_batch;
 use arrow::record_batch::RecordBatch;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::Result as DfResult;
-use datafusion::common::utils::normalize_float_zero;
 
 use super::{Partitions, column};
 use crate::error::to_datafusion;
+use crate::float_order;
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 
@@ -54,7 +54,7 @@ impl Running for Run {
     fn push(&mut self, batch: RecordBatch) -> DfResult<Vec<RecordBatch>> {
         let values = column(&batch, self.input)?;
         let converter = RowConverter::new(vec![SortField::new(values.data_type().clone())])?;
-        let values = converter.convert_columns(&[normalize_float_zero(values)])?;
+        let values = converter.convert_columns(&[float_order::keys(values)])?;
         let mut keep = Vec::with_capacity(batch.num_rows());
         for (value, starts) in values.iter().zip(self.partitions.starts(&batch)?) {
             if starts {

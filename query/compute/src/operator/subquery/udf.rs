@@ -6,14 +6,15 @@
 use std::cmp::Ordering;
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, make_comparator};
+use arrow::array::{Array, ArrayRef, BooleanArray, make_comparator};
 use arrow::compute::{SortOptions, cast};
-use arrow::datatypes::{Float32Type, Float64Type};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue, internal_err};
 use datafusion::logical_expr::{
     ColumnarValue, Expr, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+
+use crate::float_order;
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Volatile));
 
@@ -29,14 +30,9 @@ pub fn compare(operand: Expr, quantifier: Quantifier, subquery: Expr) -> Expr {
     ScalarUDF::new_from_impl(SubqueryUdf { name, quantifier: Some(quantifier) }).call(vec![operand, subquery])
 }
 
-/// `values` as `data_type`, with negative zero replaced, because Arrow orders it below zero.
+/// `values` as keys of `data_type`.
 pub(super) fn comparable(values: &ArrayRef, data_type: &Arrow) -> DfResult<ArrayRef> {
-    let values = cast(values, data_type)?;
-    Ok(match data_type {
-        Arrow::Float32 => Arc::new(values.as_primitive::<Float32Type>().unary::<_, Float32Type>(|v| v + 0.0)),
-        Arrow::Float64 => Arc::new(values.as_primitive::<Float64Type>().unary::<_, Float64Type>(|v| v + 0.0)),
-        _ => values,
-    })
+    Ok(float_order::keys(&cast(values, data_type)?))
 }
 
 /// `op ANY` or `op ALL`.

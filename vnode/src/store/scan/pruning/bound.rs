@@ -10,11 +10,11 @@ use arrow_schema::{ArrowError, DataType, Field, Schema, SortOptions};
 use arrow_select::concat::concat;
 use arrow_select::filter::{filter, filter_record_batch};
 use arrow_select::take::take;
-use datafusion::common::ScalarValue;
-use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNullExpr, Literal};
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::logical_expr::{Operator, ident, lit};
 use model::{ColumnId, Error, Result};
+use query::expr::{binary, physical_expr};
+use query::float_order;
 use query::memory::Reservation;
 use query::source::{RowFilter, TimeRange, TopN};
 
@@ -81,17 +81,16 @@ impl Bound {
     /// A filter on the key's `column` that every admitted row passes; `None` if all rows would.
     pub(super) fn filter(&self, column: ColumnId) -> Option<RowFilter> {
         let value = &self.worst.as_ref()?.value;
-        let key: Arc<dyn PhysicalExpr> = Arc::new(Column::new("key", 0));
         let op = if self.top.descending { Operator::GtEq } else { Operator::LtEq };
-        let within = Arc::new(BinaryExpr::new(Arc::clone(&key), op, Arc::new(Literal::new(value.clone()))));
-        let is_null = Arc::new(IsNullExpr::new(key));
-        let predicate: Arc<dyn PhysicalExpr> = match (value.is_null(), self.top.nulls_first) {
+        let (within, is_null) = (binary(ident("key"), op, lit(value.clone())), ident("key").is_null());
+        let predicate = match (value.is_null(), self.top.nulls_first) {
             (true, true) => is_null,
             (true, false) => return None,
-            (false, true) => Arc::new(BinaryExpr::new(within, Operator::Or, is_null)),
+            (false, true) => within.or(is_null),
             (false, false) => within,
         };
         let schema = Arc::new(Schema::new(vec![Field::new("key", value.data_type(), true)]));
+        let predicate = physical_expr(&predicate, &DFSchema::try_from(Arc::clone(&schema)).ok()?).ok()?;
         Some(RowFilter { predicate, columns: vec![column], schema })
     }
 
@@ -104,8 +103,8 @@ impl Bound {
     fn trim(&mut self, batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         let Some(column) = batch.columns().get(self.top.column) else { return Ok(batch.clone()) };
         let keys = match column.data_type() {
-            DataType::Dictionary(_, values) => cast(column, values)?,
-            _ => Arc::clone(column),
+            DataType::Dictionary(_, values) => float_order::keys(&cast(column, values)?),
+            _ => float_order::keys(column),
         };
         // Ties do not move the bound.
         let better = self.within(&keys, false)?;
@@ -146,17 +145,6 @@ impl Bound {
         })
     }
 
-    /// The last key in the order of bits that is needed together with `key`.
-    fn last_tie(&self, key: ScalarValue) -> ScalarValue {
-        let zero: f32 = if self.top.descending { -0.0 } else { 0.0 };
-        match key {
-            // The patterns match both signs.
-            ScalarValue::Float32(Some(0.0)) if self.top.with_ties => zero.into(),
-            ScalarValue::Float64(Some(0.0)) if self.top.with_ties => f64::from(zero).into(),
-            other => other,
-        }
-    }
-
     /// Adds candidates, and returns whether the bound was recomputed.
     fn add(&mut self, keys: ArrayRef) -> Result<bool, ArrowError> {
         if keys.is_empty() {
@@ -169,7 +157,7 @@ impl Bound {
             let parts: Vec<&dyn Array> = self.keys.iter().chain([&keys]).map(AsRef::as_ref).collect();
             let best = sort_limit(&concat(&parts)?, Some(order), Some(rows))?;
             if let Some(last) = rows.checked_sub(1).filter(|last| *last < best.len()) {
-                let value = self.last_tie(ScalarValue::try_from_array(&best, last)?);
+                let value = ScalarValue::try_from_array(&best, last)?;
                 let array = value.to_array()?;
                 self.worst = Rank::of_value(&value, order).map(|rank| Worst { array, value, rank });
             }

@@ -9,6 +9,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, Literal, NotExpr, TryCastExpr,
 };
+use query::float_order::key_operand;
 use query::source::RowFilter;
 
 use super::keys::key_of;
@@ -111,14 +112,14 @@ impl<'a> Condition<'a> {
         value: &ScalarValue,
         rows: &[Range<u64>],
     ) -> Option<Spans> {
-        let (low, high) = equal_keys(value)?;
+        let key = key_of(value)?;
         let test: &dyn Fn(&Key<'_>, &Key<'_>) -> bool = match op {
-            Operator::Eq => &|min, max| *min <= high && *max >= low,
-            Operator::NotEq => &|min, max| *min < low || *max > high,
-            Operator::Lt => &|min, _| *min < low,
-            Operator::LtEq => &|min, _| *min <= high,
-            Operator::Gt => &|_, max| *max > high,
-            Operator::GtEq => &|_, max| *max >= low,
+            Operator::Eq => &|min, max| *min <= key && *max >= key,
+            Operator::NotEq => &|min, max| *min < key || *max > key,
+            Operator::Lt => &|min, _| *min < key,
+            Operator::LtEq => &|min, _| *min <= key,
+            Operator::Gt => &|_, max| *max > key,
+            Operator::GtEq => &|_, max| *max >= key,
             _ => return None,
         };
         self.bounds_where(expr, rows, test)
@@ -126,12 +127,12 @@ impl<'a> Condition<'a> {
 
     /// The rows in which the list's operand may equal one of its items.
     fn in_list(&self, list: &InListExpr, rows: &[Range<u64>]) -> Option<Spans> {
-        let items = list.list().iter().map(|item| equal_keys(literal(item.as_ref())?));
+        let items = list.list().iter().map(|item| key_of(literal(item.as_ref())?));
         let mut items: Vec<_> = items.collect::<Option<_>>()?;
         items.sort_unstable();
         self.bounds_where(list.expr().as_ref(), rows, &|min, max| {
-            let first = items.partition_point(|(_, high)| high < min);
-            items.get(first).is_some_and(|(low, _)| low <= max)
+            let first = items.partition_point(|item| item < min);
+            items.get(first).is_some_and(|item| item <= max)
         })
     }
 
@@ -142,6 +143,8 @@ impl<'a> Condition<'a> {
         rows: &[Range<u64>],
         test: &dyn Fn(&Key<'_>, &Key<'_>) -> bool,
     ) -> Option<Spans> {
+        // Bounds are keys already.
+        let expr = key_operand(expr).map_or(expr, |operand| operand.as_ref());
         let cast = expr.downcast_ref::<CastExpr>().map(|cast| (cast.expr(), cast.cast_type()));
         let cast =
             cast.or_else(|| expr.downcast_ref::<TryCastExpr>().map(|cast| (cast.expr(), cast.cast_type())));
@@ -163,12 +166,6 @@ impl<'a> Condition<'a> {
 
 fn literal(expr: &dyn PhysicalExpr) -> Option<&ScalarValue> {
     expr.downcast_ref::<Literal>().map(Literal::value)
-}
-
-/// The least and the greatest key that equal `value` in a comparison. They differ for the two zeros of floats.
-fn equal_keys(value: &ScalarValue) -> Option<(Key<'_>, Key<'_>)> {
-    let key = key_of(value)?;
-    Some(if key.as_float() == Some(0.0) { (Key::float(-0.0), Key::float(0.0)) } else { (key.clone(), key) })
 }
 
 /// A cast that preserves order, and so turns bounds into bounds.

@@ -11,8 +11,9 @@ use arrow_array::{BinaryArray, Decimal128Array, Float64Array, Int8Array, UInt32A
 use arrow_select::concat::concat_batches;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{self, BinaryExpr, Column, Literal};
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use query::float_order::{self, Unify};
 use query::source::RowFilter;
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
@@ -233,6 +234,24 @@ fn binary(left: Expr, op: Operator, right: Expr) -> Expr {
     Arc::new(BinaryExpr::new(left, op, right))
 }
 
+/// `expr`, or its key if it is a float, as the planner compares it.
+fn compared(expr: Expr, data_type: &Arrow) -> Expr {
+    if !data_type.is_floating() {
+        return expr;
+    }
+    if let Some(literal) = expr.downcast_ref::<Literal>() {
+        let key = float_order::keys(&literal.value().to_array().unwrap());
+        return Arc::new(Literal::new(ScalarValue::try_from_array(&key, 0).unwrap()));
+    }
+    let (function, field) =
+        (Arc::new(Unify::Key.into()), Arc::new(Field::new("key", data_type.clone(), true)));
+    Arc::new(ScalarFunctionExpr::new("float_key", function, vec![expr], field, Arc::default()))
+}
+
+pub(super) fn comparison(left: Expr, op: Operator, right: Expr, data_type: &Arrow) -> Expr {
+    binary(compared(left, data_type), op, compared(right, data_type))
+}
+
 /// A condition on the named columns, with constants from the rows of `all`.
 fn random_condition(all: &RecordBatch, depth: usize, rng: &mut ChaCha8Rng) -> Expr {
     use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
@@ -260,9 +279,9 @@ fn random_condition(all: &RecordBatch, depth: usize, rng: &mut ChaCha8Rng) -> Ex
     }
     let constant = |rng: &mut ChaCha8Rng| -> Expr {
         let value = match array.data_type() {
-            Arrow::Float64 if rng.random_bool(0.3) => {
-                ScalarValue::from(*[0.0, -0.0, f64::NAN, 1e6, -1e6].choose(rng).unwrap())
-            }
+            Arrow::Float64 if rng.random_bool(0.3) => ScalarValue::from(
+                *[0.0, -0.0, f64::NAN, -f64::NAN, f64::INFINITY, 1e6, -1e6].choose(rng).unwrap(),
+            ),
             _ => ScalarValue::try_from_array(&array, rng.random_range(0..array.len())).unwrap(),
         };
         Arc::new(Literal::new(value))
@@ -272,13 +291,15 @@ fn random_condition(all: &RecordBatch, depth: usize, rng: &mut ChaCha8Rng) -> Ex
         0 => expressions::is_null(operand).unwrap(),
         1 => expressions::is_not_null(operand).unwrap(),
         2 | 3 => {
-            let list = (0..rng.random_range(1..5)).map(|_| constant(rng)).collect();
+            let list =
+                (0..rng.random_range(1..5)).map(|_| compared(constant(rng), array.data_type())).collect();
             let schema = Schema::new(all.schema().fields()[FIRST_NAMED..].to_vec());
-            expressions::in_list(operand, list, &rng.random_bool(0.3), &schema).unwrap()
+            expressions::in_list(compared(operand, array.data_type()), list, &rng.random_bool(0.3), &schema)
+                .unwrap()
         }
-        4 => binary(constant(rng), op, operand),
+        4 => comparison(constant(rng), op, operand, array.data_type()),
         5 if *array.data_type() == Arrow::Boolean => operand,
-        _ => binary(operand, op, constant(rng)),
+        _ => comparison(operand, op, constant(rng), array.data_type()),
     }
 }
 

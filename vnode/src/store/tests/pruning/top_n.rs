@@ -19,14 +19,14 @@ fn check(top: &TopN, all: &RecordBatch, found: &RecordBatch, context: &str) {
     let distinct: HashSet<_> = found_ids.iter().collect();
     assert_eq!(distinct.len(), found_ids.len(), "{context}");
     let first = |batch: &RecordBatch| {
-        let mut keys = Arc::clone(batch.column(top.column));
+        let mut keys = float_order::keys(batch.column(top.column));
         if let Some(at) = top.not_null.first() {
             keys = arrow::compute::filter(&keys, &arrow::compute::is_not_null(batch.column(*at)).unwrap())
                 .unwrap();
         }
         sort(&keys, Some(options)).unwrap().slice(0, top.rows.min(keys.len()))
     };
-    let (expected, keys) = (first(all), all.column(top.column));
+    let (expected, keys) = (first(all), float_order::keys(all.column(top.column)));
     assert!(first(found).to_data() == expected.to_data(), "other first keys, {context}");
     if expected.len() < top.rows {
         assert_eq!(found.num_rows(), all.num_rows(), "{context}");
@@ -34,8 +34,7 @@ fn check(top: &TopN, all: &RecordBatch, found: &RecordBatch, context: &str) {
         let converter =
             RowConverter::new(vec![SortField::new_with_options(keys.data_type().clone(), options)]);
         let converter = converter.unwrap();
-        let [keys, expected] =
-            [Arc::clone(keys), expected].map(|keys| converter.convert_columns(&[keys]).unwrap());
+        let [keys, expected] = [keys, expected].map(|keys| converter.convert_columns(&[keys]).unwrap());
         let mut needed = all_ids.iter().zip(&keys).filter(|(_, key)| *key <= expected.row(top.rows - 1));
         assert_eq!(needed.find(|(id, _)| !distinct.contains(id)).map(|(id, _)| id), None, "{context}");
     }

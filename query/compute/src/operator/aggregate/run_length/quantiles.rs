@@ -15,6 +15,7 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::Literal;
 
 use super::selection::mask_of;
+use crate::float_order::{from_ordinal, ordinal};
 
 const CHUNK_VALUES_MAX: usize = 8_192;
 /// Larger groups are first narrowed with a sample of this many values.
@@ -92,12 +93,12 @@ impl Values {
     fn neighbors(&self, rank: usize) -> Option<[f64; 2]> {
         let (below, mut keys) = self.around(rank).unwrap_or_else(|| {
             let mut keys = Vec::with_capacity(self.count);
-            self.chunks.iter().for_each(|chunk| keys.extend(chunk.iter().copied().map(key_of)));
+            self.chunks.iter().for_each(|chunk| keys.extend(chunk.iter().copied().map(ordinal)));
             (0, keys)
         });
         let index = rank.checked_sub(below).filter(|index| *index < keys.len())?;
         let (_, &mut lower, above) = keys.select_nth_unstable(index);
-        Some([lower, above.iter().copied().min().unwrap_or(lower)].map(value_of))
+        Some([lower, above.iter().copied().min().unwrap_or(lower)].map(from_ordinal))
     }
 
     /// The keys in a narrow range that holds `rank` and the next, and the number of keys below it. `None` if the group
@@ -107,7 +108,7 @@ impl Values {
         let mut sample = Vec::new();
         let mut skipped = 0;
         for chunk in &self.chunks {
-            sample.extend(chunk.iter().skip(skipped).step_by(stride).copied().map(key_of));
+            sample.extend(chunk.iter().skip(skipped).step_by(stride).copied().map(ordinal));
             skipped = (skipped + stride - chunk.len() % stride) % stride;
         }
         sample.sort_unstable();
@@ -117,7 +118,7 @@ impl Values {
         let (mut below, mut keys, mut kept) = (0, Vec::new(), [0; 256]);
         for part in self.chunks.iter().flat_map(|chunk| chunk.chunks(256)) {
             let mut count = 0;
-            for key in part.iter().copied().map(key_of) {
+            for key in part.iter().copied().map(ordinal) {
                 below += usize::from(key < low);
                 kept[count % 256] = key;
                 count += usize::from((low <= key) & (key <= high));
@@ -126,19 +127,6 @@ impl Values {
         }
         (below <= rank && (rank + 2).min(self.count) <= below + keys.len()).then_some((below, keys))
     }
-}
-
-/// An integer with the IEEE 754 total order of `value`.
-fn key_of(value: f64) -> i64 {
-    flipped(value.to_bits().cast_signed())
-}
-
-fn value_of(key: i64) -> f64 {
-    f64::from_bits(flipped(key).cast_unsigned())
-}
-
-fn flipped(bits: i64) -> i64 {
-    bits ^ ((bits >> 63) & i64::MAX)
 }
 
 pub(super) struct Quantiles {

@@ -13,6 +13,7 @@ use datafusion::common::Result as DfResult;
 use datafusion::common::cast::as_primitive_array;
 
 use super::call::{End, FrameCall, Function};
+use crate::float_order::with_one_nan;
 use crate::function::over::AggregateQueue;
 use crate::operator::sequence::column;
 
@@ -76,6 +77,9 @@ impl<T: ArrowPrimitiveType> Frame<T> {
 
     fn operand(&self, batch: &RecordBatch) -> DfResult<ArrayRef> {
         match self.call.input.map(|input| column(batch, input)).transpose()? {
+            Some(input) if matches!(self.call.function, Function::Min | Function::Max) => {
+                Ok(with_one_nan(&cast(input, &self.call.operand)?))
+            }
             Some(input) if self.call.function != Function::Count => Ok(cast(input, &self.call.operand)?),
             input => {
                 let nulls = input.and_then(|input| input.logical_nulls());

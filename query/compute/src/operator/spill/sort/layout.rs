@@ -11,10 +11,11 @@ use datafusion::common::Result as DfResult;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 
+use crate::float_order::{self, key_operand};
 use crate::memory::{plain_schema, with_schema};
 
 /// A stored row has the input's columns and then the keys that are not among them, all in their plain types. Each key is
-/// thus evaluated once, which matters for a volatile one.
+/// thus evaluated once, which matters for a volatile one. The key of a float column is not stored, but derived on use.
 pub(super) struct Layout {
     pub(super) schema: SchemaRef,
     computed: Vec<Arc<dyn PhysicalExpr>>,
@@ -27,7 +28,8 @@ impl Layout {
     pub(super) fn new(sort: &[PhysicalSortExpr], input: &Schema) -> DfResult<Self> {
         let (mut fields, mut computed, mut keys) = (input.fields().to_vec(), Vec::new(), Vec::new());
         for key in sort {
-            if let Some(column) = key.expr.downcast_ref::<Column>() {
+            let source = key_operand(key.expr.as_ref()).unwrap_or(&key.expr);
+            if let Some(column) = source.downcast_ref::<Column>() {
                 keys.push((column.index(), key.options));
             } else {
                 keys.push((fields.len(), key.options));
@@ -54,7 +56,8 @@ impl Layout {
 
     /// The keys as bytes that compare in the sort order. No key is a prefix of another.
     pub(super) fn keys(&self, batch: &RecordBatch) -> DfResult<Rows> {
-        let columns: Vec<_> = self.keys.iter().map(|(column, _)| Arc::clone(batch.column(*column))).collect();
+        let columns: Vec<_> =
+            self.keys.iter().map(|(column, _)| float_order::keys(batch.column(*column))).collect();
         Ok(self.converter.convert_columns(&columns)?)
     }
 
@@ -78,14 +81,14 @@ impl Layout {
     /// The first key of the last row, if [`Self::up_to`] can compare with it.
     pub(super) fn last_bound(&self, batch: &RecordBatch) -> Option<ArrayRef> {
         let bound = batch.column(self.keys.first()?.0).slice(batch.num_rows().checked_sub(1)?, 1);
-        (bound.logical_null_count() == 0 && !bound.data_type().is_nested()).then_some(bound)
+        (bound.logical_null_count() == 0 && !bound.data_type().is_nested()).then(|| float_order::keys(&bound))
     }
 
     /// The rows whose first key does not sort after `bound`.
     pub(super) fn up_to(&self, bound: &ArrayRef, batch: RecordBatch) -> DfResult<RecordBatch> {
         let Some(&(column, options)) = self.keys.first() else { return Ok(batch) };
         let compare = if options.descending { gt_eq } else { lt_eq };
-        let mut kept = compare(batch.column(column), &Scalar::new(bound))?;
+        let mut kept = compare(&float_order::keys(batch.column(column)), &Scalar::new(bound))?;
         if let Some(nulls) = kept.nulls().filter(|_| options.nulls_first) {
             kept = BooleanArray::new(kept.values() | &!nulls.inner(), None);
         }
