@@ -5,7 +5,7 @@ use compute::function::coerce::{self, to_double};
 use compute::function::compare::{compare, null_as_false, to_condition, unify};
 use compute::function::decimal::{self, unary::Unary};
 use compute::function::{
-    self, BindContext, Call, Function, Kind, cast, conditional, long_integers, math, pattern, time,
+    self, BindContext, Call, Function, Kind, cast, conditional, json, long_integers, math, pattern, time,
 };
 use compute::source::TimeRange;
 use datafusion::common::ScalarValue;
@@ -248,7 +248,9 @@ impl<'a> Binder<'a, '_> {
                 Expr::Duration(_) if function.unit_argument == Some(index) => Typed::null(),
                 _ => match star_qualifier(arg) {
                     Some(Some(table)) if function.name == "count" => self.row_marker(table)?,
-                    _ => self.value(arg)?,
+                    // It shows whatever the row has.
+                    _ if function.name == "last_row" => self.value(arg)?,
+                    _ => json::as_value(self.value(arg)?),
                 },
             });
         }
@@ -294,7 +296,7 @@ impl<'a> Binder<'a, '_> {
             Expr::Between { expr, negated, low, high } => settle(self.between(expr, *negated, low, high)?),
             Expr::InList { expr, negated, list } => settle(self.in_list(expr, *negated, list)?),
             Expr::IsNull { expr, negated } => {
-                let value = self.value(expr)?;
+                let value = json::as_value(self.value(expr)?);
                 match (value.constant().map(ScalarValue::is_null), *negated) {
                     (Some(null), negated) => lit(null != negated),
                     (None, true) => value.expr.is_not_null(),

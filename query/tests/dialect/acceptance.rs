@@ -307,7 +307,7 @@ fn members_of_json_tags_5_13() {
         members,
         json!([
             ["\"u\"", "2.000000000", "true", null],
-            ["\"v\"", "10.500000000", null, null],
+            ["\"v\"", "10.500000000", null, "null"],
             [null, "\"2\"", null, null],
             [null, null, null, null],
             [null, "0.000000000", null, null],

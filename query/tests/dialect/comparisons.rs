@@ -32,6 +32,24 @@ fn json_members_sort_by_type_then_value() {
 }
 
 #[test]
+fn a_json_null_is_shown_and_grouped_apart_from_a_missing_member() {
+    let mut store = members(&["null", "\"x\""]);
+    store.run(r#"INSERT INTO other USING s TAGS ('{"z":1}') VALUES (2, 2)"#).unwrap();
+    for sql in [
+        "SELECT j->'n' FROM s ORDER BY 1",
+        "SELECT DISTINCT j->'n' FROM s ORDER BY 1",
+        "SELECT j->'n' FROM s GROUP BY j->'n' ORDER BY 1",
+        "SELECT n FROM (SELECT j->'n' n FROM s) PARTITION BY n",
+        "SELECT LAST_ROW(j->'n') n FROM s GROUP BY tbname ORDER BY n",
+    ] {
+        answer(&store, sql, json!([[null], ["null"], ["\"x\""]]));
+    }
+    answer(&store, "SELECT v FROM s WHERE j->'n' IS NULL ORDER BY v", json!([[0], [2]]));
+    answer(&store, "SELECT v FROM s WHERE j->'n' = j->'n' OR j->'n' = 'null'", json!([[1]]));
+    answer(&store, "SELECT COUNT(j->'n'), MIN(j->'n') FROM s", json!([[1, "\"x\""]]));
+}
+
+#[test]
 fn json_numbers_are_numbers_in_every_clause() {
     let store = members(&["100", "9"]);
     let (nine, hundred) = ("9.000000000", "100.000000000");

@@ -1,8 +1,9 @@
 //! Members of JSON tags: `tag->'key'`.
 //!
-//! While an expression is computed a member is its JSON text (`"u"`, `2.5`, `true`), NULL where the document has none.
+//! While an expression is computed a member is its JSON text (`"u"`, `2.5`, `null`), NULL where the document has none.
 //! What an operator wants of it depends on the other operand: text takes strings, a number takes numbers, a boolean
 //! takes booleans, and a member of another type is NULL there, so that no comparison holds for it.
+//! The member `null` differs from a missing one only where it is shown, sorted or grouped.
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -20,13 +21,19 @@ use super::kernel::{Args, Kernel, Output};
 use super::number_text::prefix_double;
 use super::registry::Registry;
 use crate::expr::{Ty, Typed};
+use crate::float_order::{self, ordinal};
 
 /// As text: NCHAR, since what a document holds is counted in characters.
 const TEXT: DataType = DataType::NChar(JSON_BYTES_MAX);
 
+const NULL: &str = "null";
+
 const MEMBER: Kernel<String> =
-    Kernel::new("json_member", |key, args| map_memoized(args, |document| member_of(document, key)));
+    Kernel::new("json_member", |key, args| map_memoized(args, |document| any_member_of(document, key)));
 const CONTAINS: Kernel<String> = Kernel::new("json_contains", |key, args| contains(key, args));
+const AS_VALUE: Kernel = Kernel::new("json_value", |(), args| {
+    args.map_strings::<StringArray, _>(|json| (json != NULL).then_some(json))
+});
 const SORT_KEY: Kernel =
     Kernel::new("json_sort_key", |(), args| args.map_strings::<BinaryArray, _>(sort_bytes));
 const SAME_TYPE: Kernel = Kernel::new("json_same_type", |(), args| {
@@ -49,7 +56,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.rewrite("to_json", 1..=1, to_json);
     registry.kernel(MEMBER);
     registry.kernel(CONTAINS);
-    for kernel in [SORT_KEY, SAME_TYPE, AS_TEXT, AS_NUMBER, AS_BOOL, TO_DOUBLE, PRINT] {
+    for kernel in [AS_VALUE, SORT_KEY, SAME_TYPE, AS_TEXT, AS_NUMBER, AS_BOOL, TO_DOUBLE, PRINT] {
         registry.kernel(kernel);
     }
 }
@@ -104,19 +111,17 @@ fn to_json(call: &Call<'_>) -> Result<Typed> {
     Ok(Typed::literal(ScalarValue::Utf8(document), Ty::plain(DataType::Json)))
 }
 
-/// Bytes that sort like the members: booleans, then numbers by value, then strings by code point.
+/// Bytes that sort like the members: `null`, booleans, then numbers by value, then strings by code point.
 pub fn sort_key(member: Expr) -> Expr {
     SORT_KEY.call((), Ty::plain(DataType::Varbinary(u16::MAX)), vec![member]).expr
 }
 
 fn sort_bytes(json: &str) -> Option<Vec<u8>> {
     Some(match parsed(json)? {
+        Value::Null => Vec::new(),
         Value::Bool(value) => vec![0, u8::from(value)],
         Value::Number(number) => {
-            // IEEE 754 total order as an unsigned integer.
-            let number = number.as_f64()?;
-            let bits =
-                if number.is_sign_negative() { !number.to_bits() } else { number.to_bits() | (1 << 63) };
+            let bits = (ordinal(float_order::key(number.as_f64()?)) ^ i64::MIN).cast_unsigned();
             [&[1], bits.to_be_bytes().as_slice()].concat()
         }
         Value::String(string) => [&[2], string.as_bytes()].concat(),
@@ -136,7 +141,7 @@ pub(crate) fn unify(left: &Typed, right: &Typed) -> Result<Option<(Typed, Typed)
         (false, true) => Some((left.clone(), beside(right, left.ty)?)),
         (true, true) => {
             let key = |member: &Typed| {
-                Typed::new(sort_key(member.expr.clone()), Ty::plain(DataType::Varbinary(u16::MAX)))
+                Typed::new(sort_key(as_value(member.clone()).expr), Ty::plain(DataType::Varbinary(u16::MAX)))
             };
             Some((key(left), key(right)))
         }
@@ -162,6 +167,14 @@ fn beside(member: &Typed, other: Ty) -> Result<Typed> {
     } else {
         Err(Error::not_supported("comparing members of JSON tags with times and binary values"))
     }
+}
+
+/// A member as an operand, for which `null` is NULL. Other values stay as they are.
+pub fn as_value(value: Typed) -> Typed {
+    if !value.ty.json_member {
+        return value;
+    }
+    AS_VALUE.call((), value.ty, vec![value.expr])
 }
 
 /// A member's string, NULL for any other value; what is no member stays as it is.
@@ -215,10 +228,14 @@ fn print(json: &str) -> Option<String> {
 }
 
 /// JSON text of what `document` has under `key`.
-pub(super) fn member_of(document: &str, key: &str) -> Option<String> {
+fn any_member_of(document: &str, key: &str) -> Option<String> {
     let members: Map<String, Value> = serde_json::from_str(document).ok()?;
-    let value = members.get(key).filter(|value| !value.is_null())?;
-    serde_json::to_string(value).ok()
+    serde_json::to_string(members.get(key)?).ok()
+}
+
+/// As [`any_member_of`], but `null` counts as missing.
+pub(super) fn member_of(document: &str, key: &str) -> Option<String> {
+    any_member_of(document, key).filter(|json| json != NULL)
 }
 
 /// Maps text to text and reuses the previous result, because adjacent rows usually have the same tag.
@@ -239,6 +256,7 @@ mod tests {
         let document = r#"{"a":1,"b":"te\"xt","c":true,"d":null}"#;
         let found = ["a", "b", "c", "d", "e"].map(|key| member_of(document, key));
         assert_eq!(found, [Some("1".into()), Some(r#""te\"xt""#.into()), Some("true".into()), None, None]);
+        assert_eq!(any_member_of(document, "d").as_deref(), Some("null"));
         assert_eq!(member_of("no document", "a"), None);
     }
 }
