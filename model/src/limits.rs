@@ -72,7 +72,7 @@ pub fn check_tags<'c>(
     }
     let sizes = Sizes::of(tags, TAGS_MAX, TAG_BYTES_MAX);
     if sizes.count == 0 {
-        return Err(Error::of(Code::TagCount));
+        return Err(Error::with(Code::TagCount, format!("tags=0 tags_max={TAGS_MAX}")));
     }
     if let Some(tag) = sizes.past_count {
         let tag = changed.unwrap_or(tag);

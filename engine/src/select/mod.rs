@@ -11,7 +11,7 @@ use model::{Backoff, Code, Error, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
 use query::engine::QueryRequest;
-use query::plan::{OutputColumn, Relations, no_table, relations_named};
+use query::plan::{OutputColumn, Relations, no_table, note_on, relations_named};
 use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
 use rand::Rng as _;
 use routing::{Admission, Location};
@@ -63,7 +63,9 @@ impl Engine {
                 let lists_tables = relations_named(&query)
                     .iter()
                     .any(|name| relations.get(name).is_ok_and(|found| found.reads(&system::lists_tables)));
-                let note = if lists_tables { self.offline_note(session) } else { String::new() };
+                let offline = if lists_tables { self.offline_note(session) } else { String::new() };
+                let note =
+                    if offline.is_empty() { note_on(&query).unwrap_or_default().to_owned() } else { offline };
                 Ok(Outcome::Rows(ResultStream {
                     note,
                     ..self.select_from(session, cx, query, relations).await?

@@ -231,7 +231,7 @@ impl Groups {
 }
 
 /// The error for an ungrouped column in a window query.
-pub(crate) fn ungrouped_in_window(name: &str) -> Error {
+pub(super) fn ungrouped_in_window(name: &str) -> Error {
     Error::with(Code::InvalidUsage, name).hint(format!(
         "put {name} into an aggregate such as LAST({name}), or add PARTITION BY {name} before the window"
     ))

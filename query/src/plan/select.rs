@@ -39,7 +39,7 @@ pub(super) fn plan_select(
     let items = expand(&select.items, &scope)?;
     if items.len() > COLUMNS_MAX {
         let detail = format!("{} in the result, at most {COLUMNS_MAX} are allowed", items.len());
-        return Err(Error::with(Code::TooManyColumns, detail));
+        return Err(Error::with(Code::TooManyColumns, detail).hint("select fewer columns"));
     }
     check_calls(select, &items, order_by)?;
     let filter = match &select.filter {
@@ -177,7 +177,7 @@ fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: SequenceOrder) 
     let mut keys = Vec::new();
     for part in &select.partition_by {
         let value = bind_key(&cx.bind, &scope, &part.expr, &items, &bound)?;
-        // DISTINCT unifies zeros itself, and needs keys that are items.
+        // DISTINCT unifies floats itself, and needs keys that are items.
         keys.push(if select.distinct { value } else { Typed { expr: value.as_key(), ..value } });
     }
     let mut order = bind_order(&mut binder, order_by, &bound)?;

@@ -56,6 +56,28 @@ fn a_function_that_nobody_knows_is_named_wherever_it_stands() {
 }
 
 #[test]
+fn hints_name_what_works_instead() {
+    let store = fixture();
+    let many = format!("SELECT {}1", "1,".repeat(4096));
+    for (sql, words) in [
+        ("SELECT _wstart, _wend, i FROM a STATE_WINDOW(i)", "needs an aggregate"),
+        ("SELECT _wstart FROM a INTERVAL(1m)", "add an aggregate"),
+        ("SELECT g, PERCENTILE(i, 95) FROM m GROUP BY g", "APERCENTILE"),
+        ("SELECT date_trunc('hour', ts) FROM a", "SET sql_dialect = 'standard'"),
+        ("SELECT nosuch(ts) FROM a", "docs/sql/functions.md"),
+        (
+            "SELECT SUM(i) FROM a WHERE ts >= 0 AND ts < 20000000 INTERVAL(1a) FILL(NULL)",
+            "windows=20000000 windows_max=10000000",
+        ),
+        ("SELECT INTERP(i) FROM a RANGE(0, 10000000) EVERY(1a) FILL(PREV)", "a longer EVERY"),
+        (many.as_str(), "4096"),
+    ] {
+        let text = store.query(sql).unwrap_err().to_string();
+        assert_eq!(text.matches(words).count(), 1, "{text}");
+    }
+}
+
+#[test]
 fn a_misplaced_function_is_named() {
     let store = fixture();
     let statements = ["SELECT COUNT(*), TOP(i, 2) FROM a", "SELECT TOP(i, 2), COUNT(*) FROM a"];

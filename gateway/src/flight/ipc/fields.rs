@@ -40,7 +40,7 @@ pub(super) fn columns(schema: ipc::Schema<'_>) -> Result<Vec<Column>> {
         return Err(malformed("the byte order differs from the server's"));
     }
     if schema.fields().is_some_and(|fields| fields.len() > PARAMETERS_MAX) {
-        return Err(Error::of(Code::TooManyColumns));
+        return Err(Error::with(Code::TooManyColumns, format!("columns_max={PARAMETERS_MAX}")));
     }
     schema.fields().into_iter().flatten().map(column).collect()
 }

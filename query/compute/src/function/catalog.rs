@@ -50,6 +50,10 @@ pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
 /// Looks up an implemented function by its lowercase name.
 pub fn lookup(name: &str) -> Result<&'static Function> {
     match REGISTRY.functions.get(name) {
+        None if super::standard_function_names().iter().any(|known| known == name) => {
+            let hint = "this function belongs to standard SQL: run SET sql_dialect = 'standard' first";
+            Err(Error::with(Code::FunctionNotExist, name).hint(hint))
+        }
         None => Err(Error::with(Code::FunctionNotExist, name)),
         Some(Function { kind: Kind::Unsupported(_), .. }) => {
             Err(Error::not_supported(format_args!("function {name}")))

@@ -38,8 +38,17 @@ impl Points {
 
     fn checked(self, step_ticks: u64) -> Result<Self> {
         let TimeRange { first, last_inclusive } = self.range;
-        if !self.range.is_empty() && last_inclusive.abs_diff(first) / step_ticks.max(1) >= POINTS_MAX {
-            return Err(Error::of(Code::FillRange));
+        let steps = last_inclusive.abs_diff(first) / step_ticks.max(1);
+        if !self.range.is_empty() && steps >= POINTS_MAX {
+            let (what, hint) = match self.step {
+                Step::Every(_) => ("points", "use a shorter RANGE or a longer EVERY"),
+                Step::Windows(_) => {
+                    ("windows", "use a shorter time range in WHERE, or a longer INTERVAL or SLIDING")
+                }
+            };
+            let text =
+                format!("time range too large: {what}={} {what}_max={POINTS_MAX}", steps.saturating_add(1));
+            return Err(Error::text(Code::FillRange, text).hint(hint));
         }
         Ok(self)
     }
