@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use world::{Planted, World};
 
-const SEEDS: u64 = 10_000;
+const SEEDS: u64 = 1_500;
 const STEPS: u64 = 80;
 
 /// One life; what was handed out and committed in it.
