@@ -39,7 +39,7 @@ impl Engine {
             let permit = permit
                 .map_err(|_| Error::with(Code::BackupLimit, format_args!("backups_max={BACKUPS_MAX}")))?;
             let mut capture = Box::pin(capture(&self.backups.snapshots, self.clock.now_ns())).await?;
-            capture.listing.skipped_ns = self.clock.skipped_ns();
+            capture.listing.add_clock(&self.clock.history());
             let id = u64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()).max(1);
             tracing::info!(user = %session.user, files = capture.files.len(), "backup started");
             let last_read_ns = Arc::new(AtomicI64::new(self.clock.now_ns()));

@@ -1,11 +1,9 @@
 //! What a server tells a client about the files of an online backup. Backups store it as JSON, so a new field needs a
 //! default.
 
-use std::ops::Range;
-
 use serde::{Deserialize, Serialize};
 
-use crate::{Code, Error, Result};
+use crate::{ClockHistory, Code, Error, Result};
 
 /// The group number of the mnode. Every other number is a vgroup.
 pub const MNODE_GROUP: u32 = 1;
@@ -28,9 +26,9 @@ pub struct Listing {
     pub format: u32,
     /// The backup holds everything that was acknowledged before this time, in nanoseconds since the epoch.
     pub taken_ns: i64,
-    /// The times that the server's clock had [left out](crate::Clock::skipped_ns).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub skipped_ns: Option<Range<i64>>,
+    /// The clocks of the node that took the backup, and of those that led a group. Empty before format 10.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clocks: Vec<ClockHistory>,
     /// The mnode and the vgroups.
     pub groups: Vec<Group>,
     /// The files of all groups.
@@ -88,6 +86,13 @@ impl Listing {
             Error::with(Code::BadRequest, format!("cannot decode the listing of a backup: cause={cause}"))
                 .hint("run the same release on the client and the server")
         })
+    }
+
+    /// Adds the history of a clock, unless it is listed.
+    pub fn add_clock(&mut self, history: &ClockHistory) {
+        if !self.clocks.contains(history) {
+            self.clocks.push(history.clone());
+        }
     }
 
     /// The group with this id.

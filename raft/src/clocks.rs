@@ -66,7 +66,8 @@ impl Offsets {
             return ClockAgreement::Outvoted { offset_ms: offset.ahead_ns / 1_000_000 };
         }
         let recent = far.iter().filter(|offset| now - offset.at < DISPUTE_TICKS);
-        match recent.max_by_key(|offset| offset.ahead_ns.unsigned_abs()) {
+        // A lead comes first, because the node hides rows by the earliest clock.
+        match recent.max_by_key(|offset| (offset.ahead_ns > 0, offset.ahead_ns.unsigned_abs())) {
             Some(offset) => ClockAgreement::Disputed { offset_ms: offset.ahead_ns / 1_000_000 },
             None => ClockAgreement::Agreed,
         }
@@ -102,6 +103,7 @@ mod tests {
         assert_eq!(judge(&[Some(60)], 0), Disputed { offset_ms: -60_000 });
         assert_eq!(judge(&[Some(60), None], 0), Disputed { offset_ms: -60_000 });
         assert_eq!(judge(&[Some(60), Some(900)], 0), Disputed { offset_ms: -900_000 });
+        assert_eq!(judge(&[Some(-60), Some(900)], 0), Disputed { offset_ms: 60_000 });
         assert_eq!(judge(&[Some(0), Some(60), Some(60)], 0), Disputed { offset_ms: -60_000 });
     }
 

@@ -45,7 +45,7 @@ impl Replica {
     /// The oldest timestamp within KEEP.
     pub(crate) fn first_kept(&self) -> i64 {
         let options = &self.database().options;
-        options.precision.ticks_from_ns(self.clock.now_ns()).saturating_sub(options.keep_ticks())
+        options.precision.ticks_from_ns(self.clock.hiding_now_ns()).saturating_sub(options.keep_ticks())
     }
 }
 

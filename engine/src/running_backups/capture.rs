@@ -110,14 +110,17 @@ fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, taken_ns: i64) -> Capture {
     let files = snapshots.iter().flat_map(|snapshot| {
         (0..snapshot.contents().files.len()).map(move |index| (Arc::clone(snapshot), index))
     });
-    let listing = Listing {
+    let mut listing = Listing {
         server: format!("{:016x}", catalog.origin_ns),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         format: DATA_FORMAT,
         taken_ns,
-        skipped_ns: None,
+        clocks: Vec::new(),
         groups,
         files: snapshots.iter().flat_map(|snapshot| snapshot.contents().files.clone()).collect(),
     };
+    for snapshot in &snapshots {
+        listing.add_clock(&snapshot.contents().clock);
+    }
     Capture { listing, files: files.collect() }
 }

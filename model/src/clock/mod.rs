@@ -1,14 +1,15 @@
 //! The seam through which drivers learn the time, and the rules for a clock that may be wrong. Deciding code is given
 //! `now` and never holds a clock.
 
+mod history;
 mod status;
 mod watch;
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
+pub use history::{ClockError, ClockHistory, ClockJump};
 pub use status::{ClockAgreement, ClockStatus};
 pub use watch::{ClockEvent, ClockReading, ClockRecord, ClockWatch, PendingJump};
 
@@ -28,10 +29,15 @@ pub trait Clock: Send + Sync + fmt::Debug {
         Some(self.now_ns())
     }
 
-    /// The times that the clock left out in its last jump, if that was forwards. What really happened at those times may
-    /// have got an earlier time, and no log shows that.
-    fn skipped_ns(&self) -> Option<Range<i64>> {
-        None
+    /// The time by which queries hide rows past KEEP. While the nodes may disagree, it is the earliest of their times,
+    /// so that a clock that is ahead hides no current rows. Takes a lock.
+    fn hiding_now_ns(&self) -> i64 {
+        self.now_ns()
+    }
+
+    /// The past jumps of [`now_ns`](Self::now_ns). No log shows a jump forwards. Takes a lock.
+    fn history(&self) -> ClockHistory {
+        ClockHistory::default()
     }
 }
 

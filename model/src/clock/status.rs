@@ -15,6 +15,8 @@ pub struct ClockStatus {
     pub jumps: u64,
     /// How it compares with the clocks of the other nodes.
     pub agreement: ClockAgreement,
+    /// By how much it has jumped so recently that the other nodes may not have noticed. 0 without a cluster.
+    pub unchecked_jump_ms: i64,
 }
 
 /// How a node's clock compares with those of the other nodes. An offset is positive if this node is ahead.
@@ -27,7 +29,7 @@ pub enum ClockAgreement {
     Unchecked,
     /// It differs from another node's, and no majority says which is right. The node deletes nothing by age.
     Disputed {
-        /// The largest difference.
+        /// The largest lead over another clock, or else the largest lag.
         offset_ms: i64,
     },
     /// It differs from a majority of the nodes. The node deletes nothing by age, and leads only where no other can.

@@ -1,11 +1,14 @@
 //! The only place where the engine and the node read the system clock.
 
-use std::ops::Range;
+mod jumps;
+
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub use jumps::{Boot, JumpRecord};
 use model::{
-    CLOCK_GRACE, Clock, ClockAgreement, ClockEvent, ClockReading, ClockRecord, ClockStatus, ClockWatch,
+    CLOCK_GRACE, CLOCK_TOLERANCE_NS, Clock, ClockAgreement, ClockEvent, ClockHistory, ClockReading,
+    ClockRecord, ClockStatus, ClockWatch,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -16,6 +19,8 @@ const READINGS_MAX: usize = 3;
 const NS_PER_MS: i64 = 1_000_000;
 /// Smaller changes of the measured offset from the majority are noise.
 const OFFSET_NOISE_MS: u64 = 500;
+/// Heartbeats show a jump within this long, or a leader that gets no answer has stepped down.
+const UNCHECKED_NS: i64 = 5_000_000_000;
 /// In `majority_origin_ns`: the system clock is used.
 const OWN_TIME: i64 = i64::MIN;
 
@@ -27,6 +32,8 @@ pub struct SystemClock {
     advanced_ns: AtomicI64,
     /// The majority's time at monotonic time 0, or [`OWN_TIME`]. Further jumps of the system clock do not change it.
     majority_origin_ns: AtomicI64,
+    /// The last reading of the system clock that was checked for a jump.
+    observed_ns: AtomicI64,
     /// Notified when the clock is moved.
     moved: Notify,
     is_held: bool,
@@ -54,9 +61,17 @@ struct State {
     /// Whether the data directory was empty at the start.
     is_new: bool,
     last_jump_ns: i64,
-    /// See [`Clock::skipped_ns`].
-    skipped_ns: Option<Range<i64>>,
     jumps: u64,
+    /// Whether other nodes compare their clocks with this one.
+    is_compared: bool,
+    /// The sum of the jumps that the other nodes may not have noticed, and the monotonic time until which that is so.
+    unchecked: (i64, i64),
+    /// The jumps of the time that this node uses, which is not always that of the system clock.
+    shown: JumpRecord,
+    /// That time minus monotonic time, as of its last jump.
+    shown_origin_ns: i64,
+    /// What the last run has stored.
+    earlier: Option<JumpRecord>,
 }
 
 impl Default for SystemClock {
@@ -69,18 +84,32 @@ impl Default for SystemClock {
 impl SystemClock {
     fn new(origin: Origin) -> Self {
         let source = Source { origin, jumped_ns: AtomicI64::new(0) };
-        let watch = ClockWatch::new(CLOCK_GRACE, source.read());
+        let now = source.read();
+        let watch = ClockWatch::new(CLOCK_GRACE, now);
         let state = Mutex::new(State {
             watch,
             agreement: ClockAgreement::Agreed,
             followed_offset_ms: 0,
             is_new: true,
             last_jump_ns: 0,
-            skipped_ns: None,
             jumps: 0,
+            is_compared: false,
+            unchecked: (0, 0),
+            shown: JumpRecord::start(None, now.wall_ns, source.boot(now.wall_ns)),
+            shown_origin_ns: now.wall_ns.saturating_sub(now.monotonic_ns),
+            earlier: None,
         });
         let (advanced_ns, majority_origin_ns) = (AtomicI64::new(0), AtomicI64::new(OWN_TIME));
-        Self { source, advanced_ns, majority_origin_ns, moved: Notify::new(), is_held: false, state }
+        let observed_ns = AtomicI64::new(now.wall_ns);
+        Self {
+            source,
+            advanced_ns,
+            majority_origin_ns,
+            observed_ns,
+            moved: Notify::new(),
+            is_held: false,
+            state,
+        }
     }
 
     /// A clock for tests. The mnode's timer does not run with it: the test calls [`mnode::Mnode::tick`].
@@ -154,16 +183,34 @@ impl SystemClock {
     }
 
     /// What [`Self::resume`] needs after a restart.
-    pub fn record(&self) -> ClockRecord {
-        self.observe().watch.record().clone()
+    pub fn record(&self) -> (ClockRecord, JumpRecord) {
+        let state = self.observe();
+        (state.watch.record().clone(), state.shown.clone())
     }
 
     /// Continues from the record of an earlier process. `None` if there is data but no record.
-    pub fn resume(&self, record: Option<ClockRecord>) {
+    pub fn resume(&self, record: Option<(ClockRecord, JumpRecord)>) {
         let mut state = self.observe();
-        state.is_new = false;
+        let (record, earlier) = record.unzip();
+        (state.is_new, state.earlier) = (false, earlier);
         let event = state.watch.resume(record);
         state.report(event);
+        self.start_history(&mut state);
+    }
+
+    /// Continues the history of the last run with the time that this node uses now.
+    fn start_history(&self, state: &mut State) {
+        let now = self.source.read();
+        state.shown_origin_ns = self.shown_origin_ns(now);
+        let shown_ns = state.shown_origin_ns.saturating_add(now.monotonic_ns);
+        state.shown = JumpRecord::start(state.earlier.as_ref(), shown_ns, self.source.boot(shown_ns));
+    }
+
+    fn shown_origin_ns(&self, now: ClockReading) -> i64 {
+        match self.majority_origin_ns.load(Ordering::SeqCst) {
+            OWN_TIME => now.wall_ns.saturating_sub(now.monotonic_ns),
+            origin_ns => origin_ns,
+        }
     }
 
     /// Switches to the majority's time when the system clock is outvoted, and back when it agrees again. Otherwise this
@@ -189,15 +236,23 @@ impl SystemClock {
     /// The state, brought up to date. The clocks are read under the lock, so that the readings arrive in order.
     fn observe(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
-        let before_ns = state.watch.record().wall_ns;
         let now = self.source.read();
-        let event = state.watch.observe(now);
-        if let Some(ClockEvent::Jumped { by_ns }) = event {
-            let advanced_ns = self.advanced_ns.load(Ordering::SeqCst);
-            let skipped_ns = before_ns.saturating_add(advanced_ns)..now.wall_ns.saturating_add(advanced_ns);
-            state.skipped_ns = (by_ns > 0).then_some(skipped_ns);
+        self.observed_ns.store(now.wall_ns, Ordering::Relaxed);
+        if now.monotonic_ns >= state.unchecked.1 {
+            state.unchecked.0 = 0;
         }
+        let event = state.watch.observe(now);
         state.report(event);
+        let origin_ns = self.shown_origin_ns(now);
+        let (shown_ns, by_ns) =
+            (origin_ns.saturating_add(now.monotonic_ns), origin_ns.saturating_sub(state.shown_origin_ns));
+        state.shown.time_ns = shown_ns;
+        if by_ns.saturating_abs() > CLOCK_TOLERANCE_NS {
+            state.shown_origin_ns = origin_ns;
+            state.shown.note(shown_ns, by_ns, self.source.boot(shown_ns));
+            state.unchecked =
+                (state.unchecked.0.saturating_add(by_ns), now.monotonic_ns.saturating_add(UNCHECKED_NS));
+        }
         state
     }
 }
@@ -205,7 +260,16 @@ impl SystemClock {
 impl Clock for SystemClock {
     fn now_ns(&self) -> i64 {
         let now_ns = match self.majority_origin_ns.load(Ordering::SeqCst) {
-            OWN_TIME => self.source.wall_ns(),
+            OWN_TIME => {
+                let wall_ns = self.source.wall_ns();
+                // The history must date a jump no later than the first record that gets the new time.
+                if wall_ns.abs_diff(self.observed_ns.load(Ordering::Relaxed))
+                    > CLOCK_TOLERANCE_NS.unsigned_abs()
+                {
+                    drop(self.observe());
+                }
+                wall_ns
+            }
             origin_ns => origin_ns.saturating_add(self.source.monotonic_ns()),
         };
         now_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst))
@@ -217,8 +281,21 @@ impl Clock for SystemClock {
         Some(time_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst)))
     }
 
-    fn skipped_ns(&self) -> Option<Range<i64>> {
-        self.observe().skipped_ns.clone()
+    fn hiding_now_ns(&self) -> i64 {
+        let state = self.observe();
+        let ahead_ns = match state.agreement {
+            _ if state.followed_offset_ms != 0 => 0,
+            ClockAgreement::Disputed { offset_ms } => {
+                offset_ms.saturating_mul(NS_PER_MS).max(state.unchecked_jump_ns())
+            }
+            _ => state.unchecked_jump_ns(),
+        };
+        let time_ns = state.shown.time_ns.saturating_sub(ahead_ns.max(0));
+        time_ns.saturating_add(self.advanced_ns.load(Ordering::SeqCst))
+    }
+
+    fn history(&self) -> ClockHistory {
+        self.observe().shown.history.clone()
     }
 }
 
@@ -244,9 +321,14 @@ impl raft::ComparedClock for SystemClock {
     }
 
     fn set_agreement(&self, agreement: ClockAgreement) {
-        let mut state = self.state.lock();
+        let mut state = self.observe();
+        state.is_compared = true;
         let before = std::mem::replace(&mut state.agreement, agreement);
         self.follow(&mut state);
+        // A node that is outvoted from its start on has given its own time to next to nothing.
+        if before == ClockAgreement::Unchecked && state.followed_offset_ms != 0 {
+            self.start_history(&mut state);
+        }
         drop(state);
         if std::mem::discriminant(&before) == std::mem::discriminant(&agreement) {
             return;
@@ -269,6 +351,16 @@ impl State {
             jump_ms: self.last_jump_ns / NS_PER_MS,
             jumps: self.jumps,
             agreement: self.agreement,
+            unchecked_jump_ms: self.unchecked_jump_ns() / NS_PER_MS,
+        }
+    }
+
+    fn unchecked_jump_ns(&self) -> i64 {
+        match self.agreement {
+            _ if !self.is_compared || self.followed_offset_ms != 0 => 0,
+            // This includes a jump across the restart.
+            ClockAgreement::Unchecked => self.last_jump_ns,
+            _ => self.unchecked.0,
         }
     }
 
@@ -310,6 +402,10 @@ impl Source {
         wall_ns.saturating_add(self.jumped_ns.load(Ordering::SeqCst))
     }
 
+    fn boot(&self, now_ns: i64) -> Option<Boot> {
+        if matches!(self.origin, Origin::System(_)) { Boot::read(now_ns) } else { None }
+    }
+
     fn monotonic_ns(&self) -> i64 {
         nanos(match self.origin {
             Origin::System(started) => started.elapsed(),
@@ -349,12 +445,56 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn skipped_times_are_remembered_until_the_clock_is_set_back() {
+    async fn the_history_has_the_jumps_of_the_time_that_the_node_uses() {
+        let jumps = |clock: &SystemClock| Vec::from_iter(clock.history().jumps.iter().map(|jump| jump.by_ns));
+        let outvoted = ClockAgreement::Outvoted { offset_ms: 86_400_000 };
         let clock = SystemClock::simulated(DAY_NS);
         clock.jump_ns(DAY_NS);
-        assert_eq!(clock.skipped_ns(), Some(DAY_NS..2 * DAY_NS));
-        clock.jump_ns(-DAY_NS);
-        assert_eq!(clock.skipped_ns(), None);
+        clock.set_agreement(outvoted);
+        assert_eq!(jumps(&clock), [DAY_NS, -DAY_NS]);
+
+        let restarted = SystemClock::simulated(2 * DAY_NS);
+        restarted.resume(Some(clock.record()));
+        restarted.set_agreement(ClockAgreement::Unchecked);
+        restarted.set_agreement(outvoted);
+        restarted.jump_ns(-DAY_NS);
+        restarted.set_agreement(ClockAgreement::Agreed);
+        assert_eq!(jumps(&restarted), [DAY_NS, -DAY_NS], "it has used the majority's time all along");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_is_dated_by_the_first_use_of_the_new_time() {
+        let clock = SystemClock::simulated(0);
+        clock.jump_ns(DAY_NS);
+        let used_ns = clock.now_ns();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(clock.history().jumps[0].to_ns, used_ns);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn in_a_cluster_a_clock_that_is_ahead_hides_rows_only_once_it_is_undisputed() {
+        let (single, member) = (SystemClock::simulated(0), SystemClock::simulated(0));
+        member.set_agreement(ClockAgreement::Agreed);
+        single.jump_ns(DAY_NS);
+        member.jump_ns(DAY_NS);
+        assert_eq!(
+            (single.hiding_now_ns(), member.hiding_now_ns()),
+            (DAY_NS, 0),
+            "before the next heartbeat"
+        );
+        assert_eq!(member.status().unchecked_jump_ms, 86_400_000);
+        member.set_agreement(ClockAgreement::Disputed { offset_ms: 86_400_000 });
+        tokio::time::sleep(Duration::from_nanos(UNCHECKED_NS.unsigned_abs())).await;
+        assert_eq!(member.hiding_now_ns(), UNCHECKED_NS);
+        for agreement in [ClockAgreement::Disputed { offset_ms: -60_000 }, ClockAgreement::Agreed] {
+            member.set_agreement(agreement);
+            assert_eq!(member.hiding_now_ns(), DAY_NS + UNCHECKED_NS);
+        }
+
+        let restarted = SystemClock::simulated(9 * DAY_NS);
+        restarted.resume(Some(member.record()));
+        restarted.set_agreement(ClockAgreement::Unchecked);
+        assert_eq!(restarted.hiding_now_ns(), DAY_NS + UNCHECKED_NS);
     }
 
     #[tokio::test(start_paused = true)]
@@ -376,7 +516,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_new_node_takes_over_the_grace_period_of_a_peer() {
         let (new, old) = (SystemClock::simulated(0), SystemClock::simulated(0));
-        old.resume(Some(ClockRecord::default()));
+        old.resume(Some((ClockRecord::default(), JumpRecord::default())));
         new.hear_of_grace(DAY_NS / 2);
         old.hear_of_grace(DAY_NS / 2);
         assert_eq!((new.grace_left_ns(), old.grace_left_ns()), (DAY_NS / 2, 0));

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use model::backup::{File, Group};
-use model::{DatabaseInfo, Result};
+use model::{ClockHistory, DatabaseInfo, Result};
 use serde::{Deserialize, Serialize};
 
 /// The format of the data directories and snapshots that this version writes. Raise it when an older version could
@@ -49,6 +49,8 @@ pub struct SnapshotContents {
     pub files: Vec<File>,
     /// Only in a snapshot of the mnode.
     pub catalog: SnapshotCatalog,
+    /// The clock of the node that took it.
+    pub clock: ClockHistory,
 }
 
 /// What a snapshot of the mnode says about the server.

@@ -1,22 +1,26 @@
-//! `DIR/CLOCK`: the last reading of the wall clock and what is left of its grace period, so that a restart hides no jump.
+//! `DIR/CLOCK`: the last reading of the wall clock, what is left of its grace period, and its past jumps.
 //!
 //! ```text
 //! time 1772352000000000000
 //! pause 82800000000000
 //! series 3600000000000 82800000000000
+//! shown 1740816000000000000 1772352000000000000
 //! jump 31536000000000000 82800000000000
+//! boot 3f2a5c0e9b7d41c68e0d5a1b2c3d4e5f 1772300000000000000
+//! measured 1772348400000000000 31536000000000000
 //! crc32 5f0c11d2
 //! ```
 //!
-//! The numbers are the fields of a [`ClockRecord`], in nanoseconds.
+//! The numbers are nanoseconds. `time`, `pause`, `series` and `jump` are the fields of a [`ClockRecord`]. The other lines
+//! are a [`JumpRecord`]: `shown` has the start of its history and its last reading, and each jump is `measured` or `presumed`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ClockRecord, PendingJump, Result};
+use model::{ClockHistory, ClockJump, ClockRecord, PendingJump, Result};
 use parking_lot::Mutex;
-use routing::SystemClock;
+use routing::{Boot, JumpRecord, SystemClock};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -30,6 +34,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After a crash, the record is at most this old.
 const STORE_INTERVAL: Duration = Duration::from_secs(60);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(3_600);
+
+type Record = (ClockRecord, JumpRecord);
 
 /// The task that checks a node's clock and stores its record.
 #[derive(Debug)]
@@ -91,7 +97,7 @@ impl ClockFile {
     }
 
     /// `None` starts a grace period, so a file that cannot be read loses no data.
-    fn read(&self) -> Option<ClockRecord> {
+    fn read(&self) -> Option<Record> {
         let path = self.path.display();
         let bytes = wal::read_file(&*self.disk, &self.path)
             .inspect_err(|error| tracing::warn!(%path, %error, "cannot read the record of the clock"))
@@ -113,23 +119,45 @@ impl ClockFile {
 }
 
 /// Records that the data in `data_dir` is that of `time_ns`, as if its server had stopped then. Blocks.
-pub(crate) fn write_stop_time(disk: &dyn Disk, data_dir: &Path, time_ns: i64) -> Result<()> {
-    write(disk, &data_dir.join(CLOCK_FILE), &ClockRecord { wall_ns: time_ns, ..ClockRecord::default() })
+pub(crate) fn write_stop_time(
+    disk: &dyn Disk,
+    data_dir: &Path,
+    time_ns: i64,
+    history: ClockHistory,
+) -> Result<()> {
+    let record = ClockRecord { wall_ns: time_ns, ..ClockRecord::default() };
+    write(disk, &data_dir.join(CLOCK_FILE), &(record, JumpRecord { history, time_ns, boot: None }))
 }
 
-fn write(disk: &dyn Disk, path: &Path, record: &ClockRecord) -> Result<()> {
+/// Gives `data_dir` the jumps that `survivor` knows of, and a whole grace period. Without a record there, that period
+/// begins at the first start anyway. Blocks.
+pub(crate) fn copy_with_grace(disk: &dyn Disk, survivor: &Path, data_dir: &Path) -> Result<()> {
+    let bytes = wal::read_file(disk, &survivor.join(CLOCK_FILE)).ok().flatten();
+    let Some((record, jumps)) = bytes.and_then(|bytes| decode(&bytes)) else { return Ok(()) };
+    let record = ClockRecord { wall_ns: record.wall_ns, pause_left_ns: i64::MAX, ..ClockRecord::default() };
+    write(disk, &data_dir.join(CLOCK_FILE), &(record, JumpRecord { boot: None, ..jumps }))
+}
+
+fn write(disk: &dyn Disk, path: &Path, record: &Record) -> Result<()> {
     wal::write_file_atomic(disk, path, encode(record).as_bytes())
         .map_err(|cause| io_error("cannot write a file", path, cause))
 }
 
-fn encode(record: &ClockRecord) -> String {
+fn encode((record, JumpRecord { history, time_ns, boot }): &Record) -> String {
     let ClockRecord { wall_ns, pause_left_ns, series_ns, series_left_ns, pending } = record;
-    let mut text = format!("time {wall_ns}\npause {pause_left_ns}\nseries {series_ns} {series_left_ns}\n");
+    let ClockHistory { began_ns, jumps } = history;
+    let mut text = format!(
+        "time {wall_ns}\npause {pause_left_ns}\nseries {series_ns} {series_left_ns}\nshown {began_ns} {time_ns}\n"
+    );
     text.extend(pending.iter().map(|PendingJump { by_ns, left_ns }| format!("jump {by_ns} {left_ns}\n")));
+    text.extend(boot.map(|Boot { id, started_ns }| format!("boot {id:032x} {started_ns}\n")));
+    text.extend(jumps.iter().map(|ClockJump { to_ns, by_ns, is_presumed }| {
+        format!("{} {to_ns} {by_ns}\n", if *is_presumed { "presumed" } else { "measured" })
+    }));
     checked_text::seal(&text)
 }
 
-fn decode(bytes: &[u8]) -> Option<ClockRecord> {
+fn decode(bytes: &[u8]) -> Option<Record> {
     let pair = |text: &str| -> Option<(i64, i64)> {
         let (first, second) = text.split_once(' ')?;
         first.parse().ok().zip(second.parse().ok())
@@ -138,10 +166,29 @@ fn decode(bytes: &[u8]) -> Option<ClockRecord> {
     let wall_ns = lines.next()?.strip_prefix("time ")?.parse().ok()?;
     let pause_left_ns = lines.next()?.strip_prefix("pause ")?.parse().ok()?;
     let (series_ns, series_left_ns) = pair(lines.next()?.strip_prefix("series ")?)?;
-    let jump =
-        |line: &str| pair(line.strip_prefix("jump ")?).map(|(by_ns, left_ns)| PendingJump { by_ns, left_ns });
-    let pending = lines.map(jump).collect::<Option<_>>()?;
-    Some(ClockRecord { wall_ns, pause_left_ns, series_ns, series_left_ns, pending })
+    let (began_ns, time_ns) = pair(lines.next()?.strip_prefix("shown ")?)?;
+    let (mut pending, mut boot, mut jumps) = (Vec::new(), None, Vec::new());
+    for line in lines {
+        match line.split_once(' ')? {
+            ("jump", rest) => {
+                pending.push(pair(rest).map(|(by_ns, left_ns)| PendingJump { by_ns, left_ns })?)
+            }
+            ("boot", rest) => {
+                let (id, started_ns) = rest.split_once(' ')?;
+                boot = Some(Boot {
+                    id: u128::from_str_radix(id, 16).ok()?,
+                    started_ns: started_ns.parse().ok()?,
+                });
+            }
+            (kind @ ("measured" | "presumed"), rest) => {
+                let (to_ns, by_ns) = pair(rest)?;
+                jumps.push(ClockJump { to_ns, by_ns, is_presumed: kind == "presumed" });
+            }
+            _ => return None,
+        }
+    }
+    let record = ClockRecord { wall_ns, pause_left_ns, series_ns, series_left_ns, pending };
+    Some((record, JumpRecord { history: ClockHistory { began_ns, jumps }, time_ns, boot }))
 }
 
 #[cfg(test)]
@@ -187,12 +234,40 @@ mod tests {
         assert_eq!(start(&data_dir, START_NS).await.0.expiry_now_ns(), Some(START_NS));
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn every_jump_is_remembered_after_a_crash_and_a_recovery() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = DataDir::open(dir.path()).unwrap();
+        let (clock, keeper) = start(&data_dir, START_NS).await;
+        for _ in 0..2 {
+            tokio::time::sleep(CHECK_INTERVAL * 2).await;
+            clock.jump_ns(HOUR_NS);
+        }
+        tokio::time::sleep(CHECK_INTERVAL * 2).await;
+        drop(keeper);
+        let history = start(&data_dir, clock.now_ns()).await.0.history();
+        assert_eq!((history.jumps.len(), history), (2, clock.history()));
+
+        let recovered_dir = tempfile::tempdir().unwrap();
+        let recovered = DataDir::open(recovered_dir.path()).unwrap();
+        std::fs::create_dir_all(recovered.mnode()).unwrap();
+        copy_with_grace(&StdDisk, dir.path(), recovered_dir.path()).unwrap();
+        let copy = start(&recovered, clock.now_ns()).await.0;
+        assert_eq!((copy.history(), copy.status().grace_left_ms), (clock.history(), 86_400_000));
+    }
+
     #[test]
     fn the_format_is_fixed_and_a_changed_digit_is_noticed() {
         let pending = vec![PendingJump { by_ns: -5, left_ns: 6 }];
         let record = ClockRecord { wall_ns: 1, pause_left_ns: 2, series_ns: 3, series_left_ns: 4, pending };
+        let jumps =
+            [false, true].map(|is_presumed| ClockJump { to_ns: 10, by_ns: -11, is_presumed }).to_vec();
+        let (history, boot) = (ClockHistory { began_ns: 7, jumps }, Some(Boot { id: 255, started_ns: 9 }));
+        let record = (record, JumpRecord { history, time_ns: 8, boot });
         let text = encode(&record);
-        assert!(text.starts_with("time 1\npause 2\nseries 3 4\njump -5 6\ncrc32 "), "{text}");
+        let expected = "time 1\npause 2\nseries 3 4\nshown 7 8\njump -5 6\nboot 000000000000000000000000000000ff 9\n\
+                        measured 10 -11\npresumed 10 -11\ncrc32 ";
+        assert!(text.starts_with(expected), "{text}");
         assert_eq!(decode(text.as_bytes()), Some(record));
         assert_eq!(decode(text.replace("pause 2", "pause 0").as_bytes()), None);
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use mnode::Mnode;
 use model::backup::{File, Group};
-use model::{Error, Result, VgroupId};
+use model::{ClockHistory, Error, Result, VgroupId};
 use routing::{MNODE_GROUP, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
 use vnode::ExportedCheckpoint;
 use wal::{Disk, ExportedLog};
@@ -49,8 +49,8 @@ impl LocalSnapshots {
         } else {
             Some(self.vnodes.get(VgroupId(group))?.export_for_backup(export.path()).await?)
         };
-        let disk = Arc::clone(self.vnodes.disk());
-        blocking(move || describe(disk, group, export, checkpoint)).await
+        let (disk, clock) = (Arc::clone(self.vnodes.disk()), self.vnodes.clock().history());
+        blocking(move || describe(disk, group, export, checkpoint, clock)).await
     }
 }
 
@@ -60,6 +60,7 @@ fn describe(
     id: u32,
     export: Scratch,
     checkpoint: Option<ExportedCheckpoint>,
+    clock: ClockHistory,
 ) -> Result<LocalSnapshot> {
     let root = export.path();
     let log = ExportedLog::open(&disk, &root.join("wal")).map_err(of_wal)?;
@@ -102,7 +103,7 @@ fn describe(
         files.push(File { path: format!("{prefix}/{name}"), len, identity: Some(identity) });
         sources.push((root.join(name), check));
     }
-    let contents = SnapshotContents { group, log_started_ns: log.started_ns, files, catalog };
+    let contents = SnapshotContents { group, log_started_ns: log.started_ns, files, catalog, clock };
     Ok(LocalSnapshot { contents, sources, disk, _export: export })
 }
 

@@ -13,7 +13,8 @@ use routing::{SystemClock, keep_minutes};
 use vnode::VnodeRestore;
 use wal::{Disk, StdDisk};
 
-use super::plan::{LATER_LOGS_DIR, RestorePlan, time_text};
+use super::clocks::time_text;
+use super::plan::{LATER_LOGS_DIR, RestorePlan};
 use super::report::RestoreReport;
 use crate::local::clock_file::write_stop_time;
 use crate::local::data_dir::write_format;
@@ -68,10 +69,10 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     let metadata = mnode::Metadata::of(mnode.state());
     let has_groups = mnode.state().groups().next().is_some();
     let changes = mnode.finish(&ends)?;
-    write_stop_time(&*disk, staged, plan.time_ns)?;
+    write_stop_time(&*disk, staged, plan.time_ns, plan.clock_history.clone())?;
     write_format(&*disk, staged)?;
     let mut report = RestoreReport::new(&metadata, &changes, ends.len(), has_groups);
-    report.notes.extend(step_note);
+    report.notes.extend(plan.clock_warning.clone().or(step_note));
     if is_far_ahead(plan.time_ns, now_ns) {
         report.notes.push(
             "the restored time is in the future: the server's clock was ahead, or this machine's is behind"

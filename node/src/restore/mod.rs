@@ -3,6 +3,7 @@
 //! - `coverage` finds the backups that hold a group at a given time, and `plan` lists their files.
 //! - `finish` turns those files into a data directory, and `report` tells the user what has changed.
 
+mod clocks;
 mod coverage;
 mod finish;
 mod plan;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use model::backup::{Listing, MNODE_GROUP, directory_of};
-use model::{Code, Error, Precision, Result, Version, Zone, format_timestamp};
+use model::{ClockHistory, Code, Error, Result, Version};
 use raft::Until;
 use routing::DATA_FORMAT;
 
+use super::clocks::{self, time_text};
 use super::coverage::{self, Chain};
 
 /// Holds the WALs of later backups until they are joined.
@@ -16,8 +17,6 @@ pub(super) const LATER_LOGS_DIR: &str = "tmp";
 const RANGES_SHOWN_MAX: usize = 10;
 /// The snapshots of a backup are taken within this long after its time.
 const CAPTURE_NS_MAX: i64 = 300_000_000_000;
-/// The first data format in which record times fall when the clock is set back.
-const FALLING_TIMES_FORMAT: u32 = 10;
 
 /// What to copy into the staged directory before [`finish_restore`](super::finish_restore).
 #[derive(Clone, Debug)]
@@ -31,6 +30,9 @@ pub struct RestorePlan {
     pub(super) groups: BTreeMap<u32, PlannedGroup>,
     /// Names the times that the backups cover.
     pub(super) covered: String,
+    /// Set if a clock may have been wrong at that time.
+    pub(super) clock_warning: Option<String>,
+    pub(super) clock_history: ClockHistory,
 }
 
 /// One file to copy.
@@ -63,7 +65,15 @@ pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<Resto
     let newest = listings.last().ok_or_else(|| Error::with(Code::InvalidParameters, "there is no backup"))?;
     let time_ns = until_ns.unwrap_or(newest.taken_ns);
     let covered = if until_ns.is_some() { describe_ranges(listings) } else { String::new() };
-    let mut plan = RestorePlan { files: Vec::new(), time_ns, until_ns, groups: BTreeMap::new(), covered };
+    let mut plan = RestorePlan {
+        files: Vec::new(),
+        time_ns,
+        until_ns,
+        groups: BTreeMap::new(),
+        covered,
+        clock_warning: until_ns.and_then(|time_ns| clocks::warning(newest, time_ns)),
+        clock_history: clocks::restored_history(newest),
+    };
     let chains = match until_ns {
         Some(_) => chains_at(listings, &plan)?,
         None => newest.groups.iter().map(|group| (group.id, whole(listings.len() - 1))).collect(),
@@ -85,6 +95,7 @@ fn chains_at(listings: &[Listing], plan: &RestorePlan) -> Result<BTreeMap<u32, C
     let time_ns = plan.time_ns;
     // Not the first backup with a later time, which a clock that was ahead may have given to it.
     let last = listings.iter().rposition(|listing| listing.taken_ns < time_ns).map_or(0, |before| before + 1);
+    let refusal = clocks::refusal(listings.get(last..).unwrap_or_default(), time_ns);
     let listings = listings.get(..=last).unwrap_or_default();
     let Some((listing, earlier)) = listings.split_last() else {
         return Err(plan.not_covered("it is after the last backup"));
@@ -92,10 +103,7 @@ fn chains_at(listings: &[Listing], plan: &RestorePlan) -> Result<BTreeMap<u32, C
     if listing.group(MNODE_GROUP).is_some_and(|mnode| time_ns < mnode.created_ns) {
         return Err(plan.not_covered("it is before the server was created or restored"));
     }
-    if let Some(skipped) = listing.skipped_ns.as_ref().filter(|skipped| skipped.contains(&time_ns)) {
-        let (from, to) = (time_text(skipped.start), time_text(skipped.end));
-        let reason =
-            format!("the server's clock jumped from {from} to {to}, so the times between are uncertain");
+    if let Some(reason) = refusal {
         return Err(plan.uncertain(&reason));
     }
     let mut chains = BTreeMap::new();
@@ -139,7 +147,7 @@ impl RestorePlan {
                 .next_back()
                 .map_or(time_ns, |last| last.taken_ns.max(time_ns))
                 .saturating_add(CAPTURE_NS_MAX),
-            may_repeat_times: logs().any(|listing| listing.format < FALLING_TIMES_FORMAT),
+            may_repeat_times: logs().any(|listing| clocks::may_repeat_times(listing, time_ns)),
         });
         let group = PlannedGroup {
             later_logs,
@@ -224,10 +232,6 @@ fn describe_ranges(listings: &[Listing]) -> String {
     }
 }
 
-pub(super) fn time_text(time_ns: i64) -> String {
-    format_timestamp(time_ns, Precision::Ns, Zone::Fixed(0))
-}
-
 #[cfg(test)]
 mod tests {
     use model::backup::{File, Group};
@@ -262,9 +266,12 @@ mod tests {
 
     #[test]
     fn a_time_that_the_clock_left_out_is_refused() {
+        const S: i64 = 1_000_000_000;
         let [base] = listing(DATA_FORMAT, "mnode/wal/end");
-        let listings = [Listing { taken_ns: 400, skipped_ns: Some(200..300), ..base }];
-        let code = |until_ns| plan_restore(&listings, Some(until_ns)).err().map(|error| error.code());
+        let mut history = ClockHistory::default();
+        history.note_jump(300 * S, 100 * S);
+        let listings = [Listing { taken_ns: 400 * S, clocks: vec![history], ..base }];
+        let code = |until_s: i64| plan_restore(&listings, Some(until_s * S)).err().map(|error| error.code());
         assert_eq!([199, 250, 300].map(code), [None, Some(Code::TimeNotCovered), None]);
     }
 

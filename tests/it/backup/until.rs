@@ -57,6 +57,29 @@ async fn times_after_a_clock_was_corrected_are_exact_and_earlier_ones_are_refuse
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn times_that_a_clock_left_out_while_the_server_was_stopped_are_refused() {
+    let (clock, backups) = (FakeClock::new(), Backups::new());
+    clock.set_offset_hours(-1);
+    let mut server = clock.start_server();
+    let connection = connect(&server).await;
+    prepare(&server, "VGROUPS 1 WAL_RETENTION_PERIOD 86400");
+    write(&connection, 0..5).await;
+    let while_wrong = now();
+    write(&connection, 5..10).await;
+    for _ in 0..2 {
+        server.kill();
+        clock.set_offset_hours(0);
+        server.start_again();
+    }
+    backups.take(&server);
+
+    let refusal = backups.refusal(&while_wrong);
+    assert!(refusal.contains("0x6f72") && refusal.contains("clock"), "{refusal}");
+    let output = server.run("subscribe", &["t", "-g", "g", "--since", &while_wrong, "--timeout", "2s"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("0x6f33"), "{output:?}");
+}
+
 /// Deletes the WAL up to now. Later records are kept.
 fn trim(server: &Server) {
     server.sql(

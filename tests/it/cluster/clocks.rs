@@ -102,6 +102,29 @@ async fn a_node_whose_clock_is_far_ahead_neither_expires_nor_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn two_nodes_that_dispute_the_time_neither_hide_nor_delete_rows() {
+    let mut cluster =
+        Cluster::start_with(ClusterOptions { fake_clocks: true, ..ClusterOptions::default() }).await;
+    balanced_database(&mut cluster, "DURATION 1d KEEP 30d").await;
+    let connection = cluster.connect_to(1).await;
+    query(&connection, &insert_into_all("NOW")).await;
+    query(&connection, "FLUSH DATABASE d").await;
+    let vgroups = live_vgroups(&connection, "d").await;
+
+    // The last answer of the third node agreed with both others.
+    cluster.terminate(3);
+    cluster.clock(2).set_offset_hours(YEAR_HOURS);
+    assert_eq!(number(&connection, COUNT).await, CHILDREN);
+    let disputed = "SELECT dnode_id FROM information_schema.ins_clocks WHERE status = 'disputed'";
+    wait_for("the dispute", || async { column::<u32>(&connection, disputed).await.len() == 2 }).await;
+    let _offline_node = connection.sql("CONFIRM CLOCK").await;
+    try_to_trim(&connection).await;
+    assert_eq!([1, 2].map(|id| data_files(cluster.node(id), &vgroups)), [3; 2]);
+    assert_eq!(number(&cluster.connect_to(2).await, COUNT).await, CHILDREN);
+    assert!(!cluster.node(3).log().contains("ERROR"), "{}", cluster.node(3).log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_single_node_deletes_nothing_after_a_jump_until_the_clock_is_confirmed() {
     let clock = FakeClock::new();
     let mut server = clock.start_server();

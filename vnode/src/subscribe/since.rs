@@ -1,6 +1,6 @@
 //! Finds the version for a write time, using the time index of the WAL's segments.
 
-use model::{Code, Error, Precision, Result, Version, Zone, format_timestamp, is_far_ahead};
+use model::{Clock, Code, Error, Precision, Result, Version, Zone, format_timestamp, is_far_ahead};
 use serde::{Deserialize, Serialize};
 use wal::{TimeCut, WalError, WalReader};
 
@@ -25,15 +25,24 @@ pub(crate) fn find_since(replica: &Replica, time_ns: i64) -> Result<Since> {
         let state = replica.state.read();
         (state.applied().next(), state.split.origin)
     };
-    let cut = loop {
+    let (uncertain_until_ns, cut) = loop {
         let first = wal.first_version();
-        match wal.cut_at_time(time_ns) {
+        match wal
+            .cut_at_time(time_ns)
+            .and_then(|cut| Ok((uncertain_until(&*replica.clock, &wal, &cut, time_ns)?, cut)))
+        {
             // Retention deleted the segment during the search.
             Err(WalError::Purged { .. }) if wal.first_version() > first => {}
             found => break found.map_err(of_wal)?,
         }
     };
-    check_certain(replica, &wal, &cut, time_ns)?;
+    if let Some(end_ns) = uncertain_until_ns {
+        let end = format_timestamp(end_ns, Precision::Ns, Zone::Fixed(0));
+        let detail = format_args!("write times up to {end} are uncertain: vgroup={}", replica.vgroup);
+        return Err(
+            Error::with(Code::ClockUncertain, detail).hint("choose a later time, or start at an offset")
+        );
+    }
     let found = cut.version;
     // The parent of a split answers for the earlier records, as long as it exists.
     let follows_parent =
@@ -48,21 +57,26 @@ pub(crate) fn find_since(replica: &Replica, time_ns: i64) -> Result<Since> {
     })
 }
 
-/// Fails if a wrong clock may have put records on the wrong side of `cut`.
-fn check_certain(replica: &Replica, wal: &WalReader, cut: &TimeCut, time_ns: i64) -> Result<()> {
-    let (steps, now_ns) = (wal.clock_steps(), replica.clock.now_ns());
+/// If a wrong clock may have put records on the wrong side of `cut`, the time until which that is so.
+fn uncertain_until(
+    clock: &dyn Clock,
+    wal: &WalReader,
+    cut: &TimeCut,
+    time_ns: i64,
+) -> Result<Option<i64>, WalError> {
+    let (steps, now_ns, history) = (wal.clock_steps(), clock.now_ns(), clock.history());
     let doubt = cut.doubt(&steps, now_ns).map(|times| *times.end());
-    // Nothing tells for how long the clock had been wrong before it was corrected.
-    let set_back = steps.last().filter(|step| step.version > cut.version);
+    // Nothing tells for how long the clock had been wrong before it was corrected. A seek to the start skips nothing.
+    let set_back =
+        steps.last().filter(|step| step.version > cut.version && cut.version > wal.first_version());
     let set_back =
         set_back.map(|step| if is_far_ahead(step.from_ns, now_ns) { step.to_ns } else { step.from_ns });
-    let set_forward = replica.clock.skipped_ns().filter(|skipped| skipped.contains(&time_ns));
-    let corrected_ns = set_back.max(set_forward.map(|skipped| skipped.end));
-    // A seek to the start of the WAL skips nothing.
-    let Some(end_ns) = doubt.max(corrected_ns.filter(|_| cut.version > wal.first_version())) else {
-        return Ok(());
+    let jumped = match history.error_at(time_ns) {
+        Some(error) if wal.version_at_time(time_ns.saturating_add(error.ahead_ns))? != cut.version => {
+            Some(error.until_ns)
+        }
+        _ => None,
     };
-    let end = format_timestamp(end_ns, Precision::Ns, Zone::Fixed(0));
-    let detail = format_args!("write times up to {end} are uncertain: vgroup={}", replica.vgroup);
-    Err(Error::with(Code::ClockUncertain, detail).hint("choose a later time, or start at an offset"))
+    let repeated = if time_ns < history.began_ns { wal.doubt_of_repeated_times(cut)? } else { None };
+    Ok(doubt.max(set_back).max(jumped).max(repeated.map(|times| history.began_ns.min(*times.end()))))
 }
