@@ -141,6 +141,8 @@ impl Replica {
     /// Takes in the claim of the leader `from`.
     pub(crate) fn answer_claim(&self, from: u64, claim: Claim) -> Option<Answer> {
         self.hear_leader(from, claim.term);
+        let applied_next = self.shared.progress.lock().next();
+        self.shared.liveness.lock().hear_commit(claim.term, claim.committed_next, applied_next);
         let (vote, _) = self.current()?.vote();
         let is_current = vote == Vote::new_committed(claim.term, from)
             && self.shared.committed_next.load(Ordering::Acquire) >= claim.committed_next.get();

@@ -62,6 +62,8 @@ struct Heard {
     node: u64,
     term: u64,
     at: u64,
+    /// The commit position in one of its heartbeats: the last, or an earlier one that this replica had not reached by then.
+    committed_next: Option<Version>,
 }
 
 #[derive(Debug)]
@@ -109,6 +111,24 @@ impl Liveness {
         self.leader.map(|leader| leader.node)
     }
 
+    /// Takes in the commit position from a heartbeat of the leader in `term`. It waits its turn behind one that has not
+    /// been reached, so that a follower which always lags still reaches one now and then.
+    pub(crate) fn hear_commit(&mut self, term: u64, committed_next: Version, applied_next: Version) {
+        if let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term)
+            && leader.committed_next.is_none_or(|earlier| earlier <= applied_next)
+        {
+            leader.committed_next = Some(committed_next);
+        }
+    }
+
+    /// Whether a follower that has applied up to `applied_next`, last in `applied_term`, has what its leader says is
+    /// committed. A new leader may not know how far that is, but its first record follows all of it.
+    pub(crate) fn is_caught_up(&self, applied_term: u64, applied_next: Version) -> bool {
+        self.leader.is_some_and(|leader| {
+            applied_term >= leader.term && leader.committed_next.is_some_and(|next| applied_next >= next)
+        })
+    }
+
     /// Returns whether the leader has changed.
     pub(crate) fn hear_leader(&mut self, node: u64, term: u64) -> bool {
         if self.leader.is_some_and(|leader| leader.term > term) {
@@ -116,7 +136,10 @@ impl Liveness {
         }
         self.is_candidate = false;
         self.campaign_at = self.now + ELECTION_TICKS + self.rank * STAGGER_TICKS;
-        self.leader.replace(Heard { node, term, at: self.now }).is_none_or(|old| old.node != node)
+        let committed_next = self.leader.filter(|old| old.term == term).and_then(|old| old.committed_next);
+        self.leader
+            .replace(Heard { node, term, at: self.now, committed_next })
+            .is_none_or(|old| old.node != node)
     }
 
     /// `node` no longer leads in `term`, so there is no need to wait for a timeout.
@@ -250,5 +273,31 @@ impl Liveness {
 
     pub(crate) fn note_restart(&mut self) {
         self.restart_at = self.now + RESTART_TICKS;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_is_caught_up_only_with_a_leader_that_it_still_hears() {
+        let mut liveness = Liveness::default();
+        liveness.hear_leader(2, 5);
+        assert!(!liveness.is_caught_up(5, Version(10)), "no heartbeat yet");
+        liveness.hear_commit(5, Version(10), Version(3));
+        liveness.hear_leader(2, 5);
+        liveness.hear_commit(5, Version(20), Version(8));
+        let applied = [(5, 10), (5, 9), (4, 10)];
+        assert_eq!(
+            applied.map(|(term, next)| liveness.is_caught_up(term, Version(next))),
+            [true, false, false]
+        );
+        liveness.hear_commit(5, Version(30), Version(10));
+        assert_eq!([29, 30].map(|next| liveness.is_caught_up(5, Version(next))), [false, true]);
+        for _ in 0..LEADER_TICKS {
+            liveness.tick(Version(30), Version(30));
+        }
+        assert!(!liveness.is_caught_up(5, Version(30)));
     }
 }

@@ -80,6 +80,25 @@ impl<S: StateMachine> Group<S> {
         self.shared.wal.holds_back(now_ns, self.retained_below(), reachable, retention)
     }
 
+    /// Whether this replica has applied what its leader has committed, as far as the heartbeats tell. If not, it may lack
+    /// a record that holds back retention.
+    #[must_use]
+    pub fn is_caught_up(&self) -> bool {
+        if self.shared.is_lone_voter() || self.serving_term().is_ok() {
+            return true;
+        }
+        let applied = self.shared.progress.lock().applied;
+        applied.is_some_and(|applied| {
+            self.shared.liveness.lock().is_caught_up(applied.leader_id.term, Version(applied.index).next())
+        })
+    }
+
+    /// Whether the log has failed to take a record within the last seconds, as on a full disk.
+    #[must_use]
+    pub fn has_failed_to_write(&self) -> bool {
+        !self.shared.liveness.lock().can_write()
+    }
+
     /// Up to where segments may go: the floor, the keep version or what a follower still needs, whichever is lowest.
     fn retained_below(&self) -> Version {
         let floor_next = self.shared.floor_next();

@@ -1,7 +1,7 @@
 //! Deletes the WAL segments that a checkpoint covers.
 //!
-//! The size limit protects the disk and always applies. WAL_RETENTION_PERIOD applies only after the caller has confirmed
-//! it, and while the clock is trusted.
+//! The size limit protects the disk and needs no clock. WAL_RETENTION_PERIOD applies only after the caller has confirmed
+//! it, and while the clock is trusted. A follower that is behind applies neither.
 
 use model::Result;
 use wal::{RetainOutcome, Retention};
@@ -12,8 +12,9 @@ use crate::replica::Replica;
 impl Checkpoints {
     /// Rolls the open segment if it is due, and applies the size limit.
     pub(super) async fn tick_log(&self, replica: &Replica) -> Result<()> {
-        update_keep_version(replica);
         let by_size = Retention { period_s: -1, ..self.wal_retention(replica) };
+        // Afterwards, so that it has every record that the retention rests on.
+        update_keep_version(replica);
         if !replica.group.needs_upkeep(by_size) || self.is_behind_floor(replica) {
             return Ok(());
         }
@@ -27,7 +28,7 @@ impl Checkpoints {
     /// Whether [`expire_log`](Self::expire_log) has a segment to delete.
     pub(crate) fn has_expired_log(&self, replica: &Replica) -> bool {
         let by_age = Retention { size_kb: 0, ..self.wal_retention(replica) };
-        replica.group.has_expired(by_age) && !self.is_behind_floor(replica) && !is_cut_off(replica)
+        replica.group.has_expired(by_age) && !self.is_behind_floor(replica)
     }
 
     /// Deletes the segments that are past the retention period, if that is still the confirmed one.
@@ -36,8 +37,9 @@ impl Checkpoints {
         if self.is_behind_floor(replica) {
             return Ok(());
         }
+        let retention = if_confirmed(self.wal_retention(replica), confirmed_period_s);
         update_keep_version(replica);
-        let retained = replica.group.retain(self.confirmed_retention(replica, confirmed_period_s)).await?;
+        let retained = replica.group.retain(retention).await?;
         note_deleted(replica, retained);
         Ok(())
     }
@@ -49,23 +51,21 @@ impl Checkpoints {
         }
         let _retention = self.retention.lock().await;
         let held = replica.state.read().held_from(i64::MAX);
-        let trimmed =
-            replica.group.trim_below(held, self.confirmed_retention(replica, confirmed_period_s)).await?;
+        let retention = if_confirmed(self.configured_retention(replica), confirmed_period_s);
+        let trimmed = replica.group.trim_below(held, retention).await?;
         note_deleted(replica, trimmed);
         Ok(())
     }
 
-    fn confirmed_retention(&self, replica: &Replica, confirmed_period_s: i64) -> Retention {
-        let retention = self.wal_retention(replica);
-        if retention.period_s == confirmed_period_s {
-            retention
-        } else {
-            Retention { period_s: -1, ..retention }
-        }
-    }
-
     /// The WAL retention that is in force now, by this node's copy of the options.
     pub(super) fn wal_retention(&self, replica: &Replica) -> Retention {
+        if may_lack_keep_version(replica) {
+            return Retention { period_s: -1, size_kb: 0 };
+        }
+        self.configured_retention(replica)
+    }
+
+    fn configured_retention(&self, replica: &Replica) -> Retention {
         let wal = replica.database().options.wal;
         let retention = Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib };
         match replica.clock.expiry_now_ns() {
@@ -75,11 +75,13 @@ impl Checkpoints {
     }
 }
 
-/// A replica that hears from no leader may have missed a keep version.
-fn is_cut_off(replica: &Replica) -> bool {
-    let status = replica.group.status();
-    let status = status.borrow();
-    status.leader.is_none() && status.voters.len() > 1
+fn if_confirmed(retention: Retention, confirmed_period_s: i64) -> Retention {
+    if retention.period_s == confirmed_period_s { retention } else { Retention { period_s: -1, ..retention } }
+}
+
+/// A replica that is behind may have missed a keep version. On a full disk, it can catch up only after it has made room.
+fn may_lack_keep_version(replica: &Replica) -> bool {
+    !replica.group.is_caught_up() && !replica.group.has_failed_to_write()
 }
 
 fn update_keep_version(replica: &Replica) {

@@ -308,6 +308,34 @@ async fn a_replica_without_a_leader_keeps_its_wal() {
 }
 
 #[tokio::test]
+async fn a_restarted_follower_deletes_no_segment_before_it_has_the_keep_version() {
+    let mut cluster = Cluster::start(database(1)).await;
+    let (leader_node, leader) = cluster.leader().await;
+    let node = cluster.other_than(leader_node).0;
+    let kept = leader.write(rows(&[("a", 0, 1)], Some(1))).await.unwrap().version;
+    for tick in 1..20 {
+        leader.write(rows(&[("a", tick, 1)], Some(1))).await.unwrap();
+    }
+    cluster.converge().await;
+    cluster.close(node).await;
+    leader.maintenance.keep_from(kept);
+    leader.tick().await.unwrap();
+
+    cluster.isolate(Some(node));
+    cluster.database.options.wal.retention_size_kib = 1;
+    cluster.open(node).await;
+    let follower = Arc::clone(&cluster.vnodes[&node]);
+    follower.tick().await.unwrap();
+    assert!(follower.positions().retained <= kept);
+    cluster.isolate(None);
+    eventually("the follower to catch up", || follower.replica.group.is_caught_up().then_some(())).await;
+    follower.tick().await.unwrap();
+    assert_eq!(follower.keep_version().map(|keep| keep.from), Some(kept));
+    assert!(follower.positions().retained <= kept);
+    cluster.stop().await;
+}
+
+#[tokio::test]
 async fn a_delete_also_removes_hidden_rows() {
     let stored = Stored::new().await;
     stored.clock.pause_expiry(true);
