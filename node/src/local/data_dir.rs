@@ -4,7 +4,8 @@
 //! DIR/LOCK      held (flock) by the one server that uses the directory; holds its pid
 //! DIR/FORMAT    one line: tidemark data format N
 //! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
-//! DIR/CLOCK     the last reading of the clock, and what is left of its grace period
+//! DIR/CLOCK     the last reading of the clock, what is left of its grace period, and its past jumps
+//! DIR/RESERVE   disk space that a cluster node holds back
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
 //! DIR/tmp/      spill files, and replicas that are being sent, received, split or removed; emptied at startup
@@ -81,6 +82,11 @@ impl DataDir {
     /// The file with the record of the clock.
     pub(super) fn clock_file(&self) -> PathBuf {
         self.path.join(CLOCK_FILE)
+    }
+
+    /// The file that holds back disk space.
+    pub(super) fn reserve_file(&self) -> PathBuf {
+        self.path.join("RESERVE")
     }
 
     /// Where queries spill.

@@ -1,6 +1,7 @@
 //! The client of a vnode in this process.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
@@ -14,14 +15,16 @@ use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, Since, SubscribeRequest, Subscription};
 use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl, Vnode, WriteId, WriteRequest,
+    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl,
+    Vnode, WriteId, WriteRequest,
 };
 
 use super::write_meter::WriteMeter;
 
-/// A follower answers every request with `NotLeader`, except those for maintenance.
+/// A follower answers every request with `NotLeader`, except those for maintenance. The flag is set while the node has
+/// lent its disk reserve to expiry.
 #[derive(Debug)]
-pub(crate) struct LocalVnode(pub Arc<Vnode>, pub(super) Arc<WriteMeter>);
+pub(crate) struct LocalVnode(pub Arc<Vnode>, pub(super) Arc<WriteMeter>, pub(super) Arc<AtomicBool>);
 
 impl LocalVnode {
     /// Queues a write only if this replica leads in `term`, and only once for each `id`.
@@ -31,6 +34,14 @@ impl LocalVnode {
         id: WriteId,
         request: &WriteRequest,
     ) -> Result<PendingWrite> {
+        // Refusing an applied write would make its client send a second copy.
+        if self.2.load(Ordering::Relaxed) && self.0.serving_term().is_ok() && self.0.is_new_write(id) {
+            let detail = format!(
+                "the space that is left is needed to delete expired rows: vgroup={}",
+                self.0.vgroup()
+            );
+            return self.metered(Err(Error::with(Code::NoDiskSpace, detail)));
+        }
         self.metered(self.0.begin_write_in(term, id, request).await)
     }
 
@@ -141,22 +152,21 @@ impl VnodeClient for LocalVnode {
 
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
         let vnode = self.current().await?;
-        let mut progress = Vec::with_capacity(groups.len());
-        for GroupPosition { topic, group, position, wants_oldest } in groups {
+        let request = |GroupPosition { topic, group, position }| {
             let GroupOffsets { committed, start, snapshot, .. } = vnode.offsets(topic, &group);
             // A consumer reports a position only once it has read the whole snapshot.
             let snapshot = snapshot.filter(|_| position.is_none()).map(|snapshot| snapshot.version);
             let position = position.or(snapshot).or(committed).or(start);
-            let mut behind = vnode.behind(topic, &group, position);
-            behind.lag = behind.lag.map(|lag| lag.saturating_add(u64::from(snapshot.is_some())));
-            let oldest_ns = match position.filter(|_| wants_oldest && behind.lag > Some(0)) {
-                // Retention may have deleted the record meanwhile. The lag is still valid then.
-                Some(position) => vnode.oldest_unread_ns(topic, &group, position).await.unwrap_or_default(),
-                None => None,
-            };
-            progress.push(GroupProgress { committed, lag: behind.lag, skipped: behind.skipped, oldest_ns });
-        }
-        Ok(progress)
+            (committed, BacklogRequest { topic, group, position, is_in_snapshot: snapshot.is_some() })
+        };
+        let (committed, requests): (Vec<_>, Vec<_>) = groups.into_iter().map(request).unzip();
+        let backlogs = committed.into_iter().zip(vnode.backlogs(requests).await?);
+        Ok(Vec::from_iter(backlogs.map(|(committed, Backlog { behind, oldest_ns })| GroupProgress {
+            committed,
+            lag: behind.lag,
+            skipped: behind.skipped,
+            oldest_ns,
+        })))
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {

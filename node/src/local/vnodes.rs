@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::{BoxFuture, join_all};
 use model::{Clock, Code, DatabaseInfo, DnodeId, Error, Result, VgroupId};
@@ -44,6 +45,7 @@ pub(crate) struct Vnodes {
     memory: Arc<VnodeMemory>,
     /// `None` without a cluster.
     member: Option<Member>,
+    refuses_writes: Arc<AtomicBool>,
 }
 
 impl Vnodes {
@@ -56,7 +58,16 @@ impl Vnodes {
         member: Option<Member>,
     ) -> Self {
         let memory = Arc::new(VnodeMemory::new(storage_bytes));
-        Self { slots: RwLock::default(), locks: Mutex::default(), data_dir, disk, clock, memory, member }
+        Self {
+            slots: RwLock::default(),
+            locks: Mutex::default(),
+            data_dir,
+            disk,
+            clock,
+            memory,
+            member,
+            refuses_writes: Arc::default(),
+        }
     }
 
     pub const fn memory(&self) -> &Arc<VnodeMemory> {
@@ -73,6 +84,11 @@ impl Vnodes {
 
     pub const fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
+    }
+
+    /// Sets whether the leaders on this node refuse replicated writes, to leave the disk to expiry.
+    pub(super) fn refuse_writes(&self, refuses: bool) {
+        self.refuses_writes.store(refuses, Ordering::Relaxed);
     }
 
     pub fn scratch(&self) -> Result<Scratch> {
@@ -155,7 +171,10 @@ impl Vnodes {
 
     pub fn publish(&self, vnode: Arc<Vnode>) {
         let meter = Arc::new(WriteMeter::new(self.clock.now_ns()));
-        self.slots.write().insert(vnode.vgroup(), Slot::Online(Arc::new(LocalVnode(vnode, meter))));
+        self.slots.write().insert(
+            vnode.vgroup(),
+            Slot::Online(Arc::new(LocalVnode(vnode, meter, Arc::clone(&self.refuses_writes)))),
+        );
     }
 
     pub fn set_lost(&self, vgroup: VgroupId, error: Error) {
