@@ -62,6 +62,20 @@ const MOVES: &[(&str, &str)] = &[
     ("vnode::subscribe::findings", "vnode::subscribe::read_tracker"),
 ];
 
+/// Modules whose only errors say that a Raft core has stopped during a call. It does so at every shutdown and step-down,
+/// and the crate `raft` logs any other reason.
+const STOPPED_CORE_MODULES: [&str; 3] =
+    ["openraft::raft::raft_inner", "openraft::raft::stream_append", "openraft::core::heartbeat::worker"];
+
+/// Turns off the errors that a normal stop causes, unless `filter` asks for debugging.
+pub(crate) fn without_stop_errors(filter: EnvFilter) -> EnvFilter {
+    if filter.max_level_hint().is_none_or(|level| level >= LevelFilter::DEBUG) {
+        return filter;
+    }
+    let directives = STOPPED_CORE_MODULES.iter().filter_map(|module| format!("{module}=off").parse().ok());
+    directives.fold(filter, EnvFilter::add_directive)
+}
+
 /// Parses comma-separated `LEVEL` and `MODULE=LEVEL` directives. Without a bare level, other modules still log errors.
 pub(crate) fn parse(setting: &str) -> Result<EnvFilter> {
     let invalid = |cause: String| {
@@ -129,7 +143,7 @@ mod tests {
 
     /// The most verbose level that `setting` enables for `target`.
     fn level_of(setting: &str, target: &str) -> LevelFilter {
-        let targets: Targets = parse(setting).unwrap().to_string().parse().unwrap();
+        let targets: Targets = without_stop_errors(parse(setting).unwrap()).to_string().parse().unwrap();
         let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
         LevelFilter::from(levels.into_iter().find(|level| targets.would_enable(target, level)))
     }
@@ -180,6 +194,15 @@ mod tests {
             assert_eq!(level_of(setting, "node::cluster::peers"), LevelFilter::WARN, "{setting}");
             assert!(level_of(setting, "streams::runner") >= LevelFilter::DEBUG, "{setting}");
         }
+    }
+
+    #[test]
+    fn a_raft_core_that_has_stopped_is_logged_only_for_debugging() {
+        let levels = |setting| {
+            ["openraft::raft::raft_inner", "openraft::core"].map(|target| level_of(setting, target))
+        };
+        assert_eq!(levels("info,openraft=error"), [LevelFilter::OFF, LevelFilter::ERROR]);
+        assert_eq!(levels("openraft=debug"), [LevelFilter::DEBUG; 2]);
     }
 
     #[test]
