@@ -1,4 +1,4 @@
-//! The backups of a release are listed, verified and restored.
+//! The backups of a release, and those of the current format, are listed, verified and restored.
 
 use super::fixture::{Fixture, WITHOUT_EXECUTOR, verify};
 use crate::support::{Server, tidemark};
@@ -33,8 +33,14 @@ fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) {
 }
 
 #[test]
-fn backups_of_b5403cca_are_listed_and_intact() {
-    let (fixture, dir) = (Fixture::named("b5403cca"), tempfile::tempdir().unwrap());
+fn backups_are_listed_and_intact() {
+    for name in ["b5403cca", "format-10"] {
+        assert_listed_and_intact(&Fixture::named(name));
+    }
+}
+
+fn assert_listed_and_intact(fixture: &Fixture) {
+    let dir = tempfile::tempdir().unwrap();
     fixture.extract("backups.tar.gz", dir.path());
     let path = dir.path().join("backups");
     let backups = path.to_str().unwrap();
@@ -60,4 +66,14 @@ fn incremental_backup_of_b5403cca_is_restored() {
 fn backups_of_b5403cca_are_restored_to_a_point_in_time() {
     let fixture = Fixture::named("b5403cca");
     assert_restores(&fixture, &["--until", fixture.read("between.txt").trim()], "answers-full.txt");
+}
+
+#[test]
+fn full_backup_of_format_10_is_restored() {
+    assert_restores(&Fixture::named("format-10"), &["--backup", "1"], "answers-full.txt");
+}
+
+#[test]
+fn incremental_backup_of_format_10_is_restored() {
+    assert_restores(&Fixture::named("format-10"), &[], "answers-last.txt");
 }
