@@ -28,6 +28,12 @@ async fn connections_without_a_zone_get_the_servers() {
     let printed = server.sql(&format!("{time}; SET TIMEZONE 'UTC'; {time}"));
     assert!(printed.contains("T09:00:00.000+09:00") && printed.contains("T00:00:00.000Z"), "{printed}");
     assert!(!server.log().contains("--timezone"));
+
+    let file = server.scratch().join("local.csv");
+    std::fs::write(&file, "ts,v\n2025-03-01 09:00:00,1\n").unwrap();
+    let import = server.run("import", &[file.to_str().unwrap(), "--into", "d.t"]);
+    assert!(String::from_utf8_lossy(&import.stderr).contains("the server's zone Asia/Tokyo"), "{import:?}");
+    assert_eq!(number(&connection, "SELECT CAST(ts AS BIGINT) FROM d.t").await, NINE_IN_TOKYO);
 }
 
 #[tokio::test(flavor = "multi_thread")]

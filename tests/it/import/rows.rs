@@ -45,7 +45,7 @@ fn i17_a_topic_delivers_every_line_of_a_repeated_time_in_order() {
         .has("v", &["215", "210"]);
     assert_eq!(f.subscribe("SELECT v FROM d.a", 3, &[]), "v\r\n250\r\n210\r\n215\r\n");
     let file = (0..900).fold("ts,id,v\n".to_owned(), |file, n| format!("{file}2026-01-25,{},{n}\n", n % 3));
-    f.load_into("d.b", file, &["--tags", "id"]).has("v", &["897", "898", "899"]);
+    f.load_into("d.b", file, &["--tags", "id", "--allow-repeats"]).has("v", &["897", "898", "899"]);
     let delivered = f.subscribe("SELECT v FROM d.b WHERE id = 0", 300, &[]);
     assert!(delivered.lines().skip(1).eq((0..900).step_by(3).map(|n| n.to_string())), "{delivered}");
 }

@@ -94,9 +94,12 @@ pub struct ImportArgs {
     /// Text that means NULL in every column, besides the empty cell; may be given more than once
     #[arg(long, value_name = "TEXT")]
     pub null: Vec<String>,
-    /// Time zone of timestamps without an offset [default: an offset in the column's name, else UTC]
+    /// Time zone of timestamps without an offset [default: an offset in the column's name, else the server's]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
     pub zone: Option<String>,
+    /// The server's setting `timezone`, unless that is UTC.
+    #[arg(skip)]
+    pub server_zone: Option<String>,
     /// Which occurrence to use when daylight saving repeats a local time and line order is ambiguous [default: fail]
     #[arg(long, value_enum, value_name = "WHICH")]
     pub repeated_hour: Option<Occurrence>,
@@ -130,7 +133,11 @@ impl ImportArgs {
     }
 
     pub(super) fn zone(&self) -> Zone {
-        self.zone.as_deref().and_then(Zone::parse).unwrap_or_default()
+        Zone::parse(self.zone_name()).unwrap_or_default()
+    }
+
+    pub(super) fn zone_name(&self) -> &str {
+        self.zone.as_deref().or(self.server_zone.as_deref()).unwrap_or("UTC")
     }
 }
 

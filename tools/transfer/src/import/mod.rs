@@ -44,6 +44,7 @@ async fn import_file(mut args: ImportArgs) -> Result<()> {
     };
     let target = Target::connect(&args).await?;
     let existing = target.table().await?;
+    let args = ImportArgs { server_zone: target.zone().await?, ..args.clone() };
     let detected = detect::columns(input, &args, existing.as_ref(), &mut notes)?;
     let import = Import { args: &args, target, detected, notes };
     let job = match &existing {

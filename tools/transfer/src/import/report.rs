@@ -103,7 +103,7 @@ pub(super) fn summary(args: &ImportArgs, outcome: &Outcome, is_new_table: bool) 
     if moved_times.count > 0 {
         note(&format!(
             "times that a clock change skips in {} were moved forward: {}, first on line {}",
-            args.zone.as_deref().unwrap_or("UTC"),
+            args.zone_name(),
             moved_times.count,
             moved_times.first
         ));

@@ -27,6 +27,16 @@ impl<'a> Target<'a> {
         })
     }
 
+    /// The server's time zone, unless it is UTC.
+    pub async fn zone(&self) -> Result<Option<String>> {
+        match self.connection.sql("SET TIMEZONE DEFAULT").await {
+            Ok(_) => Ok(Some(self.connection.zone()).filter(|zone| !matches!(zone.as_str(), "" | "UTC"))),
+            // A release without the statement is always in UTC.
+            Err(error) if error.code() == Code::Syntax => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     pub async fn writer(&self) -> Result<Writer> {
         let writer = self.connection.writer(&self.into.database, &self.into.table).await?;
         self.check_precision(writer.target().precision())?;

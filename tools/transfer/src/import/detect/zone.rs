@@ -39,6 +39,9 @@ pub fn of_header(
             return Err(why.into_error(input.file(), name));
         }
     }
+    if let Some(zone) = &args.server_zone {
+        notes.push(format!("times are read in the server's zone {zone}; --tz selects another zone"));
+    }
     let is_zone_column = |column: &&ColumnProfile| {
         is_one_of(
             input.name(column.index),
@@ -51,13 +54,14 @@ pub fn of_header(
     let is_other_zone = |text: &str| {
         let is_zone =
             text.starts_with(char::is_alphabetic) || text.contains(':') || !is_one_of(name, &["tz"]);
-        is_zone && !is_one_of(text, &["utc", "etc/utc", "gmt", "z", "0", "+00:00", "+0000"])
+        let is_utc = is_one_of(text, &["utc", "etc/utc", "gmt", "z", "0", "+00:00", "+0000"]);
+        is_zone && !args.server_zone.as_ref().map_or(is_utc, |zone| zone == text)
     };
     if let Some(example) = zones.first.clone().filter(|first| is_other_zone(&first.text)) {
         let why = Ambiguity { example, what: "may be the time zone of the timestamps".into(), hint };
         return Err(why.into_error(input.file(), name));
     }
-    notes.push(format!("times are read as UTC and column {name} is not applied; {hint}"));
+    notes.push(format!("times are read as {} and column {name} is not applied; {hint}", args.zone_name()));
     Ok(None)
 }
 

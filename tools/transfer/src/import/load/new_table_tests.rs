@@ -78,7 +78,7 @@ fn a_json_array_loads_as_its_lines_do() {
     assert_eq!(expected.1.len(), 2);
     let pretty = format!("\u{feff}[\r\n  {},\r\n]\r\n", objects.join(",\r\n").replace(", \"v", ",\n\t\"v"));
     let utf16: Vec<_> = pretty.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let pages = format!("[{}]\n[]\n[{}]", objects[0], objects[1]);
+    let pages = format!("# page 1\n[{}]\n[]\n[ // page 3\n{}]", objects[0], objects[1]);
     for array in
         [format!("[{}]", objects.join(",")).into_bytes(), pretty.into_bytes(), utf16, pages.into_bytes()]
     {
@@ -94,13 +94,12 @@ fn a_bad_element_costs_only_itself_and_a_cut_array_is_refused() {
         (&array[..array.len() - 1], "array is not closed (complete elements: 3)"),
         ("[{\"v\":1},\n{\"ts\":\"2026\n}]", "line=2 a string of the JSON array is not closed"),
         ("[{\"v\":1}] x", "text follows"),
-        ("[{\"v\":1}, // first\n{\"v\":2}]", "has a comment"),
     ] {
         assert!(says(text, "--on-error skip", why).is_empty());
     }
 }
 
-/// A cell is `text`, `#number`, or `dN` for a number with a date format. Sheets start at B2.
+/// A cell is `text`, `#number`, `?boolean`, `=formula`, `^` for one that is merged with the cell above, or `dN` for a number with a date format. Sheets start at B2.
 fn workbook(sheets: &[(&str, &[&[&str]])]) -> Vec<u8> {
     let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
     let mut add = |path: &str, xml: &str| {
@@ -112,19 +111,26 @@ fn workbook(sheets: &[(&str, &[&[&str]])]) -> Vec<u8> {
     let (mut listed, mut related) = (String::new(), String::new());
     for ((name, rows), id) in sheets.iter().zip(1..) {
         let cell = |row: usize, (text, column): (&&str, char)| match text.split_at_checked(1) {
-            None => String::new(),
+            None | Some(("^", _)) => String::new(),
             Some(("#", number)) => format!(r#"<c r="{column}{row}"><v>{number}</v></c>"#),
             Some(("d", days)) => format!(r#"<c r="{column}{row}" s="1"><v>{days}</v></c>"#),
+            Some(("=", formula)) => format!(r#"<c r="{column}{row}"><f>{formula}</f><v></v></c>"#),
             Some(("?", value)) => format!(r#"<c r="{column}{row}" t="b"><v>{value}</v></c>"#),
             Some(_) => format!(r#"<c r="{column}{row}" t="inlineStr"><is><t>{text}</t></is></c>"#),
         };
+        let merged = rows.iter().zip(2..).flat_map(|(cells, row)| {
+            let columns = cells.iter().zip('B'..).filter(|(text, _)| **text == "^");
+            columns.map(move |(_, column)| format!(r#"<mergeCell ref="{column}{}:{column}{row}"/>"#, row - 1))
+        });
+        let merged = format!("<mergeCells>{}</mergeCells>", merged.collect::<String>());
         let rows = rows.iter().zip(2..).map(|(cells, row)| {
             format!(
                 r#"<row r="{row}">{}</row>"#,
                 cells.iter().zip('B'..).map(|c| cell(row, c)).collect::<String>()
             )
         });
-        let xml = format!("<worksheet><sheetData>{}</sheetData></worksheet>", rows.collect::<String>());
+        let xml =
+            format!("<worksheet><sheetData>{}</sheetData>{merged}</worksheet>", rows.collect::<String>());
         add(&format!("xl/worksheets/sheet{id}.xml"), &xml);
         listed += &format!(r#"<sheet name="{name}" sheetId="{id}" r:id="r{id}"/>"#);
         related += &format!(
@@ -149,7 +155,7 @@ fn a_sheet_is_read_between_its_title_and_its_total() {
         &[],
         &["Time", "kW", "ok", "typed", "note"],
         &["d46047.333333333336", "#1.234", "?1", "21,5", "'=a \"b\", c"],
-        &["d46048", "#2.5E-3", "?0", "22,5"],
+        &["d46048", "#2.5E-3", "?0", "22,5", "=C6*2"],
         &["Total", "#1.2365"],
     ];
     let file = workbook(&[("Empty", &[]), ("Meter", rows), ("Other", &rows[..4])]);
@@ -158,6 +164,7 @@ fn a_sheet_is_read_between_its_title_and_its_total() {
     let without_zone = |rows: Vec<String>| rows.iter().map(|row| row.replace("Z ", " ")).collect::<Vec<_>>();
     assert_eq!(without_zone(says(&file, "", "--sheet selects another of Empty, Meter, Other")), expected);
     assert_eq!(without_zone(says(&file, "--sheet other --decimal ,", "written=1")), expected[..1]);
+    says(&file, "", "formulas without a saved result are NULL: 1, first on line 6");
     says(&file, "--sheet Sheet9", "has no sheet Sheet9 with cells");
 }
 
@@ -174,6 +181,22 @@ fn the_date_and_time_columns_of_a_sheet_are_joined_and_rows_keep_their_numbers()
         written[0].starts_with("2026-01-25T00:00") && written[1].starts_with("2026-01-25T18:00"),
         "{written:?}"
     );
+}
+
+#[test]
+fn a_merged_cell_applies_to_each_of_its_rows() {
+    let rows: &[&[&str]] = &[
+        &["Measured at", "site", "v"],
+        &["^", "^", "kW"],
+        &["d46047", "A", "#1"],
+        &["d46048", "^", "#2"],
+        &["d46049", "", "#3"],
+    ];
+    let file = workbook(&[("S", rows)]);
+    says(&file, "", "apply to each: 3, first on line 2");
+    let written = says(&file, "", "`v` BIGINT");
+    let values: Vec<_> = written.iter().map(|row| row.rsplit(' ').next().unwrap()).collect();
+    assert_eq!(values, ["A|1", "A|2", "NULL|3"]);
 }
 
 #[test]

@@ -173,7 +173,7 @@ impl Line<'_> {
 
     fn malformed(&self, what: &str) -> Error {
         bad_line(self.file, self.number, what)
-            .hint("JSON Lines has one complete object per line, as `jq -c` writes it")
+            .hint("give one complete object per line, as `jq -c` writes it, or an array of objects")
     }
 }
 

@@ -27,6 +27,9 @@ pub fn to_lines(source: &Source, encoding: &'static Encoding) -> Result<Source> 
     if splitter.state.depth > 0 {
         return Err(splitter.error("the JSON array is not closed"));
     }
+    if splitter.state.elements == 0 {
+        return Err(bad_line(source.name(), 1, "the JSON array is empty").hint("there is nothing to import"));
+    }
     splitter.out.finish("JSON array".to_owned())
 }
 
@@ -42,6 +45,7 @@ struct State {
     depth: usize,
     is_in_string: bool,
     is_escaped: bool,
+    is_in_comment: bool,
     element: Vec<u8>,
     elements: u64,
     line_ends: u64,
@@ -59,6 +63,11 @@ impl Splitter<'_> {
             state.is_in_string = state.is_escaped || byte != b'"';
             state.is_escaped = !state.is_escaped && byte == b'\\';
             return self.push(byte);
+        }
+        // As in JSON Lines, a comment or a Markdown fence may stand between rows.
+        if state.is_in_comment || (state.element.is_empty() && matches!(byte, b'#' | b'/' | b'`')) {
+            state.is_in_comment = !matches!(byte, b'\n' | b'\r');
+            return Ok(());
         }
         match (byte, state.depth) {
             (b' ' | b'\t' | b'\n' | b'\r', _) => {
@@ -95,10 +104,6 @@ impl Splitter<'_> {
 
     fn end_element(&mut self) -> Result<()> {
         if !self.state.element.is_empty() {
-            // JSON Lines would ignore the whole line as a comment.
-            if super::json::is_comment(&self.state.element) {
-                return Err(self.error("the JSON array has a comment"));
-            }
             self.state.element.push(b'\n');
             self.out.write(&self.state.element)?;
             self.state.element.clear();

@@ -5,13 +5,16 @@
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, BufReader, Read as _};
+use std::ops::RangeInclusive;
 
 use calamine::{DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Xlsx};
+use hashbrown::{HashMap, HashSet};
 use model::{Code, Error, Result};
 use zip::ZipArchive;
 
+use super::block::LineCount;
 use super::record::{CELLS_MAX, LINE_BYTES_MAX, line_too_long, too_many_cells};
-use super::source::Source;
+use super::source::{Conversion, Source};
 use crate::import::message::{excerpt, list};
 
 /// All sheets unpacked, and also the text of the one that is read.
@@ -37,12 +40,25 @@ pub fn to_csv(source: &Source, wanted: Option<&str>, notes: &mut Vec<String>) ->
         if !wanted.map_or(sheet.visible == SheetVisible::Visible, is_wanted) {
             continue;
         }
-        let mut reader = SheetReader { source, workbook: &mut workbook, name: &sheet.name };
+        let mut reader =
+            SheetReader { source, workbook: &mut workbook, name: &sheet.name, unsaved: LineCount::default() };
         let Some(columns) = reader.columns()? else { continue };
         if wanted.is_none() && sheets.len() > 1 {
             notes.push(format!("only one sheet is read; --sheet selects another of {}", names()));
         }
-        return reader.write(&columns);
+        if let LineCount { count: count @ 1.., first } = reader.unsaved {
+            notes.push(format!(
+                "formulas without a saved result are NULL: {count}, first on line {first}; open and save the workbook to compute them"
+            ));
+        }
+        let merged = reader.merged_down()?;
+        if let Some((row, _)) = merged.keys().min() {
+            let (count, first) = (merged.len(), u64::from(*row) + 1);
+            notes.push(format!(
+                "cells merged over several rows apply to each: {count}, first on line {first}"
+            ));
+        }
+        return reader.write(&columns, &merged);
     }
     let what = wanted.map_or("no visible sheet".to_owned(), |name| format!("no sheet {}", excerpt(name)));
     Err(Error::text(Code::CsvCell, format!("file={} has {what} with cells", source.name()))
@@ -98,6 +114,8 @@ struct SheetReader<'a> {
     source: &'a Source,
     workbook: &'a mut Workbook,
     name: &'a str,
+    /// Formulas without a result, as programs other than spreadsheets write them.
+    unsaved: LineCount,
 }
 
 impl SheetReader<'_> {
@@ -107,15 +125,18 @@ impl SheetReader<'_> {
         let mut cells =
             self.workbook.worksheet_cells_reader(self.name).map_err(|cause| damaged(file, &cause))?;
         let mut previous = None;
-        while let Some(cell) = cells.next_cell().map_err(|cause| damaged(file, &cause))? {
-            let (row, column) = cell.get_position();
+        while let Some(cell) =
+            cells.next_cell_with_formula_metadata().map_err(|cause| damaged(file, &cause))?
+        {
+            let (row, column) = cell.pos;
             if row >= ROWS_MAX || previous.replace((row, column)) >= Some((row, column)) {
                 return Err(damaged(
                     file,
                     &format_args!("a cell of row {} is out of place", u64::from(row) + 1),
                 ));
             }
-            match cell.get_value() {
+            match &cell.value {
+                DataRef::Empty if cell.formula.is_some() => self.unsaved.add(u64::from(row) + 1),
                 DataRef::Empty | DataRef::SharedString("") => {}
                 DataRef::String(text) if text.is_empty() => {}
                 value => visit(row, column, value)?,
@@ -126,7 +147,7 @@ impl SheetReader<'_> {
 
     /// `None` if the sheet is empty. The dimensions that a sheet states can be wrong.
     fn columns(&mut self) -> Result<Option<Columns>> {
-        let (file, mut range, mut with_times) = (self.source.name(), None, hashbrown::HashSet::new());
+        let (file, mut range, mut with_times) = (self.source.name(), None, HashSet::new());
         self.for_each_cell(|row, column, value| {
             let (first, last) =
                 range.map_or((column, column), |(first, last)| (column.min(first), column.max(last)));
@@ -145,31 +166,73 @@ impl SheetReader<'_> {
         }))
     }
 
-    fn write(mut self, columns: &Columns) -> Result<Source> {
-        let (file, mut out) = (self.source.name(), self.source.convert()?);
-        let (mut line, mut line_row, mut commas, mut bytes) = (String::new(), 0, 0, 0);
-        let mut end_line = |line: &mut String, commas: usize, line_ends: u32| {
-            line.extend(std::iter::repeat_n(',', columns.has_times.len().saturating_sub(commas + 1)));
-            line.extend((0..line_ends).map(|_| '\n'));
-            bytes += line.len() as u64;
-            let written =
-                if bytes > SHEETS_BYTES_MAX { Err(too_large(file)) } else { out.write(line.as_bytes()) };
-            line.clear();
-            written
-        };
+    /// The last row of each cell that is merged with those below it, by its position.
+    fn merged_down(&mut self) -> Result<HashMap<(u32, u32), u32>> {
+        let merged = self.workbook.merge_cells_by_sheet_name(self.name);
+        let merged = merged.map_err(|cause| damaged(self.source.name(), &cause))?;
+        Ok(merged
+            .iter()
+            .filter(|area| area.end.0 > area.start.0)
+            .map(|area| (area.start, area.end.0))
+            .collect())
+    }
+
+    fn write(mut self, columns: &Columns, merged: &HashMap<(u32, u32), u32>) -> Result<Source> {
+        let (file, width) = (self.source.name(), columns.has_times.len());
+        let cells = vec![(String::new(), 0..=0); width];
+        let mut rows = RowWriter { file, out: self.source.convert()?, cells, row: 0, bytes: 0 };
         self.for_each_cell(|row, column, value| {
-            if row > line_row {
-                end_line(&mut line, std::mem::take(&mut commas), row - line_row)?;
-                line_row = row;
+            if row > rows.row {
+                rows.end_row(row)?;
             }
-            let column = column.saturating_sub(columns.first) as usize;
-            line.extend((commas..column).map(|_| ','));
-            commas = column;
-            push_cell(&mut line, value, columns.has_times.get(column).is_some_and(|has_times| *has_times));
-            if line.len() > LINE_BYTES_MAX { Err(line_too_long(file, u64::from(row) + 1)) } else { Ok(()) }
+            let index = column.saturating_sub(columns.first) as usize;
+            if let Some(((text, span), has_times)) =
+                rows.cells.get_mut(index).zip(columns.has_times.get(index))
+            {
+                text.clear();
+                push_cell(text, value, *has_times);
+                *span = row..=merged.get(&(row, column)).copied().unwrap_or(row);
+            }
+            Ok(())
         })?;
-        end_line(&mut line, commas, 1)?;
-        out.finish(format!("Excel workbook, sheet {}", excerpt(self.name)))
+        rows.end_row(rows.row + 1)?;
+        rows.out.finish(format!("Excel workbook, sheet {}", excerpt(self.name)))
+    }
+}
+
+struct RowWriter<'a> {
+    file: &'a str,
+    out: Conversion,
+    /// The text of each column, and the rows that it is for.
+    cells: Vec<(String, RangeInclusive<u32>)>,
+    row: u32,
+    bytes: u64,
+}
+
+impl RowWriter<'_> {
+    /// Writes the current row, and empty lines up to the row `next`.
+    fn end_row(&mut self, next: u32) -> Result<()> {
+        let is_current = |(_, rows): &&(String, RangeInclusive<u32>)| *rows.start() == self.row;
+        let is_number =
+            |text: &str| text.trim_start_matches(['"', '-']).starts_with(|c: char| c.is_ascii_digit());
+        // A name that is merged into a row of units would make that row look like the header.
+        let is_data = self.cells.iter().filter(is_current).any(|(text, _)| is_number(text));
+        let mut line = String::new();
+        for (text, rows) in &self.cells {
+            let applies = *rows.start() == self.row || (is_data && rows.contains(&self.row));
+            line.extend([if applies { text.as_str() } else { "" }, ","]);
+            if line.len() > LINE_BYTES_MAX {
+                return Err(line_too_long(self.file, u64::from(self.row) + 1));
+            }
+        }
+        line.pop();
+        line.extend((self.row..next).map(|_| '\n'));
+        (self.row, self.bytes) = (next, self.bytes + line.len() as u64);
+        if self.bytes > SHEETS_BYTES_MAX {
+            Err(too_large(self.file))
+        } else {
+            self.out.write(line.as_bytes())
+        }
     }
 }
 
