@@ -96,8 +96,6 @@ def test_ingest_modes(cursor):
         load("create", 3, v=[4])
     assert load("replace", 0, s=["x"]) == ["x"]
     empty = {"ts": times(0), "v": pa.array([], "int8")}
-    with pytest.raises(dbapi.Error, match="the upload is empty"):
-        cursor.adbc_ingest("t", pa.table(empty), mode="replace")
     assert cursor.adbc_ingest("t", pa.record_batch(empty), mode="replace") == 0
     assert rows(cursor, "SELECT v FROM t") == []
 
@@ -105,7 +103,7 @@ def test_ingest_modes(cursor):
 def test_an_empty_frame_is_zero_rows(cursor):
     empty = pa.table({"ts": times(0), "v": pa.array([], "int64")})
     assert cursor.adbc_ingest("t", empty) == 0
-    assert cursor.adbc_ingest("t", pa.table({"ts": times(1), "v": [1]}), mode="append") == 1
+    assert cursor.adbc_ingest("t", pa.table({"ts": times(1), "v": [1]}), mode="create_append") == 1
     for mode in ("append", "create_append"):
         assert cursor.adbc_ingest("t", empty, mode=mode) == 0
     assert rows(cursor, "SELECT v FROM t") == [(1,)]

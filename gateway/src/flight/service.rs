@@ -96,7 +96,11 @@ impl FlightSql {
     }
 
     async fn put(&self, call: &Call, upload: &mut Upload<'_>) -> Result<Vec<u8>> {
-        let affected = match upload.command().await? {
+        // ADBC sends the command with the first batch, so an empty frame arrives as no message at all.
+        let Some(command) = upload.command().await? else {
+            return Ok(DoPutUpdateResult { record_count: 0 }.encode_to_vec());
+        };
+        let affected = match command {
             Command::CommandStatementUpdate(update) => {
                 statement::affected(call, call.engine.execute(&call.session, &call.cx, &update.query).await?)?
             }

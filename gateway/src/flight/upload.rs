@@ -36,11 +36,13 @@ impl<'a> Upload<'a> {
         Self { call, stream, first: None, decoder: Decoder::default(), memory: None, batch_bytes: 0 }
     }
 
-    /// Reads the first message.
-    pub async fn command(&mut self) -> Result<Command> {
+    /// Reads the first message; `None` if the client sent nothing.
+    pub async fn command(&mut self) -> Result<Option<Command>> {
         self.first = self.message().await?;
-        let descriptor = self.first.as_mut().ok_or_else(empty_upload)?.flight_descriptor.take();
+        let Some(first) = &mut self.first else { return Ok(None) };
+        let descriptor = first.flight_descriptor.take();
         decode_command(&descriptor.ok_or_else(|| malformed("the first message has no descriptor"))?.cmd)
+            .map(Some)
     }
 
     /// The next batch. It counts against the memory budget until the next call.
