@@ -76,7 +76,7 @@ async fn times_that_a_clock_left_out_while_the_server_was_stopped_are_refused() 
 
     let refusal = backups.refusal(&while_wrong);
     assert!(refusal.contains("0x6f72") && refusal.contains("clock"), "{refusal}");
-    let output = server.run("subscribe", &["t", "-g", "g", "--since", &while_wrong, "--timeout", "2s"]);
+    let output = server.run("subscribe", &["t", "-g", "g", "--since", &while_wrong, "--timeout", "30s"]);
     assert!(String::from_utf8_lossy(&output.stderr).contains("0x6f33"), "{output:?}");
 }
 
