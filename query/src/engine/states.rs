@@ -44,7 +44,9 @@ use datafusion::prelude::SessionConfig;
 use model::SqlDialect;
 
 use super::EngineSettings;
-use crate::plan::{ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify};
+use crate::plan::{
+    ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify, without_dependencies,
+};
 
 /// The states for the plans of one SQL mode.
 pub(super) struct States {
@@ -62,10 +64,11 @@ impl States {
         runtime: &Arc<RuntimeEnv>,
         disabled: &[&str],
     ) -> Self {
-        let mut logical = match dialect {
+        let logical = match dialect {
             SqlDialect::Tdengine => dialect_rules(),
             SqlDialect::Standard => standard_rules(),
         };
+        let mut logical: Vec<_> = logical.into_iter().map(without_dependencies).collect();
         logical.insert(0, Arc::new(ConstantFloatKeys));
         let mut physical = physical_rules(dialect, settings.memory_bytes);
         logical.retain(|rule| !disabled.contains(&rule.name()));

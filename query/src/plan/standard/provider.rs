@@ -10,11 +10,12 @@ use datafusion::common::config::ConfigOptions;
 use datafusion::common::{Result as DfResult, TableReference};
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::provider_as_source;
-use datafusion::logical_expr::planner::{ContextProvider, ExprPlanner, TypePlanner};
+use datafusion::logical_expr::planner::{ContextProvider, ExprPlanner, RelationPlanner, TypePlanner};
 use datafusion::logical_expr::{AggregateUDF, Expr, HigherOrderUDF, ScalarUDF, TableSource, WindowUDF};
 use model::{Code, Error};
 
 use super::operators::Operators;
+use super::relations::Relations;
 use super::series;
 use super::source::Source;
 use super::types::TimeTypes;
@@ -25,13 +26,21 @@ pub(super) struct Provider<'a> {
     times: TimeTypes,
     options: ConfigOptions,
     planners: Vec<Arc<dyn ExprPlanner>>,
+    relations: Arc<dyn RelationPlanner>,
 }
 
 impl<'a> Provider<'a> {
     pub(super) fn new(sources: &'a [Source], session: &'a Session, times: TimeTypes) -> Self {
         let mut planners: Vec<Arc<dyn ExprPlanner>> = vec![Arc::new(Operators(times))];
         planners.extend(standard::expr_planners(session));
-        Self { sources, session, times, options: times.options(), planners }
+        Self {
+            sources,
+            session,
+            times,
+            options: times.options(),
+            planners,
+            relations: Arc::new(Relations::default()),
+        }
     }
 }
 
@@ -57,6 +66,10 @@ impl ContextProvider for Provider<'_> {
 
     fn get_expr_planners(&self) -> &[Arc<dyn ExprPlanner>] {
         &self.planners
+    }
+
+    fn get_relation_planners(&self) -> &[Arc<dyn RelationPlanner>] {
+        std::slice::from_ref(&self.relations)
     }
 
     fn get_type_planner(&self) -> Option<Arc<dyn TypePlanner>> {
