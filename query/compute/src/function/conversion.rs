@@ -259,10 +259,11 @@ impl ScalarUDFImpl for ConversionUdf {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> DfResult<ColumnarValue> {
-        if let (Target::Opaque, Some(value)) = (self.conversion.target, args.args.first()) {
-            return Ok(value.clone());
-        }
         let is_constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
+        if let (Target::Opaque, Some(value), false) = (self.conversion.target, args.args.first(), is_constant)
+        {
+            return value.to_array(args.number_rows).map(ColumnarValue::Array);
+        }
         let result = match ticks::convert(self.conversion, &args.args, args.return_type()) {
             Some(result) => result,
             None => self.conversion.evaluate(&ColumnarValue::values_to_arrays(&args.args)?)?,
