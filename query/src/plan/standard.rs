@@ -38,6 +38,7 @@ mod provider;
 mod quotients;
 mod rank_limits;
 mod recursion;
+mod relations;
 mod result;
 mod row_query;
 mod select_list;
@@ -45,6 +46,7 @@ mod semi_joins;
 mod series;
 mod source;
 mod subqueries;
+mod subquery_order;
 mod syntax;
 mod types;
 mod windows;
@@ -151,7 +153,8 @@ fn unanalyzed(tree: &Query, provider: &Provider<'_>) -> DfResult<LogicalPlan> {
 pub(crate) fn finish_standard(optimized: LogicalPlan) -> DfResult<LogicalPlan> {
     let plan = semi_joins::deduplicate_semi_joins(join_keys::match_nulls(optimized)?)?;
     let plan = ordering::correct_orders(intervals::compare_lengths(plan)?)?;
-    let plan = grouping_sets::hide_keys(plan)?;
+    // Once their keys have aliases, the sets keep their name.
+    let plan = guards::guard_operators(grouping_sets::hide_keys(plan)?)?;
     // It needs keys that are still plain columns.
     let plan = rank_limits::limit_ranks(plan)?;
     let plan = frames::use_calendar(float_windows::correct_float_windows(plan)?)?;

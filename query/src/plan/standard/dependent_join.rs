@@ -23,6 +23,7 @@ use model::Error;
 use super::correlation::check_size;
 use super::ordering::rows_between;
 use super::source::column_named;
+use super::subquery_order::with_sort_keys;
 use super::types::TimeTypes;
 
 /// The same rows as `subquery`, correlated only by one filter at the top. `outer` are the inputs of its operator.
@@ -66,19 +67,27 @@ pub(super) fn is_correlated(plan: &LogicalPlan) -> bool {
     !plan.all_out_ref_exprs().is_empty()
 }
 
+/// The sort or the DISTINCT ON whose order `plan` has.
+fn sorted_part(plan: &LogicalPlan) -> Option<&LogicalPlan> {
+    match plan {
+        LogicalPlan::Sort(_) | LogicalPlan::Distinct(Distinct::On(DistinctOn { sort_expr: Some(_), .. })) => {
+            Some(plan)
+        }
+        LogicalPlan::Projection(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Filter(_)
+        | LogicalPlan::Limit(_) => sorted_part(plan.inputs().pop()?),
+        _ => None,
+    }
+}
+
 fn is_unordered_limit(plan: &LogicalPlan) -> bool {
     let LogicalPlan::Limit(limit) = plan else { return false };
-    let mut input = &*limit.input;
-    while let (LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_), [below]) =
-        (input, &input.inputs()[..])
-    {
-        input = below;
-    }
     let keeps_all = matches!(
         (limit.get_skip_type(), limit.get_fetch_type()),
         (Ok(SkipType::Literal(0)), Ok(FetchType::Literal(None)))
     );
-    !keeps_all && !matches!(input, LogicalPlan::Sort(_) | LogicalPlan::Distinct(Distinct::On(_)))
+    !keeps_all && sorted_part(plan).is_none()
 }
 
 fn refused(what: &str) -> DataFusionError {
@@ -121,7 +130,7 @@ struct DependentJoin<'a> {
     columns: Vec<Expr>,
     /// The size of the subquery, which keeps the names of its keys apart from those of a subquery inside it.
     size: usize,
-    /// How often the distinct values have been joined.
+    /// How many sets of columns have been added. It makes their names unique.
     copies: usize,
 }
 
@@ -233,7 +242,7 @@ impl<'a> DependentJoin<'a> {
                 Union::try_new_with_loose_types(inputs.collect::<DfResult<_>>()?).map(LogicalPlan::Union)
             }
             LogicalPlan::Distinct(Distinct::On(distinct)) => self.distinct_on(distinct),
-            LogicalPlan::Limit(limit) => self.limit(limit, &limit.input),
+            LogicalPlan::Limit(limit) => self.limit(limit),
             LogicalPlan::Aggregate(aggregate) => self.aggregate(aggregate),
             LogicalPlan::Window(window) => self.window(window),
             LogicalPlan::Join(join) => self.join(join),
@@ -257,32 +266,22 @@ impl<'a> DependentJoin<'a> {
         projected(rows_between(input, partition, order, 0, Some(1))?, [exprs, keys].concat())
     }
 
-    /// Applies `limit` to `input`, directly above the sort that decides which rows stay.
-    fn limit(&mut self, limit: &Limit, input: &LogicalPlan) -> DfResult<LogicalPlan> {
+    fn limit(&mut self, limit: &Limit) -> DfResult<LogicalPlan> {
         let (SkipType::Literal(skip), FetchType::Literal(fetch)) =
             (limit.get_skip_type()?, limit.get_fetch_type()?)
         else {
             return Err(refused("a computed LIMIT or OFFSET in a correlated subquery"));
         };
-        let (rows, order) = match input {
-            LogicalPlan::Projection(projection) => {
-                let input = self.limit(limit, &projection.input)?;
-                return self.projection(projection, input);
-            }
-            LogicalPlan::SubqueryAlias(alias) => {
-                return LogicalPlanBuilder::from(self.limit(limit, &alias.input)?)
-                    .alias(alias.alias.clone())?
-                    .build();
-            }
-            LogicalPlan::Distinct(Distinct::On(DistinctOn { sort_expr: Some(_), .. })) => {
-                return Err(refused("DISTINCT ON with LIMIT in a correlated subquery"));
-            }
-            LogicalPlan::Sort(sort) => (self.keyed(&sort.input)?, sort.expr.as_slice()),
-            other => (self.keyed(other)?, &[][..]),
-        };
+        if matches!(sorted_part(&limit.input), Some(LogicalPlan::Distinct(_))) {
+            return Err(refused("DISTINCT ON with LIMIT in a correlated subquery"));
+        }
+        self.copies += 1;
+        let (input, order) = with_sort_keys(&limit.input, &format!("limit#{}", self.copies))?
+            .unwrap_or_else(|| (limit.input.as_ref().clone(), Vec::new()));
+        let rows = self.keyed(&input)?;
         let keys = self.keys(&rows);
-        let order = self.bind_order(order, &keys)?;
-        rows_between(rows, keys, order, skip, fetch)
+        let kept = rows_between(rows, keys.clone(), order, skip, fetch)?;
+        projected(kept, [columns_of(&limit.input), keys].concat())
     }
 
     fn aggregate(&mut self, aggregate: &Aggregate) -> DfResult<LogicalPlan> {

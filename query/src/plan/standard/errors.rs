@@ -51,6 +51,11 @@ const KINDS: &[(&str, Code, &str)] = &[
     ("order by index", Code::OrderByPosition, "use a number from 1 to the number of columns"),
     ("must appear in select list", Code::NotSelected, "add the expression to the select list"),
     ("number of columns", Code::ResultColumns, "give each part the same number of columns"),
+    (
+        "should only return one column",
+        Code::ResultColumns,
+        "select one column; there are no row values, so write EXISTS to compare several",
+    ),
     ("incompatible inputs for", Code::ResultColumns, CAST),
     ("correlated", Code::NotSupported, "move the subquery to the select list or WHERE, or use a join"),
     ("no function matches", Code::ParameterType, CAST),
@@ -165,6 +170,10 @@ fn unknown_function(text: &str) -> Option<Error> {
         _ if name == series::NAME => {
             let hint = "it belongs in FROM: write SELECT * FROM generate_series(first, last [, step])";
             return Some(Error::not_supported(format_args!("'{name}' outside FROM")).hint(hint));
+        }
+        _ if matches!(name, "first" | "last") => format!("write {name}_value(value ORDER BY ts)"),
+        _ if name == "time_bucket_gapfill" => {
+            "select the times FROM generate_series(..), and LEFT JOIN the rows on time_bucket".to_owned()
         }
         _ if standard::window(name).is_some() => {
             let error = Error::with(Code::Syntax, format_args!("'{name}' is a window function"));

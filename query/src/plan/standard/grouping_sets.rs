@@ -1,15 +1,13 @@
 //! Corrects how DataFusion plans ROLLUP, CUBE and GROUPING SETS.
 
-use compute::function::conversion::{Conversion, Target};
 use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
-use datafusion::functions::math::pi;
 use datafusion::logical_expr::{Expr, LogicalPlan, lit};
-use model::Zone;
 use sqlparser::ast::{self, GroupByExpr, Select};
 
 use super::from_columns::selected_at;
+use super::guards::opaque;
 
 /// Replaces the numbers of selected columns in the sets with their expressions.
 pub(super) fn resolve_positions(select: &mut Select) {
@@ -55,15 +53,13 @@ pub(super) fn name_keys(node: LogicalPlan) -> DfResult<LogicalPlan> {
 /// DataFusion assumes that a key which is sorted, constant or equal to another stays so, although a set makes it NULL.
 /// It would then split totals and skip sorts. `plan` must be optimized already.
 pub(super) fn hide_keys(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let opaque = Conversion { target: Target::Opaque, zone: Zone::UTC };
     let mut keys: Vec<Expr> = Vec::new();
     let mut hide = |key: Expr| {
         let index = keys.iter().position(|known| *known == key).unwrap_or(keys.len());
         if index == keys.len() {
             keys.push(key.clone());
         }
-        // After the optimizer, a call without arguments does not count as a constant.
-        opaque.call(vec![key, lit(index as u64), pi().call(Vec::new())])
+        opaque(key, vec![lit(index as u64)])
     };
     plan.rewrite_up_with_subqueries(&mut |node| rewrite_keys(node, &mut hide)).data()
 }

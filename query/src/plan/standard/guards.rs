@@ -1,10 +1,16 @@
-//! Hides expressions from those simplifications of DataFusion that would change their result.
+//! Hides expressions from those conclusions of DataFusion that would change their result.
 
 use arrow_schema::DataType as Arrow;
-use compute::function::conversion::Target;
-use compute::tree::Tree as _;
+use compute::function::conversion::{Conversion, Target};
+use compute::tree::{PlanTree as _, Tree as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{DFSchema, Result as DfResult};
-use datafusion::logical_expr::{BinaryExpr, Case, Expr, ExprSchemable as _, Operator, cast, lit};
+use datafusion::functions::math::{pi, random};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{
+    BinaryExpr, Case, Expr, ExprSchemable as _, JoinType, LogicalPlan, Operator, Projection, cast, lit,
+};
+use model::Zone;
 
 use super::types::TimeTypes;
 
@@ -47,6 +53,61 @@ pub(super) fn guard(mut expr: Expr, schema: &DFSchema, times: TimeTypes) -> DfRe
         _ => {}
     }
     Ok(expr)
+}
+
+/// `value`, which counts as neither sorted nor constant in an optimized plan. `pi()` is no literal there any more.
+pub(super) fn opaque(value: Expr, more: Vec<Expr>) -> Expr {
+    Conversion { target: Target::Opaque, zone: Zone::UTC }
+        .call([value, pi().call(Vec::new())].into_iter().chain(more).collect())
+}
+
+/// Guards `plan` against the physical planner. It must be optimized already.
+pub(super) fn guard_operators(plan: LogicalPlan) -> DfResult<LogicalPlan> {
+    plan.rewrite_up_with_subqueries(&mut |node| guard_lists(node)?.transform_data(guard_outer_join)).data()
+}
+
+/// DataFusion takes an IN list as constant if each item gives a single value for an empty batch, as a CASE may.
+fn guard_lists(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
+    let has_case = |item: &Expr| item.any_node(&mut |part| Ok(matches!(part, Expr::Case(_)))).unwrap_or(true);
+    let needs_guard = |part: &Expr| matches!(part, Expr::InList(test) if test.list.iter().any(has_case));
+    let names = NamePreserver::new(&node);
+    node.rewrite_expressions(&mut |expr| {
+        if !expr.any_node(&mut |part| Ok(needs_guard(part)))? {
+            return Ok(Transformed::no(expr));
+        }
+        let name = names.save(&expr);
+        let guarded = expr.rewrite_up(&mut |mut part| {
+            if let Expr::InList(test) = &mut part
+                && let Some(item) = test.list.iter_mut().find(|item| has_case(item))
+            {
+                *item = opaque(std::mem::take(item), vec![random().call(Vec::new())]);
+            }
+            Ok(Transformed::yes(part))
+        });
+        Ok(guarded?.update_data(|expr| name.restore(expr)))
+    })
+}
+
+/// DataFusion assumes that a constant column stays so, although an outer join adds NULL to it. It would skip sorts.
+fn guard_outer_join(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
+    let LogicalPlan::Join(join) = &node else { return Ok(Transformed::no(node)) };
+    let left = join.left.schema().fields().len();
+    let padded = match join.join_type {
+        JoinType::Left => left..usize::MAX,
+        JoinType::Right => 0..left,
+        JoinType::Full => 0..usize::MAX,
+        _ => return Ok(Transformed::no(node)),
+    };
+    let columns = node.schema().columns().into_iter().enumerate().map(|(index, column)| {
+        match padded.contains(&index) {
+            true => {
+                opaque(Expr::Column(column.clone()), Vec::new()).alias_qualified(column.relation, column.name)
+            }
+            false => Expr::Column(column),
+        }
+    });
+    let columns = columns.collect();
+    Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, node.into())?)))
 }
 
 fn is_boolean(case: &Case, schema: &DFSchema) -> DfResult<bool> {

@@ -132,7 +132,8 @@ fn in_calls(node: LogicalPlan, input: &DFSchema) -> DfResult<Transformed<Logical
 /// How the first argument of an aggregate must be converted. `ordered_set` is MODE and PERCENTILE_DISC.
 fn argument_target(function: &str, is_distinct: bool) -> Option<Target> {
     match function {
-        "min" | "max" | "ordered_set" => Some(Target::Sortable),
+        "min" | "max" => Some(Target::Sortable),
+        _ if function.starts_with("ordered_set") => Some(Target::Sortable),
         "count" if is_distinct => Some(Target::Nanos),
         _ => None,
     }

@@ -82,7 +82,8 @@ pub(super) fn mark_values(values: &mut Values) {
     }
 }
 
-/// The string `literal` as a value that can be combined with the type `other`. A decimal keeps all of its digits.
+/// The string `literal` as a value that can be combined with the type `other`.
+/// A decimal keeps all of its digits.
 pub(super) fn typed(literal: Expr, other: &Arrow) -> Expr {
     let exact = |text: &str| {
         let value = DecimalText::parse(text.trim())?.exact()?;

@@ -77,13 +77,17 @@ impl ExprPlanner for Operators {
     }
 }
 
-fn negate(value: Expr, schema: &DFSchema) -> Expr {
-    match value.get_type(schema) {
+fn negate(value: Expr, schema: &DFSchema) -> DfResult<Expr> {
+    Ok(match value.get_type(schema) {
         Ok(Arrow::UInt64) => -cast(value, Arrow::Decimal128(20, 0)),
-        Ok(Arrow::Duration(_)) => -cast(value, INTERVAL),
+        Ok(Arrow::Duration(_) | Arrow::Time64(_)) => -cast(value, INTERVAL),
         Ok(data_type) if data_type.is_unsigned_integer() => -cast(value, Arrow::Int64),
+        Ok(data_type) if is_time(&data_type) => {
+            let error = Error::with(Code::ParameterType, "a timestamp or date cannot be negated");
+            return Err(to_datafusion(error.hint("subtract it from another one, or sort with DESC")));
+        }
         _ => -value,
-    }
+    })
 }
 
 impl Operators {
@@ -92,7 +96,7 @@ impl Operators {
         let name = if let Op::Custom(name) = &op { name.as_str() } else { "" };
         Ok(PlannerResult::Planned(match name {
             AT_TIME_ZONE => self.at_time_zone(left, &right, schema)?,
-            NEGATE => negate(right, schema),
+            NEGATE => negate(right, schema)?,
             cast_names::NAMED => cast_names::named(left),
             TYPED_AS => literals::typed(right, &left.get_type(schema).unwrap_or(Arrow::Null)),
             NUMERIC => self.0.conversion(Target::Scaled(0)).call(vec![left]),
@@ -128,7 +132,8 @@ impl Operators {
                     return if *own == Arrow::Float64 { value } else { cast(value, Arrow::Float64) };
                 }
                 // Whole numbers divide with one rounding, so that 0.3 / 0.1 is 3.
-                let digits = if other.is_floating() { 0 } else { scale_of(own).max(scale_of(other)) };
+                let is_exact = other.is_integer() || other.is_decimal();
+                let digits = if is_exact { scale_of(own).max(scale_of(other)) } else { 0 };
                 return self.0.conversion(Target::Scaled(digits)).call(vec![value]);
             }
             (Arrow::Utf8, _) if is_interval(other) && matches!(op, Op::Multiply | Op::Divide) => {
@@ -138,6 +143,7 @@ impl Operators {
             _ if !matches!(op, Op::Plus | Op::Minus) => return value,
             // Its days follow the calendar, and add apart from its time.
             (Arrow::Duration(_), _) => INTERVAL,
+            (Arrow::Null, Arrow::Timestamp(..)) if *op == Op::Plus => INTERVAL,
             (Arrow::Utf8, Arrow::Date32) if *op == Op::Minus => Arrow::Date32,
             (Arrow::Date32, _) if is_interval(other) => self.0.wall_clock(),
             (Arrow::Date32 | Arrow::Timestamp(_, None), Arrow::Timestamp(_, Some(_))) => self.0.instant(),

@@ -13,12 +13,13 @@ use datafusion::logical_expr::expr::InSubquery;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction};
 use datafusion::logical_expr::{
-    Expr, ExprSchemable as _, FetchType, Filter, Join, LogicalPlan, LogicalPlanBuilder, Operator, SkipType,
-    Subquery, cast, exists, lit, scalar_subquery, when,
+    Expr, ExprSchemable as _, FetchType, Filter, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
+    SkipType, Subquery, cast, exists, lit, scalar_subquery, when,
 };
 
 use super::correlation::{check_size, correlate_by_equality, has_set_comparison, is_keyed, plain_filters};
 use super::dependent_join::{self, is_correlated};
+use super::subquery_order::with_sort_keys;
 use super::types::{TimeTypes, is_interval};
 
 /// Rewrites the subqueries in the expressions of `node`, or its LATERAL input. Runs before type coercion.
@@ -157,15 +158,21 @@ impl Outer {
     /// Prepares both sides of IN, ANY or ALL. The column of the subquery gets a name that no other has.
     fn compared(&self, value: &mut Expr, subquery: &mut Subquery, is_pushed: bool) -> DfResult<()> {
         let rows = self.rows(&subquery.subquery, is_pushed.then_some(&*value))?;
-        let mut column = first_column(&rows);
-        if let (Ok(one), Ok(other)) = (value.get_type(&self.schema), column.get_type(rows.schema())) {
+        // A string literal must stay at the top, where type coercion converts it.
+        let (mut column, input) = match rows {
+            _ if rows.schema().fields().len() != 1 => return Ok(()),
+            LogicalPlan::Projection(mut top) => (top.expr.pop().unwrap_or_default().unalias(), top.input),
+            other => (first_column(&other), Arc::new(other)),
+        };
+        if let (Ok(one), Ok(other)) = (value.get_type(&self.schema), column.get_type(input.schema())) {
             for (side, own, other) in [(value, &one, &other), (&mut column, &other, &one)] {
                 *side = self.comparable(std::mem::take(side), own, other);
             }
         }
-        if rows.schema().fields().len() == 1 {
-            replace(subquery, LogicalPlanBuilder::from(rows).project([column.alias("compared#")])?.build()?);
-        }
+        replace(
+            subquery,
+            LogicalPlan::Projection(Projection::try_new(vec![column.alias("compared#")], input)?),
+        );
         Ok(())
     }
 
@@ -252,7 +259,10 @@ fn three_valued(test: &InSubquery, schema: &DFSchema) -> DfResult<Expr> {
     check_size(rows)?;
     let unknown = || lit(ScalarValue::Boolean(None));
     let nulls = LogicalPlanBuilder::from(Arc::clone(rows)).filter(first_column(rows).is_null())?.build()?;
-    let mut cases = when(Expr::InSubquery(InSubquery { negated: false, ..test.clone() }), lit(!test.negated));
+    let is_found = Expr::InSubquery(InSubquery { negated: false, ..test.clone() });
+    // Otherwise the CASE may be simplified to NOT IN, whose join would also look for NULL in the correlated columns.
+    let is_found = if is_correlated(rows) { is_found.is_true() } else { is_found };
+    let mut cases = when(is_found, lit(!test.negated));
     if first_column(rows).nullable(rows.schema()).unwrap_or(true) {
         cases = cases.when(exists(Arc::new(nulls)), unknown());
     }
@@ -286,11 +296,12 @@ fn aggregated(plan: &LogicalPlan, times: TimeTypes) -> DfResult<Option<Expr>> {
             };
             let (rows, order) = match sorted {
                 LogicalPlan::Sort(sort) if !sorted.contains_outer_reference() => {
-                    (&sort.input, sort.expr.clone())
+                    (sort.input.as_ref().clone(), sort.expr.clone())
                 }
-                _ => (&limit.input, Vec::new()),
+                _ => with_sort_keys(&limit.input, "first")?
+                    .unwrap_or_else(|| (limit.input.as_ref().clone(), Vec::new())),
             };
-            is_keyed(rows).then(|| over(rows, first_value(value, order))).transpose()
+            is_keyed(&rows).then(|| over(&rows, first_value(value, order))).transpose()
         }
         _ if is_plain_total(plan) => Ok(Some(scalar_subquery(Arc::new(plan.clone())))),
         _ if is_keyed(plan) => {

@@ -101,3 +101,8 @@ error NotSupported: ROLLUP
 SELECT (SELECT k FROM u WHERE g = a.g OFFSET 2) FROM (SELECT * FROM t LIMIT 2) a
 ----
 error NotSupported: ORDER BY
+
+SELECT t.k, n FROM (SELECT * FROM t LIMIT 3) t, LATERAL (SELECT count(*) AS n FROM u WHERE v = t.v) x
+WHERE g IN (SELECT g FROM u WHERE v = t.v GROUP BY g HAVING count(*) > 1)
+----
+1|2

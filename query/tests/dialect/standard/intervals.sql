@@ -81,3 +81,11 @@ SELECT k FROM (SELECT k, g, CASE WHEN k % 2 = 0 THEN INTERVAL '1 day' ELSE k * I
 SELECT count(*) FROM (SELECT i FROM (SELECT k, g, CASE WHEN k % 2 = 0 THEN INTERVAL '1 day' ELSE k * INTERVAL '8 hours' END AS i FROM u) x EXCEPT SELECT INTERVAL '1440 min') y
 ----
 3
+
+SELECT INTERVAL '25 hours' / c, (ts - TIMESTAMPTZ '2024-01-10 01:00') / 0.5, ts + NULL FROM t WHERE k = 1
+----
+10:00:00|00:00:01.4|NULL
+
+SELECT -ts FROM t
+----
+error ParameterType: cannot be negated

@@ -126,3 +126,70 @@ WITH RECURSIVE r (n) AS (SELECT k FROM t UNION ALL SELECT k FROM u ORDER BY 1 LI
 WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r LIMIT 2) SELECT * FROM r
 ----
 error NotSupported: the query that reads it
+
+SELECT k FROM t WHERE k + 0 IN (CASE WHEN flag THEN k WHEN g > 0 THEN 2 END, 77777) ORDER BY k
+----
+1
+2
+
+SELECT k FROM t a WHERE 1 NOT IN (SELECT 1 FROM u WHERE v = a.v + 500) AND ts NOT IN (SELECT ts FROM u WHERE v = a.v) ORDER BY k
+----
+1
+2
+3
+
+SELECT g, string_agg(k::text, ','), count(*) FROM (SELECT k, g FROM u ORDER BY v, ts DESC LIMIT 6) x WHERE k <> 2 GROUP BY g ORDER BY g
+----
+1|6,1|2
+2|3|1
+3|5|1
+NULL|4,7|2
+
+SELECT k, row_number() OVER (), sum(k) OVER (ROWS 1 PRECEDING) FROM (SELECT k FROM t ORDER BY ts DESC) x ORDER BY k
+----
+1|3|3
+2|2|5
+3|1|3
+
+SELECT (SELECT k FROM (SELECT k, v FROM u WHERE g = t.g ORDER BY ts DESC) x WHERE v > 0 LIMIT 1), (SELECT k FROM (SELECT * FROM u ORDER BY ts DESC) x WHERE g = t.g LIMIT 1), (SELECT string_agg(k::text, '') FROM (SELECT k FROM u WHERE g = t.g ORDER BY ts DESC LIMIT 2) x) FROM t ORDER BY t.k
+----
+6|6|62
+3|3|3
+6|6|62
+
+SELECT d.g, n, count(u.k) FROM (SELECT DISTINCT g FROM t) d CROSS JOIN generate_series(0, 1) n LEFT JOIN u ON u.g = d.g AND u.v = n GROUP BY 1, 2 ORDER BY 1, 2 DESC
+----
+1|1|2
+1|0|0
+2|1|0
+2|0|0
+
+WITH y AS (SELECT d.g, n FROM (SELECT g FROM t GROUP BY g) d, generate_series(0, 2) n GROUP BY 1, 2) SELECT (SELECT count(*) FROM (SELECT DISTINCT g FROM y) a) AS a, (SELECT count(*) FROM (SELECT g FROM y GROUP BY g, n) b) AS b, (SELECT max(s) FROM (SELECT sum(n) AS s FROM y GROUP BY g) c) AS c, (SELECT count(*) FROM t LEFT JOIN y USING (g)) AS d, (SELECT min(w) FROM (SELECT count(*) OVER (ORDER BY g) AS w FROM y) e) AS e
+----
+2|6|3|9|3
+
+SELECT x.g, sum(x.n) FROM t, LATERAL (SELECT g, count(*) AS n FROM u WHERE k > t.k GROUP BY g) x GROUP BY x.g ORDER BY 1
+----
+1|4
+2|2
+3|3
+NULL|6
+
+SELECT g, n, count(*) FROM (SELECT g, count(*) AS n FROM t GROUP BY g) x GROUP BY g, ROLLUP (n) ORDER BY 1, 2
+----
+1|2|1
+1|NULL|1
+2|1|1
+2|NULL|1
+
+SELECT t.k, x.one, row_number() OVER (PARTITION BY x.one ORDER BY t.ts) FROM t LEFT JOIN (SELECT k, 1 AS one FROM u WHERE k = 2) x USING (k) ORDER BY x.one, t.ts
+----
+2|1|1
+1|NULL|1
+3|NULL|2
+
+SELECT t.k, x.m FROM (SELECT max(g) - 1 AS m FROM u) x FULL JOIN t ON t.k = x.m ORDER BY x.m, t.ts
+----
+2|2
+1|NULL
+3|NULL

@@ -83,7 +83,7 @@ SELECT ts - lag(ts) OVER (ORDER BY ts) AS gap FROM d1 ORDER BY gap DESC NULLS LA
 
 SELECT avg(gap), sum(gap), max(gap) FROM (SELECT ts - lag(ts) OVER (ORDER BY ts) AS gap FROM d1) q WHERE gap BETWEEN INTERVAL '1 second' AND INTERVAL '1 day'
 ----
-08:00:00|1 day|22:30:00
+08:00:00|24:00:00|22:30:00
 
 SELECT ts + (seen - ts), current_date - ts::date, ts + u * INTERVAL '1 minute' FROM kinds WHERE u = 1
 ----
