@@ -80,10 +80,31 @@ impl Parser<'_> {
             self.expect_word(edge)
                 .and_then(|()| self.expect_word("WITH"))
                 .map_err(|e| e.hint("write EVENT_WINDOW START WITH condition END WITH condition"))?;
+            if edge == "START" && self.at_list() {
+                return Err(self.unsupported("several conditions in START WITH").hint("join them with OR"));
+            }
             self.expr()
         };
         let (start, end) = (condition("START")?, condition("END")?);
         Ok(Window::Event { start, end, true_for: self.clause("TRUE_FOR", Self::true_for)? })
+    }
+
+    /// Whether the next token opens parentheses that directly hold a comma, and no subquery.
+    fn at_list(&self) -> bool {
+        if !self.at(TokenKind::LeftParen) || self.is_word(self.peek_at(1), "SELECT") {
+            return false;
+        }
+        let mut depth = 0_usize;
+        for token in self.tokens.iter().skip(self.next) {
+            match token.kind {
+                TokenKind::LeftParen => depth += 1,
+                TokenKind::RightParen if depth == 1 => break,
+                TokenKind::RightParen => depth -= 1,
+                TokenKind::Comma if depth == 1 => return true,
+                _ => {}
+            }
+        }
+        false
     }
 
     fn count_window(&mut self) -> Result<Window> {

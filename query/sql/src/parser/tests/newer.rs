@@ -46,6 +46,10 @@ fn what_is_missing_is_refused_by_name_with_a_remedy() {
         ("SHOW CREATE TABLE t FULL", "FULL"),
         ("SELECT COUNT(*) FROM t STATE_WINDOW(a, b)", "several keys"),
         (
+            "SELECT COUNT(*) FROM t EVENT_WINDOW START WITH (a > 2, a > 1) END WITH a < 1",
+            "several conditions",
+        ),
+        (
             "SELECT COUNT(*) FROM t EVENT_WINDOW START WITH a > 1 END WITH a < 1 TRUE_FOR(1s, start(2s))",
             "TRUE_FOR",
         ),
@@ -68,6 +72,7 @@ fn the_new_words_are_still_names() {
         "SELECT scalar, agg FROM text, file",
         "SELECT agg a, extend, zeroth_state FROM t",
         "SELECT scalar * 2 FROM t",
+        "SELECT COUNT(*) FROM t EVENT_WINDOW START WITH (agg IN (1, 2)) END WITH agg IN (3, 4)",
         "SHOW scan.TABLES",
     ] {
         parse(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
