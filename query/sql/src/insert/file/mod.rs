@@ -79,8 +79,12 @@ impl<'a> InsertFile<'a> {
         if spans.iter().all(|(_, path)| path.is_none()) {
             return None;
         }
+        // Counting from the start for each block would take quadratic time.
+        let (mut offset, mut start) = (0, Place::of(sql, 0));
         let blocks = spans.into_iter().map(|(span, path)| {
-            Some(Block { start: Place::of(sql, span.start), text: sql.get(span)?, path })
+            let passed = sql.get(std::mem::replace(&mut offset, span.start)..span.start)?;
+            start = Place::of(passed, passed.len()).in_whole(start);
+            Some(Block { start, text: sql.get(span)?, path })
         });
         Some(Self { blocks: blocks.collect::<Option<_>>()? })
     }
