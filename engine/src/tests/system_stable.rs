@@ -1,4 +1,4 @@
-//! The owner of a database that the server needs. SQL cannot give a user CREATEDB, but the mnode honours it.
+//! The owner of a database that the server needs.
 
 use std::collections::BTreeMap;
 
