@@ -78,11 +78,9 @@ async fn select_topics_and_delete_agree_on_table_conditions() {
           INSERT INTO d.n VALUES (now, 1) d.c USING d.s TAGS ('\xBEEF') VALUES (now, 2)
           d.other USING d.s TAGS ('xBEEF') VALUES (now, 3)",
     );
-    for table in ["n", "c"] {
-        assert!(
-            server.sql_error(&format!("DELETE FROM d.{table} WHERE tbname = 'other'")).contains("0x2655")
-        );
-    }
+    assert!(server.sql_error("DELETE FROM d.n WHERE tbname = 'other'").contains("0x2655"));
+    // It holds for no row of this child, and leaves the other child alone.
+    server.sql("DELETE FROM d.c WHERE tbname = 'other'");
     let cases = [
         ("n WHERE tbname = 'other'", ""),
         ("n WHERE tbname NOT LIKE 'n%'", ""),
