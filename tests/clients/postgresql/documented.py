@@ -19,6 +19,7 @@ class Difference(Enum):
     SCALE = "All values of a decimal expression have the same scale"
     FLOAT = "A decimal that is compared with a FLOAT is converted to FLOAT"
     REPEATED_TIME = "A local time that occurs twice is the earlier instant"
+    PRECISION = "A timestamp plus an interval keeps the precision of the timestamp"
     OFFSET = "means two hours east of UTC"
     BOOLEAN_TEXT = "Booleans become `true` and `false`"
     INTERVAL_SETS = "keep `'1 day'` and `'24 hours'` apart"
@@ -44,6 +45,8 @@ RETURN (SELECT min(t - step) FROM unnest('{0, 30 min, 1 hour}'::interval[]) step
 CREATE FUNCTION shift(t timestamptz, step interval) RETURNS timestamptz
 RETURN CASE WHEN date_trunc('day', step)::text = '00:00:00' THEN t + step
             ELSE earlier((t::timestamp + date_trunc('day', step))::timestamptz) + (step - date_trunc('day', step)) END;
+
+CREATE FUNCTION as_double(x numeric) RETURNS numeric RETURN x::float8::text::numeric;
 
 CREATE FUNCTION round_away(x float8) RETURNS float8
 RETURN CASE WHEN abs(x - trunc(x)) = 0.5 THEN trunc(x) + sign(x) ELSE round(x) END;

@@ -7,7 +7,7 @@ from random import Random
 from zoneinfo import ZoneInfo
 
 from postgresql.dataset import Dataset
-from postgresql.forms import CONDITIONS, EXTREMES, FORMS, GENERIC, LITERALS, SQL_TYPES, WORDS, Form
+from postgresql.forms import CONDITIONS, EXTREMES, FORMS, GENERIC, LITERALS, SHIFT, SQL_TYPES, WORDS, Form
 from postgresql.tree import TYPES, Node
 
 PLACEHOLDER = re.compile(r"\{(\w+)\}")
@@ -72,6 +72,10 @@ class Expressions:
                 return self.column(generic)
             case "literal":
                 return self.literal(generic)
+            case "rounded":
+                return self.one_of([Form("{decimal}::int"), Form("{decimal}::numeric(30,1)")], "decimal", depth + 1)
+            case "shifted":
+                return self.one_of([SHIFT], "instant", depth + 1)
             case "key":
                 return Node(", ".join(self.scope.keys))
             case "finite":

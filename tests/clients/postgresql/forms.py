@@ -119,10 +119,13 @@ EXTRACTS = [
     extract("interval_field", "interval"),
 ]
 
+SHIFT = differs("({instant} {sign} {interval})", D.REPEATED_TIME, "shift({0}, {1}1 * {2})")
+
 FORMS = {
     "small": same("({small} + 1); (-{small}); abs({small}); length({text}); {bool}::int; ({int} % 4)::int"),
     "int": [
         differs("({int} {operator} {int})", D.BIGINT, "({0}::bigint {1} {2})"),
+        differs("({decimal} / {count})::bigint", D.DOUBLE, "as_double({0}::numeric(80,30) / {1})::bigint"),
         differs("({int} {operator} {small})", D.BIGINT, "({0}::bigint {1} {2})"),
         *same("""
         {small}; (-{int}); abs({int}); ({int} / nullif({int}, 0)); ({int} % nullif({int}, 0)); ({int} / {count})
@@ -130,7 +133,7 @@ FORMS = {
         ({int}::bigint << {count}); ({int} >> {count}); {decimal}::int; {decimal}::bigint; {finite}::bigint
         ({int} # {again}); ({int} - {again}); ({int} * 0); ({int} % 1); ({int} & 0); ({int} / {int}); {double}::int
         {int}::smallint::int; {text}::int; ({int}::bigint * 4294967296); {real}::bigint
-        {int}::int; {integer_text}::int; {int}::text::bigint; ({decimal} / {count})::bigint; ({date} - {date})
+        {int}::int; {integer_text}::int; {int}::text::bigint; ({date} - {date})
         char_length({text}); octet_length({text}); bit_length({text}); ascii({text}); strpos({text}, {text})
         position({string} IN {text}); regexp_count({text}, {regex}); regexp_count({text}, {regex}, {count}, 'i')
         width_bucket({finite}, 0, 10, 5)
@@ -145,7 +148,7 @@ FORMS = {
         abs({decimal}); round({decimal}); round({decimal}, {digits}); trunc({decimal}); trunc({decimal}, {digits})
         ceil({decimal}); floor({decimal}); ({decimal} % nullif({decimal}, 0)); mod({decimal}, {count})
         ({decimal} * 0); ({decimal} % 1); ({decimal} * 1); {decimal}::numeric(3,1); {double}::numeric(30,2)
-        round({decimal} / nullif({decimal}, 0), 2)::numeric(30,2); {decimal}::numeric(20,1)
+        {decimal}::numeric(20,1)
         {int}::numeric(30,2); {finite}::numeric(30,2); {number_text}::numeric(10,2); coalesce({decimal}, {int})
         """),
     ],
@@ -153,7 +156,12 @@ FORMS = {
         *EXTRACTS,
         differs("round({double})", D.ROUND, "round_away({0})"),
         differs("sqrt(abs({decimal}))", D.MATH, "sqrt(abs({0})::float8)"),
-        differs("round({int} / 200.0, {digits})", D.DOUBLE, "round({0} / 200.0, {1})::float8"),
+        differs("round({int} / 200.0, {digits})", D.DOUBLE, "round(as_double({0} * 0.005), {1})::float8"),
+        differs(
+            "round({decimal} / nullif({decimal}, 0), 2)",
+            D.DOUBLE,
+            "round(as_double({0}::numeric(80,30) / nullif({1}, 0)), 2)::float8",
+        ),
         differs("power({decimal}, {count})", D.MATH, "power({0}::float8, {1})"),
         *same("""
         ({double} {operator} {double}); ({double} {operator} {int}); ({decimal} {operator} {double}); (-{double})
@@ -163,7 +171,8 @@ FORMS = {
         sin({double})
         atan2({double}, {double}); {int}::float8; {decimal}::float8; {real}::float8; {number_text}::float8
         ({double} - {again}); ({double} / {double}); ({double} / 1); power({double}, 0); sqrt({double}); ln({double})
-        exp({double}); log({double}); {double}::text::float8; coalesce({double}, {int}); coalesce({double}, {decimal})
+        degrees({double}); cos({double}); exp({double}); log({double})
+        {double}::text::float8; coalesce({double}, {int}); coalesce({double}, {decimal})
         (greatest({double}, {double}) + 0); (least({double}, {double}) + 0)
         date_part('{date_field}', {instant}); date_part('{time_field}', {instant})
         """),
@@ -205,7 +214,7 @@ FORMS = {
         {bool_text}::bool
         ({bool} {logic} NOT {again}); ({bool} {logic} ({again} {logic} {bool})); ({bool} {logic} NULL)
         ({bool} {compare} {bool_text}); CASE WHEN {bool} THEN true ELSE false END; ({text} {not}LIKE {text})
-        ({int} {not}IN ({decimal}, {int})); ({double} {not}IN ({int}, 2.5)); ({decimal}::int {compare} {count})
+        ({int} {not}IN ({decimal}, {int})); ({double} {not}IN ({int}, 2.5)); ({rounded} {compare} {count})
         {small}::int::bool; ({int} {compare} {decimal}); ({int} {compare} {double}); ({decimal} {compare} {double})
         ({real} {compare} {double}); ({real} {compare} {int}); ({int} {compare} {integer_text})
         ({decimal} {compare} {number_text}); ({double} {compare} {number_text}); ({text} {compare} {string})
@@ -216,7 +225,7 @@ FORMS = {
         """),
     ],
     "instant": [
-        differs("({instant} {sign} {interval})", D.REPEATED_TIME, "shift({0}, {1}1 * {2})"),
+        differs("{shifted}", D.PRECISION, "date_trunc('milliseconds', {0})"),
         differs("({instant} {sign} INTERVAL {duration})", D.REPEATED_TIME, "shift({0}, {1}1 * INTERVAL {2})"),
         differs("{wall}::timestamptz", D.REPEATED_TIME, "earlier({0})"),
         differs("{local_text}::timestamptz", D.REPEATED_TIME, "earlier({0})"),
@@ -236,9 +245,10 @@ FORMS = {
         """),
     ],
     "wall": [
+        differs("({wall} {sign} {interval})", D.PRECISION, "date_trunc('milliseconds', {0} {1} {2})"),
         differs("({instant} AT TIME ZONE '+02:00')", D.OFFSET, "({0} AT TIME ZONE '-02:00')"),
         *same("""
-        {instant}::timestamp; ({instant} AT TIME ZONE {zone}); {date}::timestamp; ({wall} {sign} {interval})
+        {instant}::timestamp; ({instant} AT TIME ZONE {zone}); {date}::timestamp
         ({date} {sign} {interval}); ({date} + {time}); date_trunc({unit}, {wall}); {instant_text}::timestamp
         {wall}::timestamp(0); date_bin({stride}, {wall}, TIMESTAMP '2001-01-01')
         """),
@@ -251,6 +261,7 @@ FORMS = {
     "interval": same("""
         ({instant} - {instant}); ({instant} - {instant}); ({wall} - {wall}); ({time} - {time}); (-{interval})
         ({interval} {sign} {interval}); ({interval} * {small}); ({interval} * 1.5); ({interval} / {count})
+        ({interval} / nullif({decimal}::numeric(30,1) % 10, 0)); ({interval} * ({decimal} % 10))
         {duration}::interval; {interval}::text::interval; age({instant}, {instant}); age({wall}, {wall})
         make_interval(0, {small}, 0, {small}, {small}); make_interval(days => {small}, secs => 1.5)
     """),

@@ -3,6 +3,7 @@
 import re
 from dataclasses import dataclass
 from enum import Enum
+from itertools import combinations
 
 from postgresql.compare import difference, without_scale
 from postgresql.documented import Difference
@@ -57,9 +58,9 @@ class Judge:
         if isinstance(expected, Rows) and not difference(found, expected, is_ordered):
             return Verdict(Outcome.AGREES, "with rows" if found.columns[0] else "without rows")
 
-        # One difference at a time finds its name, and the last attempt has them all.
+        # The fewest differences that explain the answer. The last attempt has them all.
         met = list(dict.fromkeys(part.documented[0] for part in query.walk() if part.documented))
-        for differences in [[one] for one in met] + [met] * (len(met) > 1):
+        for differences in (some for count in range(len(met)) for some in combinations(met, count + 1)):
             expected = self.postgres.query(query.sql(differences), self.zone)
             adjust = without_scale if Difference.SCALE in differences else lambda rows: rows
             if isinstance(expected, Rows) and not difference(adjust(found), adjust(expected), is_ordered):
@@ -87,4 +88,4 @@ class Judge:
 
 def generalized(message: str) -> str:
     """The start of a message, without the values in it."""
-    return re.sub(r"""'[^']*'|"[^"]*"|\[.*\]|-?\b\d[\d.e+-]*""", "_", message.splitlines()[0])[:90]
+    return re.sub(r"""'[^']*'|"[^"]*"|\[.*\]|-?\b\d[\d.e+-]*""", "_", " ".join(message.split()))[:90]

@@ -251,13 +251,15 @@ class Queries:
     def calendar_frame(self) -> Node:
         """A frame of days or months, whose length changes with the clock."""
         step = f"INTERVAL '{self.random.choice(['1 day', '1 day', '2 days', '7 days', '1 month', '1 day 1 hour'])}'"
+        partition, same = self.random.choice([("", ""), ("PARTITION BY tbname ", " AND tbname = t.tbname")])
+        # The bounds of a frame never move back, also where the clock does.
+        bound = f"(SELECT max(shift(ts, {{}}{step})) FROM readings WHERE ts <= t.ts{same})"
         frame, rows = self.random.choice(
             [
-                (f"{step} PRECEDING AND CURRENT ROW", f"shift(t.ts, -{step}) AND t.ts"),
-                (f"CURRENT ROW AND {step} FOLLOWING", f"t.ts AND shift(t.ts, {step})"),
+                (f"{step} PRECEDING AND CURRENT ROW", f"{bound.format('-')} AND t.ts"),
+                (f"CURRENT ROW AND {step} FOLLOWING", f"t.ts AND {bound.format('')}"),
             ]
         )
-        partition, same = self.random.choice([("", ""), ("PARTITION BY tbname ", " AND tbname = t.tbname")])
         call = self.random.choice(["count(*)", "sum(k)", "min(ts)", "max(k)"])
         spelled_out = f"(SELECT {call} FROM readings WHERE ts BETWEEN {rows}{same})"
         value = Node(f"{call} OVER ({partition}ORDER BY ts RANGE BETWEEN {frame})")
