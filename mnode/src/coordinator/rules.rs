@@ -90,7 +90,7 @@ fn rule_02_removing_an_unlisted_consumer_completes() {
     world.topic("other", "d").unwrap();
     world.subscribe(3, &["other", "t"]).unwrap();
     world.drive();
-    world.drop_topic("other", true).unwrap();
+    world.drop_topic_and_consumers("other");
     world.drive();
     assert_eq!(counts(&world, &[1]), [2]);
     assert_eq!(world.group("t").members.len(), 1);
@@ -107,7 +107,7 @@ fn rule_02_a_deleted_member_that_comes_back_under_its_id_gets_ready() {
     world.topic("other", "d").unwrap();
     world.subscribe(2, &["other", "t"]).unwrap();
     world.drive();
-    world.drop_topic("other", true).unwrap();
+    world.drop_topic_and_consumers("other");
     // Before any rebalance, the member list is unchanged but the consumer's record is new.
     world.subscribe(2, &["t"]).unwrap();
     world.drive();
@@ -248,7 +248,7 @@ fn rule_17_force_drop_leaves_the_consumers_of_other_topics_alone() {
     assert_eq!(counts(&world, &[1, 3]), [1, 1]);
     assert_eq!(code(world.drop_topic("t", false)), Some(Code::TopicInUse));
     let epoch = world.group("other").epoch;
-    world.drop_topic("t", true).unwrap();
+    world.drop_topic_and_consumers("t");
     assert_eq!(code(world.heartbeat(1, true)), Some(Code::ConsumerNotExist));
     assert_eq!(code(world.heartbeat(3, true)), Some(Code::ConsumerNotExist), "deleted as a whole");
     world.heartbeat(2, true).unwrap();
@@ -597,7 +597,7 @@ fn drop_topic_while_members_leave_says_in_use_then_rebalancing() {
     world.topic("other", "d").unwrap();
     world.subscribe(1, &["other", "t"]).unwrap();
     world.drive();
-    world.drop_topic("other", true).unwrap();
+    world.drop_topic_and_consumers("other");
     assert_eq!(code(world.drop_topic("t", false)), Some(Code::TopicRebalancing));
     world.drive();
     world.drop_topic("t", false).unwrap();

@@ -100,6 +100,14 @@ impl World {
         Ok(())
     }
 
+    /// DROP TOPIC FORCE as earlier releases logged it: its consumers are deleted, whatever else they read.
+    pub(super) fn drop_topic_and_consumers(&mut self, name: &str) {
+        let spec =
+            DropTopicSpec { name: name.into(), if_exists: false, force: true, keeps_other_topics: false };
+        self.run(Command::DropTopic { by: "root".into(), spec }).unwrap();
+        self.finish_intents();
+    }
+
     pub(super) fn drop_group(&mut self, group: &str, topic: &str, force: bool) -> Result<()> {
         let spec = DropGroupSpec {
             group: group.into(),
