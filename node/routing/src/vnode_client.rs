@@ -64,7 +64,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Finds the first record that was received at or after `time_ns`.
     async fn since(&self, time_ns: i64) -> Result<Since>;
 
-    /// The lag of each consumer group.
+    /// The lag of each consumer group. Searches the WAL for their unread messages, for a bounded time.
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>>;
 
     /// The state of each topic's source table in this vgroup.
@@ -146,8 +146,6 @@ pub struct GroupPosition {
     pub group: String,
     /// The position that its consumer last reported. Without one, lag counts from the committed offset.
     pub position: Option<Version>,
-    /// Whether to fill in [`GroupProgress::oldest_ns`], which reads the WAL.
-    pub wants_oldest: bool,
 }
 
 /// A consumer group's progress in one vgroup.
@@ -159,8 +157,16 @@ pub struct GroupProgress {
     pub lag: Option<u64>,
     /// Versions lost to retention or truncation.
     pub skipped: u64,
-    /// When the oldest of the versions left to read was written, if that was asked for.
+    /// When the oldest unread message was written. `None` unless the topic is known to have one.
     pub oldest_ns: Option<i64>,
+}
+
+impl GroupProgress {
+    /// The age of the oldest unread message.
+    #[must_use]
+    pub fn oldest_ms(&self, now_ns: i64) -> Option<u64> {
+        self.oldest_ns.map(|time_ns| u64::try_from(now_ns.saturating_sub(time_ns) / 1_000_000).unwrap_or(0))
+    }
 }
 
 /// The table that a topic reads, as one vgroup has it.
