@@ -326,7 +326,7 @@ async fn a_life_of_statements_survives_restarts() {
     assert_eq!(*mnode.catalog(), before);
     mnode.start().await;
     let node = Node { mnode, vnodes: node.vnodes };
-    let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false };
+    let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false, keeps_other_topics: true };
     node.mnode.drop_topic("root", drop).await.unwrap();
     node.mnode.drop_database("root", "d", false).await.unwrap();
     assert!(node.vnodes.0.lock().vnodes.is_empty());
@@ -369,7 +369,13 @@ async fn consumers_share_at_once_and_are_woken() {
         tokio::spawn(async move { mnode.wait_assignment(ConsumerId(2), &known).await })
     };
     tokio::task::yield_now().await;
-    let force = DropGroupSpec { group: "g".into(), topic: "t".into(), if_exists: false, force: true };
+    let force = DropGroupSpec {
+        group: "g".into(),
+        topic: "t".into(),
+        if_exists: false,
+        force: true,
+        keeps_other_topics: true,
+    };
     node.mnode.drop_group("root", force).await.unwrap();
     assert_eq!(waiting.await.unwrap().unwrap_err().code(), Code::ConsumerNotExist);
     node.mnode.unsubscribe(ConsumerId(2)).await.unwrap();
@@ -494,7 +500,7 @@ async fn a_database_with_a_damaged_vgroup_can_be_dropped() {
     node.database("d", 2).await.unwrap();
     node.topic("t", QUERY).await.unwrap();
     node.vnodes.0.lock().broken.insert(VgroupId(2));
-    let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false };
+    let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false, keeps_other_topics: true };
     assert!(node.mnode.drop_topic("root", drop).await.is_err(), "continues in the background");
     node.mnode.drop_database("root", "d", false).await.unwrap();
     assert!(node.vnodes.0.lock().vnodes.is_empty());

@@ -112,7 +112,10 @@ fn create_topic(name: &str, kind: TopicKind) -> Command {
 }
 
 fn drop_topic(name: &str, if_exists: bool) -> Command {
-    Command::DropTopic { by: by(), spec: DropTopicSpec { name: name.into(), if_exists, force: false } }
+    Command::DropTopic {
+        by: by(),
+        spec: DropTopicSpec { name: name.into(), if_exists, force: false, keeps_other_topics: true },
+    }
 }
 
 fn create_user(name: &str) -> Command {
@@ -492,11 +495,17 @@ fn what_is_not_seen_answers_as_what_is_not_there() {
     let database = |name: &str, if_exists| Command::DropDatabase { by: by(), name: name.into(), if_exists };
     let topic = |name: &str, if_exists| Command::DropTopic {
         by: by(),
-        spec: DropTopicSpec { name: name.into(), if_exists, force: true },
+        spec: DropTopicSpec { name: name.into(), if_exists, force: true, keeps_other_topics: true },
     };
     let group = |topic: &str, if_exists| Command::DropGroup {
         by: by(),
-        spec: DropGroupSpec { group: "g".into(), topic: topic.into(), if_exists, force: true },
+        spec: DropGroupSpec {
+            group: "g".into(),
+            topic: topic.into(),
+            if_exists,
+            force: true,
+            keeps_other_topics: true,
+        },
     };
     for (there, not_there) in [
         (database("d", false), database("x", false)),
