@@ -9,6 +9,7 @@
 
 mod analyze;
 mod arguments;
+mod branches;
 mod bytes;
 mod calls;
 mod cast_names;

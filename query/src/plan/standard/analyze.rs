@@ -17,8 +17,8 @@ use datafusion::optimizer::{Analyzer, AnalyzerRule as _};
 use super::source::column_named;
 use super::types::TimeTypes;
 use super::{
-    bytes, cast_names, casts, comparisons, floats, frames, grouping_sets, guards, intervals, literals,
-    quotients, subqueries, subquery_order,
+    branches, bytes, cast_names, casts, comparisons, floats, frames, grouping_sets, guards, intervals,
+    literals, quotients, subqueries, subquery_order,
 };
 use crate::plan::simplify::simplified;
 
@@ -28,7 +28,7 @@ pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPl
     let plan = ResolveGroupingFunction::new().analyze(plan, &options)?;
     let plan = plan.rewrite_up_with_subqueries(&mut |mut node| {
         floats::align_join(&mut node);
-        let node = grouping_sets::name_keys(count_duplicates(node)?)?;
+        let node = grouping_sets::name_keys(count_duplicates(branches::name_inputs(node)?)?)?;
         let node = quotients::round_away(subquery_order::use_order(node)?, times)?;
         subqueries::rewrite(node, times).map(Transformed::yes)
     })?;

@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection
 use super::operands::common_type_groups;
 
 /// The widest float among `types`.
-fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
+pub(super) fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
     types
         .filter(|data_type| data_type.is_floating())
         .max_by_key(|data_type| data_type.primitive_width())

@@ -12,7 +12,7 @@ use sqlparser::ast::BinaryOperator as Op;
 
 use super::comparisons::literal_text;
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of, scale_of};
-use super::{arguments, cast_names, frames, literals};
+use super::{arguments, branches, cast_names, frames, literals};
 
 // Syntax whose meaning depends on types is rewritten to these operators: only their planning can see the schema.
 /// `left AT TIME ZONE right`.
@@ -23,6 +23,8 @@ pub(super) const NEGATE: &str = "NEGATE";
 pub(super) const TYPED_AS: &str = "TYPED AS";
 /// `left`, a DOUBLE that is a `numeric` in PostgreSQL.
 pub(super) const NUMERIC: &str = "NUMERIC";
+/// `left`, a CASE or a scalar subquery, in the common type of its branches.
+pub(super) const BRANCHES: &str = "BRANCHES";
 /// The time `left`, rounded to `right` digits after the second.
 pub(super) const ROUNDED_TIME: &str = "ROUNDED TIME";
 /// `left` as the key of a RANGE frame with the offset `right`.
@@ -100,6 +102,7 @@ impl Operators {
             cast_names::NAMED => cast_names::named(left),
             TYPED_AS => literals::typed(right, &left.get_type(schema).unwrap_or(Arrow::Null)),
             NUMERIC => self.0.conversion(Target::Scaled(0)).call(vec![left]),
+            BRANCHES => branches::typed(left, schema, self.0)?,
             ROUNDED_TIME => self.rounded_time(left, &right, schema),
             RANGE_KEY => frames::range_key(left, &right, schema, self.0)?,
             SUMMED => arguments::summed(left, schema),

@@ -1,5 +1,7 @@
-//! Hides the [functional dependencies](crate::plan::dependencies) of subqueries in FROM from DataFusion's SQL planner.
-//! It would add the dependent columns to GROUP BY, and take rows with equal window keys as distinct.
+//! Corrects what DataFusion's SQL planner knows about a subquery in FROM.
+//!
+//! Its unions get their final types. Its [functional dependencies](crate::plan::dependencies) are hidden, because the
+//! planner would add the dependent columns to GROUP BY, and take rows with equal window keys as distinct.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +13,7 @@ use datafusion::logical_expr::planner::{
 use datafusion::logical_expr::{LogicalPlan, SubqueryAlias};
 use sqlparser::ast::TableFactor;
 
+use super::branches::with_typed_unions;
 use crate::plan::dependencies::{has_any, hidden};
 
 #[derive(Debug, Default)]
@@ -29,9 +32,11 @@ impl RelationPlanner for Relations {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
         let plan = match context.plan(relation)? {
-            LogicalPlan::SubqueryAlias(named) if has_any(&named.input) => LogicalPlan::SubqueryAlias(
-                SubqueryAlias::try_new(Arc::new(hidden(named.input)?), named.alias)?,
-            ),
+            LogicalPlan::SubqueryAlias(named) if !matches!(*named.input, LogicalPlan::TableScan(_)) => {
+                let rows = Arc::new(with_typed_unions(Arc::unwrap_or_clone(named.input))?);
+                let rows = if has_any(&rows) { Arc::new(hidden(rows)?) } else { rows };
+                LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(rows, named.alias)?)
+            }
             other => other,
         };
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))

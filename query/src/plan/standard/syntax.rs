@@ -13,7 +13,7 @@ use sqlparser::ast::{
 
 use super::named_windows::NamedWindows;
 use super::names::folded_parts;
-use super::operators::{AT_TIME_ZONE, NEGATE, NUMERIC, ROUNDED_TIME};
+use super::operators::{AT_TIME_ZONE, BRANCHES, NEGATE, NUMERIC, ROUNDED_TIME};
 use super::types::TimeTypes;
 use super::{arguments, calls, frames, intervals, literals, patterns};
 
@@ -115,6 +115,10 @@ impl Rewriter<'_> {
             Expr::Substring { expr, substring_from, substring_for, .. } => {
                 let start = substring_from.map_or_else(|| number(1), |start| *start);
                 call("substr", [*expr, start].into_iter().chain(substring_for.map(|count| *count)).collect())
+            }
+            Expr::Case { .. } => operator(expr, BRANCHES, Expr::value(Value::Null)),
+            Expr::Subquery(ref query) if matches!(*query.body, SetExpr::SetOperation { .. }) => {
+                operator(expr, BRANCHES, Expr::value(Value::Null))
             }
             Expr::Extract { .. } => operator(expr, NUMERIC, Expr::value(Value::Null)),
             Expr::TypedString(literal) if rounded_time(&literal.data_type).is_some() => {

@@ -121,3 +121,25 @@ WITH RECURSIVE r (n, x) AS (SELECT 1, 100 UNION ALL SELECT n + 1, (x * 1.05)::in
 SELECT generate_series(1, 3)
 ----
 error NotSupported at 8: it belongs in FROM
+
+SELECT CASE WHEN k = 1 THEN 1 ELSE c END / 2, CASE WHEN k = 1 THEN 0 ELSE d END + 1, (CASE WHEN k = 1 THEN 0 ELSE k / 0.8 END)::int FROM t ORDER BY k
+----
+0.5|1.0|0
+1.745|3.5|3
+2.0|NULL|4
+
+SELECT k / 2, EXISTS (SELECT 1 FROM u WHERE u.k = x.k) FROM (SELECT k FROM t WHERE k < 3 UNION ALL SELECT 2.5) x ORDER BY k
+----
+0.5|true
+1.0|true
+1.25|false
+
+SELECT sum(k) / 2, (SELECT k FROM t WHERE k = 9 UNION ALL SELECT 2.5) / 2 FROM (SELECT k FROM t UNION ALL SELECT 2.5) x
+----
+4.25|1.25
+
+SELECT k, c FROM t WHERE k = 1 UNION ALL (SELECT k, v + 1 AS y FROM u WHERE k = 3 UNION ALL (SELECT k, v FROM u ORDER BY 1 LIMIT 1)) ORDER BY 1, 2
+----
+1|1.00
+1|2.50
+3|6.00
