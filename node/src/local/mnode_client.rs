@@ -52,14 +52,11 @@ impl MnodeClient for LocalMnode {
             Change::ReloadTopic(spec) => mnode.reload_topic(by, spec).await.map(drop),
             Change::DropTopic(spec) => mnode.drop_topic(by, spec).await.map(drop),
             Change::DropConsumerGroup(spec) => mnode.drop_group(by, spec).await.map(drop),
-            Change::CreateUser { name, password } => {
-                mnode.create_user(by, &name, &password, true, false).await
+            Change::CreateUser { name, password, sysinfo, createdb } => {
+                mnode.create_user(by, &name, &password, sysinfo, createdb).await
             }
-            Change::AlterUserPassword { name, password } => {
-                mnode.alter_user(by, &name, Some(&password), None, None, None).await
-            }
-            Change::AlterUserEnable { name, enable } => {
-                mnode.alter_user(by, &name, None, Some(enable), None, None).await
+            Change::AlterUser { name, password, enable, sysinfo, createdb } => {
+                mnode.alter_user(by, &name, password.as_deref(), enable, sysinfo, createdb).await
             }
             Change::DropUser { name, if_exists } => mnode.drop_user(by, &name, if_exists).await.map(drop),
             Change::CreateToken(spec) => mnode.create_token(by, spec).await,

@@ -185,6 +185,24 @@ pub enum TableDdl {
         /// The change.
         change: TableChange,
     },
+    /// SET TAG of children of this vnode. If one change is invalid, none is made.
+    SetTags {
+        /// Each child once.
+        children: Vec<ChildTags>,
+        /// Set if the statement named the super table. Children that no longer exist are then skipped.
+        using: Option<crate::record::TagsUsing>,
+    },
+}
+
+/// New values for some tags of a child.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChildTags {
+    /// The child.
+    pub name: String,
+    /// Its uid when the values were computed. A table that has replaced it is not changed.
+    pub uid: TableUid,
+    /// The tags by name.
+    pub values: Vec<(String, Value)>,
 }
 
 impl TableDdl {
@@ -195,7 +213,7 @@ impl TableDdl {
                 tables.iter().any(|table| matches!(table.kind, CreateTableKind::Normal(_)))
             }
             Self::Alter { change, .. } => matches!(change, TableChange::AddColumn { .. }),
-            Self::Drop(_) => false,
+            Self::Drop(_) | Self::SetTags { .. } => false,
         }
     }
 }
