@@ -32,7 +32,7 @@ use super::vector::widen::cast;
 use crate::calendar::{zone_serde, zone_text};
 
 pub use interval::length as interval_length;
-pub(crate) use interval::shifted;
+pub use interval::shifted;
 pub use interval_text::parse_interval;
 
 /// The registered name of the UDF.

@@ -5,9 +5,10 @@
 
 use arrow_schema::DataType as Arrow;
 use compute::function::conversion::time::{has_zone, parse_instant, unit_ns};
-use compute::function::conversion::{INTERVAL, Target};
+use compute::function::conversion::{Conversion, INTERVAL, Target};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{Case, Expr, ExprSchemable as _, Operator, cast, lit};
+use model::Zone;
 
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
 
@@ -50,6 +51,9 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema, times: TimeTypes) -> DfR
     } else if let Some(first) = types.iter().find(|ty| matches!(ty, Arrow::Timestamp(..)))
         && all(is_time)
     {
+        // Wall-clock times are compared as they read, also those that the zone skips.
+        let needs_zone = types.iter().any(|ty| is_text(ty) || matches!(ty, Arrow::Timestamp(_, Some(_))));
+        let nanos = if needs_zone { nanos } else { Conversion { zone: Zone::UTC, ..nanos } };
         let mut same = Vec::new();
         for (operand, data_type) in operands.iter().zip(&types) {
             same.push(in_type(operand, data_type, first, times)?);

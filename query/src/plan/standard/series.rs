@@ -2,25 +2,27 @@
 
 use std::sync::Arc;
 
+use arrow::array::{RecordBatch, TimestampNanosecondArray};
+use arrow::datatypes::IntervalMonthDayNano;
 use arrow_schema::{DataType as Arrow, Field, Schema, TimeUnit};
 use compute::error::to_datafusion;
 use compute::expr::Typed;
-use compute::function::conversion::{INTERVAL, instant_type};
+use compute::function::conversion::{INTERVAL, instant_type, shifted};
 use compute::tree::Tree as _;
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
-use datafusion::datasource::provider_as_source;
+use datafusion::datasource::{MemTable, provider_as_source};
 use datafusion::functions_table::generate_series::{GenSeriesArgs, GenerateSeriesTable};
 use datafusion::logical_expr::{
     Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, TableSource, cast,
 };
-use model::{Code, Error, Precision};
+use model::{Code, Error, Precision, Zone};
 
 use super::analyze::{analyze, simplify};
 use super::types::TimeTypes;
 
 pub(super) const NAME: &str = "generate_series";
 
-/// A table that produces the series batch by batch.
+/// A table with the values of the series.
 pub(super) fn table(args: Vec<Expr>, times: TimeTypes) -> DfResult<Arc<dyn TableSource>> {
     let types = args.iter().map(|arg| arg.get_type(&DFSchema::empty())).collect::<DfResult<Vec<_>>>()?;
     let (data_type, step_type) = match types.as_slice() {
@@ -38,7 +40,31 @@ pub(super) fn table(args: Vec<Expr>, times: TimeTypes) -> DfResult<Arc<dyn Table
         values.map(|(arg, to)| constant(cast(arg, to.clone()), times)).collect::<DfResult<Vec<_>>>()?;
     let series = series_of(&values)?;
     let schema = Arc::new(Schema::new(vec![Field::new(NAME, data_type, false)]));
+    // DataFusion's series ends at a local time that a clock change skips or repeats.
+    if let GenSeriesArgs::TimestampArgs { start, end, step, tz: Some(zone), .. } = &series
+        && (step.months != 0 || step.days != 0)
+        && matches!(times.zone, Zone::Named(_))
+    {
+        let instants = TimestampNanosecondArray::from(calendar_steps(*start, *end, *step, times.zone)?);
+        let column = Arc::new(instants.with_timezone(Arc::clone(zone)));
+        let batch = RecordBatch::try_new(Arc::clone(&schema), vec![column])?;
+        return Ok(provider_as_source(Arc::new(MemTable::try_new(schema, vec![vec![batch]])?)));
+    }
     Ok(provider_as_source(Arc::new(GenerateSeriesTable::new(schema, series))))
+}
+
+/// Steps of a day or more, of which the range of nanosecond timestamps holds about 200,000.
+fn calendar_steps(start: i64, end: i64, step: IntervalMonthDayNano, zone: Zone) -> DfResult<Vec<i64>> {
+    let range = if step.months > 0 || step.days > 0 { start..=end } else { end..=start };
+    let (mut instants, mut next) = (Vec::new(), Some(start));
+    while let Some(instant) = next.filter(|instant| range.contains(instant)) {
+        if instants.last() == Some(&instant) {
+            return Err(invalid("a step leads into a day that the time zone skips"));
+        }
+        instants.push(instant);
+        next = i64::try_from(shifted(instant.into(), step, 1, zone)?).ok();
+    }
+    Ok(instants)
 }
 
 fn series_of(values: &[ScalarValue]) -> DfResult<GenSeriesArgs> {

@@ -45,6 +45,8 @@ fn dates_and_times_of_day_have_no_zone() {
                 "date_part('ms', ts), date_part('m', ts), ts::time + '1 hour' FROM d1 WHERE i = 7",
                 "15250.0,30.0,02:30:15.25",
             ),
+            // The clock skips 02:30, so as an instant it would be 03:30.
+            ("ts::date + TIME '02:30' < ts::timestamp FROM d1 WHERE i = 0", "true"),
             ("EXTRACT(epoch FROM ts::date) FROM d1 WHERE i = 7", "1711843200.0"),
             (
                 "ts::time, EXTRACT(hour FROM ts::time), EXTRACT(epoch FROM ts::time) FROM d1 WHERE i = 7",
@@ -93,4 +95,20 @@ fn time_bucket_takes_an_origin_an_offset_and_a_zone() {
         "time_bucket(0, 1)",
     ];
     assert_refused(&store, Code::ParameterValue, &invalid);
+}
+
+#[test]
+fn a_series_of_days_passes_clock_changes() {
+    let store = store("Europe/Berlin", Layout::Remote);
+    for (arguments, expected) in [
+        ("'2024-03-30 02:30', '2024-04-02', '1 day'", "30 02:30 +01;31 03:30 +02;01 03:30 +02"),
+        ("'2024-10-28 02:30', '2024-10-26', '-1 day'", "26 02:30 +02;27 02:30 +02;28 02:30 +01"),
+        ("'2024-10-28', '2024-10-26', '1 month'", ""),
+    ] {
+        let series = format!("generate_series(TIMESTAMPTZ {arguments}) AS step LEFT JOIN m ON ts = step");
+        assert_answers(
+            &store,
+            &[(&format!("to_char(step, 'DD HH24:MI OF') FROM {series} ORDER BY step"), expected)],
+        );
+    }
 }

@@ -50,6 +50,7 @@ fn decimals_stay_exact_and_special_floats_pass() {
         &[
             ("ceil(0.5), floor(-9.5), ceiling(9.5)::text, mod(3.49, 2)", "1,-10,10,1.49"),
             ("trunc(n)::text, trunc(n, 1)::text, trunc(f * 0 * -1) FROM d1 WHERE i = 7", "1,1.2,-0.0"),
+            ("mod(n, 2) / mod(3.75, 3), mod(n, 1)::text FROM d1 WHERE i = 7", "1.6666666666666667,0.25"),
             ("trunc(-d), sign(d * 'NaN'::float8), 'NaN'::float8 / d FROM d1 WHERE i = 0", "-0.0,0.0,NaN"),
             ("corr(i, d * 'inf'::float8), corr(1, d * 'inf'::float8) FROM m", "NaN,NULL"),
             (

@@ -56,6 +56,7 @@ fn matches_are_counted_chosen_and_replaced() {
                 "2,1,0",
             ),
             (r"regexp_substr('a1 b2 c3', '(\w)(\d)', 2, 2, '', 1), regexp_substr('a', 'a', 1, 2)", "c,NULL"),
+            ("'日' ~* '[[:upper:]]', '日' ~ '[[:upper:]]'", "true,false"),
             ("s ~ '.*', s !~ '.*', s ~ NULL FROM d2 ORDER BY ts", "true,false,NULL;NULL,NULL,NULL"),
         ],
     );

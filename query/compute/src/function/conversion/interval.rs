@@ -85,7 +85,7 @@ pub(super) fn null_if(array: &ArrayRef, others: &ArrayRef) -> DfResult<ArrayRef>
 }
 
 /// Adds `sign` times `step` to an instant. Months and days move the wall clock, and the rest is elapsed time.
-pub(crate) fn shifted(start: i128, step: IntervalMonthDayNano, sign: i8, zone: Zone) -> DfResult<i128> {
+pub fn shifted(start: i128, step: IntervalMonthDayNano, sign: i8, zone: Zone) -> DfResult<i128> {
     let mut moved = start;
     if sign != 0 && (step.months != 0 || step.days != 0) {
         let wall = add_months(time::wall_clock(start, zone), i64::from(step.months) * i64::from(sign))?;

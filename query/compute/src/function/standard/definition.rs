@@ -59,6 +59,8 @@ pub(super) enum Returns {
     Bytes,
     Integer,
     Double,
+    /// A decimal with the greatest scale of the arguments.
+    Decimal,
     Date,
     /// A timestamp with the session's zone.
     Instant,
@@ -162,6 +164,7 @@ impl Returns {
             Self::Bytes => Arrow::Binary,
             Self::Integer => Arrow::Int64,
             Self::Double => Arrow::Float64,
+            Self::Decimal => Arrow::Decimal128(38, greatest_scale(arguments.iter())),
             Self::Date => Arrow::Date32,
             Self::Instant => instant(calendar),
             Self::Interval => INTERVAL,
@@ -170,6 +173,14 @@ impl Returns {
             Self::Operands => argument(0),
         }
     }
+}
+
+/// The most digits after the point that one of `types` has.
+pub(super) fn greatest_scale<'a>(types: impl Iterator<Item = &'a Arrow>) -> i8 {
+    types
+        .map(|data_type| if let Arrow::Decimal128(_, scale) = data_type { *scale } else { 0 })
+        .max()
+        .unwrap_or(0)
 }
 
 fn is_binary(data_type: &Arrow) -> bool {

@@ -6,9 +6,9 @@ use arrow::array::ArrayRef;
 use model::Result;
 
 use super::arguments::Arguments;
-use super::arithmetic::{divide, remainder};
-use super::definition::Param::{Double, Integer};
-use super::definition::{Definition, Eval, Returns};
+use super::arithmetic::{check_divisor, divide, remainder};
+use super::definition::Param::{Double, Exact, Integer};
+use super::definition::{Definition, Eval, Returns, greatest_scale};
 use crate::function::vector::{floats, zip_map};
 
 pub(super) const TRUNCATE: &str = "truncate_double";
@@ -40,6 +40,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         unary(args, |value| if value == 0.0 || value.is_nan() { 0.0 } else { value.signum() })
     }),
     Definition::new("mod", &[Integer, Integer], Returns::Integer, remainder),
+    Definition::new("mod", &[Exact, Exact], Returns::Decimal, decimal_remainder),
     of_two("mod", remainder),
     Definition::new("div", &[Integer, Integer], Returns::Integer, divide),
 ];
@@ -50,6 +51,15 @@ const fn of_one(name: &'static str, eval: Eval) -> Definition {
 
 const fn of_two(name: &'static str, eval: Eval) -> Definition {
     Definition::new(name, &[Double, Double], Returns::Double, eval)
+}
+
+fn decimal_remainder(args: &Arguments<'_>) -> Result<ArrayRef> {
+    check_divisor(args)?;
+    let scale = greatest_scale([args.result].into_iter());
+    let (dividends, divisors) = (args.decimals(0, scale)?, args.decimals(1, scale)?);
+    // Only a row that is NULL can still have a zero.
+    let remainder = |dividend: i128, divisor: i128| dividend.checked_rem(divisor).unwrap_or(0);
+    args.finish(zip_map(dividends.array.values(), divisors.array.values(), remainder))
 }
 
 /// Exact for the powers of 2 and 10.

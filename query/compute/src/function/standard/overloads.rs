@@ -2,23 +2,16 @@
 
 use arrow_schema::{DECIMAL128_MAX_PRECISION, DataType as Arrow};
 use datafusion::common::{DFSchema, ScalarValue};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 
 use super::math::TRUNCATE;
 use super::udf::call;
-use crate::expr::binary;
 
 /// Rewrites `expr` itself, not its parts. Runs before type coercion.
 pub fn for_argument_types(expr: Expr, schema: &DFSchema) -> Expr {
     let Expr::ScalarFunction(function) = &expr else { return expr };
     let type_of = |value: &Expr| value.get_type(schema).unwrap_or(Arrow::Null);
     match (function.name(), function.args.as_slice()) {
-        ("mod", [dividend, divisor]) => {
-            let types = [type_of(dividend), type_of(divisor)];
-            if types.iter().any(Arrow::is_decimal) && !types.iter().any(Arrow::is_floating) {
-                return binary(dividend.clone(), Operator::Modulo, divisor.clone());
-            }
-        }
         // DataFusion keeps the type, which has no room for the ceiling of 9.5.
         ("ceil" | "floor", [value]) => {
             if let Arrow::Decimal128(digits, scale @ 1..) = type_of(value) {

@@ -38,7 +38,8 @@ pub(super) fn operator(text: Expr, pattern: Expr, ignores_case: bool) -> Result<
         Pattern::cached(constant, flags)?;
     }
     // DataFusion turns simple patterns into LIKE, which is faster, but it does not escape their backslashes.
-    Ok(match constant.filter(|constant| !constant.contains('\\')) {
+    // A class such as `[:upper:]` depends on the flags.
+    Ok(match constant.filter(|constant| !constant.contains('\\') && !constant.contains("[:")) {
         Some(constant) => {
             let operator = if ignores_case { Operator::RegexIMatch } else { Operator::RegexMatch };
             binary(text, operator, lit(translate(constant, "")?.pattern))

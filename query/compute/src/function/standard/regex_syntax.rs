@@ -143,7 +143,7 @@ fn bracket(rest: &mut Chars<'_>, options: Options, out: &mut String) -> Result<(
                 out.push(']');
                 return Ok(());
             }
-            '[' if rest.as_str().starts_with([':', '.', '=']) => out.push_str(class(rest)?),
+            '[' if rest.as_str().starts_with([':', '.', '=']) => out.push_str(class(rest, options)?),
             '\\' => escape(rest, out),
             '-' if !is_first && !rest.as_str().starts_with(']') => out.push('-'),
             _ => literal(character, out),
@@ -158,7 +158,7 @@ fn skip(rest: &mut Chars<'_>, prefix: &str) -> bool {
 }
 
 /// Translates what follows the `[` of a class such as `[:alpha:]`. The crate's own classes have only ASCII letters.
-fn class(rest: &mut Chars<'_>) -> Result<&'static str> {
+fn class(rest: &mut Chars<'_>, options: Options) -> Result<&'static str> {
     const CLASSES: [(&str, &str); 14] = [
         (":alnum:]", r"\p{Alphabetic}[0-9]"),
         (":alpha:]", r"\p{Alphabetic}"),
@@ -175,6 +175,10 @@ fn class(rest: &mut Chars<'_>) -> Result<&'static str> {
         (":word:]", r"\w"),
         (":xdigit:]", "[:xdigit:]"),
     ];
+    // Without case, these are all letters, also those that have no case.
+    if options.ignores_case && (skip(rest, ":lower:]") || skip(rest, ":upper:]")) {
+        return Ok(r"\p{Alphabetic}");
+    }
     CLASSES.into_iter().find_map(|(name, translated)| skip(rest, name).then_some(translated)).ok_or_else(
         || {
             Error::with(Code::RegexSyntax, "unknown character class")

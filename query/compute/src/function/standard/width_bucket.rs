@@ -2,13 +2,12 @@
 
 use arrow::array::{Array as _, ArrayRef};
 use arrow::datatypes::Int64Type;
-use arrow_schema::DataType as Arrow;
 use model::Result;
 
 use super::arguments::Arguments;
 use super::arithmetic::whole;
 use super::definition::Param::{Double, Exact, Integer};
-use super::definition::{Definition, Returns};
+use super::definition::{Definition, Returns, greatest_scale};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("width_bucket", &[Exact, Exact, Exact, Integer], Returns::Integer, of_decimals),
@@ -17,11 +16,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 
 /// Exact, so that 0.3 is at the start of the fourth of ten buckets from 0 to 1.
 fn of_decimals(args: &Arguments<'_>) -> Result<ArrayRef> {
-    let scale_of = |index| match args.array(index).map(|array| array.data_type()) {
-        Ok(Arrow::Decimal128(_, scale)) => *scale,
-        _ => 0,
-    };
-    let scale = (0..3).map(scale_of).max().unwrap_or_default();
+    let scale = greatest_scale(args.values.iter().map(|operand| operand.array.data_type()));
     let (values, firsts, lasts) =
         (args.decimals(0, scale)?, args.decimals(1, scale)?, args.decimals(2, scale)?);
     let counts = args.integers(3)?;
