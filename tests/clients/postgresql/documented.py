@@ -23,8 +23,17 @@ class Difference(Enum):
     OFFSET = "means two hours east of UTC"
     BOOLEAN_TEXT = "Booleans become `true` and `false`"
     INTERVAL_SETS = "keep `'1 day'` and `'24 hours'` apart"
+    SINGLE_VALUE = "of a single NaN or infinity can be 0"
+    LIKE = "ends with a single backslash matches a backslash"
     CASE = "`upper('ß')` is `SS`"
 
+
+# PostgreSQL's errors where Tidemark gives a value.
+MISSING_ERRORS = {
+    "value out of range: overflow": Difference.OVERFLOW,
+    "value out of range: underflow": Difference.OVERFLOW,
+    "LIKE pattern must not end with escape character": Difference.LIKE,
+}
 
 # What the spelled-out queries call, and `time_bucket` as TimescaleDB's manual describes it.
 FUNCTIONS = """
@@ -45,6 +54,11 @@ RETURN (SELECT min(t - step) FROM unnest('{0, 30 min, 1 hour}'::interval[]) step
 CREATE FUNCTION shift(t timestamptz, step interval) RETURNS timestamptz
 RETURN CASE WHEN date_trunc('day', step)::text = '00:00:00' THEN t + step
             ELSE earlier((t::timestamp + date_trunc('day', step))::timestamptz) + (step - date_trunc('day', step)) END;
+
+CREATE FUNCTION zero_for_one(state float8[]) RETURNS float8
+RETURN CASE state[1] WHEN 1 THEN 0 ELSE float8_var_pop(state) END;
+CREATE AGGREGATE var_pop_or_zero(float8)
+    (sfunc = float8_accum, stype = float8[], initcond = '{0,0,0}', finalfunc = zero_for_one);
 
 CREATE FUNCTION as_double(x numeric) RETURNS numeric RETURN x::float8::text::numeric;
 

@@ -156,7 +156,7 @@ FORMS = {
         *EXTRACTS,
         differs("round({double})", D.ROUND, "round_away({0})"),
         differs("sqrt(abs({decimal}))", D.MATH, "sqrt(abs({0})::float8)"),
-        differs("round({int} / 200.0, {digits})", D.DOUBLE, "round(as_double({0} * 0.005), {1})::float8"),
+        differs("round({int} / 200.0, {digits})", D.DOUBLE, "round(as_double(as_double({0}) * 0.005), {1})::float8"),
         differs(
             "round({decimal} / nullif({decimal}, 0), 2)",
             D.DOUBLE,
@@ -289,9 +289,10 @@ EQUAL_AGGREGATES = same("""
     sum({summable}); avg({summable}); sum({interval})
 """)
 NEAR_AGGREGATES = same("""
-    avg({int}); avg({decimal}); stddev({small}); var_pop({summable}); variance({summable}); stddev_pop({decimal})
+    avg({int}); avg({decimal}); stddev({small}); variance({summable}); stddev_pop({decimal})
     corr({summable}, {small}); var_samp({finite}); covar_pop({small}, {summable}); regr_slope({summable}, {small})
 """)
+NEAR_AGGREGATES.append(differs("var_pop({summable})", D.SINGLE_VALUE, "var_pop_or_zero({0})"))
 # These do not work with OVER.
 GROUP_AGGREGATES = same("""
     count(DISTINCT {any}); count(DISTINCT {any}); sum(DISTINCT {int}); sum(DISTINCT {decimal})

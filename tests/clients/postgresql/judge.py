@@ -6,8 +6,8 @@ from enum import Enum
 from itertools import combinations
 
 from postgresql.compare import difference, without_scale
-from postgresql.documented import Difference
-from postgresql.servers import Answer, Failure, Postgres, Rows, Tidemark
+from postgresql.documented import MISSING_ERRORS, Difference
+from postgresql.servers import Failure, Postgres, Rows, Tidemark
 from postgresql.tree import FINAL_ORDER, TYPES, Node
 
 # No code at all, "Function internal error" and "internal error".
@@ -73,12 +73,13 @@ class Judge:
         """SQL leaves open which expressions are evaluated. So the one that fails must fail in Tidemark on its own."""
         if not failure.code.startswith(DATA_ERRORS):
             return Verdict(Outcome.INVALID, failure.message)
-        if re.fullmatch("value out of range: (over|under)flow", failure.message):
-            return Verdict(Outcome.DOCUMENTED, Difference.OVERFLOW.value)
+        if failure.message in MISSING_ERRORS:
+            return Verdict(Outcome.DOCUMENTED, MISSING_ERRORS[failure.message].value)
         values = [part for part in query.walk() if part.kind in TYPES and part.children]
-        for value in sorted(values, key=lambda part: len(part.sql())):
-            source = f" FROM {value.source}" if value.source else ""
-            expected: Answer = self.postgres.query(f"SELECT {value.sql(list(Difference))}{source}", self.zone)
+        # PostgreSQL evaluates a constant also if there are no rows. The shortest query has the fewest other causes.
+        alone = [(value, source) for value in values for source in ("", f" FROM {value.source}")]
+        for value, source in sorted(alone, key=lambda pair: len(pair[0].sql() + pair[1])):
+            expected = self.postgres.query(f"SELECT {value.sql(list(Difference))}{source}", self.zone)
             if isinstance(expected, Failure) and expected.code == failure.code:
                 if isinstance(self.tidemark.query(f"SELECT {value.sql()}{source}", self.zone), Failure):
                     return Verdict(Outcome.BOTH_FAIL, "in an expression that Tidemark does not need to evaluate")

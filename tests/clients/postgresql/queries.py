@@ -39,6 +39,7 @@ class Queries:
             self.lateral: 2,
             self.recursive: 1,
             self.series: 1,
+            self.calendar_series: 1,
         }
         return self.random.choices(list(shapes), list(shapes.values()))[0]()
 
@@ -388,3 +389,10 @@ class Queries:
         series = f"generate_series({start}, {start} + INTERVAL '{steps} {unit}', INTERVAL '1 {unit}')"
         joined = f"{series} AS t (start) LEFT JOIN readings ON date_trunc('{unit}', ts) = start"
         return Node(f"SELECT start, count(k) AS n FROM {joined} GROUP BY start")
+
+    def calendar_series(self) -> Node:
+        start = f"TIMESTAMPTZ '{self.random.choice(self.dataset.times)}'"
+        end, step = f"{start} + INTERVAL '800 hours'", self.random.choice(["'1 day'", "'1 month'", "'1 day 1 hour'"])
+        steps = f"SELECT {start} UNION ALL SELECT shift(c, {step}) FROM t WHERE shift(c, {step}) <= {end}"
+        spelled_out = (Difference.REPEATED_TIME, f"WITH RECURSIVE t (c) AS ({steps}) SELECT c FROM t")
+        return Node(f"SELECT c FROM generate_series({start}, {end}, INTERVAL {step}) t (c)", documented=spelled_out)
