@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use client::{Connection, Rows, Writer};
-use model::{Code, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
+use model::{Code, Error, ErrorKind, Precision, Result, Value, Zone, quote_name, quote_text};
 use tool_common::connect::shared;
 use tool_common::parse_duration;
 
@@ -30,7 +30,8 @@ impl<'a> Target<'a> {
     /// The server's time zone, unless it is UTC.
     pub async fn zone(&self) -> Result<Option<String>> {
         match self.connection.sql("SET TIMEZONE DEFAULT").await {
-            Ok(_) => Ok(Some(self.connection.zone()).filter(|zone| !matches!(zone.as_str(), "" | "UTC"))),
+            Ok(_) => Ok(Some(self.connection.zone())
+                .filter(|zone| Zone::parse(zone).is_some_and(|zone| zone != Zone::UTC))),
             // A release without the statement is always in UTC.
             Err(error) if error.code() == Code::Syntax => Ok(None),
             Err(error) => Err(error),
