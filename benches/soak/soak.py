@@ -18,7 +18,7 @@ from samples import Sample, judge, take_sample
 SAMPLE_SECONDS = 15
 
 
-def run(binary: Path, minutes: int, output: Path) -> bool:
+def run(binary: Path, minutes: int, flush_seconds: int, output: Path) -> bool:
     """Time is counted in steps of the load, so a run that is suspended and resumed only takes longer."""
     samples: list[Sample] = []
     with ExitStack() as stack:
@@ -30,6 +30,8 @@ def run(binary: Path, minutes: int, output: Path) -> bool:
         for step in range(minutes * 60 * STEPS_PER_SECOND + 1):
             due = time.monotonic() + 1 / STEPS_PER_SECOND
             load.step(step)
+            if flush_seconds and step % (flush_seconds * STEPS_PER_SECOND) == 0:
+                nodes[0].sql("FLUSH DATABASE soak")
             if step % (SAMPLE_SECONDS * STEPS_PER_SECOND) == 0:
                 taken = [take_sample(node, step / STEPS_PER_SECOND / 60) for node in nodes]
                 table.writerows(map(asdict, taken))
@@ -44,11 +46,13 @@ def main() -> None:
     parser.add_argument("binary", type=Path)
     parser.add_argument("output", type=Path, help="a directory for samples.csv and the logs of the nodes")
     parser.add_argument("--minutes", type=int, default=120)
+    parser.add_argument("--flush-seconds", type=int, default=0, help="flush this often, for many compactions")
     arguments = parser.parse_args()
     if arguments.minutes < 1:
         parser.error("--minutes must be at least 1")
     arguments.output.mkdir(parents=True, exist_ok=True)
-    sys.exit(0 if run(arguments.binary.resolve(), arguments.minutes, arguments.output) else 1)
+    passed = run(arguments.binary.resolve(), arguments.minutes, arguments.flush_seconds, arguments.output)
+    sys.exit(0 if passed else 1)
 
 
 if __name__ == "__main__":
