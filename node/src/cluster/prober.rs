@@ -1,18 +1,19 @@
 //! Probes the peers that have stopped answering, and changes their routes.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt as _;
-use futures::future::{BoxFuture, join, join_all};
+use futures::future::{BoxFuture, Either, join_all, select};
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use model::{DnodeId, Version};
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use super::connection::Lane;
 use super::links::Links;
-use super::route::{Answers, PROBE_TIMEOUT, Route, SILENCE, Search};
+use super::route::{Answers, PROBE_TIMEOUT, RELAY_TIMEOUT, Route, SILENCE, Search};
 use super::wire::Service;
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -53,18 +54,35 @@ pub(super) fn find_routes(links: &Links) -> BoxFuture<'_, ()> {
 
 fn probe(links: &Links, peer: DnodeId, relays: Vec<DnodeId>) -> BoxFuture<'_, (DnodeId, Answers)> {
     Box::pin(async move {
-        let answers = |route, lane| async move {
-            let Ok(connection) = links.connection_by(route, peer, lane) else { return false };
-            let call = connection.call(Service::Host, Version::ZERO, Bytes::new());
-            matches!(timeout(PROBE_TIMEOUT, call).await, Ok(Ok(_)))
+        let answers = |route, lane| {
+            Box::pin(async move {
+                let Ok(connection) = links.connection_by(route, peer, lane) else { return false };
+                connection.call(Service::Host, Version::ZERO, Bytes::new()).await.is_ok()
+            }) as BoxFuture<'_, bool>
         };
         // After a partition, each connection recovers in its own time.
-        let direct = join(answers(Route::Direct, Lane::Raft), answers(Route::Direct, Lane::Requests));
-        let relayed = Vec::from_iter(relays.iter().map(|relay| answers(Route::Through(*relay), Lane::Raft)));
-        let ((raft, requests), relayed) = join(direct, join_all(relayed)).await;
-        let relay = relays.into_iter().zip(relayed).find_map(|(relay, answered)| answered.then_some(relay));
-        (peer, Answers { direct: raft && requests, relay })
+        let direct = [Lane::Raft, Lane::Requests].map(|lane| answers(Route::Direct, lane));
+        let relayed = relays.into_iter().map(|relay| (relay, answers(Route::Through(relay), Lane::Raft)));
+        (peer, await_answers(direct, relayed.collect()).await)
     })
+}
+
+/// Waits until the direct link has answered in both lanes, or else until it has timed out and one relay has answered.
+async fn await_answers(
+    direct: [BoxFuture<'_, bool>; 2],
+    relayed: Vec<(DnodeId, BoxFuture<'_, bool>)>,
+) -> Answers {
+    let direct = timeout(PROBE_TIMEOUT, join_all(direct))
+        .map(|lanes| lanes.is_ok_and(|lanes| !lanes.contains(&false)));
+    let relayed =
+        relayed.into_iter().map(|(relay, probe)| probe.map(move |answered| answered.then_some(relay)));
+    let mut answering = relayed.collect::<FuturesUnordered<_>>().filter_map(std::future::ready);
+    let relay = timeout(RELAY_TIMEOUT, answering.next()).map(|first| first.ok().flatten());
+    match select(pin!(direct), pin!(relay)).await {
+        Either::Left((true, _)) => Answers { direct: true, relay: None },
+        Either::Left((false, relay)) => Answers { direct: false, relay: relay.await },
+        Either::Right((relay, direct)) => Answers { direct: direct.await, relay },
+    }
 }
 
 fn finish(links: &Links, peer: DnodeId, search: &mut Search, answers: Answers) {
@@ -81,4 +99,28 @@ fn finish(links: &Links, peer: DnodeId, search: &mut Search, answers: Answers) {
     }
     metrics::counter!("tidemark_peer_route_changes_total").increment(1);
     link.set_route(route);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(millis: u64, answer: bool) -> BoxFuture<'static, bool> {
+        Box::pin(tokio::time::sleep(Duration::from_millis(millis)).map(move |()| answer))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_relay_is_found_behind_one_that_fails_and_one_that_hangs() {
+        let relayed = [(2, after(1, false)), (3, after(60_000, true)), (4, after(1_500, true))];
+        let relayed = relayed.map(|(relay, probe)| (DnodeId(relay), probe));
+        let answers = await_answers([after(1, true), after(60_000, true)], relayed.into()).await;
+        assert_eq!((answers.direct, answers.relay), (false, Some(DnodeId(4))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_direct_answer_ends_the_round() {
+        let relayed = vec![(DnodeId(2), after(1_500, true))];
+        let answers = await_answers([after(1, true), after(2, true)], relayed).await;
+        assert_eq!((answers.direct, answers.relay), (true, None));
+    }
 }

@@ -9,6 +9,8 @@ use tokio::time::Instant;
 /// use before the failure detector gives up.
 pub(super) const SILENCE: Duration = Duration::from_millis(600);
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
+/// A probe through a relay involves three nodes. If they are busy, a slow route is better than none.
+pub(super) const RELAY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two searches for one peer.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 /// How many probes in a row a repaired link must answer. Each change of route interrupts the calls in flight.
