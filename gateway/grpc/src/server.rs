@@ -34,6 +34,9 @@ const SQL_REQUEST_BYTES_MAX: usize = model::limits::STATEMENT_BYTES_MAX + 4_096;
 const EXECUTOR_REQUEST_BYTES_MAX: usize = 64 << 20;
 /// A peer that answers no ping for this long is gone.
 const KEEPALIVE: Duration = Duration::from_secs(20);
+/// Calls that their callers gave up before a busy server has read them. One more closes the connection, with all other
+/// calls on it. The default of 20 is less than a node's Raft groups send during a short pause.
+const ABANDONED_CALLS_MAX: usize = 1_024;
 /// How long startup waits for the connections of [`discover`] to close. The rest close in the background.
 const DISCOVERY_DRAIN: Duration = Duration::from_millis(100);
 
@@ -80,6 +83,7 @@ async fn serve_until_shutdown(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
+        .http2_max_pending_accept_reset_streams(Some(ABANDONED_CALLS_MAX))
         .layer(InterceptorLayer::new(count_request))
         .add_routes(other_routes)
         .add_service(SessionServer::new(session::SessionService(Arc::clone(&engine))))
