@@ -3,12 +3,14 @@
 #![expect(unsafe_code, reason = "the mimalloc crate does not wrap these calls")]
 
 use std::ffi::c_int;
+use std::time::Duration;
 
 /// mimalloc keeps freed pages for a while in each thread, about 50 MiB during a large sort. With a query budget up to
 /// this, the process would grow by more than twice the budget.
 const SMALL_BUDGET_BYTES: usize = 128 << 20;
 /// `mi_option_purge_delay` in mimalloc.h. The Rust bindings do not name it.
 const PURGE_DELAY: c_int = 15;
+const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// With a small budget, returns freed memory to the system at once, which costs page faults. It must be called before
 /// the process starts a second thread.
@@ -24,4 +26,13 @@ pub(super) fn configure(query_memory_bytes: usize) {
 pub(super) fn release_freed() {
     // SAFETY: it is thread-safe and has no preconditions.
     unsafe { libmimalloc_sys::mi_collect(true) };
+}
+
+/// Never returns. A thread that has flushed or compacted ends when it is idle. mimalloc keeps what that thread has freed
+/// until another one needs as much, so each such thread would add to the process.
+pub(super) async fn keep_releasing() {
+    loop {
+        tokio::time::sleep(RELEASE_INTERVAL).await;
+        release_freed();
+    }
 }

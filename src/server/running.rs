@@ -114,7 +114,9 @@ impl Server {
             cluster.settle().await;
         }
         let cleaner = Arc::clone(&services);
-        let cleanup = tokio::spawn(async move { cleaner.clean_up().await });
+        let cleanup = tokio::spawn(async move {
+            tokio::join!(cleaner.clean_up(), allocator::keep_releasing());
+        });
         let streams = StreamSupervisor::start(&services.engine);
         let mut server =
             Self { node, services, grpc, http, mqtt, mqtt_tls, serving, cleanup, streams, executor: None };
