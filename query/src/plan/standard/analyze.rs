@@ -26,8 +26,8 @@ pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPl
     let options = times.options();
     // It finds the arguments of GROUPING among the keys only while both are as they were written.
     let plan = ResolveGroupingFunction::new().analyze(plan, &options)?;
-    let plan = plan.rewrite_up_with_subqueries(&mut |mut node| {
-        floats::align_join(&mut node);
+    let plan = plan.rewrite_up_with_subqueries(&mut |node| {
+        let node = floats::align_join(node)?;
         let node = grouping_sets::name_keys(count_duplicates(branches::name_inputs(node)?)?)?;
         let node = quotients::round_away(subquery_order::use_order(node)?, times)?;
         subqueries::rewrite(node, times).map(Transformed::yes)

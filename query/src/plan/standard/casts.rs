@@ -100,6 +100,8 @@ fn convert(value: Expr, from: &Arrow, to: &Arrow, times: TimeTypes) -> DfResult<
         {
             (Target::Decimal(*precision, scale.cast_unsigned()), to.clone())
         }
+        // Arrow would round twice.
+        Arrow::Float64 if matches!(from, Arrow::Decimal128(16.., 1..)) => (Target::Scaled(0), Arrow::Float64),
         _ if is_text(to) && is_printed(from) => (Target::Text, Arrow::Utf8),
         _ if to.is_integer() => return Ok(cast(whole(value, from, times), to.clone())),
         _ => return Ok(cast(value, to.clone())),

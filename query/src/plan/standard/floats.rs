@@ -5,8 +5,10 @@ use std::sync::Arc;
 use arrow_schema::DataType as Arrow;
 use compute::tree::Tree as _;
 use datafusion::common::tree_node::Transformed;
-use datafusion::common::{Column, DFSchema, Result as DfResult};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, Union, cast};
+use datafusion::common::{Column, DFSchema, NullEquality, Result as DfResult};
+use datafusion::logical_expr::{
+    Distinct, Expr, ExprSchemable as _, JoinType, LogicalPlan, Projection, Union, cast,
+};
 
 use super::operands::common_type_groups;
 
@@ -30,20 +32,52 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema) {
     }
 }
 
-/// Converts the keys of INTERSECT and EXCEPT.
-pub(super) fn align_join(node: &mut LogicalPlan) {
-    let LogicalPlan::Join(join) = node else { return };
+/// Converts the keys of a join, and the result of INTERSECT and EXCEPT.
+pub(super) fn align_join(mut node: LogicalPlan) -> DfResult<LogicalPlan> {
+    let LogicalPlan::Join(join) = &mut node else { return Ok(node) };
+    let is_set_operation = matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
+        && join.null_equality == NullEquality::NullEqualsNull;
+    let mut results: Vec<(Column, Arrow)> = Vec::new();
     for (left, right) in &mut join.on {
         let (Ok(one), Ok(other)) = (left.get_type(join.left.schema()), right.get_type(join.right.schema()))
         else {
             continue;
         };
+        if let Expr::Column(column) = &*left
+            && is_set_operation
+            && one.is_numeric()
+            && other.is_floating()
+            && ![&other, &Arrow::Float64].contains(&&one)
+        {
+            results.push((column.clone(), other));
+            continue;
+        }
         for (key, own, other) in [(left, &one, &other), (right, &other, &one)] {
             if own.is_decimal() && other.is_floating() {
                 *key = cast(std::mem::take(key), other.clone());
             }
         }
     }
+    if results.is_empty() {
+        return Ok(node);
+    }
+    join.left = converted(&join.left, &results)?;
+    node.recompute_schema()
+}
+
+/// `rows` with `columns` in their new types. DISTINCT stays on top, because values may become equal.
+fn converted(rows: &Arc<LogicalPlan>, columns: &[(Column, Arrow)]) -> DfResult<Arc<LogicalPlan>> {
+    if let LogicalPlan::Distinct(Distinct::All(input)) = &**rows {
+        return Ok(Arc::new(LogicalPlan::Distinct(Distinct::All(converted(input, columns)?))));
+    }
+    let convert = |own: Column| match columns.iter().find(|(column, _)| *column == own) {
+        Some((_, float)) => {
+            cast(Expr::Column(own.clone()), float.clone()).alias_qualified(own.relation, own.name)
+        }
+        None => Expr::Column(own),
+    };
+    let values = rows.schema().columns().into_iter().map(convert).collect();
+    Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(values, Arc::clone(rows))?)))
 }
 
 /// Converts the columns of the inputs of a union.

@@ -103,3 +103,11 @@ error WrongValueType: not UTF-8
 SELECT TRY_CAST(raw || '\xFF' AS text) FROM kinds WHERE u = 1
 ----
 NULL
+
+SELECT atanh(1), atanh(0)
+----
+inf|0.0
+
+SELECT atanh(k) FROM t
+----
+error ParameterValue: undefined

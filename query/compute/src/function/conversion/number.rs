@@ -95,8 +95,15 @@ fn unscaled(text: &str, precision: u8, scale: u8) -> DfResult<i128> {
 pub(super) fn scaled(array: &ArrayRef, digits: i8) -> DfResult<ArrayRef> {
     let values: Float64Array = match array.data_type() {
         Arrow::Decimal128(_, scale) => {
-            let shift = shifter(i32::from(digits) - i32::from(*scale));
-            array.as_primitive::<Decimal128Type>().unary(|unscaled| shift(unscaled as f64))
+            let exponent = i32::from(digits) - i32::from(*scale);
+            let shift = shifter(exponent);
+            let convert = |unscaled: i128| match exponent.unsigned_abs() {
+                0 => unscaled as f64,
+                // Doubles hold both factors exactly.
+                ..=22 if unscaled.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS => shift(unscaled as f64),
+                _ => format!("{unscaled}e{exponent}").parse().unwrap_or(f64::NAN),
+            };
+            array.as_primitive::<Decimal128Type>().unary(convert)
         }
         _ => cast(array, &Arrow::Float64)?.as_primitive::<Float64Type>().unary(shifter(digits.into())),
     };

@@ -16,7 +16,7 @@ use crate::session::Session;
 
 /// DataFusion's functions are listed by name, so that an upgrade adds none that has not been reviewed.
 const SCALARS: &str = "coalesce greatest least nullif nvl \
-    abs asinh atan atan2 atanh cbrt ceil cosh cot factorial floor gcd isnan lcm pi radians random round sinh tanh trunc \
+    abs asinh atan atan2 cbrt ceil cosh cot factorial floor gcd isnan lcm pi radians random round sinh tanh trunc \
     ascii bit_length btrim chr decode ends_with initcap left lower ltrim reverse right rtrim \
     split_part starts_with strpos to_hex translate upper make_date";
 

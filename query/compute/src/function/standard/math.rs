@@ -31,6 +31,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     of_one("asin", |args| unary(args, f64::asin)),
     of_one("acos", |args| unary(args, f64::acos)),
     of_one("acosh", |args| unary(args, f64::acosh)),
+    of_one("atanh", atanh),
     of_two("power", |args| binary(args, floats::powers)),
     of_two("pow", |args| binary(args, floats::powers)),
     Definition::new("sign", &[Integer], Returns::Integer, |args| {
@@ -60,6 +61,12 @@ fn decimal_remainder(args: &Arguments<'_>) -> Result<ArrayRef> {
     // Only a row that is NULL can still have a zero.
     let remainder = |dividend: i128, divisor: i128| dividend.checked_rem(divisor).unwrap_or(0);
     args.finish(zip_map(dividends.array.values(), divisors.array.values(), remainder))
+}
+
+/// Infinite at 1 and -1, and an error beyond them.
+fn atanh(args: &Arguments<'_>) -> Result<ArrayRef> {
+    unary(args, |value| if value.abs() > 1.0 { f64::NAN } else { value })?;
+    args.finish(args.doubles(0)?.array.values().iter().map(|value| value.atanh()).collect::<Vec<f64>>())
 }
 
 /// Exact for the powers of 2 and 10.
