@@ -63,6 +63,10 @@ impl FromStored<pb::DatabaseInfo> for model::DatabaseInfo {
 }
 
 message!(model::StableInfo = pb::StableInfo { uid, name, schema, create_time_ns, comment });
+message!(model::NeededTable = pb::NeededTable { name, is_new, columns, tags });
+message!(model::NeededColumn = pb::NeededColumn { name, data_type, replaces });
+message!(model::DefinedStable = pb::DefinedStable { stable, edits });
+message!(model::ColumnEdit = pb::ColumnEdit { column, is_tag, is_new });
 message!(model::TableInfo = pb::TableInfo { uid, name, kind, create_time_ns, created_at, ttl_days, comment });
 oneof!(model::TableKind = pb::TableKind in table_kind { Child { stable, tags }, Normal { schema } });
 message!(
@@ -122,6 +126,7 @@ enumeration!(model::Precision = pb::Precision { Ms, Us, Ns });
 message!(model::ColumnStorage = pb::ColumnStorage { encoding, compression, level });
 message!(model::ColumnDef = pb::ColumnDef { id, name, data_type, encoding, compression, level, is_key });
 message!(model::TableSchema = pb::TableSchema { version, columns, tags, next_column_id });
+message!(model::TypeCheck = pb::TypeCheck { owner, columns });
 oneof!(model::Value = pb::Value in value {
     Null {},
     Bool(value),

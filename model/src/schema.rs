@@ -4,7 +4,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Code, ColumnId, DataType, Error, Result, SchemaVersion};
+use crate::{
+    Code, ColumnId, DataType, Error, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, Result, SchemaVersion,
+    VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX,
+};
 
 macro_rules! named {
     ($(#[$doc:meta])* $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal),+ $(,)? }) => {
@@ -232,6 +235,26 @@ impl ColumnDef {
         (&self.name, self.data_type)
     }
 
+    /// Checks the declared length of a column or tag.
+    ///
+    /// # Errors
+    /// [`Code::ColumnLength`].
+    pub fn check_length(&self, is_tag: bool) -> Result<()> {
+        let (bytes_max, chars_max) = if is_tag {
+            (VARCHAR_TAG_BYTES_MAX, NCHAR_TAG_CHARS_MAX)
+        } else {
+            (VARCHAR_BYTES_MAX, NCHAR_CHARS_MAX)
+        };
+        let fits = match self.data_type {
+            DataType::Varchar(n) | DataType::Varbinary(n) | DataType::Geometry(n) => {
+                (1..=bytes_max).contains(&n)
+            }
+            DataType::NChar(n) => (1..=chars_max).contains(&n),
+            _ => true,
+        };
+        if fits { Ok(()) } else { Err(Error::with(Code::ColumnLength, &self.name)) }
+    }
+
     /// A data column with the type's default encoding, compression and level.
     #[must_use]
     pub fn column(id: ColumnId, name: impl Into<String>, data_type: DataType) -> Self {
@@ -356,8 +379,35 @@ impl TableSchema {
     /// The data column with this id and its place.
     #[must_use]
     pub fn column_by_id(&self, id: ColumnId) -> Option<(usize, &ColumnDef)> {
-        self.columns.iter().enumerate().find(|(_, c)| c.id == id)
+        find_by_id(&self.columns, id)
     }
+
+    /// The tag with this id and its place.
+    #[must_use]
+    pub fn tag_by_id(&self, id: ColumnId) -> Option<(usize, &ColumnDef)> {
+        find_by_id(&self.tags, id)
+    }
+
+    /// Adds a column or tag that has the next id. Leaves the version as it is.
+    pub fn append(&mut self, column: ColumnDef, is_tag: bool) {
+        self.next_column_id = ColumnId(column.id.0.saturating_add(1));
+        let all = if is_tag { &mut self.tags } else { &mut self.columns };
+        all.push(column);
+    }
+
+    /// Replaces the column or tag that has the same id, and returns it. Leaves the version as it is.
+    pub fn replace(&mut self, column: ColumnDef, is_tag: bool) -> Option<ColumnDef> {
+        let all = if is_tag { &mut self.tags } else { &mut self.columns };
+        let (at, _) = find_by_id(all, column.id)?;
+        Some(std::mem::replace(all.get_mut(at)?, column))
+    }
+}
+
+/// DDL only appends, so the ids of a stored schema ascend and the binary search finds every one.
+fn find_by_id(all: &[ColumnDef], id: ColumnId) -> Option<(usize, &ColumnDef)> {
+    let found = all.binary_search_by_key(&id, |column| column.id).ok();
+    let at = found.or_else(|| all.iter().position(|column| column.id == id))?;
+    Some((at, all.get(at)?))
 }
 
 #[cfg(test)]
