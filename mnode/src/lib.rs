@@ -46,8 +46,8 @@ pub use state::{
     Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, LostVgroup,
     Metadata, MnodeState, Move, MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant,
     MqttGrantee, MqttGrants, MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT,
-    Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, StreamChange,
-    Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables,
+    StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::{
-    ConsumerId, DatabaseInfo, DnodeId, Epoch, Origin, Result, StableInfo, TableUid, TopicId, VgroupId,
+    ConsumerId, DatabaseInfo, DefinedStable, DnodeId, Epoch, Origin, Result, StableInfo, TableUid, TopicId,
+    TypeCheck, VgroupId,
 };
 use serde::{Deserialize, Serialize};
 use wal::Watermark;
@@ -43,7 +44,7 @@ pub struct TopicInfo {
     pub create_time_ns: i64,
 }
 
-/// A change of a super table, to be applied by every vnode of its database.
+/// A change of super tables, to be applied by every vnode of its database.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StableDdl {
     /// CREATE STABLE. A vnode that has this uid with this schema version or a later one has nothing to do.
@@ -62,6 +63,23 @@ pub enum StableDdl {
         /// Its name, for the event that meta topics show.
         name: String,
     },
+    /// Creates and extends many super tables. A vnode skips what it has already.
+    Define {
+        /// Each super table once.
+        stables: Vec<DefinedStable>,
+    },
+}
+
+impl StableDdl {
+    /// The super tables that it creates or changes, as they are afterwards.
+    pub(crate) fn stables(&self) -> impl Iterator<Item = &Arc<StableInfo>> {
+        let (one, many) = match self {
+            Self::Create(stable) | Self::Alter { stable, .. } => (Some(stable), &[][..]),
+            Self::Drop { .. } => (None, &[][..]),
+            Self::Define { stables } => (None, &stables[..]),
+        };
+        one.into_iter().chain(many.iter().map(|defined| &defined.stable))
+    }
 }
 
 /// A change of a topic, to be applied by every vnode of its database.
@@ -136,6 +154,13 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// # Errors
     /// Of the vnode's log.
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()>;
+
+    /// Has the vnode refuse writes that do not fit these changes, until each is applied. An empty list ends that.
+    ///
+    /// # Errors
+    /// [`model::Code::LossyTypeChange`] if its rows do not fit, which a vnode that has the guards or the changes never
+    /// answers. Errors of its log.
+    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()>;
 
     /// Applies a change of a topic. Success of CREATE on a vnode that does not serve: whoever opens it tells it of the
     /// catalogue's topics.

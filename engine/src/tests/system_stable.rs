@@ -1,7 +1,5 @@
 //! The owner of a database that the server needs.
 
-use std::collections::BTreeMap;
-
 use mnode::Database;
 use model::Code;
 
@@ -16,7 +14,8 @@ async fn a_system_database_must_belong_to_a_super_user() {
     let own = metadata.catalog().database("_executor").unwrap();
     check_database(&metadata, own).unwrap();
 
-    let foreign = Database { creator: "u".into(), stables: BTreeMap::new(), ..Database::clone(own) };
+    let foreign =
+        Database { creator: "u".into(), stables: mnode::Stables::default(), ..Database::clone(own) };
     let error = check_database(&metadata, &foreign).unwrap_err();
     assert_eq!(error.code(), Code::DatabaseExists);
     assert!(

@@ -8,6 +8,7 @@ use model::{Code, DatabaseChange, Error, Origin, Result, VgroupId};
 use tokio::time::timeout;
 
 use super::machine::Outcome;
+use super::type_guards::is_refusal;
 use super::{Inner, Mnode};
 use crate::spec::{
     DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec, TopicSpec,
@@ -104,7 +105,8 @@ impl Mnode {
     ) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
             let database = spec.database.clone();
-            let command = Command::CreateStable { by: by.into(), spec }.brought_by(origin);
+            let command =
+                Command::CreateStable { by: by.into(), spec, has_exact_names: true }.brought_by(origin);
             self.statement_on(&database, command).await
         })
     }
@@ -334,18 +336,22 @@ impl Inner {
         catalog.database(database).map(|d| d.info.vgroups.clone()).unwrap_or_default()
     }
 
-    /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
-    /// whoever may not give it learns nothing of the vnodes.
     pub(super) async fn submit_on(
         &self,
         change: Option<ChangeId>,
         database: &str,
         command: Command,
     ) -> Result<Outcome> {
-        self.check_unless_busy(&command).await?;
-        self.check_not_stale(database)?;
-        self.require_ready(self.vgroups_of(database)).await?;
+        self.check_may_begin(database, &command).await?;
         self.submit_command(change, command).await
+    }
+
+    /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
+    /// whoever may not give it learns nothing of the vnodes.
+    pub(super) async fn check_may_begin(&self, database: &str, command: &Command) -> Result<()> {
+        self.check_unless_busy(command).await?;
+        self.check_not_stale(database)?;
+        self.require_ready(self.vgroups_of(database)).await
     }
 
     /// A conflict with another statement is no error here, because `submit_when_free` waits for that one.
@@ -420,6 +426,9 @@ impl Inner {
                     Some(intent) => intent,
                 };
                 if !undoing && let Some(error) = self.notices.take_error(id) {
+                    if is_refusal(&error) {
+                        return Err(error);
+                    }
                     return Err(error.hint(if can_undo {
                         "the statement is being rolled back: fix the cause and retry it with IF NOT \
                              EXISTS"

@@ -42,10 +42,9 @@ impl Mnode {
 
 /// False during a statement on it, which reaches the vnode by itself.
 fn is_stable_dropped(state: &MnodeState, uid: TableUid) -> bool {
-    let mut listed = state.catalog().databases().flat_map(|database| database.stables.values());
     state.has_issued_stable(uid)
-        && !listed.any(|stable| stable.uid == uid)
-        && !state.intents().any(|intent| intent.kind.stable_uid() == Some(uid))
+        && state.catalog().databases().all(|database| database.stable_by_uid(uid).is_none())
+        && !state.intents().flat_map(|intent| intent.kind.stable_uids()).any(|pending| pending == uid)
 }
 
 fn is_topic_dropped(state: &MnodeState, id: TopicId) -> bool {

@@ -7,6 +7,7 @@ mod consumers;
 mod ddl;
 mod driver;
 mod executors;
+mod extend;
 #[cfg(test)]
 mod failover_tests;
 mod jobs;
@@ -27,6 +28,7 @@ mod stored;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod type_guards;
 mod users;
 
 use std::collections::BTreeSet;

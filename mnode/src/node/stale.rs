@@ -3,6 +3,7 @@
 //! Such metadata would assign the ids of lost super tables, columns and topics again, and old rows would appear under new
 //! names. The database stays readable and writable, but takes no new definitions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Code, Error, Result, StableInfo, TopicId};
@@ -22,12 +23,12 @@ impl Mnode {
         let is_stale = self.inner.read(|state| {
             // An unfinished statement may have reached the vnode already.
             let pending = u32::from(state.intents().any(|intent| intent.database == database.info.id));
+            let defined = state.intents().flat_map(|intent| intent.kind.stables());
+            let defined: BTreeMap<_, _> = defined.map(|stable| (stable.uid, stable)).collect();
             let is_newer_stable = |held: &Arc<StableInfo>| {
-                let known = database.stables.get(&held.name).filter(|known| known.uid == held.uid);
+                let known = defined.get(&held.uid).copied().or_else(|| database.stable_by_uid(held.uid));
                 !state.has_issued_stable(held.uid)
-                    || known.is_some_and(|known| {
-                        held.schema.version.0.saturating_sub(pending) > known.schema.version.0
-                    })
+                    || known.is_some_and(|known| held.schema.version > known.schema.version)
             };
             let is_newer_topic = |&(id, version): &(TopicId, u32)| {
                 let known = state

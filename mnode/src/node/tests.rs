@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use async_trait::async_trait;
 use model::{
     Clock, Code, ConsumerId, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions, DnodeId, Epoch, Error,
-    ManualClock, Origin, Result, TopicId, Version, VgroupId,
+    ManualClock, Origin, Result, TopicId, TypeCheck, Version, VgroupId,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -32,6 +32,9 @@ struct FakeState {
     topics: BTreeMap<(VgroupId, TopicId), u32>,
     owners: BTreeMap<(VgroupId, TopicId, String), (Epoch, Option<ConsumerId>)>,
     applied: BTreeMap<VgroupId, Arc<Watermark>>,
+    /// Vnodes that guard a change of type, and those whose rows forbid any.
+    guarding: BTreeSet<VgroupId>,
+    with_misfits: BTreeSet<VgroupId>,
     calls: u32,
     broken: BTreeSet<VgroupId>,
     /// Answers `ready` all the same: it breaks in the middle.
@@ -102,13 +105,24 @@ impl VnodeControl for TestVnodes {
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, _: Origin) -> Result<()> {
         self.answers(vgroup).await;
         self.call(vgroup, |h| match ddl {
-            StableDdl::Create(stable) | StableDdl::Alter { stable, .. } => {
-                h.stables.insert((vgroup, stable.name.clone()), stable.schema.version.0);
-            }
             StableDdl::Drop { name, .. } => {
                 h.stables.remove(&(vgroup, name.clone()));
             }
+            _ => h.stables.extend(ddl.stables().map(|it| ((vgroup, it.name.clone()), it.schema.version.0))),
         })
+    }
+
+    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
+        self.call(vgroup, |h| {
+            if checks.is_empty() {
+                h.guarding.remove(&vgroup);
+            } else if h.with_misfits.contains(&vgroup) {
+                return Err(Error::of(Code::LossyTypeChange));
+            } else {
+                h.guarding.insert(vgroup);
+            }
+            Ok(())
+        })?
     }
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
@@ -527,6 +541,31 @@ async fn statements_on_one_database_queue_up() {
 }
 
 #[tokio::test]
+async fn concurrent_requests_for_many_super_tables_ask_each_vgroup_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.database("d", 2).await.unwrap();
+    let column = |name: &str, data_type| model::NeededColumn::new(name, data_type);
+    let table = |n| model::NeededTable {
+        name: format!("m{n}"),
+        is_new: true,
+        columns: vec![column("ts", DataType::Timestamp), column("v", DataType::Double)],
+        tags: vec![column("g", DataType::Int)],
+    };
+    let tables = Vec::from_iter((0..100).map(table));
+    let extend = || node.mnode.extend_stables("root", "d", &tables, Origin::Client);
+    let outcomes = futures::future::try_join_all((0..4).map(|_| extend())).await.unwrap();
+    assert_eq!(outcomes.iter().filter(|outcome| **outcome == DdlOutcome::Done).count(), 1);
+    assert_eq!(node.mnode.catalog().database("d").unwrap().stables.len(), 100);
+    let calls = node.vnodes.0.lock().calls;
+    assert_eq!(node.vnodes.0.lock().stables.len(), 200);
+    assert!(calls < 20, "{calls}");
+    assert_eq!(extend().await.unwrap(), DdlOutcome::Unchanged);
+    assert_eq!(node.vnodes.0.lock().calls, calls);
+    node.mnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_listening_consumer_is_told_before_it_loses_vgroups() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
@@ -784,4 +823,30 @@ async fn a_vnode_that_lost_its_owner_is_told_again() {
 
     node.mnode.fenced(ConsumerId(1), assigned.topic.id, vgroup, epoch);
     super::failover_tests::until(|| node.vnodes.0.lock().owners == owners).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_type_reaches_no_vnode_unless_all_have_checked_their_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.database("d", 3).await.unwrap();
+    node.stable("st").await.unwrap();
+    let vgroups = node.mnode.catalog().database("d").unwrap().info.vgroups.clone();
+    let versions = || Vec::from_iter(node.vnodes.0.lock().stables.values().copied());
+    let modify = || {
+        let change = StableChange::ModifyColumn { name: "v".into(), data_type: DataType::Varchar(5) };
+        node.mnode.alter_stable("root", "d", "st", change, Origin::Client)
+    };
+
+    node.vnodes.0.lock().with_misfits.insert(vgroups[1]);
+    let error = modify().await.unwrap_err();
+    assert_eq!((error.code(), error.help()), (Code::LossyTypeChange, Code::LossyTypeChange.help()));
+    node.mnode.settled().await.unwrap();
+    assert_eq!(versions(), [1, 1, 1]);
+    assert!(node.vnodes.0.lock().guarding.is_empty());
+
+    node.vnodes.0.lock().with_misfits.clear();
+    modify().await.unwrap();
+    assert_eq!(versions(), [2, 2, 2]);
+    assert_eq!(node.vnodes.0.lock().guarding.len(), 3);
 }

@@ -3,15 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use model::{
-    Code, ColumnDef, ColumnId, DataType, Error, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, Result, SchemaVersion,
-    TableSchema, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX, limits,
-};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, SchemaVersion, TableSchema, limits};
 
 use crate::spec::{ColumnSpec, StableChange};
 
 const COLUMNS_MIN: usize = 2;
-const COLUMN_NAME_BYTES_MAX: usize = 64;
 const COMMENT_BYTES_MAX: usize = 1_024;
 
 /// The first schema of a new super table.
@@ -24,7 +20,7 @@ pub(super) fn new_schema(columns: &[ColumnSpec], tags: &[ColumnSpec]) -> Result<
     }
     let mut names = BTreeSet::new();
     for spec in columns.iter().chain(tags) {
-        check_column_name(&spec.name)?;
+        limits::check_column_name(&spec.name)?;
         if !names.insert(&spec.name) {
             return Err(Error::with(Code::DuplicateColumn, &spec.name));
         }
@@ -65,11 +61,8 @@ pub(super) fn altered(schema: &TableSchema, change: &StableChange) -> Result<Tab
             next.columns.remove(at);
         }
         StableChange::ModifyColumn { name, data_type } => {
-            let (at, column) = column_at(schema, name)?;
-            if column.is_key {
-                return Err(Error::of(Code::KeyChange));
-            }
-            widen(column, *data_type, next.columns.get_mut(at))?;
+            let (_, column) = column_at(schema, name)?;
+            next.replace(column.modified(*data_type)?, false);
         }
         StableChange::ModifyStorage { name, storage } => {
             let (at, column) = column_at(schema, name)?;
@@ -94,8 +87,12 @@ pub(super) fn altered(schema: &TableSchema, change: &StableChange) -> Result<Tab
             next.tags.remove(at);
         }
         StableChange::ModifyTag { name, data_type } => {
-            let (at, tag) = tag_at(schema, name)?;
-            widen(tag, *data_type, next.tags.get_mut(at))?;
+            let (_, tag) = tag_at(schema, name)?;
+            if !tag.data_type.widens_to(*data_type) {
+                let hint = "a tag can only get a greater length: add a tag of the other type";
+                return Err(Error::of(Code::AlterLength).hint(hint));
+            }
+            next.replace(ColumnDef { data_type: *data_type, ..tag.clone() }, true);
         }
         StableChange::RenameTag { name, new_name } => {
             let (at, _) = schema.tag(name).ok_or_else(|| Error::with(Code::TagNotExist, name))?;
@@ -138,16 +135,9 @@ fn tag_at<'a>(schema: &'a TableSchema, name: &str) -> Result<(usize, &'a ColumnD
     schema.tag(name).ok_or_else(|| Error::with(Code::InvalidTag, name))
 }
 
-fn check_column_name(name: &str) -> Result<()> {
-    if name.is_empty() || name.len() > COLUMN_NAME_BYTES_MAX {
-        return Err(Error::with(Code::InvalidIdentifier, name));
-    }
-    Ok(())
-}
-
 /// Columns and tags share one space of names; the code tells which of them has it.
 fn check_new_name(schema: &TableSchema, name: &str) -> Result<()> {
-    check_column_name(name)?;
+    limits::check_column_name(name)?;
     if schema.tag(name).is_some() {
         return Err(Error::with(Code::TagExists, name));
     }
@@ -166,35 +156,10 @@ fn take_id(schema: &mut TableSchema) -> Result<ColumnId> {
     Ok(id)
 }
 
-fn widen(column: &ColumnDef, to: DataType, place: Option<&mut ColumnDef>) -> Result<()> {
-    if !column.data_type.widens_to(to) {
-        return Err(Error::of(Code::AlterLength));
-    }
-    if let Some(column) = place {
-        column.data_type = to;
-    }
-    Ok(())
-}
-
 /// `changed` is what an ALTER is about.
 fn check_sizes(schema: &TableSchema, changed: Option<&str>) -> Result<()> {
-    for column in &schema.columns {
-        check_length(column, VARCHAR_BYTES_MAX, NCHAR_CHARS_MAX)?;
-    }
-    for tag in &schema.tags {
-        check_length(tag, VARCHAR_TAG_BYTES_MAX, NCHAR_TAG_CHARS_MAX)?;
-    }
+    schema.columns.iter().try_for_each(|column| column.check_length(false))?;
+    schema.tags.iter().try_for_each(|tag| tag.check_length(true))?;
     limits::check_columns(schema.columns.iter().map(ColumnDef::named), changed)?;
     limits::check_tags(schema.tags.iter().map(ColumnDef::named), changed)
-}
-
-fn check_length(column: &ColumnDef, varchar_max: u16, nchar_max: u16) -> Result<()> {
-    let fits = match column.data_type {
-        DataType::Varchar(n) | DataType::Varbinary(n) | DataType::Geometry(n) => {
-            (1..=varchar_max).contains(&n)
-        }
-        DataType::NChar(n) => (1..=nchar_max).contains(&n),
-        _ => true,
-    };
-    if fits { Ok(()) } else { Err(Error::with(Code::ColumnLength, &column.name)) }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableUid, TopicId, VgroupId};
 
+use super::stable_map::Stables;
 use super::views::View;
 use crate::vnode_control::TopicInfo;
 
@@ -17,9 +18,11 @@ pub struct Database {
     /// Who made it: owns it.
     pub creator: String,
     /// By name.
-    pub stables: BTreeMap<String, Arc<StableInfo>>,
+    pub stables: Stables,
     /// By name.
     pub views: BTreeMap<String, Arc<View>>,
+    /// The first of its super tables that was created in format 10 or later. Uids ascend.
+    pub first_exact_stable: Option<TableUid>,
 }
 
 impl Database {
@@ -52,7 +55,22 @@ impl Database {
     /// The super table with this uid.
     #[must_use]
     pub fn stable_by_uid(&self, uid: TableUid) -> Option<&Arc<StableInfo>> {
-        self.stables.values().find(|s| s.uid == uid)
+        self.stables.get_by_uid(uid)
+    }
+
+    /// Whether the super table dates from before format 10, when ingest stored different names under one folded name.
+    #[must_use]
+    pub fn folds_names(&self, stable: &StableInfo) -> bool {
+        self.first_exact_stable.is_none_or(|first| stable.uid < first)
+    }
+
+    /// Checks that a super table of a name that none has may be added.
+    pub(super) fn check_room_for_stable(&self, name: &str) -> Result<()> {
+        self.check_no_view(name)?;
+        if self.info.options.single_stable && !self.stables.is_empty() {
+            return Err(Error::of(Code::SingleStableMode));
+        }
+        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::stream::{StreamId, StreamProgress};
-use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, Origin, TopicId, VgroupId};
+use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, NeededTable, Origin, TopicId, VgroupId};
 
 use super::changes::Identified;
 use super::cluster::ClusterCommand;
@@ -57,10 +57,12 @@ pub enum Command {
     AlterDatabase { by: String, name: String, changes: Vec<DatabaseChange> },
     /// DROP DATABASE
     DropDatabase { by: String, name: String, if_exists: bool },
-    /// CREATE STABLE
-    CreateStable { by: String, spec: StableSpec },
+    /// CREATE STABLE. Records from before format 10 lack `has_exact_names`.
+    CreateStable { by: String, spec: StableSpec, has_exact_names: bool },
     /// ALTER STABLE
     AlterStable { by: String, database: String, name: String, change: StableChange },
+    /// Creates and extends super tables for the rows of a write.
+    ExtendStables { by: String, database: String, tables: Vec<NeededTable> },
     /// DROP STABLE
     DropStable { by: String, database: String, name: String, if_exists: bool },
     /// CREATE TOPIC

@@ -7,7 +7,7 @@ use model::{
     Code, DatabaseChange, DatabaseId, DatabaseInfo, DatabaseOptions, DnodeId, Error, Result, VgroupId,
 };
 
-use super::{Database, Event, Intent, IntentKind, MnodeState};
+use super::{Database, Event, Intent, IntentKind, MnodeState, Stables};
 use crate::spec::{Access, DatabaseSpec};
 
 const NAME_BYTES_MAX: usize = 64;
@@ -163,7 +163,13 @@ impl MnodeState {
 
     pub(super) fn finish_create_database(&mut self, info: Arc<DatabaseInfo>, creator: String) {
         let creator = self.owner_of(creator);
-        let database = Database { info, creator, stables: BTreeMap::new(), views: BTreeMap::new() };
+        let database = Database {
+            info,
+            creator,
+            stables: Stables::default(),
+            views: BTreeMap::new(),
+            first_exact_stable: None,
+        };
         self.catalog_mut().put_database(database);
     }
 

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, TableUid, TopicId, VgroupId};
+use model::{
+    Code, DatabaseId, DatabaseInfo, Error, Origin, Result, StableInfo, TableUid, TopicId, TypeCheck, VgroupId,
+};
 
 use super::{Event, GroupKey, MnodeState};
 use crate::vnode_control::{StableDdl, TopicDdl};
@@ -43,7 +45,7 @@ pub enum IntentKind {
         /// The old database.
         database: Arc<DatabaseInfo>,
     },
-    /// CREATE, ALTER, DROP STABLE.
+    /// CREATE, ALTER, DROP STABLE, or the schema change of a write.
     Stable(StableDdl),
     /// CREATE, RELOAD, DROP TOPIC.
     Topic(TopicDdl),
@@ -97,13 +99,25 @@ impl IntentKind {
         }
     }
 
-    /// The super table that it changes.
-    pub(crate) fn stable_uid(&self) -> Option<TableUid> {
-        let (Self::Stable(ddl) | Self::ReplicatedStable(ddl)) = self else { return None };
-        Some(match ddl {
-            StableDdl::Create(stable) | StableDdl::Alter { stable, .. } => stable.uid,
-            StableDdl::Drop { uid, .. } => *uid,
-        })
+    const fn stable_ddl(&self) -> Option<&StableDdl> {
+        match self {
+            Self::Stable(ddl) | Self::ReplicatedStable(ddl) => Some(ddl),
+            _ => None,
+        }
+    }
+
+    /// The super tables that it creates or changes, as they are afterwards.
+    pub(crate) fn stables(&self) -> impl Iterator<Item = &Arc<StableInfo>> {
+        self.stable_ddl().into_iter().flat_map(StableDdl::stables)
+    }
+
+    /// The super tables that it creates, changes or drops.
+    pub(crate) fn stable_uids(&self) -> impl Iterator<Item = TableUid> {
+        let dropped = match self.stable_ddl() {
+            Some(StableDdl::Drop { uid, .. }) => Some(*uid),
+            _ => None,
+        };
+        self.stables().map(|stable| stable.uid).chain(dropped)
     }
 
     /// The topic that it changes.
@@ -172,6 +186,15 @@ impl MnodeState {
         }
     }
 
+    /// The changes of type in an intent that the stored values must allow.
+    pub(crate) fn type_checks(&self, intent: &Intent) -> Vec<TypeCheck> {
+        let database = self.catalog.database_by_id(intent.database);
+        let check = |after: &Arc<StableInfo>| {
+            TypeCheck::between(after.uid, &database?.stable_by_uid(after.uid)?.schema, &after.schema)
+        };
+        intent.kind.stables().filter_map(check).collect()
+    }
+
     /// Whether the vgroup belongs to a database, including one that is being created or dropped.
     #[must_use]
     pub fn knows_vgroup(&self, vgroup: VgroupId) -> bool {
@@ -198,7 +221,7 @@ impl MnodeState {
 
     pub(super) fn check_intent(&self, id: u64, undo: bool) -> Result<()> {
         let intent = self.intents.get(&id).ok_or_else(|| stale("intent"))?;
-        if undo && !intent.can_undo() {
+        if undo && !intent.can_undo() && self.type_checks(intent).is_empty() {
             return Err(Error::internal("this statement cannot be rolled back"));
         }
         Ok(())

@@ -8,6 +8,7 @@ mod cluster;
 mod command;
 mod consumer;
 mod databases;
+mod extend;
 mod format;
 mod group;
 mod integrations;
@@ -20,6 +21,7 @@ mod restore;
 mod rights;
 mod rules;
 pub mod settings;
+mod stable_map;
 mod stables;
 mod streams;
 mod subscribe;
@@ -61,6 +63,7 @@ pub use privileges::Privileges;
 pub use recover::LostVgroup;
 pub use restore::RestoreChanges;
 pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
+pub use stable_map::Stables;
 pub use streams::StreamChange;
 pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
@@ -240,7 +243,10 @@ impl MnodeState {
             Command::DropDatabase { by, name, if_exists } => self
                 .check_drop_database(by, name, *if_exists)
                 .map_err(|error| self.with_log_remedy(name, error)),
-            Command::CreateStable { by, spec } => self.check_create_stable(by, spec),
+            Command::CreateStable { by, spec, .. } => self.check_create_stable(by, spec),
+            Command::ExtendStables { by, database, tables } => {
+                self.check_extend_stables(by, database, tables)
+            }
             Command::AlterStable { by, database, name, change } => {
                 self.check_alter_stable(by, database, name, change)?;
                 self.check_database_has_no_queue(database)
@@ -309,7 +315,12 @@ impl MnodeState {
             }
             Command::AlterDatabase { name, changes, .. } => self.apply_alter_database(name, changes, time_ns),
             Command::DropDatabase { by, name, .. } => self.apply_drop_database(by, name, time_ns),
-            Command::CreateStable { spec, .. } => self.apply_create_stable(spec, origin, time_ns),
+            Command::CreateStable { spec, has_exact_names, .. } => {
+                self.apply_create_stable(spec, *has_exact_names, origin, time_ns)
+            }
+            Command::ExtendStables { database, tables, .. } => {
+                self.apply_extend_stables(database, tables, origin, time_ns)
+            }
             Command::AlterStable { database, name, change, .. } => {
                 self.apply_alter_stable(database, name, change, origin, time_ns)
             }

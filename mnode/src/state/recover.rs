@@ -77,22 +77,22 @@ impl MnodeState {
     /// otherwise.
     pub fn adopt_stables(&mut self, mut held: Vec<(DatabaseId, Arc<StableInfo>)>) {
         let first_unknown = self.counters.stable;
+        let pending = self.intents().filter(|intent| !intent.undo).flat_map(|intent| intent.kind.stables());
+        let pending: BTreeSet<_> = pending.map(|stable| stable.uid).collect();
         held.sort_by_key(|(_, stable)| (stable.uid, stable.schema.version));
         for (database, stable) in held {
-            let known = self.catalog.database_by_id(database).and_then(|d| d.stables.get(&stable.name));
-            let is_altered = known
-                .is_some_and(|known| known.uid == stable.uid && known.schema.version < stable.schema.version);
-            let is_creating = self.intents().filter(|intent| !intent.undo).any(|intent| match &intent.kind {
-                IntentKind::Stable(StableDdl::Create(new))
-                | IntentKind::ReplicatedStable(StableDdl::Create(new)) => new.uid == stable.uid,
-                _ => false,
-            });
+            let known = self.catalog.database_by_id(database).and_then(|d| d.stable_by_uid(stable.uid));
+            let is_altered = known.is_some_and(|known| known.schema.version < stable.schema.version);
+            let is_creating = known.is_none() && pending.contains(&stable.uid);
             if !is_altered && !is_creating && stable.uid.counter() < first_unknown {
                 continue;
             }
+            if stable.uid.counter() >= first_unknown {
+                self.note_exact_stable(database, stable.uid);
+            }
             self.counters.stable = self.counters.stable.max(stable.uid.counter() + 1);
             // The other vnodes get the definition when they are opened.
-            self.intents.retain(|_, intent| intent.kind.stable_uid() != Some(stable.uid));
+            self.intents.retain(|_, intent| intent.kind.stable_uids().all(|uid| uid != stable.uid));
             self.finish_stable(database, &StableDdl::Create(stable));
         }
     }
@@ -156,7 +156,7 @@ mod tests {
         let mut state = new_state();
         let (mut behind, mut held) = (vec![state.clone()], Vec::new());
         for command in [
-            Command::CreateStable { by: by(), spec: stable_spec() },
+            Command::CreateStable { by: by(), spec: stable_spec(), has_exact_names: true },
             Command::AlterStable { by: by(), database: database(), name: name(), change },
         ] {
             begin(&mut state, &command);

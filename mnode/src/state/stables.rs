@@ -2,20 +2,19 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, Error, Origin, Result, StableInfo, TableUid};
+use model::{Code, DatabaseId, Error, Origin, Result, StableInfo, TableUid, limits};
 
 use super::alter::{altered, check_comment, new_schema};
 use super::{Event, IntentKind, MnodeState};
 use crate::spec::{StableChange, StableSpec};
 use crate::vnode_control::StableDdl;
 
-const NAME_BYTES_MAX: usize = 192;
 /// Issuer part of the uids given out here; the vnodes use their vgroup's number.
 const ISSUER: u32 = 0;
 
 impl MnodeState {
     pub(super) fn check_create_stable(&self, by: &str, spec: &StableSpec) -> Result<()> {
-        check_table_name(&spec.name)?;
+        limits::check_table_name(&spec.name)?;
         new_schema(&spec.columns, &spec.tags)?;
         check_comment(spec.comment.as_ref())?;
         let database = self.writable_database(by, &spec.database)?;
@@ -25,19 +24,37 @@ impl MnodeState {
             }
             return Err(Error::with(Code::StableExists, &spec.name));
         }
-        database.check_no_view(&spec.name)?;
-        if database.info.options.single_stable && !database.stables.is_empty() {
-            return Err(Error::of(Code::SingleStableMode));
-        }
+        database.check_room_for_stable(&spec.name)?;
         self.check_free(database.info.id)?;
-        TableUid::issued(ISSUER, self.counters.stable)
-            .map(|_| ())
+        self.check_stable_ids(1)
+    }
+
+    pub(super) fn check_stable_ids(&self, count: usize) -> Result<()> {
+        TableUid::issued(ISSUER, self.counters.stable.saturating_add(count as u64))
+            .map(drop)
             .ok_or_else(|| Error::internal("no super table ids are left"))
+    }
+
+    /// The uid of a new super table. See [`Database::folds_names`](super::Database::folds_names) for `has_exact_names`.
+    pub(super) fn issue_stable(&mut self, database: DatabaseId, has_exact_names: bool) -> Option<TableUid> {
+        let uid = TableUid::issued(ISSUER, self.counters.stable)?;
+        self.counters.stable += 1;
+        if has_exact_names {
+            self.note_exact_stable(database, uid);
+        }
+        Some(uid)
+    }
+
+    pub(super) fn note_exact_stable(&mut self, database: DatabaseId, uid: TableUid) {
+        if self.catalog.database_by_id(database).is_some_and(|d| d.first_exact_stable.is_none()) {
+            self.catalog_mut().edit_database(database, |d| d.first_exact_stable = Some(uid));
+        }
     }
 
     pub(super) fn apply_create_stable(
         &mut self,
         spec: &StableSpec,
+        has_exact_names: bool,
         origin: Origin,
         time_ns: i64,
     ) -> Vec<Event> {
@@ -45,10 +62,8 @@ impl MnodeState {
         if database.stable(&spec.name).is_ok() {
             return vec![Event::Unchanged];
         }
-        let schema = new_schema(&spec.columns, &spec.tags);
-        let uid = TableUid::issued(ISSUER, self.counters.stable);
-        let (Ok(schema), Some(uid)) = (schema, uid) else { return Vec::new() };
-        self.counters.stable += 1;
+        let Ok(schema) = new_schema(&spec.columns, &spec.tags) else { return Vec::new() };
+        let Some(uid) = self.issue_stable(database.info.id, has_exact_names) else { return Vec::new() };
         let stable = Arc::new(StableInfo {
             uid,
             name: spec.name.clone(),
@@ -123,30 +138,16 @@ impl MnodeState {
         let Ok(database) = self.catalog.database(database).cloned() else { return Vec::new() };
         let Ok(stable) = database.stable(name) else { return vec![Event::Unchanged] };
         let ddl = StableDdl::Drop { uid: stable.uid, name: stable.name.clone() };
-        self.catalog_mut().edit_database(database.info.id, |d| {
-            d.stables.remove(name);
-        });
+        self.catalog_mut().edit_database(database.info.id, |d| d.stables.remove(name));
         let mut events = self.log_intent(database.info.id, IntentKind::stable(ddl, origin), time_ns);
         events.push(Event::Catalog);
         events
     }
 
     pub(super) fn finish_stable(&mut self, database: DatabaseId, ddl: &StableDdl) {
-        if let StableDdl::Create(stable) | StableDdl::Alter { stable, .. } = ddl {
-            self.catalog_mut().edit_database(database, |d| {
-                d.stables.insert(stable.name.clone(), stable.clone());
-            });
+        for stable in ddl.stables() {
+            self.catalog_mut()
+                .edit_database(database, |d| d.stables.insert(stable.name.clone(), Arc::clone(stable)));
         }
     }
-}
-
-/// Checks the name of a super table or view.
-pub(super) fn check_table_name(name: &str) -> Result<()> {
-    if name.is_empty() || name.contains('.') {
-        return Err(Error::with(Code::InvalidIdentifier, name));
-    }
-    if name.len() > NAME_BYTES_MAX {
-        return Err(Error::with(Code::TableNameTooLong, name));
-    }
-    Ok(())
 }

@@ -87,7 +87,7 @@ fn stable_spec(name: &str) -> StableSpec {
 }
 
 fn create_stable(spec: StableSpec) -> Command {
-    Command::CreateStable { by: by(), spec }
+    Command::CreateStable { by: by(), spec, has_exact_names: true }
 }
 
 fn alter(change: StableChange) -> Command {
@@ -190,7 +190,7 @@ fn stable_definitions_and_their_codes() {
     db.run(create_database("d", |o| o.single_stable = true)).unwrap();
     let column = |name: &str, data_type| ColumnSpec::new(name, data_type);
     type Change<'a> = &'a dyn Fn(&mut StableSpec);
-    let cases: [(Change<'_>, Code); 16] = [
+    let cases: [(Change<'_>, Code); 14] = [
         (&|s| s.columns.swap(0, 1), Code::FirstColumn),
         (&|s| s.columns.clear(), Code::FirstColumn),
         (&|s| s.columns.truncate(1), Code::ColumnCount),
@@ -198,21 +198,19 @@ fn stable_definitions_and_their_codes() {
         (&|s| s.tags.push(column("ts", DataType::Int)), Code::DuplicateColumn),
         (&|s| s.columns[1].data_type = DataType::Varchar(0), Code::ColumnLength),
         (&|s| s.columns[1].data_type = DataType::NChar(16_380), Code::ColumnLength),
-        (&|s| s.tags[0].data_type = DataType::NChar(4_096), Code::ColumnLength),
+        (&|s| s.tags[0].data_type = DataType::NChar(16_380), Code::ColumnLength),
         (
             &|s| s.columns.extend((0..4_095).map(|n| ColumnSpec::new(format!("c{n}"), DataType::Bool))),
             Code::TooManyColumns,
         ),
-        (&|s| s.columns.push(column("w", DataType::Varchar(65_517))), Code::RowTooLong),
         (&|s| s.tags.clear(), Code::TagCount),
         (
-            &|s| s.tags.extend((0..128).map(|n| ColumnSpec::new(format!("t{n}"), DataType::Bool))),
+            &|s| s.tags.extend((0..1_024).map(|n| ColumnSpec::new(format!("t{n}"), DataType::Bool))),
             Code::TagCount,
         ),
-        (&|s| s.tags.push(column("h", DataType::Varchar(16_382))), Code::TagsTooLong),
         (&|s| s.comment = Some("x".repeat(1_025)), Code::CommentTooLong),
-        (&|s| s.name = "x".repeat(193), Code::TableNameTooLong),
-        (&|s| s.name = "a.b".into(), Code::InvalidIdentifier),
+        (&|s| s.name = "x".repeat(513), Code::TableNameTooLong),
+        (&|s| s.name.clear(), Code::InvalidIdentifier),
     ];
     for (n, (change, code)) in cases.into_iter().enumerate() {
         assert_eq!(db.fails(create(change)), code, "case {n}");
@@ -232,7 +230,6 @@ fn alter_stable_rules_and_codes() {
         (StableChange::AddColumn(column("v", DataType::Int)), Code::ColumnExists),
         (StableChange::AddColumn(column("g", DataType::Int)), Code::TagExists),
         (StableChange::AddColumn(column("w", DataType::Varchar(0))), Code::ColumnLength),
-        (StableChange::AddColumn(column("w", DataType::Varchar(65_517))), Code::RowTooLong),
         (StableChange::AddTag(column("g", DataType::Int)), Code::TagExists),
         (StableChange::AddTag(column("ts", DataType::Int)), Code::ColumnExists),
         (StableChange::DropColumn(text("ts")), Code::PrimaryTimestampDrop),
@@ -247,7 +244,7 @@ fn alter_stable_rules_and_codes() {
         (StableChange::ModifyColumn { name: text("v"), data_type: DataType::Varchar(10) }, Code::AlterLength),
         (StableChange::ModifyColumn { name: text("v"), data_type: DataType::NChar(20) }, Code::AlterLength),
         (StableChange::ModifyTag { name: text("g"), data_type: DataType::NChar(3) }, Code::AlterLength),
-        (StableChange::ModifyTag { name: text("g"), data_type: DataType::NChar(4_096) }, Code::ColumnLength),
+        (StableChange::ModifyTag { name: text("g"), data_type: DataType::NChar(16_380) }, Code::ColumnLength),
         (
             StableChange::ModifyStorage {
                 name: text("v"),
@@ -449,7 +446,11 @@ fn rights_come_from_root_creator_or_grant() {
     db.run(grant(true, None)).unwrap();
     db.run(as_user("t2", "d")).unwrap();
     let mut stable = stable_spec("n");
-    let create = |spec: &StableSpec| Command::CreateStable { by: "u".into(), spec: spec.clone() };
+    let create = |spec: &StableSpec| Command::CreateStable {
+        by: "u".into(),
+        spec: spec.clone(),
+        has_exact_names: true,
+    };
     assert_eq!(db.fails(create(&stable)), Code::NoPrivilege, "reading is not writing");
     // A database of one's own.
     let options = DatabaseOptions::default();

@@ -5,14 +5,14 @@ use std::fmt;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use mnode::{
-    ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec,
-    Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange, OwnerCommit, PendingDdl, ReloadSpec,
-    StableChange, StableSpec, SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
+    Catalog, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec,
+    DropTopicSpec, Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange, OwnerCommit, PendingDdl,
+    ReloadSpec, StableChange, StableSpec, SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
-use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version, VgroupId};
+use model::{ConsumerId, DatabaseChange, Epoch, NeededTable, Origin, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog_cache::CatalogCache;
@@ -28,6 +28,27 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 
     /// Applies a change once, with the privileges of `user`. The catalog cache shows it before this returns.
     async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()>;
+
+    /// Creates and extends super tables in one change, or in a few if their schemas are very large. Returns a result for each
+    /// table, in order. A refused table is unchanged, and does not affect the others.
+    ///
+    /// Other clients may change the same tables, so the caller reads the resulting schemas from the cache.
+    async fn extend_stables(
+        &self,
+        user: &str,
+        origin: Origin,
+        database: &str,
+        tables: Vec<NeededTable>,
+    ) -> Result<Vec<Result<()>>> {
+        let cache = self.catalog_cache();
+        for batch in batches(&cache.catalog(), database, tables.clone()) {
+            let change = MetadataChange::ExtendStables { database: database.to_owned(), tables: batch };
+            self.execute(user, origin, change).await?;
+        }
+        let metadata = cache.metadata();
+        let found = metadata.privileges(user).database(database)?;
+        Ok(tables.iter().map(|table| found.check_need(table)).collect())
+    }
 
     /// Replaces a consumer's set of topics.
     async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()>;
@@ -90,6 +111,11 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 
     /// Stores a stream's progress. Fails with [`model::Code::StreamFenced`] unless `epoch` is the stream's current one.
     async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()>;
+}
+
+fn batches(catalog: &Catalog, database: &str, tables: Vec<NeededTable>) -> Vec<Vec<NeededTable>> {
+    let stored = |name: &str| catalog.database(database).ok()?.stables.get(name).map(|it| it.schema.size());
+    model::definition_batches(tables, |table| table.size() + stored(&table.name).unwrap_or(0))
 }
 
 /// Yields the current assignment, then each change. Ends with an error when the consumer leaves or is removed.
@@ -181,4 +207,9 @@ pub enum MetadataChange {
         if_exists: bool,
     },
     Stream(mnode::StreamChange),
+    /// See [`MnodeClient::extend_stables`].
+    ExtendStables {
+        database: String,
+        tables: Vec<NeededTable>,
+    },
 }

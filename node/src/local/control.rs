@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use mnode::{Database, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
-use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, Version, VgroupId};
+use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId};
 use vnode::{Order, Vnode};
 use wal::{Disk, Watermark};
 
@@ -34,8 +34,9 @@ impl Vnodes {
                     tracing::info!(vgroup = %vnode.vgroup(), ?uid, "removing a super table that was dropped");
                     vnode.apply_stable(vnode::StableDdl::Drop { uid }, Origin::Client).await?;
                 }
-                for stable in database.stables.values().filter(|_| vnode.sealed_at().is_none()) {
-                    vnode.restore_stable(stable).await?;
+                vnode.restore_stables(database.stables.values().cloned().collect()).await?;
+                if vnode.has_type_guards() && !mnode.is_guarding_types(database.info.id) {
+                    vnode.carry_out(Order::GuardTypes(Vec::new()), None).await?;
                 }
                 for topic in mnode.catalog().topics_of(database.info.id) {
                     vnode.apply_topic(vnode::TopicDdl::Create(topic_definition(topic))).await?;
@@ -170,6 +171,10 @@ impl VnodeControl for Vnodes {
         self.carry_out(vgroup, stable_order(ddl, origin), None).await
     }
 
+    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
+        self.carry_out(vgroup, Order::GuardTypes(checks.to_vec()), None).await
+    }
+
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
         self.carry_out(vgroup, topic_order(ddl), None).await
     }
@@ -191,6 +196,7 @@ pub(crate) fn stable_order(ddl: &StableDdl, origin: Origin) -> Order {
             change: schema_change(change, &stable.schema),
         },
         StableDdl::Drop { uid, .. } => vnode::StableDdl::Drop { uid: *uid },
+        StableDdl::Define { stables } => vnode::StableDdl::Define(stables.clone()),
     };
     Order::Stable(ddl, origin)
 }

@@ -41,6 +41,9 @@ impl MnodeClient for LocalMnode {
             Change::AlterStable { database, name, change } => {
                 mnode.alter_stable(by, &database, &name, change, origin).await.map(drop)
             }
+            Change::ExtendStables { database, tables } => {
+                mnode.extend_stables(by, &database, &tables, origin).await.map(drop)
+            }
             Change::DropStable { database, name, if_exists } => {
                 mnode.drop_stable(by, &database, &name, if_exists, origin).await.map(drop)
             }

@@ -1,8 +1,6 @@
 //! The vnode requests of intents that create vgroups.
 
-use std::sync::Arc;
-
-use model::{Code, Error, Origin, Result, VgroupId};
+use model::{Code, DefinedStable, Error, Origin, Result, VgroupId, definition_batches};
 
 use crate::state::{Metadata, Placement};
 use crate::vnode_control::{StableDdl, TopicDdl, VnodeControl};
@@ -26,8 +24,9 @@ pub(in crate::node) async fn replace_vgroup(
     create_vgroup(vnodes, metadata, vgroup).await?;
     let (catalog, id) = (metadata.catalog(), placement(metadata, vgroup)?.database.id);
     let Some(database) = catalog.database_by_id(id) else { return Ok(()) };
-    for stable in database.stables.values() {
-        vnodes.apply_stable(vgroup, &StableDdl::Create(Arc::clone(stable)), Origin::Client).await?;
+    let created = database.stables.values().map(DefinedStable::created).collect();
+    for stables in definition_batches(created, |defined: &DefinedStable| defined.stable.schema.size()) {
+        vnodes.apply_stable(vgroup, &StableDdl::Define { stables }, Origin::Client).await?;
     }
     let topics: Vec<_> = catalog.topics_of(id).cloned().collect();
     for topic in topics {

@@ -233,7 +233,7 @@ fn retired_vgroups_get_topic_ddl_and_are_forgotten_oldest_first() {
     }
     log.apply(Command::CreateTopic { by: ROOT.into(), spec: topic_spec("t") }).unwrap();
     assert_eq!(log.finish_intents(), [2, 3, 4, 5, 6]);
-    log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec() }).unwrap();
+    log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec(), has_exact_names: true }).unwrap();
     assert_eq!(log.finish_intents(), [4, 5, 6]);
     let forget = |vgroup, drained| ClusterCommand::ForgetRetired { vgroup: VgroupId(vgroup), drained };
     for refused in [forget(2, false), forget(3, true), forget(4, true)] {

@@ -4,6 +4,7 @@ mod command;
 mod mqtt;
 mod rules;
 mod snapshot;
+mod stables;
 #[cfg(test)]
 mod tests;
 mod v1;

@@ -46,7 +46,7 @@ frozen!(struct Database => state::Database {
     info: DatabaseInfo,
     creator: String,
     stables: BTreeMap<String, StableInfo>,
-} with { views: BTreeMap::new() });
+} with { views: BTreeMap::new(), first_exact_stable: None });
 frozen!(struct Catalog => state::Catalog {
     databases: BTreeMap<String, Database>,
     topics: BTreeMap<u64, TopicInfo>,
@@ -70,7 +70,7 @@ frozen!(enum Command => state::Command {
     CreateDatabase { by: String, spec: DatabaseSpec } with { replicas: Vec::new() },
     AlterDatabase { by: String, name: String, changes: Vec<DatabaseChange> },
     DropDatabase { by: String, name: String, if_exists: bool },
-    CreateStable { by: String, spec: StableSpec },
+    CreateStable { by: String, spec: StableSpec } with { has_exact_names: false },
     AlterStable { by: String, database: String, name: String, change: StableChange },
     DropStable { by: String, database: String, name: String, if_exists: bool },
     CreateTopic { by: String, spec: TopicSpec },

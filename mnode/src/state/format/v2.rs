@@ -32,7 +32,7 @@ message!(state::changes::Changes = pb::Changes { recent, forgotten } or default)
 message!(state::changes::Change = pb::Change { random, attempt, version, is_applied, is_unchanged, intent });
 message!(state::ChangeId = pb::ChangeId { random, after, attempt });
 message!(state::Identified = pb::Identified { id, command });
-message!(state::Database = pb::Database { info, creator, stables, views });
+message!(state::Database = pb::Database { info, creator, stables, views, first_exact_stable });
 message!(state::View = pb::View { definition, creator, create_time_ns });
 message!(state::ViewDefinition = pb::ViewDefinition { sql, dialect, sources });
 message!(state::ViewSource = pb::ViewSource { database, name });
@@ -49,7 +49,8 @@ oneof!(state::Command = pb::Command in command {
     CreateDatabase { by, spec, replicas },
     AlterDatabase { by, name, changes },
     DropDatabase { by, name, if_exists },
-    CreateStable { by, spec },
+    CreateStable { by, spec, has_exact_names },
+    ExtendStables { by, database, tables },
     AlterStable { by, database, name, change },
     DropStable { by, database, name, if_exists },
     CreateTopic { by, spec },
@@ -206,6 +207,7 @@ oneof!(vnode_control::StableDdl = pb::StableDdl in stable_ddl {
     Create(value),
     Alter { stable, change },
     Drop { uid, name },
+    Define { stables },
 });
 oneof!(vnode_control::TopicDdl = pb::TopicDdl in topic_ddl { Create(value), Reload(value), Drop(value) });
 message!(spec::DatabaseSpec = pb::DatabaseSpec { name, if_not_exists, options });

@@ -19,7 +19,7 @@ fn with_tables(count: usize) -> MnodeState {
             tags: vec![ColumnSpec::new("g", DataType::Int)],
             comment: None,
         };
-        run(&mut state, Command::CreateStable { by: ROOT.into(), spec }).unwrap();
+        run(&mut state, Command::CreateStable { by: ROOT.into(), spec, has_exact_names: true }).unwrap();
     }
     state
 }
