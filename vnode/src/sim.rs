@@ -13,9 +13,9 @@ use model::{Clock, DatabaseInfo, Error, Result, Version, VgroupId};
 use parking_lot::{RwLock, RwLockReadGuard};
 use wal::{Disk, NewRecord, Options, Wal};
 
-use crate::propose::write::{self, SchemaBlocks};
 use crate::propose::{
-    self, Checked, CommitRequest, Context, Order, Overlay, RecordBuilder, WriteRequest, control, order,
+    self, Checked, CommitRequest, Context, Order, Overlay, RecordBuilder, SchemaBlocks, WriteRequest,
+    control, order, write,
 };
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions};
@@ -233,10 +233,10 @@ impl SimVnode {
         Ok(stored_position(&self.state.read(), request).unwrap_or(here))
     }
 
-    /// Applies a record with nothing else in flight.
+    /// Applies records with nothing else in flight.
     fn exclusive(
         &mut self,
-        check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
+        check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Vec<Checked>>,
     ) -> Result<()> {
         while self.apply_next()?.is_some() {}
         let context = self.context();
@@ -245,9 +245,11 @@ impl SimVnode {
             self.overlay.remove_applied(&state);
             check(&state, &context, &mut self.overlay)?
         };
-        let Some(checked) = checked else { return Ok(()) };
-        self.queue(checked, context.now_ns);
-        self.apply_next().map(drop)
+        for checked in checked {
+            self.queue(checked, context.now_ns);
+            self.apply_next()?;
+        }
+        Ok(())
     }
 
     fn queue(&mut self, checked: Checked, time_ns: i64) -> Ticket {

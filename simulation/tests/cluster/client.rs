@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use mnode::{ClusterChange, ColumnSpec, ROOT, StableChange};
 use model::{
-    Clock as _, Code, DataType, DatabaseChange, DatabaseInfo, DnodeId, Error, Origin, Result, StableInfo,
-    VgroupId,
+    Clock as _, Code, DataType, DatabaseChange, DatabaseInfo, DnodeId, Error, NeededColumn, NeededTable,
+    Origin, Result, StableInfo, VgroupId,
 };
 use query::source::VnodeSource;
 use rand::Rng;
@@ -293,6 +293,17 @@ impl Client {
             StableChange::AddColumn(ColumnSpec::new(format!("c{}", self.next_slot()), DataType::Int));
         let (database, name) = (DATABASE.to_owned(), METER.to_owned());
         self.execute("ALTER STABLE", MetadataChange::AlterStable { database, name, change }).await
+    }
+
+    /// Adds one column with ALTER STABLE, or several as a write does.
+    pub async fn add_columns(&self) -> Result<()> {
+        let slot = self.next_slot();
+        if slot % 4 == 0 {
+            return self.add_column().await;
+        }
+        let columns = (0..3).map(|n| NeededColumn::new(format!("c{slot}_{n}"), DataType::Int)).collect();
+        let tables = vec![NeededTable { name: METER.to_owned(), is_new: false, columns, tags: Vec::new() }];
+        self.execute("extend", MetadataChange::ExtendStables { database: DATABASE.to_owned(), tables }).await
     }
 
     pub async fn shorten_keep(&self, minutes: u64) -> Result<()> {

@@ -36,7 +36,7 @@ const ACTIONS: [(u64, Action); 10] = [
     (1_200, |client, random| Box::pin(write_and_delete(client, random, Kind::Row))),
     (4_000, |client, random| Box::pin(write_and_delete(client, random, Kind::Stable))),
     (3_000, |client, _| Box::pin(create_and_look_up(client))),
-    (8_000, |client, _| Box::pin(async move { client.add_column().await })),
+    (8_000, |client, _| Box::pin(async move { client.add_columns().await })),
     (10_000, |client, _| Box::pin(async move { client.flush().await })),
     (1_500, |client, random| Box::pin(read_from_an_mnode_leader(client, random))),
 ];

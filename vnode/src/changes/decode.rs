@@ -129,6 +129,7 @@ impl<'a> Decoder<'a> {
         let relation = self.request.relation;
         match record {
             MetaRecord::AlterStable { stable, .. } if stable.uid == relation => vec![Change::Schema],
+            MetaRecord::ChangeColumn(change) if change.owner == relation => vec![Change::Schema],
             MetaRecord::DropStable { uid, .. } | MetaRecord::AlterTable { uid, schema: Some(_), .. }
                 if uid == relation =>
             {

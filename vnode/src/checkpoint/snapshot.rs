@@ -8,7 +8,7 @@ use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 use crate::record::TopicDefinition;
 use crate::state::{
     ChangeIds, Dirty, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Producers,
-    SplitState, StableEntry, VnodeState,
+    SplitState, StableEntry, TypeGuards, VnodeState,
 };
 use crate::store::Manifest;
 
@@ -83,6 +83,8 @@ pub(crate) struct Snapshot {
     pub(crate) generated: GeneratedTimes,
     /// The default leaves those of the checkpoint before.
     pub(crate) fences: Fences,
+    /// `None` leaves those of the checkpoint before.
+    pub(crate) type_guards: Option<TypeGuards>,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
     pub(crate) schemas: Changes<(TableUid, SchemaVersion), Arc<TableSchema>>,
@@ -101,7 +103,8 @@ impl Snapshot {
 
     /// What `dirty` names, as it is now.
     pub(crate) fn of(state: &VnodeState, dirty: &Dirty) -> Self {
-        let schema = |key: &(TableUid, SchemaVersion)| (*key, state.stables.schema(key.0, key.1).cloned());
+        let schema =
+            |key: &(TableUid, SchemaVersion)| (*key, state.stables.schemas.stored(key.0, key.1).cloned());
         let group = |key: &GroupKey| (key.clone(), state.groups.get(key.0, &key.1).cloned());
         Self {
             marks: Some(Marks { shown_end: state.shown_end(), keep: state.keep_version() }),
@@ -110,6 +113,7 @@ impl Snapshot {
             change_ids: state.change_ids.clone(),
             generated: state.generated.clone(),
             fences: state.fences.clone(),
+            type_guards: Some(state.type_guards.clone()),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

@@ -14,6 +14,7 @@ use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
 use crate::state::{
     ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics,
+    TypeGuards,
 };
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
@@ -35,6 +36,7 @@ const PRODUCERS_KEY: &str = "producers";
 const CHANGES_KEY: &str = "changes";
 const GENERATED_KEY: &str = "generated";
 const FENCES_KEY: &str = "fences";
+const TYPE_GUARDS_KEY: &str = "type_guards";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -48,6 +50,7 @@ pub(crate) struct Contents {
     pub(super) change_ids: ChangeIds,
     pub(super) generated: GeneratedTimes,
     pub(super) fences: Fences,
+    pub(super) type_guards: TypeGuards,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -86,7 +89,9 @@ impl Reader {
         let (mut stables, mut tables, mut topics, mut groups): (Stables, Tables, Topics, Groups) =
             Default::default();
         self.each(STABLES, |uid, entry| stables.restore(TableUid(uid), entry))?;
-        self.each(SCHEMAS, |(uid, _), schema: TableSchema| stables.put_schema(TableUid(uid), schema.into()))?;
+        self.each(SCHEMAS, |(uid, _), schema: TableSchema| {
+            stables.schemas.put(TableUid(uid), schema.into());
+        })?;
         let count = self.transaction.open_table(TABLES).map_err(of_redb)?.len().map_err(of_redb)?;
         tables.reserve(usize::try_from(count).unwrap_or_default());
         self.each(TABLES, |_, entry| tables.put(entry))?;
@@ -103,6 +108,7 @@ impl Reader {
             change_ids: self.header_entry(CHANGES_KEY)?.unwrap_or_default(),
             generated: self.header_entry(GENERATED_KEY)?.unwrap_or_default(),
             fences: self.header_entry(FENCES_KEY)?.unwrap_or_default(),
+            type_guards: self.header_entry(TYPE_GUARDS_KEY)?.unwrap_or_default(),
             stables,
             tables,
             topics,
@@ -156,6 +162,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     if snapshot.generated != GeneratedTimes::default() {
         put(&write, HEADER, [(GENERATED_KEY, Some(&snapshot.generated))])?;
+    }
+    if let Some(guards) = &snapshot.type_guards {
+        put(&write, HEADER, [(TYPE_GUARDS_KEY, Some(guards).filter(|guards| !guards.checks.is_empty()))])?;
     }
     if snapshot.fences != Fences::default() {
         put(&write, HEADER, [(FENCES_KEY, Some(&snapshot.fences))])?;

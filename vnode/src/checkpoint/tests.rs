@@ -53,13 +53,15 @@ fn describe(contents: &Contents) -> String {
         change_ids,
         generated,
         fences,
+        type_guards,
         stables,
         tables,
         topics,
         groups,
     } = contents;
-    let producers = (producers, change_ids, generated);
-    let schemas: Vec<_> = stables.schema_keys().map(|(uid, at)| (uid, stables.schema(uid, at))).collect();
+    let producers = (producers, change_ids, generated, type_guards);
+    let schemas: Vec<_> =
+        stables.schemas.keys().map(|(uid, at)| (uid, stables.schemas.get(uid, at))).collect();
     let stables: Vec<_> = stables.uids().map(|uid| stables.entry(uid)).collect();
     let tables: Vec<_> = tables.uids().map(|uid| tables.entry(uid)).collect();
     format!(

@@ -1,44 +1,24 @@
-//! Validates DDL statements.
+//! Validates DDL statements on child and normal tables.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use model::{
-    Code, ColumnDef, ColumnId, ColumnStorage, DataType, Error, Result, SchemaVersion, StableInfo, TableKind,
-    TableSchema, TableUid, limits,
+    Code, ColumnDef, ColumnId, ColumnStorage, DataType, Error, Result, SchemaVersion, TableKind, TableSchema,
+    TableUid, limits,
 };
 use wal::Kind;
 
 use super::write::check_new_name;
 use super::{
-    Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, StableDdl, TableChange, TableDdl,
-    no_stable, set_tags, tags,
+    Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, TableChange, TableDdl, no_stable,
+    set_tags, stables, tags,
 };
-use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange};
+use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, SchemaStep};
 use crate::state::{TableKey, VnodeState};
 
-pub(crate) fn meta(record: &MetaRecord) -> Result<Option<Checked>> {
-    Checked::new(Kind::Meta, record.encode()).map(Some)
-}
-
-/// Builds the record for a super table change, which the mnode has validated. `None` if it is already applied.
-pub(crate) fn stable(state: &VnodeState, ddl: StableDdl) -> Result<Option<Checked>> {
-    let is_applied = |new: &StableInfo| {
-        state.stables.entry(new.uid).is_some_and(|old| {
-            let (current, wanted) = (old.info.schema.version, new.schema.version);
-            old.dropped_at.is_some() || current > wanted || (current == wanted && *old.info == *new)
-        })
-    };
-    match ddl {
-        StableDdl::Create(new) if state.stables.entry(new.uid).is_some() => Ok(None),
-        StableDdl::Create(new) => meta(&MetaRecord::CreateStable(new)),
-        StableDdl::Alter { stable, .. } if is_applied(&stable) => Ok(None),
-        StableDdl::Alter { stable, change } => meta(&MetaRecord::AlterStable { stable, change }),
-        StableDdl::Drop { uid } => match state.stables.get(uid) {
-            Some(found) => meta(&MetaRecord::DropStable { uid, name: found.name.clone() }),
-            None => Ok(None),
-        },
-    }
+pub(super) fn meta(records: &[MetaRecord]) -> Result<Vec<Checked>> {
+    records.iter().map(|record| Checked::new(Kind::Meta, record.encode())).collect()
 }
 
 /// Validates a change of child and normal tables.
@@ -47,7 +27,7 @@ pub(crate) fn tables(
     context: &Context,
     overlay: &mut Overlay,
     ddl: TableDdl,
-) -> Result<Option<Checked>> {
+) -> Result<Vec<Checked>> {
     context.check_not_sealed(state)?;
     let not_moved = |name: &str| context.check_not_moved(state, name);
     match ddl {
@@ -62,7 +42,7 @@ pub(crate) fn tables(
         TableDdl::Alter { name, change } => not_moved(&name).and_then(|()| alter_table(state, &name, change)),
         TableDdl::SetTags { children, using } => {
             children.iter().try_for_each(|child| not_moved(&child.name))?;
-            set_tags::of_many(state, children, using)?.map_or(Ok(None), |record| meta(&record))
+            meta(set_tags::of_many(state, children, using)?.as_slice())
         }
     }
 }
@@ -73,7 +53,7 @@ fn create_tables(
     context: &Context,
     overlay: &mut Overlay,
     tables: Vec<CreateTable>,
-) -> Result<Option<Checked>> {
+) -> Result<Vec<Checked>> {
     let mut names = HashSet::new();
     let mut created = Vec::new();
     for table in tables {
@@ -95,7 +75,7 @@ fn create_tables(
         created.push(new_table(state, context.uid(overlay.next_table)?, table)?);
         overlay.next_table += 1;
     }
-    if created.is_empty() { Ok(None) } else { meta(&MetaRecord::CreateTables(created)) }
+    if created.is_empty() { Ok(Vec::new()) } else { meta(&[MetaRecord::CreateTables(created)]) }
 }
 
 fn new_table(state: &VnodeState, uid: TableUid, table: CreateTable) -> Result<NewTable> {
@@ -121,13 +101,14 @@ fn check_schema(schema: &TableSchema, changed: Option<&str>) -> Result<()> {
     }
     limits::check_columns(schema.columns.iter().map(ColumnDef::named), changed)?;
     schema.check_key()?;
+    schema.columns.iter().try_for_each(|column| limits::check_column_name(&column.name))?;
     let mut names = HashSet::new();
-    let mut ids = HashSet::new();
-    let is_new = |column: &ColumnDef| names.insert(column.name.clone()) && ids.insert(column.id);
-    if schema.columns.iter().all(is_new) { Ok(()) } else { Err(Error::of(Code::DuplicateColumn)) }
+    let is_distinct = schema.columns.is_sorted_by(|one, next| one.id < next.id)
+        && schema.columns.iter().all(|column| names.insert(&column.name));
+    if is_distinct { Ok(()) } else { Err(Error::of(Code::DuplicateColumn)) }
 }
 
-fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<Option<Checked>> {
+fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<Vec<Checked>> {
     let (mut dropped, mut uids) = (Vec::new(), HashSet::new());
     for table in tables {
         match state.tables.find(&table.name) {
@@ -139,46 +120,49 @@ fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<Option<Chec
             None => return Err(Error::with(Code::TableNotExist, &table.name)),
         }
     }
-    if dropped.is_empty() { Ok(None) } else { meta(&MetaRecord::DropTables(dropped)) }
+    if dropped.is_empty() { Ok(Vec::new()) } else { meta(&[MetaRecord::DropTables(dropped)]) }
 }
 
-fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Option<Checked>> {
+fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Vec<Checked>> {
     let entry = state.tables.named(name).ok_or_else(|| Error::with(Code::TableNotExist, name))?;
     match (&entry.info.kind, change) {
         (TableKind::Child { .. }, TableChange::SetTags(values)) => {
-            meta(&set_tags::of_one(state, &entry, values)?)
+            meta(&[set_tags::of_one(state, &entry, values)?])
         }
         (_, TableChange::Options { comment, ttl_days }) => {
             let info = &entry.info;
-            meta(&MetaRecord::AlterTable {
+            meta(&[MetaRecord::AlterTable {
                 uid: info.uid,
                 name: info.name.clone(),
                 schema: None,
                 ttl_days: ttl_days.unwrap_or(info.ttl_days),
                 comment: comment.or_else(|| info.comment.clone()),
                 change: SchemaChange::Options,
-            })
+            }])
         }
         (TableKind::Child { .. }, TableChange::DropColumn { .. }) => Err(Error::of(Code::TableActionInvalid)),
         (TableKind::Child { .. }, _) => Err(Error::of(Code::InvalidAlter)
             .hint("a child table inherits its columns; use ALTER STABLE to change them for all children")),
         (TableKind::Normal { .. }, TableChange::SetTags(_)) => Err(Error::of(Code::InvalidAlter)),
         (TableKind::Normal { schema }, change) => {
-            let (schema, change) = apply_change(schema, change)?;
-            let info = &entry.info;
-            meta(&MetaRecord::AlterTable {
-                uid: info.uid,
-                name: info.name.clone(),
-                schema: Some(Arc::new(schema)),
-                ttl_days: info.ttl_days,
-                comment: info.comment.clone(),
-                change,
-            })
+            let (schema, steps) = changed_schema(schema, change)?;
+            meta(&stables::column_changes(entry.info.uid, name, false, schema.version, steps))
         }
     }
 }
 
-/// The schema after a change of a normal table.
+/// The schema after a change of a normal table, and the steps that lead there.
+fn changed_schema(schema: &TableSchema, change: TableChange) -> Result<(TableSchema, Vec<SchemaStep>)> {
+    if let TableChange::Extend(columns) = change {
+        let edits = schema.edits_for(&columns, &[])?;
+        return Ok((schema.edited(&edits), edits.into_iter().map(SchemaStep::from).collect()));
+    }
+    let (schema, change) = apply_change(schema, change)?;
+    let step = SchemaStep::leading_to(&schema, change);
+    Ok((schema, vec![step]))
+}
+
+/// The schema after a change of one column.
 fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchema, SchemaChange)> {
     let mut new = schema.clone();
     new.version = SchemaVersion(schema.version.0.saturating_add(1));
@@ -215,16 +199,8 @@ fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchem
             SchemaChange::DropColumn { name }
         }
         TableChange::ModifyColumn { name, data_type } => {
-            let (at, column) = schema.column(&name).ok_or_else(|| missing(&name))?;
-            if column.is_key {
-                return Err(Error::of(Code::KeyChange));
-            }
-            if !column.data_type.widens_to(data_type) {
-                return Err(Error::of(Code::AlterLength));
-            }
-            if let Some(column) = new.columns.get_mut(at) {
-                column.data_type = data_type;
-            }
+            let (_, column) = schema.column(&name).ok_or_else(|| missing(&name))?;
+            new.replace(column.modified(data_type)?, false);
             SchemaChange::ModifyColumn { name, data_type }
         }
         TableChange::ModifyStorage { name, storage } => {
@@ -246,7 +222,9 @@ fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchem
             }
             SchemaChange::RenameColumn { name, new_name }
         }
-        TableChange::SetTags(_) | TableChange::Options { .. } => return Err(Error::of(Code::InvalidAlter)),
+        TableChange::SetTags(_) | TableChange::Options { .. } | TableChange::Extend(_) => {
+            return Err(Error::of(Code::InvalidAlter));
+        }
     };
     let changed = match &change {
         SchemaChange::AddColumn { column, .. } => Some(column.name.as_str()),

@@ -28,8 +28,10 @@ mod record_builder;
 mod request;
 mod resend;
 mod rows;
-pub(crate) mod schema_diff;
+mod schema_blocks;
+mod schema_diff;
 mod set_tags;
+pub(crate) mod stables;
 mod tags;
 mod times;
 pub(crate) mod write;
@@ -47,4 +49,5 @@ pub use request::{
     TopicDdl, WriteOutcome, WriteRequest,
 };
 pub(crate) use rows::ticks;
+pub(crate) use schema_blocks::SchemaBlocks;
 pub(crate) use write::ResolvedWrite;

@@ -69,6 +69,22 @@ impl Once {
         }
     }
 
+    /// As [`Self::record`], for DDL. The id goes into the last record, so a resend completes a change that was cut off.
+    pub(crate) fn records(
+        &mut self,
+        state: &VnodeState,
+        context: &Context,
+        validated: Result<Vec<Checked>>,
+    ) -> Result<Vec<Checked>> {
+        let (last, mut records) = match validated {
+            Ok(mut records) => (Ok(records.pop()), records),
+            Err(error) => (Err(error), Vec::new()),
+        };
+        let Some(last) = self.record(state, context, last, 0)? else { return Ok(Vec::new()) };
+        records.push(last);
+        Ok(records)
+    }
+
     /// The answer, once the proposal of [`Self::record`] has ended.
     pub(crate) fn answer(self, proposed: Result<Option<Version>>) -> Result<Answer> {
         match proposed {

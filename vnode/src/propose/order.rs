@@ -4,11 +4,11 @@
 //! leadership. By then it may drop a consumer group that was created again, or bring back a dropped topic. So each attempt
 //! carries the version that the mnode's leader had applied. Its record raises a fence, below which orders are refused.
 
-use model::{Error, Origin, Result, TopicId, Version};
+use model::{Error, Origin, Result, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
 use wal::Kind;
 
-use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl};
+use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl, stables};
 use crate::record::{Fence, OffsetRecord, OrderHeader};
 use crate::state::VnodeState;
 
@@ -23,34 +23,42 @@ pub enum Order {
     SetOwner(OwnerChange),
     /// Removes a group's offset, owner and start position for one topic.
     DropGroup(TopicId, String),
+    /// Prepares changes of super tables: fails with [`Code::LossyTypeChange`](model::Code::LossyTypeChange) unless the
+    /// stored values fit, and then refuses writes that do not. An empty list takes that back.
+    GuardTypes(Vec<TypeCheck>),
 }
 
-/// The record to propose for an order. `is_change` is set unless the order is already applied.
+/// The records to propose for an order. `is_change` is set unless the order is already applied.
 pub(crate) fn check(
     state: &VnodeState,
     context: &Context,
     order: &Order,
     issued_at: Option<Version>,
     is_change: &mut bool,
-) -> Result<Option<Checked>> {
+) -> Result<Vec<Checked>> {
     let checked = change(state, context, order.clone());
-    *is_change = matches!(checked, Ok(Some(_)));
+    *is_change = checked.as_ref().is_ok_and(|records| !records.is_empty());
     match issued_at {
         Some(issued_at) => fence(state, context, issued_at, checked),
         None => checked,
     }
 }
 
-fn change(state: &VnodeState, context: &Context, order: Order) -> Result<Option<Checked>> {
-    match order {
+fn change(state: &VnodeState, context: &Context, order: Order) -> Result<Vec<Checked>> {
+    let checked = match order {
         Order::Stable(stable, origin) => {
-            let Some(checked) = ddl::stable(state, stable)? else { return Ok(None) };
-            context.check_not_sealed(state).map(|()| Some(checked.with_origin(origin)))
+            let records = ddl::meta(&stables::records(state, stable))?;
+            if !records.is_empty() {
+                context.check_not_sealed(state)?;
+            }
+            return Ok(records.into_iter().map(|checked| checked.with_origin(origin)).collect());
         }
+        Order::GuardTypes(checks) => control::guard_types(state, checks),
         Order::Topic(topic) => control::topic(state, topic),
         Order::SetOwner(owner) => control::owner(state, owner),
         Order::DropGroup(topic, group) => control::drop_group(state, topic, &group),
-    }
+    };
+    checked.map(Vec::from_iter)
 }
 
 /// Makes the result of [`change`] raise the fence, or refuses it. A sender that still wants the order tries again.
@@ -58,20 +66,19 @@ fn fence(
     state: &VnodeState,
     context: &Context,
     issued_at: Version,
-    checked: Result<Option<Checked>>,
-) -> Result<Option<Checked>> {
+    checked: Result<Vec<Checked>>,
+) -> Result<Vec<Checked>> {
     let newest = state.fences.epoch(Fence::ORDERS).map(Version);
     if newest > Some(issued_at) {
         return Err(Error::not_leader(context.vgroup.0, None));
     }
-    match checked? {
-        Some(checked) => {
-            Ok(Some(Checked { body: OrderHeader { issued_at }.prepend_to(&checked.body)?, ..checked }))
-        }
-        None if newest == Some(issued_at) => Ok(None),
+    let mut records = checked?;
+    match records.first_mut() {
+        Some(first) => first.body = OrderHeader { issued_at }.prepend_to(&first.body)?,
+        None if newest == Some(issued_at) => {}
         // A drop with nothing to do must still refuse the late order that would create it.
-        None => {
-            Checked::new(Kind::Offset, OffsetRecord::Fence(Fence::of_orders(issued_at)).encode()).map(Some)
-        }
+        None => records
+            .push(Checked::new(Kind::Offset, OffsetRecord::Fence(Fence::of_orders(issued_at)).encode())?),
     }
+    Ok(records)
 }

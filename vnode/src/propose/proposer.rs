@@ -17,8 +17,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
 use super::resend::{self, IdsInFlight};
 use super::times::Assigner;
-use super::write::{self, SchemaBlocks, ValidatedWrite};
-use super::{Checked, Context, Overlay, RecordBuilder, ResolvedWrite, TimesRequest, WriteRequest};
+use super::write::{self, ValidatedWrite};
+use super::{
+    Checked, Context, Overlay, RecordBuilder, ResolvedWrite, SchemaBlocks, TimesRequest, WriteRequest,
+};
 use crate::flush_trigger::FlushTrigger;
 use crate::record::{OffsetRecord, WriteId};
 use crate::state::{GeneratedTimes, VnodeState, WriteStatus};
@@ -453,6 +455,15 @@ impl Proposer {
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
     ) -> Result<Option<Version>> {
+        self.exclusive_all(|state, context, overlay| check(state, context, overlay).map(Vec::from_iter)).await
+    }
+
+    /// Like [`exclusive`](Self::exclusive), for records that are queued without waiting for each other. Returns the last
+    /// one's version. After an error, the first of them may be applied.
+    pub(crate) async fn exclusive_all(
+        self: &Arc<Self>,
+        check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Vec<Checked>>,
+    ) -> Result<Option<Version>> {
         let mut pipeline = self.lock_drained().await?;
         let context = self.receive(&mut pipeline);
         let checked = {
@@ -460,14 +471,38 @@ impl Proposer {
             pipeline.overlay.remove_applied(&state);
             check(&state, &context, &mut pipeline.overlay)
         };
-        let Ok(Some(checked)) = checked else {
-            drop(pipeline);
-            return self.confirm_leadership(context.term, checked.map(|_| None)).await;
-        };
+        match checked {
+            Ok(records) if !records.is_empty() => self.queue_exclusive(pipeline, records).await,
+            unchanged => {
+                drop(pipeline);
+                self.confirm_leadership(context.term, unchanged.map(|_| None)).await
+            }
+        }
+    }
+
+    async fn queue_exclusive(
+        self: &Arc<Self>,
+        mut pipeline: Guard,
+        records: Vec<Checked>,
+    ) -> Result<Option<Version>> {
         pipeline.is_exclusive = true;
-        let queued = self.queue(pipeline, checked, |_, queued| queued).await?.1?;
-        let outcome = tokio::time::timeout(DRAIN_MAX, queued.outcome()).await;
-        outcome.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown))).map(Some)
+        let mut all = Vec::with_capacity(records.len());
+        for checked in records {
+            let (held, queued) = self.queue(pipeline, checked, |_, queued| queued).await?;
+            pipeline = held;
+            all.push(queued?);
+        }
+        drop(pipeline);
+        let outcome = async {
+            let mut last = None;
+            for queued in all {
+                last = Some(queued.outcome().await?);
+            }
+            Ok(last)
+        };
+        tokio::time::timeout(DRAIN_MAX, outcome)
+            .await
+            .unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown)))
     }
 
     /// Like [`exclusive`](Self::exclusive), but fsyncs before it returns, at every WAL level. For control records,

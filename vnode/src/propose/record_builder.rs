@@ -47,11 +47,7 @@ impl RecordBuilder {
     pub(crate) fn add(&mut self, write: ResolvedWrite) {
         let number = u32::try_from(self.writes.len()).unwrap_or(u32::MAX);
         self.writes.push(write.record);
-        for schema in write.schemas {
-            if !self.schemas.iter().any(|known| known.key == schema.key) {
-                self.schemas.push(schema);
-            }
-        }
+        self.schemas.extend(write.schemas);
         // Only the last block may grow: later rows must come later in the record, because they overwrite earlier ones.
         for (index, block) in write.blocks.into_iter().enumerate() {
             let is_generated = write.generated.binary_search(&index).is_ok();
@@ -64,7 +60,9 @@ impl RecordBuilder {
     }
 
     /// Encodes the record.
-    pub(crate) fn checked(self) -> Result<Checked> {
+    pub(crate) fn checked(mut self) -> Result<Checked> {
+        self.schemas.sort_unstable_by_key(|schema| schema.key);
+        self.schemas.dedup_by_key(|schema| schema.key);
         let blocks = self.blocks.into_iter().map(BlockBuilder::finish).collect::<Result<_>>()?;
         let body = DataRecord { writes: self.writes, blocks }.encode()?;
         Ok(Checked { kind: Kind::Data, flags: 0, body, schemas: self.schemas })

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use model::{
-    ColumnId, ColumnStorage, Compression, ConsumerId, DataType, Encoding, Epoch, Level, Origin, StableInfo,
-    TableSchema, TableUid, TopicId, Value, Version,
+    ColumnId, ColumnStorage, Compression, ConsumerId, DataType, DefinedStable, Encoding, Epoch, Level,
+    NeededColumn, Origin, StableInfo, TableSchema, TableUid, TopicId, Value, Version,
 };
 use proto::write::WriteBlock;
 use query::source::TimeRange;
@@ -137,7 +137,7 @@ pub enum TableChange {
         /// The column.
         name: String,
     },
-    /// MODIFY COLUMN, normal tables only: a longer VARCHAR or NCHAR.
+    /// MODIFY COLUMN, normal tables only.
     ModifyColumn {
         /// The column.
         name: String,
@@ -167,6 +167,8 @@ pub enum TableChange {
         /// TTL
         ttl_days: Option<u32>,
     },
+    /// Adds and modifies the columns that rows need, normal tables only. If one is invalid, none is changed.
+    Extend(Vec<NeededColumn>),
 }
 
 /// A change of child and normal tables.
@@ -206,13 +208,18 @@ pub struct ChildTags {
 }
 
 impl TableDdl {
-    /// Whether it assigns column ids. Writers cache those, so a power loss must not give them to other columns.
-    pub(crate) fn assigns_column_ids(&self) -> bool {
+    /// Whether it sets the ids or types of columns. Writers cache those, so a power loss must not take them back.
+    pub(crate) fn defines_columns(&self) -> bool {
         match self {
             Self::Create(tables) => {
                 tables.iter().any(|table| matches!(table.kind, CreateTableKind::Normal(_)))
             }
-            Self::Alter { change, .. } => matches!(change, TableChange::AddColumn { .. }),
+            Self::Alter { change, .. } => {
+                matches!(
+                    change,
+                    TableChange::AddColumn { .. } | TableChange::ModifyColumn { .. } | TableChange::Extend(_)
+                )
+            }
             Self::Drop(_) | Self::SetTags { .. } => false,
         }
     }
@@ -274,6 +281,8 @@ pub enum StableDdl {
         /// The super table.
         uid: TableUid,
     },
+    /// Creates and extends many super tables.
+    Define(Vec<DefinedStable>),
 }
 
 /// A topic change from the mnode. Idempotent.

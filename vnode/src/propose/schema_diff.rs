@@ -33,12 +33,17 @@ pub(crate) fn changes(old: &TableSchema, new: &TableSchema) -> Vec<SchemaChange>
 }
 
 fn only_in(these: &[ColumnDef], others: &[ColumnDef]) -> impl Iterator<Item = ColumnDef> {
-    these.iter().filter(|column| others.iter().all(|other| other.id != column.id)).cloned()
+    these.iter().filter(|column| find(others, column).is_none()).cloned()
 }
 
 fn in_both<'a>(
     old: &'a [ColumnDef],
     new: &'a [ColumnDef],
 ) -> impl Iterator<Item = (&'a ColumnDef, &'a ColumnDef)> {
-    old.iter().filter_map(|old| Some((old, new.iter().find(|new| new.id == old.id)?)))
+    old.iter().filter_map(|old| Some((old, find(new, old)?)))
+}
+
+/// Ids ascend, because DDL only appends.
+fn find<'a>(all: &'a [ColumnDef], column: &ColumnDef) -> Option<&'a ColumnDef> {
+    all.get(all.binary_search_by_key(&column.id, |other| other.id).ok()?)
 }

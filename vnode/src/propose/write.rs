@@ -8,18 +8,14 @@ use model::{Code, ColumnId, Error, Result, TableSchema, TableUid};
 use parking_lot::RwLock;
 use proto::size::rows_bytes;
 use proto::write::{TableName, TableRun, WriteBlock};
-use wal::{SchemaBlock, SchemaKey};
+use wal::SchemaBlock;
 
 use super::overlay::PendingChild;
 use super::rows::{self, bad_request};
-use super::{Context, NewChildren, Overlay, WriteRequest, no_stable, tags};
+use super::{Context, NewChildren, Overlay, SchemaBlocks, WriteRequest, no_stable, tags};
 use crate::block::{BlockRun, RowBlock};
-use crate::record::schema::{StoredSchema, key as schema_key};
 use crate::record::{NewTable, NewTableKind, WriteId, WriteRecord};
 use crate::state::VnodeState;
-
-/// Longest table name in bytes.
-pub(super) const NAME_BYTES_MAX: usize = 192;
 
 /// A write whose values are valid.
 pub(crate) struct ValidatedWrite<'a> {
@@ -48,6 +44,7 @@ pub(crate) struct ResolvedWrite {
     pub(super) blocks: Vec<RowBlock>,
     /// The ascending indexes of the blocks with generated timestamps, once those are final.
     pub(super) generated: Vec<usize>,
+    /// May repeat.
     pub(super) schemas: Vec<SchemaBlock>,
     /// The child tables that it creates.
     pub(crate) children: Vec<(String, PendingChild)>,
@@ -58,28 +55,6 @@ impl ValidatedWrite<'_> {
     pub(crate) fn bytes(&self) -> usize {
         let columns = self.blocks.iter().flat_map(|block| &block.columns);
         columns.map(|(_, column)| rows_bytes(column, 0..column.len())).fold(0, usize::saturating_add)
-    }
-}
-
-/// A cache of encoded schema blocks. Every Data record lists the ones that it needs.
-#[derive(Debug, Default)]
-pub(crate) struct SchemaBlocks(HashMap<SchemaKey, SchemaBlock>);
-
-impl SchemaBlocks {
-    /// Bounds the cache, which would otherwise have an entry for every normal table.
-    const MAX: usize = 1_024;
-
-    fn get(&mut self, owner: TableUid, name: &str, schema: &TableSchema) -> Result<SchemaBlock> {
-        let key = schema_key(owner, schema.version);
-        if let Some(block) = self.0.get(&key) {
-            return Ok(block.clone());
-        }
-        let block = StoredSchema { name: name.to_owned(), schema: schema.clone() }.block(owner)?;
-        if self.0.len() >= Self::MAX {
-            self.0.clear();
-        }
-        self.0.insert(key, block.clone());
-        Ok(block)
     }
 }
 
@@ -170,6 +145,7 @@ pub(crate) fn resolve(
     context.check_not_sealed(state)?;
     for block in &mut validated.blocks {
         block.refresh(state, context)?;
+        state.type_guards.admit(block.owner, &block.columns)?;
     }
     let new_children = validated.new_children;
     let mut resolver =
@@ -177,8 +153,8 @@ pub(crate) fn resolve(
     let mut blocks = Vec::with_capacity(validated.blocks.len());
     let mut schemas: Vec<SchemaBlock> = Vec::new();
     for block in validated.blocks {
-        if !schemas.iter().any(|schema| schema.key.owner == block.owner.0) {
-            schemas.push(known.get(block.owner, &block.owner_name, &block.schema)?);
+        if schemas.last().is_none_or(|last| last.key.owner != block.owner.0) {
+            schemas.extend(known.get(block.owner, &block.owner_name, &block.schema, block.columns.len())?);
         }
         blocks.push(resolver.block(block)?);
     }
@@ -249,7 +225,7 @@ impl Resolver<'_> {
     }
 
     fn child(&mut self, stable: TableUid, schema: &TableSchema, table: &TableName) -> Result<TableUid> {
-        let TableName { name, create_tags, found } = table;
+        let TableName { name, create_tags, tag_ids, found } = table;
         let known = match self.state.tables.find(name) {
             Some(table) => {
                 found.set(table.uid);
@@ -265,7 +241,7 @@ impl Resolver<'_> {
             (Some((uid, Some(parent))), _) if parent == stable => Ok(uid),
             (Some(_), _) => Err(Error::with(Code::OtherStable, name)),
             (None, None) => Err(Error::with(Code::TableNotExist, name)),
-            (None, Some(values)) => self.create_child(stable, schema, name, values),
+            (None, Some(values)) => self.create_child(stable, schema, name, tag_ids.as_deref(), values),
         }
     }
 
@@ -274,20 +250,23 @@ impl Resolver<'_> {
         stable: TableUid,
         schema: &TableSchema,
         name: &str,
+        tag_ids: Option<&[ColumnId]>,
         values: &[model::Value],
     ) -> Result<TableUid> {
         check_new_name(self.state, self.context, name)?;
-        let values = match self.new_children.tag_ids.get(&stable) {
-            Some(ids) => tags::by_id(schema, ids, values),
-            None => values.into(),
+        let kind = match tag_ids.or_else(|| self.new_children.tag_ids.get(&stable).map(Vec::as_slice)) {
+            Some(ids) => tags::child_with(stable, schema, ids, values)?,
+            None => {
+                tags::check_all(schema, values)?;
+                NewTableKind::Child { stable, schema_version: schema.version, tags: values.into() }
+            }
         };
-        tags::check_all(schema, &values)?;
         let uid = self.context.uid(self.overlay.next_table.saturating_add(self.creates.len() as u64))?;
         self.created.insert(name.to_owned(), PendingChild { uid, stable });
         self.creates.push(NewTable {
             uid,
             name: name.to_owned(),
-            kind: NewTableKind::Child { stable, schema_version: schema.version, tags: values },
+            kind,
             ttl_days: self.new_children.ttl_days,
             comment: None,
         });
@@ -297,17 +276,7 @@ impl Resolver<'_> {
 
 /// Validates the name of a new table. The caller checks that no table has it already.
 pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) -> Result<()> {
-    if name.is_empty() {
-        return Err(Error::of(Code::InvalidIdentifier));
-    }
-    if name.len() > NAME_BYTES_MAX {
-        return Err(Error::with(Code::TableNameTooLong, name));
-    }
-    // SQL cannot express such a name, so the table could never be dropped.
-    if name.contains('.') {
-        return Err(Error::text(Code::InvalidIdentifier, "The table name cannot contain '.'")
-            .about(format_args!("table={name}")));
-    }
+    model::limits::check_table_name(name)?;
     if state.stables.named(name).is_some() {
         return Err(Error::with(Code::TableExists, name));
     }

@@ -10,7 +10,7 @@ use model::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{RecordError, TagsUsing, UpdatedChild, small};
+use super::{ColumnChange, RecordError, TagsUsing, UpdatedChild, small};
 
 /// A table that a record creates: explicitly, or on the way of a write.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -44,6 +44,25 @@ pub enum NewTableKind {
         /// Its columns; no tags.
         schema: Arc<TableSchema>,
     },
+    /// Of a super table with many more tags than this child has.
+    SparseChild {
+        /// The super table.
+        stable: TableUid,
+        /// The schema that the positions refer to.
+        schema_version: SchemaVersion,
+        /// The number of tags in that schema.
+        tag_count: u16,
+        /// The tags that are not NULL, by ascending position.
+        tags: Vec<(u16, Value)>,
+    },
+}
+
+/// The values of all tags, from those of a [`NewTableKind::SparseChild`].
+pub(crate) fn all_tags(tag_count: u16, tags: Vec<(u16, Value)>) -> Arc<[Value]> {
+    let mut tags = tags.into_iter().peekable();
+    let value =
+        |position: u16| tags.next_if(|(at, _)| *at == position).map_or(Value::Null, |(_, value)| value);
+    (0..tag_count).map(value).collect()
 }
 
 /// What changed in a schema; columns and tags by the names that counted before the change.
@@ -143,7 +162,7 @@ pub struct DroppedTable {
 pub enum MetaRecord {
     /// CREATE STABLE
     CreateStable(StableInfo),
-    /// ALTER STABLE
+    /// ALTER STABLE with the whole definition: COMMENT, or any change for a vnode that lacks the version before it.
     AlterStable {
         /// The super table after the change.
         stable: StableInfo,
@@ -159,7 +178,7 @@ pub enum MetaRecord {
     },
     /// CREATE TABLE: one normal table, or children.
     CreateTables(Vec<NewTable>),
-    /// ALTER TABLE of a normal table, or COMMENT and TTL of a child.
+    /// COMMENT and TTL of a table. Before format 10, also any other ALTER TABLE of a normal table.
     AlterTable {
         /// Which.
         uid: TableUid,
@@ -198,6 +217,8 @@ pub enum MetaRecord {
         /// Set if the statement named the super table, and not the children.
         using: Option<TagsUsing>,
     },
+    /// A change of one column or tag of a super table or normal table.
+    ChangeColumn(ColumnChange),
 }
 
 impl MetaRecord {

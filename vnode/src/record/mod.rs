@@ -8,6 +8,7 @@
 
 mod bytes;
 mod change;
+mod column_change;
 pub mod data;
 pub mod delete;
 mod error;
@@ -22,6 +23,7 @@ pub mod topic;
 
 pub use change::ChangeAttempt;
 pub(crate) use change::{ChangeHeader, OrderHeader};
+pub use column_change::{ColumnChange, SchemaStep};
 pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteId, WriteRecord};
 pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;

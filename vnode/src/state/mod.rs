@@ -4,6 +4,7 @@
 //! fit all the same changes nothing, and one that does not decode is kept as a fault that stops the vnode from taking
 //! writes.
 
+mod alter;
 mod change_ids;
 mod checks;
 mod dirty;
@@ -12,24 +13,28 @@ mod forgotten;
 mod generated;
 mod groups;
 mod producers;
+mod schemas;
 mod snapshots;
 mod split;
 mod stables;
 mod tables;
 mod topics;
+mod type_guards;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use model::{
-    Error, SchemaVersion, StableInfo, TableInfo, TableKind, TableSchema, TableUid, TopicId, Version,
+    ColumnDef, ColumnId, Error, SchemaVersion, StableInfo, TableInfo, TableKind, TableSchema, TableUid,
+    TopicId, Version,
 };
 use query::source::{SelectedTable, TagCondition};
 use serde::{Deserialize, Serialize};
 use wal::Kind;
 
 use crate::flush_trigger::FlushTrigger;
+use crate::record::meta::all_tags;
 use crate::record::{
     ChangeHeader, DataRecord, DeleteRecord, DeleteScope, Fence, MetaRecord, NewTable, NewTableKind,
     OffsetRecord, OrderHeader, OwnerRecord, RecordError, ReservedTime, TopicRecord,
@@ -45,6 +50,7 @@ pub use generated::GENERATED_AHEAD_MAX_NS;
 pub(crate) use generated::{GeneratedTimes, TimeSpan, table_key, ticks_of};
 pub use groups::{Committed, GroupKey, GroupState, Groups};
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
+pub use schemas::Schemas;
 pub(crate) use snapshots::HOLD_IDLE_NS;
 pub use snapshots::SnapshotState;
 pub(crate) use split::{Seal, SealedGroup, SplitState};
@@ -52,6 +58,7 @@ pub use stables::{StableEntry, Stables};
 pub(crate) use tables::{Matching, Packed, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
 pub use topics::Topics;
+pub(crate) use type_guards::{TypeGuards, TypeWatch};
 
 /// The version from which the WAL is exempt from retention. The latest request of any consumer wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +88,8 @@ pub struct VnodeState {
     pub(crate) generated: GeneratedTimes,
     pub(crate) fences: Fences,
     pub(crate) checks: Checks,
+    pub(crate) type_guards: TypeGuards,
+    type_watches: Vec<Weak<TypeWatch>>,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
     applied: Version,
@@ -92,6 +101,8 @@ pub struct VnodeState {
     /// of its records are still in flight.
     own_records: u64,
     keep: Option<KeepVersion>,
+    /// The owner whose latest schema the store has yet to learn.
+    unsettled_schema: Option<TableUid>,
     fault: Option<Error>,
 }
 
@@ -111,6 +122,8 @@ impl VnodeState {
             generated: GeneratedTimes::default(),
             fences: Fences::default(),
             checks: Checks::default(),
+            type_guards: TypeGuards::default(),
+            type_watches: Vec::new(),
             flush_trigger: Arc::default(),
             applied,
             shown_end: applied.next(),
@@ -118,6 +131,7 @@ impl VnodeState {
             next_table,
             own_records: 0,
             keep: None,
+            unsettled_schema: None,
             fault: None,
         }
     }
@@ -205,9 +219,15 @@ impl VnodeState {
         {
             self.fences.raise(Fence::of_orders(issued_at));
         }
+        if kind != Kind::Meta {
+            self.settle_schema();
+        }
         match kind {
             Kind::Data => self.apply_data(version, time_ns, DataRecord::decode(body)?),
-            Kind::Meta => self.apply_meta(version, time_ns, MetaRecord::decode(body)?),
+            Kind::Meta => {
+                self.apply_meta(version, time_ns, MetaRecord::decode(body)?);
+                self.prune_type_guards();
+            }
             Kind::Delete => self.apply_delete(version, DeleteRecord::decode(body)?),
             Kind::Offset => self.apply_offset(version, time_ns, OffsetRecord::decode(body)?),
             Kind::Owner => {
@@ -234,6 +254,7 @@ impl VnodeState {
             if block.is_generated {
                 self.note_generated(&block.rows, time_ns);
             }
+            self.note_misfits(&block.rows);
             self.store.apply(version, block.rows);
         }
         self.check_memory();
@@ -247,11 +268,15 @@ impl VnodeState {
     }
 
     fn apply_meta(&mut self, version: Version, time_ns: i64, record: MetaRecord) {
+        if !matches!(record, MetaRecord::ChangeColumn(_)) {
+            self.settle_schema();
+        }
         match record {
+            MetaRecord::ChangeColumn(change) => self.change_column(&change),
             MetaRecord::CreateStable(stable) | MetaRecord::AlterStable { stable, .. } => {
                 self.preserve_schema(stable.uid);
                 self.dirty.stable(stable.uid);
-                self.dirty.schema(stable.uid, stable.schema.version);
+                self.put_schema(stable.uid, &stable.schema);
                 self.store.set_schema(stable.uid, &stable.schema);
                 self.stables.put(stable);
             }
@@ -299,10 +324,12 @@ impl VnodeState {
             NewTableKind::Child { stable, schema_version, tags } => {
                 (TableKind::Child { stable, tags }, schema_version)
             }
+            NewTableKind::SparseChild { stable, schema_version, tag_count, tags } => {
+                (TableKind::Child { stable, tags: all_tags(tag_count, tags) }, schema_version)
+            }
             NewTableKind::Normal { schema } => {
                 let schema_version = schema.version;
-                self.dirty.schema(table.uid, schema_version);
-                self.stables.put_schema(table.uid, Arc::clone(&schema));
+                self.put_schema(table.uid, &schema);
                 (TableKind::Normal { schema }, schema_version)
             }
         };
@@ -340,9 +367,8 @@ impl VnodeState {
         self.dirty.table(uid);
         if let Some(schema) = &new_schema {
             self.preserve_schema(uid);
-            self.dirty.schema(uid, schema.version);
             self.store.set_schema(uid, schema);
-            self.stables.put_schema(uid, Arc::clone(schema));
+            self.put_schema(uid, schema);
         }
         self.tables.change_info(uid, |info| {
             info.ttl_days = new_ttl_days;
@@ -392,6 +418,7 @@ impl VnodeState {
                 }
             }
             OffsetRecord::Expire { first_kept } => self.store.expire(version, first_kept),
+            OffsetRecord::TypeGuards(checks) => self.type_guards = TypeGuards { checks },
             OffsetRecord::Check => self.apply_check(version),
             OffsetRecord::Seal { term } => self.apply_seal(raft::LogPosition { version, term }),
         }
@@ -417,7 +444,7 @@ impl VnodeState {
         for uid in pruned.gone {
             self.dirty.table(uid);
             // Rows in files need a normal table's schemas no longer than the table lives.
-            self.stables.forget_schemas(uid);
+            self.stables.schemas.forget(uid);
             self.dirty.owner_gone(uid);
         }
         for uid in pruned.changed {
@@ -473,8 +500,10 @@ impl VnodeState {
     /// [`Tables::zone`].
     pub(crate) fn zone(&self, stable: TableUid, at: usize, conditions: &[TagCondition]) -> Option<Arc<Zone>> {
         self.tables.zone(stable, at, conditions, |version, tag| {
-            let schema = self.stables.schema(stable, version);
-            schema.and_then(|schema| schema.tags.iter().position(|known| known.id == tag))
+            match self.stables.entry(stable).filter(|entry| version >= entry.tags_since) {
+                Some(entry) => entry.info.schema.tag_by_id(tag).map(|(at, _)| at),
+                None => self.tags_at(stable, version)?.iter().position(|known| known.id == tag),
+            }
         })
     }
 
@@ -484,10 +513,22 @@ impl VnodeState {
         self.stables.entry(uid).map(|entry| &entry.info)
     }
 
-    /// A schema that rows have.
+    /// A schema that rows have. An older one is rebuilt, in time that grows with its columns.
     #[must_use]
-    pub fn schema(&self, owner: TableUid, version: SchemaVersion) -> Option<&Arc<TableSchema>> {
-        self.stables.schema(owner, version)
+    pub fn schema(&self, owner: TableUid, version: SchemaVersion) -> Option<Arc<TableSchema>> {
+        self.stables.schemas.get(owner, version)
+    }
+
+    /// One data column of such a schema.
+    #[must_use]
+    pub fn column_at(&self, owner: TableUid, version: SchemaVersion, id: ColumnId) -> Option<&ColumnDef> {
+        self.stables.schemas.column(owner, version, id)
+    }
+
+    /// The tags of such a schema.
+    #[must_use]
+    pub fn tags_at(&self, stable: TableUid, version: SchemaVersion) -> Option<Vec<&ColumnDef>> {
+        self.stables.schemas.tags(stable, version)
     }
 
     /// Whether a topic exists.
@@ -522,7 +563,7 @@ impl VnodeState {
         Dirty {
             tables: BTreeSet::new(),
             stables: self.stables.uids().collect(),
-            schemas: self.stables.schema_keys().collect(),
+            schemas: self.stables.schemas.keys().collect(),
             gone: BTreeSet::new(),
             groups: self.groups.keys().collect(),
             topics: self.topics.iter().map(|topic| topic.id).collect(),

@@ -102,7 +102,7 @@ impl VnodeState {
     pub(crate) fn schema_in(&self, snapshot: &SnapshotState, owner: TableUid) -> Option<Arc<TableSchema>> {
         match (snapshot.schemas.get(&owner), self.stable_info(owner)) {
             (Some(&NOT_CREATED), _) => None,
-            (Some(version), _) => self.schema(owner, *version).cloned(),
+            (Some(version), _) => self.schema(owner, *version),
             (None, Some(stable)) => Some(Arc::clone(&stable.schema)),
             (None, None) => match &self.tables.entry(owner)?.info.kind {
                 TableKind::Normal { schema } => Some(Arc::clone(schema)),

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use model::{SchemaVersion, StableInfo, TableSchema, TableUid, Value, Version};
 
+use super::Schemas;
+use crate::record::{SchemaChange, SchemaStep};
+
 /// A super table, also for as long as the log still has records of it after it was dropped.
 #[derive(Clone, Debug)]
 pub struct StableEntry {
@@ -22,7 +25,8 @@ pub struct StableEntry {
 pub struct Stables {
     by_uid: BTreeMap<TableUid, StableEntry>,
     by_name: HashMap<String, TableUid>,
-    schemas: BTreeMap<(TableUid, SchemaVersion), Arc<TableSchema>>,
+    /// Also those of normal tables.
+    pub(crate) schemas: Schemas,
 }
 
 impl Stables {
@@ -54,25 +58,9 @@ impl Stables {
         self.by_uid.range(first..).map(|(_, entry)| entry)
     }
 
-    /// The schema that `owner` (a super table or normal table) had at `version`.
-    #[must_use]
-    pub fn schema(&self, owner: TableUid, version: SchemaVersion) -> Option<&Arc<TableSchema>> {
-        self.schemas.get(&(owner, version))
-    }
-
     /// Every super table that exists or is still in the log.
     pub(crate) fn uids(&self) -> impl Iterator<Item = TableUid> {
         self.by_uid.keys().copied()
-    }
-
-    /// Owner and version of every schema.
-    pub(crate) fn schema_keys(&self) -> impl Iterator<Item = (TableUid, SchemaVersion)> {
-        self.schemas.keys().copied()
-    }
-
-    /// Takes in a schema, of a normal table too.
-    pub(crate) fn put_schema(&mut self, owner: TableUid, schema: Arc<TableSchema>) {
-        self.schemas.insert((owner, schema.version), schema);
     }
 
     /// Takes in an entry as a checkpoint has it.
@@ -83,14 +71,22 @@ impl Stables {
         self.by_uid.insert(uid, entry);
     }
 
-    /// CREATE and ALTER.
+    /// CREATE, and ALTER with the whole definition. The caller keeps the schema.
     pub(super) fn put(&mut self, info: StableInfo) {
         let tags_since = match self.by_uid.get(&info.uid) {
             Some(old) if same_tags(&old.info.schema, &info.schema) => old.tags_since,
             _ => info.schema.version,
         };
-        self.put_schema(info.uid, Arc::clone(&info.schema));
         self.restore(info.uid, StableEntry { info: Arc::new(info), tags_since, dropped_at: None });
+    }
+
+    /// Changes one column or tag.
+    pub(super) fn advance(&mut self, uid: TableUid, step: &SchemaStep) {
+        let Some(entry) = self.by_uid.get_mut(&uid) else { return };
+        self.schemas.advance(uid, &mut Arc::make_mut(&mut entry.info).schema, step);
+        if matches!(step.change, SchemaChange::AddTag { .. } | SchemaChange::DropTag { .. }) {
+            entry.tags_since = entry.info.schema.version;
+        }
     }
 
     pub(super) fn drop(&mut self, uid: TableUid, version: Version) {
@@ -113,17 +109,9 @@ impl Stables {
             .collect();
         for uid in &gone {
             self.by_uid.remove(uid);
-            self.forget_schemas(*uid);
+            self.schemas.forget(*uid);
         }
         gone
-    }
-
-    pub(super) fn forget_schemas(&mut self, owner: TableUid) {
-        let all = (owner, SchemaVersion(0))..=(owner, SchemaVersion(u32::MAX));
-        let keys: Vec<_> = self.schemas.range(all).map(|(key, _)| *key).collect();
-        for key in keys {
-            self.schemas.remove(&key);
-        }
     }
 
     /// `tags`, which are in the order of the schema `from`, in the order of the schema `to`: new tags are NULL.
@@ -135,17 +123,14 @@ impl Stables {
         from: SchemaVersion,
         to: SchemaVersion,
     ) -> Arc<[Value]> {
-        let (Some(from), Some(to)) = (self.schema(stable, from), self.schema(stable, to)) else {
-            return Arc::clone(tags);
-        };
-        if same_tags(from, to) {
+        if self.entry(stable).is_none_or(|entry| from.min(to) >= entry.tags_since) {
             return Arc::clone(tags);
         }
-        let place = |tag: &model::ColumnDef| from.tags.iter().position(|old| old.id == tag.id);
-        to.tags
-            .iter()
-            .map(|tag| place(tag).and_then(|at| tags.get(at)).cloned().unwrap_or_default())
-            .collect()
+        let (Some(from), Some(to)) = (self.schemas.tags(stable, from), self.schemas.tags(stable, to)) else {
+            return Arc::clone(tags);
+        };
+        let value = |id| tags.get(from.binary_search_by_key(&id, |old| old.id).ok()?);
+        to.iter().map(|tag| value(tag.id).cloned().unwrap_or_default()).collect()
     }
 }
 

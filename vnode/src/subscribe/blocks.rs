@@ -76,12 +76,8 @@ impl Evaluator<'_> {
             return Ok(Arc::clone(known));
         }
         let state = self.state.read();
-        let schema = state.schema(block.owner, block.schema_version);
-        let schema = schema.ok_or_else(|| {
-            Error::internal(format!("WAL record refers to an unknown schema: owner={}", block.owner))
-        })?;
         let column = |id: &ColumnId| {
-            let (_, column) = schema.column_by_id(*id)?;
+            let column = state.column_at(block.owner, block.schema_version, *id)?;
             Some((column.name.clone(), column.data_type))
         };
         let columns = key.2.iter().map(column).collect::<Option<Vec<_>>>();

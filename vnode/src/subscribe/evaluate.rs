@@ -132,6 +132,7 @@ impl Evaluator<'_> {
             MetaRecord::CreateStable(ref stable) | MetaRecord::AlterStable { ref stable, .. } => {
                 (stable.uid == of).then_some(record)
             }
+            MetaRecord::ChangeColumn(ref change) => (change.owner == of).then_some(record),
             MetaRecord::DropStable { uid, .. } => (uid == of).then_some(record),
             MetaRecord::CreateTables(tables) => {
                 let tables = self.matching(version, of, tables, |table| table.uid)?;
@@ -307,7 +308,9 @@ impl Evaluator<'_> {
             Source::Stable { stable, .. } => {
                 let of = *stable;
                 let is_of = |table: &NewTable| match table.kind {
-                    NewTableKind::Child { stable, .. } => stable == of,
+                    NewTableKind::Child { stable, .. } | NewTableKind::SparseChild { stable, .. } => {
+                        stable == of
+                    }
                     NewTableKind::Normal { .. } => false,
                 };
                 let creates: Vec<_> = creates.into_iter().filter(is_of).collect();

@@ -22,6 +22,9 @@ pub(super) fn events(state: &VnodeState, record: &MetaRecord) -> Vec<String> {
     match record {
         MetaRecord::CreateStable(stable) => create_stable(stable, &mut out),
         MetaRecord::AlterStable { stable, change } => alter("super", &stable.name, change, &mut out),
+        MetaRecord::ChangeColumn(it) => {
+            alter(if it.is_stable { "super" } else { "normal" }, &it.name, &it.step.change, &mut out);
+        }
         MetaRecord::DropStable { name, .. } => {
             out.push_str(r#"{"type":"drop","tableType":"super","tableName":"#);
             put_str(name, &mut out);
@@ -124,14 +127,23 @@ pub(super) fn create_tables(state: &VnodeState, tables: &[NewTable]) -> Option<S
 }
 
 fn put_child(state: &VnodeState, table: &NewTable, out: &mut String) {
-    let NewTableKind::Child { stable, schema_version, tags } = &table.kind else { return };
+    let (stable, schema_version, tags): (_, _, Vec<(usize, &Value)>) = match &table.kind {
+        NewTableKind::Child { stable, schema_version, tags } => {
+            (stable, schema_version, tags.iter().enumerate().collect())
+        }
+        NewTableKind::SparseChild { stable, schema_version, tags, .. } => {
+            (stable, schema_version, tags.iter().map(|(at, value)| (usize::from(*at), value)).collect())
+        }
+        NewTableKind::Normal { .. } => return,
+    };
     out.push_str(r#""tableName":"#);
     put_str(&table.name, out);
     out.push_str(r#","using":"#);
     put_str(state.stable_info(*stable).map_or("", |stable| &stable.name), out);
-    let columns = state.schema(*stable, *schema_version).map_or(&[][..], |schema| &schema.tags);
+    let columns = state.tags_at(*stable, *schema_version).unwrap_or_default();
     out.push_str(&format!(r#","tagNum":{},"tags":["#, columns.len()));
-    let given = columns.iter().zip(tags.iter()).filter(|(_, value)| !value.is_null());
+    let given = tags.into_iter().filter(|(_, value)| !value.is_null());
+    let given = given.filter_map(|(at, value)| Some((columns.get(at)?, value)));
     for (at, (tag, value)) in given.enumerate() {
         comma(at, out);
         out.push_str(r#"{"name":"#);

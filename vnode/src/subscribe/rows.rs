@@ -1,5 +1,6 @@
 //! Builds the input of a topic's expressions from the rows of a write.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::types::Int32Type;
@@ -9,12 +10,13 @@ use arrow_array::{
 };
 use arrow_schema::{DataType, SchemaRef};
 use arrow_select::take::take;
-use model::{ColumnId, Error, Result, TableSchema, TableUid, Value, Version};
+use model::{ColumnId, Error, Result, TableUid, Value, Version};
 use query::source::ScanColumn;
 use query::topic::CompiledTopic;
 
 use crate::arrays::{names, value_array};
 use crate::block::RowBlock;
+use crate::conversion::convert_or_null;
 use crate::state::{TableAt, VnodeState};
 
 /// A table of a write as it was at the write's version.
@@ -24,23 +26,28 @@ pub(super) struct RunTable {
     /// The super table, or the table itself.
     pub(super) owner: TableUid,
     tags: Arc<[Value]>,
-    /// The schema that gives the order of `tags`. `None` for a normal table.
-    schema: Option<Arc<TableSchema>>,
+    /// The ids of `tags`. `None` for a normal table.
+    tag_ids: Option<Arc<[ColumnId]>>,
 }
 
 impl RunTable {
     fn tag(&self, id: ColumnId) -> Option<&Value> {
-        let at = self.schema.as_ref()?.tags.iter().position(|tag| tag.id == id)?;
+        let at = self.tag_ids.as_ref()?.iter().position(|known| *known == id)?;
         self.tags.get(at)
     }
 }
 
 /// The tables as they were at `version`; `None` for one that the vnode has forgotten, whose rows are then skipped.
 pub(super) fn tables_at(state: &VnodeState, version: Version, uids: &[TableUid]) -> Vec<Option<RunTable>> {
+    let mut known = BTreeMap::new();
     let find = |uid: &TableUid| {
         let TableAt { name, stable, tags, .. } = state.tables.at(*uid, version)?;
-        let schema = stable.and_then(|stable| state.schema(stable, tags.schema)).cloned();
-        Some(RunTable { name, owner: stable.unwrap_or(*uid), tags: tags.values, schema })
+        let tag_ids = stable.and_then(|stable| {
+            let ids =
+                || Some(Arc::<[_]>::from_iter(state.tags_at(stable, tags.schema)?.iter().map(|tag| tag.id)));
+            known.entry((stable, tags.schema)).or_insert_with(ids).clone()
+        });
+        Some(RunTable { name, owner: stable.unwrap_or(*uid), tags: tags.values, tag_ids })
     };
     uids.iter().map(find).collect()
 }
@@ -141,11 +148,10 @@ impl<'a> SelectedRuns<'a> {
 
     fn column(&self, block: &RowBlock, id: ColumnId, data_type: &DataType) -> Result<ArrayRef> {
         let found = block.columns.iter().find(|(found, _)| *found == id).map(|(_, values)| values);
-        // A column never changes its type, except for its declared length. A mismatch would be a bug.
-        let Some(values) = found.filter(|values| values.data_type() == data_type) else {
-            return Ok(new_null_array(data_type, self.rows));
-        };
-        if self.is_all { Ok(Arc::clone(values)) } else { concat_ranges(values, &self.ranges) }
+        let Some(values) = found else { return Ok(new_null_array(data_type, self.rows)) };
+        let values = if self.is_all { Arc::clone(values) } else { concat_ranges(values, &self.ranges)? };
+        // The topic has an older type than the rows only if the column has been dropped, and then it may read as NULL.
+        convert_or_null(&values, data_type)
     }
 
     /// For each row, the index of its table.

@@ -105,6 +105,7 @@ async fn the_key_of_a_normal_table_stays() {
     let mut texts = table(1);
     if let CreateTableKind::Normal(schema) = &mut texts.kind {
         schema.columns.swap(1, 2);
+        (schema.columns[1].id, schema.columns[2].id) = (ColumnId(2), ColumnId(3));
         schema.columns[1].is_key = true;
         schema.columns[2].is_key = false;
     }

@@ -8,6 +8,7 @@ mod replication;
 mod split;
 mod statements;
 mod streams;
+mod type_checks;
 
 pub use backlogs::{Backlog, BacklogRequest};
 
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::future::BoxFuture;
 use model::{
-    Clock, DatabaseInfo, Error, Origin, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
+    Clock, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
 };
 use parking_lot::RwLock;
 use query::opaque::Opaque;
@@ -35,10 +36,9 @@ use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::options::VnodeOptions;
 use crate::propose::{
-    self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, StableDdl, TimesRequest, WriteOutcome,
-    WriteRequest,
+    self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
 };
-use crate::record::{MetaRecord, SnapshotCursor, WriteId};
+use crate::record::{SnapshotCursor, WriteId};
 use crate::replica::Replica;
 use crate::scan::ScanPlanner;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
@@ -243,41 +243,6 @@ impl Vnode {
     #[inline(never)]
     pub fn reserve_times(&self, requests: Vec<TimesRequest>) -> BoxFuture<'_, Result<Vec<i64>>> {
         Box::pin(self.replica.proposer.reserve_times(requests))
-    }
-
-    /// Updates a super table to its catalog definition if the WAL has lost records of it. Does nothing to a sealed
-    /// vnode.
-    ///
-    /// # Errors
-    /// WAL errors.
-    #[inline(never)]
-    pub fn restore_stable<'a>(&'a self, stable: &'a StableInfo) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            if self.sealed_at().is_some() {
-                return Ok(());
-            }
-            let known = self.replica.state.read().stables.named(&stable.name).cloned();
-            match known {
-                Some(known) if known.uid == stable.uid && known.schema.version < stable.schema.version => {
-                    for change in propose::schema_diff::changes(&known.schema, &stable.schema) {
-                        let record = MetaRecord::AlterStable { stable: stable.clone(), change };
-                        let check =
-                            |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
-                                context.check_not_sealed(state).and_then(|()| propose::ddl::meta(&record))
-                            };
-                        self.replica.proposer.exclusive(check).await?;
-                    }
-                    self.replica.proposer.sync().await
-                }
-                Some(known) if known.uid >= stable.uid => Ok(()),
-                replaced => {
-                    if let Some(replaced) = replaced {
-                        self.apply_stable(StableDdl::Drop { uid: replaced.uid }, Origin::Client).await?;
-                    }
-                    self.apply_stable(StableDdl::Create(stable.clone()), Origin::Client).await.map(drop)
-                }
-            }
-        })
     }
 
     /// Commits an offset, as durably as the database's WAL level requires. Also succeeds if this commit, or a later
@@ -486,6 +451,13 @@ impl Vnode {
         let state = self.replica.state.read();
         let found = state.topics.get(topic).map(|definition| self.topics.dropped_columns(definition, &state));
         found.unwrap_or_default()
+    }
+
+    /// The columns of a query topic, if MODIFY COLUMN has changed a type since it was defined.
+    #[must_use]
+    pub fn retyped_columns_of(&self, topic: TopicId) -> Option<Vec<(String, model::DataType)>> {
+        let state = self.replica.state.read();
+        self.topics.retyped_columns(state.topics.get(topic)?, &state)
     }
 
     /// WAL corruption that a reader found, until retention deletes it. It blocks consumers, but not writes or

@@ -1,11 +1,14 @@
 //! The methods of a [`Vnode`] for the mnode's orders. Each is durable when it returns, and gives `None` if it has changed
 //! nothing.
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
-use model::{Origin, Result, TopicId, Version};
+use model::{Origin, Result, StableInfo, TopicId, Version};
 
 use super::Vnode;
-use crate::propose::{Context, Order, Overlay, OwnerChange, StableDdl, TopicDdl, order};
+use super::type_checks::CheckedTypes;
+use crate::propose::{Context, Order, Overlay, OwnerChange, StableDdl, TopicDdl, order, stables};
 use crate::state::VnodeState;
 use crate::subscribe::ReadTracker;
 
@@ -21,11 +24,16 @@ impl Vnode {
         issued_at: Option<Version>,
     ) -> BoxFuture<'_, Result<Option<Version>>> {
         Box::pin(async move {
+            let types = match &order {
+                Order::GuardTypes(checks) if !checks.is_empty() => self.check_guards(checks).await?,
+                _ => CheckedTypes::default(),
+            };
             let mut is_change = false;
             let check = |state: &VnodeState, context: &Context, _: &mut Overlay| {
+                types.confirm(state)?;
                 order::check(state, context, &order, issued_at, &mut is_change)
             };
-            let version = self.replica.proposer.exclusive(check).await?;
+            let version = self.replica.proposer.exclusive_all(check).await?;
             note_order(&self.tracker, &order, is_change);
             // Also with nothing to do, because an earlier attempt may be unsynced.
             self.replica.proposer.sync().await?;
@@ -39,6 +47,28 @@ impl Vnode {
     /// WAL errors.
     pub fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
         self.carry_out(Order::Stable(ddl, origin), None)
+    }
+
+    /// Updates super tables to their catalog definitions if the WAL has lost records of them. Does nothing to a sealed
+    /// vnode.
+    ///
+    /// # Errors
+    /// WAL errors.
+    #[inline(never)]
+    pub fn restore_stables(&self, catalog: Vec<Arc<StableInfo>>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // With nothing to do, it must not need a writable WAL.
+            if self.sealed_at().is_some()
+                || stables::restored(&self.replica.state.read(), &catalog)?.is_empty()
+            {
+                return Ok(());
+            }
+            let check = |state: &VnodeState, context: &Context, _: &mut Overlay| {
+                context.check_not_sealed(state).and_then(|()| stables::restored(state, &catalog))
+            };
+            self.replica.proposer.exclusive_all(check).await?;
+            self.replica.proposer.sync().await
+        })
     }
 
     /// Applies a topic change.
@@ -75,6 +105,6 @@ pub(crate) fn note_order(tracker: &ReadTracker, order: &Order, is_change: bool) 
             tracker.topic_changed(topic, is_drop, is_change);
         }
         Order::DropGroup(topic, group) => tracker.forget_group(*topic, group),
-        Order::Stable(..) | Order::SetOwner(_) => {}
+        Order::Stable(..) | Order::SetOwner(_) | Order::GuardTypes(_) => {}
     }
 }

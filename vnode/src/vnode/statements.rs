@@ -79,14 +79,20 @@ impl Vnode {
     }
 
     async fn propose_ddl(&self, mut once: Once, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
-        let must_sync = ddl.assigns_column_ids();
+        let must_sync = ddl.defines_columns();
+        // An error waits for the check of the id, as for a DELETE.
+        let types = self.check_table(&ddl).await;
         let check = |state: &VnodeState, context: &Context, overlay: &mut Overlay| {
-            let checked = propose::ddl::tables(state, context, overlay, ddl);
-            once.record(state, context, checked.map(|checked| checked.map(|it| it.with_origin(origin))), 0)
+            let confirmed = types.and_then(|types| types.confirm_for(state, &ddl));
+            let records = confirmed.and_then(|()| propose::ddl::tables(state, context, overlay, ddl));
+            let records = records.map(|all| all.into_iter().map(|it| it.with_origin(origin)).collect());
+            once.records(state, context, records)
         };
         let proposer = &self.replica.proposer;
-        let proposed =
-            if must_sync { proposer.durable(check).await } else { proposer.exclusive(check).await };
+        let mut proposed = proposer.exclusive_all(check).await;
+        if must_sync && let Ok(version) = proposed {
+            proposed = proposer.sync().await.map(|()| version);
+        }
         once.answer(proposed).map(|answer| answer.version)
     }
 

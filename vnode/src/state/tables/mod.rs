@@ -246,6 +246,15 @@ impl Tables {
         }
     }
 
+    /// The schema of a normal table that exists, to be changed.
+    pub(super) fn normal_schema_mut(&mut self, uid: TableUid) -> Option<&mut Arc<TableSchema>> {
+        let entry = self.entries.whole.get_mut(&uid).filter(|entry| entry.is_live())?;
+        match &mut Arc::make_mut(&mut entry.info).kind {
+            TableKind::Normal { schema } => Some(schema),
+            TableKind::Child { .. } => None,
+        }
+    }
+
     /// Number of normal tables.
     #[must_use]
     pub const fn normal_count(&self) -> usize {
