@@ -43,8 +43,10 @@ pub struct TableRun {
 pub struct TableName {
     /// Its name.
     pub name: String,
-    /// Tags to create the child with if it does not exist, in the order of the super table's tags.
+    /// Tags to create the child with if it does not exist, in the order of the super table's tags or of `tag_ids`.
     pub create_tags: Option<Vec<Value>>,
+    /// The tags that `create_tags` belong to, if they are only some. The others are NULL. Only the server sets it.
+    pub tag_ids: Option<Box<[ColumnId]>>,
     /// Which table it was last.
     pub found: FoundTable,
 }
@@ -84,14 +86,20 @@ impl TableName {
     /// A table called `name`.
     #[must_use]
     pub fn new(name: impl Into<String>, create_tags: Option<Vec<Value>>) -> Self {
-        Self { name: name.into(), create_tags, found: FoundTable::default() }
+        Self { name: name.into(), create_tags, tag_ids: None, found: FoundTable::default() }
+    }
+
+    /// A child that is created with `values` for the tags `ids` if it does not exist. Its other tags are NULL.
+    #[must_use]
+    pub fn with_tags(name: impl Into<String>, ids: Vec<ColumnId>, values: Vec<Value>) -> Self {
+        Self { tag_ids: Some(ids.into()), ..Self::new(name, Some(values)) }
     }
 }
 
 impl PartialEq for TableName {
     /// Whether they are called so with the same tags.
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name && self.create_tags == other.create_tags
+        self.name == other.name && self.create_tags == other.create_tags && self.tag_ids == other.tag_ids
     }
 }
 

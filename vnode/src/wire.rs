@@ -32,7 +32,7 @@ struct WriteHeader<R> {
     generated: Vec<usize>,
 }
 
-/// `R` is a run: table name, tags and end row. It is borrowed for encoding and owned for decoding.
+/// `R` is a run: table name, tags, their ids and end row. It is borrowed for encoding and owned for decoding.
 #[derive(Serialize, Deserialize)]
 struct WriteBlockHeader<R> {
     stable: Option<TableUid>,
@@ -40,7 +40,7 @@ struct WriteBlockHeader<R> {
     runs: Vec<R>,
 }
 
-type OwnedRun = (String, Option<Vec<Value>>, u32);
+type OwnedRun = (String, Option<Vec<Value>>, Option<Box<[ColumnId]>>, u32);
 
 impl WriteRequest {
     /// Encodes the request and its id for another dnode.
@@ -51,7 +51,11 @@ impl WriteRequest {
         let blocks = self.blocks.iter().map(|block| WriteBlockHeader {
             stable: block.stable,
             columns: block.columns.iter().map(|(id, _)| *id).collect(),
-            runs: block.runs.iter().map(|run| (&run.table.name, &run.table.create_tags, run.end)).collect(),
+            runs: block
+                .runs
+                .iter()
+                .map(|TableRun { table, end }| (&table.name, &table.create_tags, &table.tag_ids, *end))
+                .collect(),
         });
         let mut out = encode_header(&WriteHeader {
             id,
@@ -85,8 +89,10 @@ impl WriteRequest {
                 return Err(invalid("column count differs from the header"));
             }
             position = frame.end;
-            let run =
-                |(name, tags, end): OwnedRun| TableRun { table: Arc::new(TableName::new(name, tags)), end };
+            let run = |(name, tags, tag_ids, end): OwnedRun| TableRun {
+                table: Arc::new(TableName { tag_ids, ..TableName::new(name, tags) }),
+                end,
+            };
             let columns = columns.into_iter().zip(frame.columns).collect();
             blocks.push(WriteBlock { stable, columns, runs: runs.into_iter().map(run).collect() });
         }

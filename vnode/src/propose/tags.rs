@@ -1,16 +1,40 @@
 //! Validates tag values against their declared types. They come from other processes and are stored unchanged.
 
-use std::sync::Arc;
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, TableUid, Value};
 
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, Value};
+use crate::record::NewTableKind;
+use crate::record::meta::all_tags;
 
-/// The largest total size of one table's tags.
-const TAGS_BYTES_MAX: usize = 16_384;
+/// A child stores a NULL for each tag that it lacks, up to this many more than it has values.
+const SPARE_NULLS_MAX: usize = 16;
 
-/// The `values` of the tags `ids`, in the order of `schema`. Its other tags are NULL.
-pub(super) fn by_id(schema: &TableSchema, ids: &[ColumnId], values: &[Value]) -> Arc<[Value]> {
-    let value = |tag: &ColumnDef| values.get(ids.iter().position(|id| *id == tag.id)?).cloned();
-    schema.tags.iter().map(|tag| value(tag).unwrap_or_default()).collect()
+/// A new child with checked `values` for the tags `ids`. Its other tags are NULL, and a dropped tag is ignored.
+pub(super) fn child_with(
+    stable: TableUid,
+    schema: &TableSchema,
+    ids: &[ColumnId],
+    values: &[Value],
+) -> Result<NewTableKind> {
+    let (mut tags, mut bytes) = (Vec::with_capacity(values.len()), 0);
+    for (id, value) in ids.iter().zip(values).filter(|(_, value)| !value.is_null()) {
+        // Ids ascend, because a new tag is appended.
+        let found = schema.tags.binary_search_by_key(id, |tag| tag.id).ok();
+        let Some(at) = found.or_else(|| schema.tags.iter().position(|tag| tag.id == *id)) else { continue };
+        let (Some(tag), Ok(at)) = (schema.tags.get(at), u16::try_from(at)) else { continue };
+        check(tag, value)?;
+        bytes += model::limits::value_bytes(tag.data_type, value);
+        tags.push((at, value.clone()));
+    }
+    model::limits::check_tag_bytes(bytes)?;
+    tags.sort_by_key(|(at, _)| *at);
+    tags.dedup_by_key(|(at, _)| *at);
+    let (schema_version, tag_count) =
+        (schema.version, u16::try_from(schema.tags.len()).map_err(Error::internal)?);
+    Ok(if schema.tags.len() > 2 * tags.len() + SPARE_NULLS_MAX {
+        NewTableKind::SparseChild { stable, schema_version, tag_count, tags }
+    } else {
+        NewTableKind::Child { stable, schema_version, tags: all_tags(tag_count, tags) }
+    })
 }
 
 /// Checks the tags of one child.
@@ -20,11 +44,7 @@ pub(super) fn check_all(schema: &TableSchema, tags: &[Value]) -> Result<()> {
         return Err(Error::with(Code::TagsNotMatched, counts));
     }
     schema.tags.iter().zip(tags).try_for_each(|(tag, value)| check(tag, value))?;
-    let bytes: usize = tags.iter().map(bytes_of).sum();
-    if bytes > TAGS_BYTES_MAX {
-        return Err(Error::with(Code::TagsTooLong, format!("bytes={bytes} bytes_max={TAGS_BYTES_MAX}")));
-    }
-    Ok(())
+    model::limits::check_tag_values(&schema.tags, tags)
 }
 
 /// Checks one value.
@@ -58,15 +78,4 @@ pub(super) fn check(tag: &ColumnDef, value: &Value) -> Result<()> {
         _ => false,
     };
     if is_of_type { Ok(()) } else { Err(Error::with(Code::WrongValueType, &tag.name)) }
-}
-
-fn bytes_of(value: &Value) -> usize {
-    match value {
-        Value::Null => 0,
-        Value::Bool(_) => 1,
-        Value::Float(_) => 4,
-        Value::Int(_) | Value::UInt(_) | Value::Double(_) | Value::Timestamp(_) => 8,
-        Value::Text(text) => text.len(),
-        Value::Bytes(bytes) => bytes.len(),
-    }
 }
