@@ -97,14 +97,15 @@ def test_c164_backslash_before_a_separator(write, sql, db):
 def test_c166_repeated_keys(write, sql, db):
     write("fan,no=a p=0.5,q=1 1")
     message = write("fan,no=a p=0.6,q=4,q=9 2", "fan,no=a,no=b p=0.7 3", "fan,no=a p=0.8 4", status=400)
-    assert places(message) == [(1, 20), (2, 10)]
-    assert sql(f"SELECT p, q FROM {db}.fan ORDER BY _ts") == [[0.5, 1], [0.8, None]]
+    assert places(message) == [(2, 10)]
+    assert sql(f"SELECT p, q FROM {db}.fan ORDER BY _ts") == [[0.5, 1], [0.6, 9], [0.8, None]]
 
 
-def test_c169_dot_and_underscore_name_one_measurement(write, sql, db):
+def test_c169_dot_and_underscore_name_two_measurements(write, sql, db):
     for last in range(2, 5):
         write("a.b,t=1 v=1 1", f"a_b,t=1 v={last} 1")
         assert sql(f"SELECT v FROM {db}.a_b") == [[last]]
+        assert sql(f"SELECT v FROM {db}.`a.b`") == [[1]]
 
 
 def test_c170_precisions(write, sql, db):
@@ -122,7 +123,7 @@ def test_c170_precisions(write, sql, db):
 def test_conflicts_and_expired_times_reject_only_their_lines(write, sql, db):
     sql(f"CREATE TABLE {db}.plain (ts TIMESTAMP, v INT)")
     write("m v=1 1")
-    message = write("plain v=1 2", "m w=1,v=2i 2", "m v=3 -9000000000000000000", "m v=4 4", status=400)
+    message = write("plain v=1 2", "m w=1,v=t 2", "m v=3 -9000000000000000000", "m v=4 4", status=400)
     assert places(message) == [(1, 11), (2, 7), (3, 7)]
     assert re.match("(?s)partial write.*already exists.*type conflict.*KEEP.*written=1 dropped=3$", message)
     assert sql(f"SELECT * FROM {db}.m ORDER BY _ts")[1][1:] == [4, None]
@@ -130,11 +131,20 @@ def test_conflicts_and_expired_times_reject_only_their_lines(write, sql, db):
     assert len(places(message)) == 10 and message.endswith("written=1 dropped=20000")
 
 
+def test_rejected_points_and_placeholders_are_logged(write, sql, db):
+    write("m,h=a v=1 1", 'm,h=a v=2,s="unknown" 2')
+    message = write('m,h=a v="error" 3', "m,h=a v=4 1777852800", "nonsense", status=400)
+    assert "precision=s" in message
+    logged = sorted([row[3], *row[8:10]] for row in sql(f"SHOW REJECTED VALUES FROM {db}"))
+    points = [["", "", "nonsense"], ["m", "", "m,h=a v=4 1777852800"], ["m", "v", 'm,h=a v="error" 3']]
+    assert logged == sorted([*points, ["m", "s", "unknown"]])
+
+
 def test_table_name_key_and_ttl(write, sql, db):
     lines = ["m,id=d.1,site=a v=1 1", "m,id=d.1,site=b v=2 2", "other,id=d.1 v=3 3", "m,id=m v=4 4"]
     for _ in range(3):
         assert [line for line, _ in places(write(*lines, table_name_key="id", ttl=5, status=400))] == [3, 4]
-    assert [row[1:] for row in sql(f"SELECT *, tbname FROM {db}.m ORDER BY v")] == [[1, "a", "d_1"], [2, "a", "d_1"]]
+    assert [row[1:] for row in sql(f"SELECT *, tbname FROM {db}.m ORDER BY v")] == [[1, "a", "d.1"], [2, "a", "d.1"]]
     assert sql(f"SELECT `ttl` FROM information_schema.ins_tables WHERE db_name = '{db}'") == [[5]]
     write(lines[0])
     assert len(sql(f"SHOW {db}.TABLES")) == 2
@@ -158,7 +168,7 @@ def test_random_overwrites_match_a_model(write, sql, db):
 
 def test_writers_that_race_for_a_column_type_lose_only_the_conflicting_line(write, sql, db):
     def race(n):
-        return write(f"m,h={n} v=1{'i' * (n % 2)} 1", f"m,h={n},t{n}=x w=1 2", status=None)
+        return write(f"m,h={n} v={'1t'[n % 2]} 1", f"m,h={n},t{n}=x w=1 2", status=None)
 
     with ThreadPoolExecutor(8) as pool:
         messages = list(pool.map(race, range(8)))

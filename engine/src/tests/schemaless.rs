@@ -1,11 +1,25 @@
 use futures::future::join_all;
+use ingest::points::{LinePrecision, Protocol};
 use model::{Code, Result, TimeUnit};
 
 use super::Fixture;
+use crate::{SchemalessOutcome, SchemalessWrite};
 
 impl Fixture {
     pub(super) async fn lines(&self, text: &str) -> Result<u64> {
         self.engine.write_lines(&self.root, "d".into(), text.into(), TimeUnit::Millisecond).await
+    }
+
+    async fn partial_lines(&self, text: String) -> SchemalessOutcome {
+        let write = SchemalessWrite {
+            database: "d".into(),
+            protocol: Protocol::Line(LinePrecision::Given(TimeUnit::Millisecond)),
+            body: text.into(),
+            ttl_days: None,
+            table_name_key: None,
+            partial: true,
+        };
+        self.engine.write_schemaless(&self.root, write).await.unwrap()
     }
 }
 
@@ -37,7 +51,7 @@ async fn an_invalid_line_in_a_late_chunk_changes_nothing() {
     let text: String = (1..=20_000).map(|time| format!("m v={time}i {time}\n")).collect();
     for (last, code) in [
         ("m v=", Code::LineFormat),
-        ("m v=1.5", Code::LineType),
+        ("m v=t", Code::LineType),
         ("m v=1i -99999999999999", Code::TimestampOutOfRange),
     ] {
         let error = db.lines(&format!("{text}{last}")).await.unwrap_err();
@@ -63,4 +77,50 @@ async fn concurrent_schema_growth_fails_no_write() {
     for id in 0..48 {
         assert_eq!(db.sql(&format!("SELECT f{id} FROM m WHERE t{id} = '{id}'")).await, [id.to_string()]);
     }
+}
+
+#[tokio::test]
+async fn a_request_of_several_chunks_makes_one_schema_change() {
+    let db = Fixture::new().await;
+    let version = || db.engine.cache.metadata().version().0;
+    let before = version();
+    db.lines("one v=1 1").await.unwrap();
+    let (records, before) = (version() - before, version());
+
+    let fields = (0..4_200).map(|n| format!("m f{n}=1 {}\n", n + 1));
+    let measurements = (0..20).map(|n| format!("m{n} v=1 1\n"));
+    db.router.take_requests();
+    let outcome =
+        db.partial_lines(fields.chain(measurements).chain(["one w=1 2".to_owned()]).collect()).await;
+    assert!(matches!(db.router.take_requests()[0], ("begin_write", 4..)), "expected several chunks");
+    assert_eq!((outcome.written, outcome.rejected, version() - before), (4_116, 105, records));
+    let [first] = &outcome.errors[..] else { panic!("{outcome:?}") };
+    assert_eq!((first.error.code(), first.text.as_str()), (Code::TooManyColumns, "m f4095=1 4096"));
+    assert_eq!(db.sql("SELECT CAST(_ts AS BIGINT) FROM m WHERE f4094 = 1").await, ["4095"]);
+}
+
+#[tokio::test]
+async fn a_refused_widening_costs_only_the_points_that_need_it() {
+    let db = Fixture::new().await;
+    db.sql("CREATE STABLE m (_ts TIMESTAMP, v BIGINT) TAGS (t NCHAR(8))").await;
+    db.sql("INSERT INTO big USING m TAGS ('a') VALUES (1, 9007199254740993)").await;
+    // The second line does not fit the DOUBLE that the first asks for.
+    let outcome = db.partial_lines("m v=1.5 2\nm v=9007199254740995i,w=1 3".into()).await;
+    assert_eq!((outcome.accepted, outcome.errors[0].text.as_str()), (1, "m v=1.5 2"));
+    assert_eq!(db.sql("SELECT v FROM m ORDER BY _ts").await, ["9007199254740993", "9007199254740995"]);
+
+    let text: String = (1..=20_000).map(|time| format!("n v=1 {time}\n")).collect();
+    assert_eq!(db.lines(&format!("{text}m v=1.5 4")).await.unwrap_err().place().unwrap().line, 20_001);
+    assert_eq!(db.sql("SHOW STABLES").await.len(), 2);
+}
+
+#[tokio::test]
+async fn children_with_few_of_many_tags_read_back_and_take_later_changes() {
+    let db = Fixture::new().await;
+    let text: String = (0..100).map(|n| format!("m,a{n}=x,b{n}=y{n} v={n}i 1\n")).collect();
+    assert_eq!(db.lines(&text).await.unwrap(), 100);
+    db.sql("ALTER STABLE m DROP TAG a0").await;
+    db.lines("m,b99=z,a1=x v=100i 1\nm v=101i 1").await.unwrap();
+    assert_eq!(db.sql("SELECT b99 FROM m WHERE b99 IS NOT NULL ORDER BY v").await, ["y99", "z"]);
+    assert_eq!(db.sql("SELECT v FROM m WHERE a1 = 'x' OR v > 100 ORDER BY v").await, ["1", "100", "101"]);
 }

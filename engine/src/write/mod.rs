@@ -8,7 +8,7 @@ mod select;
 mod template;
 
 pub use blocks::{StartedWrite, WriteTarget};
-pub use schemaless::{PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};
+pub use schemaless::{PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};
 pub(crate) use select::InsertSelect;
 pub use template::LoadProgress;
 pub(crate) use template::{chunks, run_planning};

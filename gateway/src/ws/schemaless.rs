@@ -1,6 +1,7 @@
 //! Schemaless writes into the socket's current database.
 
 use engine::{SchemalessProtocol, SchemalessWrite, Session};
+use ingest::points::LinePrecision;
 use model::{Code, Error, Result, TimeUnit};
 use serde::Deserialize;
 use serde_json::json;
@@ -41,7 +42,10 @@ pub(super) async fn insert(connection: &Connection, session: &Session, request: 
 fn protocol(args: &Args) -> Result<SchemalessProtocol> {
     match args.protocol.unwrap_or(0) {
         0 => Err(protocol_error("schemaless write protocol is null")),
-        1 => time_unit(given(&args.precision).unwrap_or("ns")).map(SchemalessProtocol::Line),
+        1 => {
+            let unit = given(&args.precision).map(time_unit).transpose()?;
+            Ok(SchemalessProtocol::Line(unit.map_or(LinePrecision::Missing, LinePrecision::Given)))
+        }
         2 => Ok(SchemalessProtocol::Telnet),
         3 => Ok(SchemalessProtocol::Json),
         other => Err(Error::with(Code::InvalidParameters, format!("protocol={other}"))

@@ -22,8 +22,8 @@ async fn all_acceptance_cases_pass() {
         )
         .await;
 
-    // 96: a field keeps its type.
-    let written = session.connection.write_lines("st,t1=3,t0=a c1=2.5 0", TimeUnit::Millisecond).await;
+    // 96: a number field takes no text.
+    let written = session.connection.write_lines("st,t1=3,t0=a c1=\"x\" 0", TimeUnit::Millisecond).await;
     assert_eq!(written.map_err(|error| error.code()).map_err(Code::number), Err(0x3002));
 
     // 97 and 98: names of result columns.

@@ -1,16 +1,18 @@
 //! Schemaless writes. Missing super tables, columns, tags and child tables are created on the way.
 
-mod evolve;
+mod rejected;
 mod request;
 mod writer;
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use ingest::points::Decoder;
 use model::{Result, TimeUnit};
-use query::schemaless::Decoder;
 
-pub use self::request::{PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};
+pub use self::request::{
+    PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite,
+};
 use self::writer::Writer;
 use crate::engine::Engine;
 use crate::session::Session;
@@ -29,7 +31,8 @@ impl Engine {
     ) -> BoxFuture<'a, Result<SchemalessOutcome>> {
         Box::pin(async move {
             let SchemalessWrite { database, protocol, body, ttl_days, table_name_key, partial } = write;
-            let options = PointOptions { database, ttl_days, table_name_key, partial };
+            let options =
+                PointOptions { ttl_days, table_name_key, partial, ..PointOptions::all_or_nothing(database) };
             self.write_points(session, options, Arc::new(protocol.decoder(body))).await
         })
     }
@@ -67,7 +70,7 @@ impl Engine {
         Box::pin(async move {
             let memory = self.queries.memory().reservation("requests");
             memory.force_grow(text.len());
-            let options = PointOptions { database, ttl_days: None, table_name_key: None, partial: false };
+            let options = PointOptions::all_or_nothing(database);
             let decoder = SchemalessProtocol::WideLine(unit).decoder(text.into());
             Ok(self.write_points(session, options, Arc::new(decoder)).await?.written)
         })

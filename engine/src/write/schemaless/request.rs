@@ -1,10 +1,9 @@
 //! The request and result of a schemaless write.
 
 use bytes::Bytes;
+pub use ingest::points::Protocol as SchemalessProtocol;
+use model::limits::NAME_BYTES_MAX;
 use model::{Code, Error, Result};
-pub use query::schemaless::Protocol as SchemalessProtocol;
-
-const TABLE_NAME_KEY_BYTES_MAX: usize = 192;
 
 /// A write in a text protocol.
 #[derive(Clone, Debug)]
@@ -32,16 +31,33 @@ pub struct PointOptions {
     pub ttl_days: Option<u32>,
     /// The tag whose value names the child table. It is not stored.
     pub table_name_key: Option<String>,
+    /// InfluxDB's `rp`. Any but the default policy is stored as a tag.
+    pub retention_policy: Option<String>,
     /// Write the valid points even if others are invalid.
     pub partial: bool,
+    /// How many invalid points the outcome describes. Finding the line of each takes a pass over the request.
+    pub errors_max: usize,
 }
 
 impl PointOptions {
+    pub(super) const fn all_or_nothing(database: String) -> Self {
+        Self {
+            database,
+            ttl_days: None,
+            table_name_key: None,
+            retention_policy: None,
+            partial: false,
+            errors_max: 1,
+        }
+    }
+
     pub(super) fn check(&self) -> Result<()> {
         let problem = if self.ttl_days.is_some_and(|days| i32::try_from(days).is_err()) {
             format!("ttl is more than {} days", i32::MAX)
-        } else if self.table_name_key.as_ref().is_some_and(|key| key.len() > TABLE_NAME_KEY_BYTES_MAX) {
-            format!("table_name_key is longer than {TABLE_NAME_KEY_BYTES_MAX} bytes")
+        } else if self.table_name_key.as_ref().is_some_and(|key| key.len() > NAME_BYTES_MAX) {
+            format!("table_name_key is longer than {NAME_BYTES_MAX} bytes")
+        } else if self.retention_policy.as_ref().is_some_and(|policy| policy.len() > NAME_BYTES_MAX) {
+            format!("the retention policy is longer than {NAME_BYTES_MAX} bytes")
         } else {
             return Ok(());
         };
@@ -58,6 +74,15 @@ pub struct SchemalessOutcome {
     pub accepted: u64,
     /// Invalid points.
     pub rejected: u64,
-    /// The errors of the first invalid points, with their positions.
-    pub errors: Vec<Error>,
+    /// The first invalid points.
+    pub errors: Vec<RejectedPoint>,
+}
+
+/// An invalid point.
+#[derive(Debug)]
+pub struct RejectedPoint {
+    /// The reason, with its position.
+    pub error: Error,
+    /// The start of the line, JSON point or series.
+    pub text: String,
 }

@@ -1,16 +1,21 @@
-//! Writes a request chunk by chunk: decode, extend schemas, look up tables, send.
+//! Writes a request chunk by chunk: decode, look up tables, send.
 //!
-//! No lock keeps the schema still. Blocks name columns and tags by id, so they stay valid while it grows. If a vnode
-//! refuses its part because something was dropped, only the points of that part are decoded and sent again.
+//! If a chunk needs a schema change, the rest of the request is read first, so that one change serves all of it. The chunk
+//! is then decoded again. No lock keeps the schema still. Blocks name columns and tags by id, so they stay valid while it
+//! grows. If a vnode refuses its part because of other DDL, only the points of that part are decoded and sent again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Clock as _, Code, DatabaseInfo, Error, ErrorKind, Result, Retry, VgroupOutcomes};
-use query::schemaless::{Chunk, ChunkContext, Cursor, Decoder, Rejections, VgroupPart};
+use ingest::points::{Chunk, ChunkContext, Cursor, Decoder, Rejections, VgroupPart};
+use model::{Clock as _, Code, DatabaseInfo, Error, Result, Retry, VgroupOutcomes};
+use query::memory::Reservation;
 use vnode::{NewChildren, WriteRequest};
 
-use super::request::{PointOptions, SchemalessOutcome};
+use super::rejected::{PointLog, describe};
+use super::request::{PointOptions, RejectedPoint, SchemalessOutcome};
+use crate::ddl::find_stable;
 use crate::engine::Engine;
 use crate::session::Session;
 
@@ -19,6 +24,11 @@ const CHUNK_BYTES_MIN: usize = 1 << 20;
 const CHUNK_BYTES_MAX: usize = 4 << 20;
 /// A request up to this size is decoded in less time than a switch of threads takes.
 const INLINE_BYTES_MAX: usize = 2 << 10;
+/// A partial write reads ahead until the schemas of its measurements take this much memory.
+const READ_AHEAD_BYTES_MAX: usize = 8 << 20;
+const END: Cursor = Cursor { offset: usize::MAX, item: 0 };
+/// How often a chunk asks for a schema change. It needs a second one only after a refusal or another client's change.
+const CHANGES_MAX: u32 = 16;
 const RETRIES_MAX: u32 = 10;
 /// Each retry waits this much longer, because the catalog shows DDL only after every vnode has applied it.
 const RETRY_STEP: Duration = Duration::from_millis(20);
@@ -33,6 +43,9 @@ pub(super) struct Writer<'a> {
     accepted: u64,
     rejections: Rejections,
     is_server_timed: bool,
+    /// The points before it have been read ahead.
+    read_to: Cursor,
+    refused: Arc<BTreeMap<String, Error>>,
 }
 
 impl<'a> Writer<'a> {
@@ -52,6 +65,8 @@ impl<'a> Writer<'a> {
             accepted: 0,
             rejections: Rejections::default(),
             is_server_timed: false,
+            read_to: Cursor::default(),
+            refused: Arc::default(),
         }
     }
 
@@ -67,34 +82,86 @@ impl<'a> Writer<'a> {
     }
 
     async fn write_chunks(&mut self) -> Result<()> {
-        let mut must_validate = !self.options.partial;
         let mut cursor = Some(Cursor::default());
         while let Some(from) = cursor.filter(|_| !self.outcomes.has_failed()) {
-            let (chunk, next) = self.decode(self.new_chunk(None)?, from).await?;
-            if std::mem::take(&mut must_validate) && next.is_some() {
-                self.validate_rest(chunk, next).await?;
-            } else {
-                self.write_with_retries(chunk, from).await?;
-                cursor = next;
-            }
+            let (chunk, next) = self.prepare(from, None).await?;
+            self.write_with_retries(chunk, from).await?;
+            cursor = next;
         }
         Ok(())
     }
 
-    /// Checks a request of several chunks to its end without keeping rows, and then extends the schemas.
-    async fn validate_rest(&mut self, mut chunk: Chunk, mut next: Option<Cursor>) -> Result<()> {
-        let mut memory = self.engine.reserve_request(0).await?;
-        while let Some(from) = next {
-            memory.grow_to(chunk.discard_rows().saturating_sub(CHUNK_BYTES_MIN))?;
-            (chunk, next) = self.decode(chunk, from).await?;
+    /// Decodes the chunk at `from`, or its points `retry`, until it needs no schema change.
+    ///
+    /// Only the last pass decides which points are rejected. An earlier one has judged them by a schema that may not come
+    /// true, such as with a widening that is then refused.
+    async fn prepare(&mut self, from: Cursor, retry: Option<Vec<usize>>) -> Result<(Chunk, Option<Cursor>)> {
+        let (mut first_pass, may_read_ahead) = (None::<Rejections>, retry.is_none() && from >= self.read_to);
+        for _ in 0..=CHANGES_MAX {
+            let (mut chunk, next) = self.decode(self.new_chunk(retry.clone())?, from).await?;
+            let _memory = self.reserve(&chunk);
+            let (mut rejections, is_partial) = (chunk.take_rejections(), self.options.partial);
+            if is_partial && chunk.is_changed() {
+                first_pass.get_or_insert(rejections);
+            } else {
+                rejections.keep_type_conflicts(first_pass.take().unwrap_or_default());
+                self.reject(rejections).await?;
+            }
+            let needs_rest = if is_partial { chunk.is_changed() } else { from >= self.read_to };
+            let ahead = next.filter(|_| may_read_ahead && needs_rest);
+            match ahead {
+                Some(next) => self.read_ahead(chunk, next).await?,
+                None if chunk.is_changed() => self.change_schemas(&chunk).await?,
+                None => return Ok((chunk, next)),
+            }
         }
-        self.bind_measurements(&mut chunk).await.map(drop)
+        Err(Error::with(Code::Conflict, "the schema keeps changing during the write"))
+    }
+
+    /// Checks further points without keeping them, and makes the schema change that all need. Unless the write is partial, it
+    /// checks all points, and must do so again after a change.
+    async fn read_ahead(&mut self, mut chunk: Chunk, next: Cursor) -> Result<()> {
+        let mut memory = self.engine.reserve_request(0).await?;
+        let mut next = Some(next);
+        while let Some(from) = next {
+            let schema_bytes = chunk.discard_points();
+            let reserved = memory.grow_to(schema_bytes.saturating_sub(CHUNK_BYTES_MIN));
+            if self.options.partial && (reserved.is_err() || schema_bytes > READ_AHEAD_BYTES_MAX) {
+                break;
+            }
+            reserved?;
+            (chunk, next) = self.decode(chunk, from).await?;
+            if !self.options.partial {
+                self.reject(chunk.take_rejections()).await?;
+            }
+        }
+        chunk.discard_points();
+        if self.options.partial || !chunk.is_changed() {
+            self.read_to = next.unwrap_or(END);
+        }
+        self.change_schemas(&chunk).await
+    }
+
+    async fn change_schemas(&mut self, chunk: &Chunk) -> Result<()> {
+        let needs = chunk.changes();
+        let results = self.engine.extend_schemas(self.session, &self.options.database, &needs).await?;
+        let refusals = needs
+            .iter()
+            .zip(results)
+            .filter_map(|(need, result)| Some((need.name().to_owned(), result.err()?)));
+        Arc::make_mut(&mut self.refused).extend(refusals);
+        Ok(())
+    }
+
+    /// This does not wait for the budget: requests whose bodies have filled it would wait for each other.
+    fn reserve(&self, chunk: &Chunk) -> Reservation {
+        let memory = self.engine.queries.memory().reservation("requests");
+        memory.force_grow(chunk.bytes());
+        memory
     }
 
     async fn write_with_retries(&mut self, mut chunk: Chunk, from: Cursor) -> Result<()> {
-        // This does not wait for the budget: requests whose bodies have filled it would wait for each other.
-        let memory = self.engine.queries.memory().reservation("requests");
-        memory.force_grow(chunk.bytes());
+        self.log().values(&chunk.take_notes()).await;
         self.is_server_timed |= chunk.is_server_timed();
         for retry in 0..RETRIES_MAX {
             let unwritten = self.write_chunk(chunk).await?;
@@ -102,16 +169,18 @@ impl<'a> Writer<'a> {
                 return Ok(());
             }
             tokio::time::sleep(RETRY_STEP * retry).await;
-            (chunk, _) = self.decode(self.new_chunk(Some(unwritten))?, from).await?;
+            (chunk, _) = self.prepare(from, Some(unwritten)).await?;
         }
         Err(Error::with(Code::Conflict, "tables keep being dropped or altered during the write"))
     }
 
     /// Returns the points that concurrent DDL kept from being written.
     async fn write_chunk(&mut self, mut chunk: Chunk) -> Result<Vec<usize>> {
-        if !self.bind_measurements(&mut chunk).await? {
-            return Ok(chunk.accepted_points());
+        self.accepted += chunk.empty_points();
+        if chunk.row_count() == 0 {
+            return Ok(Vec::new());
         }
+        let _memory = self.reserve(&chunk);
         self.look_up_tables(&mut chunk).await?;
         let layout = Arc::clone(chunk.database());
         let plan = self.compute(move || chunk.into_plan()).await??;
@@ -124,38 +193,22 @@ impl<'a> Writer<'a> {
         let database = Arc::clone(self.engine.cache.catalog().database(&self.options.database)?);
         Ok(Chunk::new(ChunkContext {
             database: Arc::clone(&database.info),
-            stable: Box::new(move |name| database.stables.get(name).cloned()),
+            stable: Box::new(move |name| find_stable(&database, name)),
             cache: Arc::clone(&self.engine.schemaless.series),
+            schemas: Arc::clone(self.engine.schema_cache()),
+            refused: Arc::clone(&self.refused),
             protocol: self.decoder.protocol(),
             table_name_key: self.options.table_name_key.clone().filter(|key| !key.is_empty()),
+            retention_policy: self.options.retention_policy.clone(),
             now_ns: self.now_ns,
             bytes_max: self.decoder.bytes().clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX),
             retry,
         }))
     }
 
-    async fn decode(&mut self, mut chunk: Chunk, from: Cursor) -> Result<(Chunk, Option<Cursor>)> {
+    async fn decode(&self, mut chunk: Chunk, from: Cursor) -> Result<(Chunk, Option<Cursor>)> {
         let decoder = Arc::clone(&self.decoder);
-        let (mut chunk, next) =
-            self.compute(move || decoder.read(from, &mut chunk).map(|next| (chunk, next))).await??;
-        self.reject(chunk.take_rejections()).await?;
-        Ok((chunk, next))
-    }
-
-    /// Runs the DDL that the chunk needs. Returns false if its points must be checked against a newer schema.
-    async fn bind_measurements(&self, chunk: &mut Chunk) -> Result<bool> {
-        let (engine, database) = (self.engine, &self.options.database);
-        let mut is_current = true;
-        for measurement in chunk.measurements() {
-            match engine.evolve_schema(self.session, database, measurement).await {
-                Err(error) if !self.options.partial || !is_caused_by_points(&error) => return Err(error),
-                Err(_) if engine.current_stable(database, measurement)?.as_ref() != measurement.stable() => {
-                    is_current = false
-                }
-                stable => measurement.bind(stable),
-            }
-        }
-        Ok(is_current)
+        self.compute(move || decoder.read(from, &mut chunk).map(|next| (chunk, next))).await?
     }
 
     async fn look_up_tables(&self, chunk: &mut Chunk) -> Result<()> {
@@ -180,7 +233,7 @@ impl<'a> Writer<'a> {
         let vnodes = parts.iter().map(|part| self.engine.route_part(layout, part.vgroup));
         let vnodes = vnodes.collect::<Result<Vec<_>>>()?;
         let mut started = Vec::with_capacity(parts.len());
-        for (vnode, VgroupPart { vgroup, blocks, tag_ids, points }) in vnodes.into_iter().zip(parts) {
+        for (vnode, VgroupPart { vgroup, blocks, points }) in vnodes.into_iter().zip(parts) {
             let request = WriteRequest {
                 generated: Vec::new(),
                 blocks,
@@ -188,11 +241,14 @@ impl<'a> Writer<'a> {
                 mark: 0,
                 fence: self.session.fence,
                 as_of_ns: Some(self.now_ns),
-                new_children: NewChildren { ttl_days: self.options.ttl_days.unwrap_or(0), tag_ids },
+                new_children: NewChildren {
+                    ttl_days: self.options.ttl_days.unwrap_or(0),
+                    ..NewChildren::default()
+                },
             };
             started.push((vgroup, points, self.engine.begin_part(layout, vnode, Arc::new(request)).await));
         }
-        let mut unwritten = Vec::new();
+        let (mut unwritten, mut failures) = (Vec::new(), Vec::new());
         for (vgroup, points, write) in started {
             match async { write?.await }.await {
                 Ok(outcome) => {
@@ -200,31 +256,41 @@ impl<'a> Writer<'a> {
                     self.outcomes.record(vgroup, Ok(outcome.affected_rows));
                 }
                 Err(error) if is_caused_by_ddl(&error) => unwritten.extend(points),
-                Err(error) => self.outcomes.fail([vgroup], error),
+                Err(error) => failures.push((vgroup, error)),
             }
         }
+        // The first error is reported, and an agent must send the request again if any part may then succeed.
+        failures.sort_by_key(|(_, error)| !error.may_retry());
+        failures.into_iter().for_each(|(vgroup, error)| self.outcomes.fail([vgroup], error));
         unwritten.sort_unstable();
         Ok(unwritten)
     }
 
     /// Records invalid points. Unless the write is partial, the first one ends it.
     async fn reject(&mut self, rejections: Rejections) -> Result<()> {
-        self.rejections.merge(rejections);
-        if self.options.partial {
+        if rejections.count() == 0 {
             return Ok(());
         }
-        self.take_errors().await?.into_iter().next().map_or(Ok(()), Err)
+        self.log().points(rejections.errors()).await;
+        if self.options.partial {
+            self.rejections.merge(rejections, self.options.errors_max.max(1));
+            return Ok(());
+        }
+        self.rejections.merge(rejections, 1);
+        self.take_errors().await?.into_iter().next().map_or(Ok(()), |point| Err(point.error))
     }
 
-    async fn take_errors(&mut self) -> Result<Vec<Error>> {
+    fn log(&self) -> PointLog<'_> {
+        let (database, user) = (self.options.database.as_str(), &*self.session.user);
+        PointLog { engine: self.engine, decoder: &*self.decoder, database, user }
+    }
+
+    async fn take_errors(&mut self) -> Result<Vec<RejectedPoint>> {
         if self.rejections.count() == 0 {
             return Ok(Vec::new());
         }
         let (rejections, decoder) = (std::mem::take(&mut self.rejections), Arc::clone(&self.decoder));
-        self.compute(move || {
-            rejections.into_errors().map(|(error, offset)| decoder.locate(error, offset)).collect()
-        })
-        .await
+        self.compute(move || describe(rejections, &*decoder)).await
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
@@ -236,17 +302,20 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Whether DDL failed because of what the points ask for, so that sending them again would not help.
-fn is_caused_by_points(error: &Error) -> bool {
-    use ErrorKind::{Exists, Invalid, Limit, Unsupported};
-    !error.may_retry() && matches!(error.code().kind(), Invalid | Exists | Limit | Unsupported)
-}
-
 /// Whether a vnode refused validated rows because a table, a column or KEEP has changed since.
 fn is_caused_by_ddl(error: &Error) -> bool {
-    use Code::{InvalidColumn, OtherStable, StableNotExist, TableExists, TableNotExist, TimestampOutOfRange};
+    use Code::{
+        InvalidColumn, OtherStable, StableNotExist, TableExists, TableNotExist, TimestampOutOfRange,
+        TypeChanged,
+    };
     matches!(
         error.code(),
-        TableNotExist | StableNotExist | InvalidColumn | OtherStable | TableExists | TimestampOutOfRange
+        TableNotExist
+            | StableNotExist
+            | InvalidColumn
+            | OtherStable
+            | TableExists
+            | TimestampOutOfRange
+            | TypeChanged
     )
 }

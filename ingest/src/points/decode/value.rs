@@ -1,11 +1,12 @@
 //! Field values, with TDengine's type prefixes and suffixes.
 
-use model::{Code, DataType, Error};
+use model::{Code, DOUBLE_INTEGER_MAX, DataType, Error};
 
 use super::names::unescape;
 use super::reader::{Reader, closing_quote, ends_value, malformed};
-use crate::literal::{Misfit, Raw, parse_binary, range_of};
-use crate::schemaless::point::{PointError, PointResult, Scalar};
+use crate::points::point::{PointError, PointResult};
+use crate::value::Scalar;
+use sql::literal::{Misfit, Raw, parse_binary, range_of};
 
 const SUFFIXES: [(&str, DataType); 13] = [
     ("", DataType::Double),
@@ -26,16 +27,20 @@ const SUFFIXES: [(&str, DataType); 13] = [
 impl<'a> Reader<'a> {
     #[inline]
     pub fn value(&mut self) -> PointResult<Scalar<'a>> {
-        if let Some((value, length)) = common_number(self.rest()) {
+        let rest = self.rest();
+        if let Some((value, length)) = common_number(rest) {
             self.at += length;
-            return Ok(value);
+            return Ok(value.spelled(&rest[..length]));
         }
-        match self.rest() {
+        match rest {
             [b'"', ..] => self.string(None),
             [prefix @ (b'L' | b'l' | b'B' | b'b' | b'G' | b'g'), b'"', ..] => {
                 self.string(Some(prefix.to_ascii_uppercase()))
             }
-            _ => self.unquoted(),
+            _ => {
+                let start = self.at;
+                Ok(self.unquoted()?.spelled(&rest[..self.at - start]))
+            }
         }
     }
 
@@ -138,6 +143,16 @@ pub(super) fn integer(data_type: DataType, value: i128) -> Option<Scalar<'static
     let range = if is_signed { -span / 2..span / 2 } else { 0..span };
     #[expect(clippy::cast_possible_truncation, reason = "the value fits in 64 bits")]
     range.contains(&value).then(|| Scalar::bits(data_type, value as u64))
+}
+
+/// OpenTSDB's numbers have no type, and are DOUBLE. This is the exception: an integer of 64 bits beyond 2^53.
+pub(super) fn large_integer(token: &str) -> Option<Scalar<'_>> {
+    let value = token
+        .parse::<i128>()
+        .ok()
+        .filter(|value| value.unsigned_abs() > u128::from(DOUBLE_INTEGER_MAX.unsigned_abs()))?;
+    let scalar = integer(DataType::BigInt, value).or_else(|| integer(DataType::UBigInt, value))?;
+    Some(scalar.spelled(token.as_bytes()))
 }
 
 /// A FLOAT or DOUBLE, if it is in range.

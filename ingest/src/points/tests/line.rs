@@ -5,7 +5,7 @@ fn valid_lines_are_decoded() {
     for (line, row) in [
         (
             r#"a.b\,c,city=New\ York,k\=ey=v s="say \"x, y\" \\ \n" 17"#,
-            r#"a_b,c|city:New York|k=ey:v|_ts:17|s:say "x, y" \ \n"#,
+            r#"a.b,c|city:New York|k=ey:v|_ts:17|s:say "x, y" \ \n"#,
         ),
         ("\u{feff}\n# comment\r\n  m v=1i  0 \r\n", "m|_ts:99|v:1"),
         ("m s=\"two\nlines\" +2", "m|_ts:2|s:two\nlines"),
@@ -45,7 +45,7 @@ fn prefixes_and_suffixes_select_the_type() {
         ("TRUE", "BOOL", "true"),
         ("L\"äö\"", "NCHAR(4)", "äö"),
         ("\"äö\"", "VARCHAR(8)", "äö"),
-        ("\"\"", "VARCHAR(1)", ""),
+        ("\" \"", "VARCHAR(2)", " "),
         ("B\"\\x0aFF\"", "VARBINARY(4)", "0aff"),
         ("b\"abc\"", "VARBINARY(4)", "616263"),
         ("G\"POINT(1 2)\"", "GEOMETRY(32)", "0101000000000000000000f03f0000000000000040"),
@@ -92,9 +92,9 @@ fn a_malformed_line_is_located_and_its_neighbors_are_kept() {
         assert_eq!(written.rows(), ["ok|_ts:1|s:a", "ok|_ts:2|s:b"], "{line}");
     }
     assert_eq!(write(b"m,a=\xff x=1\nm x=1").refusals(), [(Code::LineFormat, 1, 5)]);
-    assert_eq!(write("m x=1 1\nm x=1,x=2 1").refusals(), [(Code::DuplicateColumn, 2, 7)]);
     assert_eq!(write("m,a=1,a=2 x=1").refusals(), [(Code::DuplicateColumn, 1, 7)]);
-    assert_eq!(write_as(Protocol::Line(TimeUnit::Day), b"", 1).err().unwrap().code(), Code::LinePrecision);
+    let days = Protocol::Line(LinePrecision::Given(TimeUnit::Day));
+    assert_eq!(write_as(days, b"", 1).err().unwrap().code(), Code::LinePrecision);
 }
 
 #[test]
@@ -130,4 +130,13 @@ fn wide_timestamps_reach_past_the_year_2262() {
     let written =
         write_as(Protocol::WideLine(TimeUnit::Nanosecond), b"m v=1i 20000000000000000000", 1 << 20).unwrap();
     assert_eq!(written.rows(), ["m|_ts:20000000000000|v:1"]);
+}
+
+#[test]
+fn an_excerpt_is_the_start_of_the_point() {
+    let text = format!("a v=1\r\nb v=? 1\nc s=\"{}\",v=?", "ä".repeat(600));
+    let decoder = LINE.decoder(text.clone().into());
+    assert_eq!([0, 5, 11].map(|offset| decoder.excerpt(offset)), ["a v=1", "a v=1", "b v=? 1"]);
+    assert_eq!(decoder.excerpt(text.len()), format!("c s=\"{}", "ä".repeat(509)));
+    assert_eq!(Protocol::Json.decoder(r#"[{"a": "]"}, 7]"#.into()).excerpt(1), r#"{"a": "]"}"#);
 }

@@ -6,24 +6,37 @@
 //! *alternate* name, which hashes an unambiguous encoding.
 //!
 //! Version 0.1 gave every series its primary name. The tags of an existing table therefore decide who owns it.
+//!
+//! Both hash the name of the super table and the tags as they are written. A series with a retention policy always has
+//! the alternate name, which then includes the policy.
 
 use md5::{Digest as _, Md5};
+use model::limits::check_table_name;
 use model::{Code, Error, Result, StableInfo, TableInfo, TableKind, Value};
 
 use super::point::Field;
 
-const TABLE_NAME_BYTES_MAX: usize = 192;
 /// Ends each part of the alternate encoding. It does not occur in UTF-8.
 const TERMINATOR: [u8; 1] = [0xff];
+/// Comes before the retention policy. It does not occur in UTF-8 either.
+const POLICY_MARK: [u8; 1] = [0xfe];
 
 /// The search for a series' table, which takes one or two lookups.
 #[derive(Debug)]
 pub(super) struct TableSearch {
-    /// The primary name, or the one that the client chose.
+    /// The name that is looked up first.
     name: String,
-    /// `None` if the client chose the name.
-    identity: Option<Identity>,
+    second: SecondName,
     step: Step,
+}
+
+/// Where else the series may be.
+#[derive(Debug)]
+enum SecondName {
+    None,
+    /// The client chose a name with dots, and an earlier release may have stored it with underscores.
+    Folded(String),
+    Alternate(Identity),
 }
 
 #[derive(Debug)]
@@ -51,12 +64,18 @@ pub(super) struct ChosenTable {
 }
 
 impl TableSearch {
-    pub fn named(name: &str) -> Result<Self> {
-        Ok(Self { name: table_name(name)?, identity: None, step: Step::Primary })
+    /// For a name that the client chose. `folds_names` describes the super table.
+    pub fn named(name: &str, folds_names: bool) -> Result<Self> {
+        check_table_name(name)?;
+        let second = match folds_names && name.contains('.') {
+            true => SecondName::Folded(name.replace('.', "_")),
+            false => SecondName::None,
+        };
+        Ok(Self { name: name.to_owned(), second, step: Step::Primary })
     }
 
     /// `tags` are sorted by name.
-    pub fn hashed(measurement: &str, tags: &[Field<'_>]) -> Self {
+    pub fn hashed(measurement: &str, tags: &[Field<'_>], retention_policy: Option<&str>) -> Self {
         let mut text = String::with_capacity(256) + measurement;
         let mut alternate = Md5::new().chain_update(measurement).chain_update(TERMINATOR);
         let mut ambiguous_tags = Vec::new();
@@ -70,17 +89,22 @@ impl TableSearch {
                 ambiguous_tags.push((key.to_owned(), value.to_owned()));
             }
         }
+        if let Some(policy) = retention_policy {
+            let name = hashed_name(alternate.chain_update(POLICY_MARK).chain_update(policy));
+            return Self { name, second: SecondName::None, step: Step::Primary };
+        }
         let name = hashed_name(Md5::new().chain_update(&text));
         let is_plain = ambiguous_tags.is_empty() && !looks_like_tags(measurement);
         let identity = Identity { text, alternate: hashed_name(alternate), ambiguous_tags, is_plain };
-        Self { name, identity: Some(identity), step: Step::Primary }
+        Self { name, second: SecondName::Alternate(identity), step: Step::Primary }
     }
 
     /// The name to look up next, unless the search is over.
     pub fn lookup(&self) -> Option<&str> {
-        match (self.step, &self.identity) {
+        match (self.step, &self.second) {
             (Step::Primary, _) => Some(&self.name),
-            (Step::Alternate { .. }, Some(identity)) => Some(&identity.alternate),
+            (Step::Alternate { .. }, SecondName::Folded(name)) => Some(name),
+            (Step::Alternate { .. }, SecondName::Alternate(identity)) => Some(&identity.alternate),
             _ => None,
         }
     }
@@ -92,8 +116,12 @@ impl TableSearch {
             TableKind::Child { stable: uid, tags } if *uid == stable.uid => Some(tags),
             _ => None,
         });
-        self.step = match (self.step, &self.identity) {
-            (Step::Primary, Some(identity))
+        self.step = match (self.step, &self.second) {
+            (Step::Primary, SecondName::Folded(_)) if !exists => Step::Alternate { may_create_primary: true },
+            (Step::Alternate { .. }, SecondName::Folded(_)) => {
+                Step::Done { is_alternate: child_tags.is_some(), exists: child_tags.is_some() }
+            }
+            (Step::Primary, SecondName::Alternate(identity))
                 if !child_tags.is_some_and(|tags| identity.owns(stable, tags)) =>
             {
                 Step::Alternate { may_create_primary: identity.is_plain && !exists }
@@ -108,9 +136,11 @@ impl TableSearch {
 
     pub fn finish(self) -> Result<ChosenTable> {
         let Step::Done { is_alternate, exists } = self.step else { return Err(name_taken(&self.name)) };
-        let (name, is_exclusive) = match self.identity {
-            Some(identity) if is_alternate => (identity.alternate, true),
-            identity => (self.name, identity.is_none_or(|identity| identity.is_plain)),
+        let (name, is_exclusive) = match self.second {
+            SecondName::Folded(name) if is_alternate => (name, true),
+            SecondName::Alternate(identity) if is_alternate => (identity.alternate, true),
+            SecondName::Alternate(identity) => (self.name, identity.is_plain),
+            SecondName::Folded(_) | SecondName::None => (self.name, true),
         };
         Ok(ChosenTable { name, exists, is_exclusive })
     }
@@ -145,13 +175,4 @@ fn hashed_name(digest: Md5) -> String {
 
 pub(super) fn name_taken(table: &str) -> Error {
     Error::with(Code::OtherStable, table).hint("give the series another table name, or drop that table")
-}
-
-/// A measurement or tag value as a table name, which cannot contain a dot.
-pub(super) fn table_name(name: &str) -> Result<String> {
-    match name.len() {
-        0 => Err(Error::with(Code::InvalidIdentifier, "the table name is empty")),
-        1..=TABLE_NAME_BYTES_MAX => Ok(name.replace('.', "_")),
-        _ => Err(Error::with(Code::TableNameTooLong, name)),
-    }
 }

@@ -5,10 +5,10 @@ use std::fmt::Display;
 use memchr::{memchr2, memchr3};
 use model::{Code, Error};
 
-use crate::schemaless::chunk::Chunk;
-use crate::schemaless::point::{PointError, PointResult};
+use crate::points::chunk::Chunk;
+use crate::points::point::{PointError, PointResult};
 
-/// The widest row with the longest names takes about half of this.
+/// Bounds the search for a closing quote. It is also the most that a row holds.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
 /// A position in a request.
@@ -18,7 +18,8 @@ pub(super) struct Reader<'a> {
     pub text: &'a [u8],
     pub at: usize,
     pub line_start: usize,
-    is_complete: bool,
+    /// Whether the line is well-formed, and read to its end.
+    pub is_complete: bool,
 }
 
 /// Passes each line to `add` until the chunk is full, and returns the offset of the next one.

@@ -3,6 +3,11 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
+/// The codes may differ: a new field with two types has its own only within a chunk.
+fn places(written: &Written) -> Vec<(u32, u32)> {
+    written.refusals().into_iter().map(|(_, line, column)| (line, column)).collect()
+}
+
 /// One chunk reuses series and keys from point to point. Chunks of one point cannot, and must give the same result.
 fn fuzz(protocol: Protocol, seed: &str) {
     assert_eq!(write_as(protocol, seed.as_bytes(), 1).unwrap().rows().len(), 3);
@@ -21,10 +26,8 @@ fn fuzz(protocol: Protocol, seed: &str) {
         let shown = text.escape_ascii();
         match [usize::MAX, 1].map(|bytes_max| write_as(protocol, &text, bytes_max)) {
             [Ok(whole), Ok(split)] => {
-                let conflicts = [Code::LineType, Code::DuplicateColumn];
-                if !whole.errors.iter().any(|error| conflicts.contains(&error.code())) {
-                    assert_eq!((whole.points, whole.refusals()), (split.points, split.refusals()), "{shown}");
-                }
+                assert_eq!(whole.points, split.points, "{shown}");
+                assert_eq!(places(&whole), places(&split), "{shown}");
                 assert!(whole.rows().len() <= split.rows().len(), "{shown}");
             }
             failed => assert_eq!(

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use arrow::buffer::Buffer;
 use hashbrown::{HashMap, HashTable};
-use model::{Code, ColumnId, DataType, Error, Precision, Result, StableInfo, TableUid, Value, VgroupId};
+use model::{Code, ColumnId, DataType, Error, Precision, Result, StableInfo, VgroupId};
 use proto::write::{TableName, TableRun, WriteBlock};
 
 use super::cache::Target;
 use super::chunk::{Chunk, ChunkContext, Series, SeriesTable, UncachedSeries};
+use super::measurement::Measurement;
 use super::point::PointError;
 use super::rejections::Rejections;
 use super::rows::{Cells, RowValues, fixed_array};
-use super::schema::Measurement;
 use super::series::name_taken;
 
 /// What a chunk writes.
@@ -30,20 +30,21 @@ pub struct ChunkPlan {
 pub struct VgroupPart {
     /// The vgroup.
     pub vgroup: VgroupId,
-    /// No two rows have the same table and timestamp.
+    /// Two rows have the same table and timestamp only if one could not hold their values.
     pub blocks: Vec<WriteBlock>,
-    /// For each super table, the tags that the values of new child tables belong to.
-    pub tag_ids: BTreeMap<TableUid, Vec<ColumnId>>,
     /// The numbers of the points, in no order.
     pub points: Vec<usize>,
 }
 
 impl Chunk {
-    /// Builds the blocks, once the measurements are bound and the tables are looked up.
+    /// Builds the blocks, once no schema needs a change and the tables are looked up.
     ///
     /// # Errors
     /// Only internal ones.
     pub fn into_plan(mut self) -> Result<ChunkPlan> {
+        if self.is_changed() {
+            return Err(Error::internal("the points need a schema change"));
+        }
         let tables = self.assign_tables();
         // A stable sort, so that later points win. It takes linear time if each table has one row.
         self.rows.sort_by_key(|row| (row.owner, row.tick));
@@ -54,21 +55,28 @@ impl Chunk {
         for rows in self.rows.chunk_by(|a, b| (a.owner, a.tick) == (b.owner, b.tick)) {
             let [earlier @ .., last] = rows else { continue };
             let Table { measurement, target } = &tables[last.owner];
-            let values = self.cells.merge(earlier, last);
             parts[target.vgroup_index].points.extend(rows.iter().map(|row| row.point));
-            blocks.entry((target.vgroup_index, *measurement, values.layout)).or_default().push(
-                &target.table,
-                last.tick,
-                values,
-            );
+            let mut push = |values: RowValues| {
+                blocks.entry((target.vgroup_index, values.layout)).or_default().push(
+                    &target.table,
+                    last.tick,
+                    values,
+                );
+            };
+            if earlier.iter().all(|row| row.values.layout == last.values.layout) {
+                push(last.values);
+            } else {
+                let schema = &self.measurements[*measurement].needed.schema().columns;
+                self.cells.merge(rows, *measurement, schema).into_iter().for_each(push);
+            }
         }
+        let cells = &self.cells;
+        let blocks = blocks
+            .into_iter()
+            .map(|((slot, layout), rows)| ((slot, cells.layout(layout).measurement, layout), rows));
         for ((slot, measurement, layout), rows) in BTreeMap::from_iter(blocks) {
-            let (part, measurement) = (&mut parts[slot], &self.measurements[measurement]);
-            let stable = bound_stable(measurement)?;
-            part.tag_ids
-                .entry(stable.uid)
-                .or_insert_with(|| stable.schema.tags.iter().map(|tag| tag.id).collect());
-            part.blocks.push(rows.finish(measurement, &self.cells, layout, database.options.precision)?);
+            let stable = stable_of(&self.measurements[measurement])?;
+            parts[slot].blocks.push(rows.finish(stable, cells, layout, database.options.precision)?);
         }
         parts.retain(|part| !part.blocks.is_empty());
         Ok(ChunkPlan { parts, rejections: self.rejections })
@@ -77,20 +85,25 @@ impl Chunk {
     /// Makes each row refer to its table instead of its series, and rejects the rows that have none.
     fn assign_tables(&mut self) -> Vec<Table> {
         let mut tables = Tables { list: Vec::new(), by_name: HashTable::with_capacity(self.series.len()) };
-        let mut assign = |Series { measurement: index, table }| {
+        let assign = |Series { measurement: index, table }| {
             let measurement = &self.measurements[index];
             let target = match table {
-                SeriesTable::Cached(target) => bound_stable(measurement).map(|_| target)?,
-                SeriesTable::Uncached(series) => new_target(&self.context, measurement, *series)?,
+                SeriesTable::Cached(target) => Ok(target),
+                SeriesTable::Uncached(series) => new_target(&self.context, measurement, *series),
             };
-            tables.index_of(Table { measurement: index, target })
+            let table = target.and_then(|target| tables.index_of(Table { measurement: index, target }));
+            table.map_err(|error| Box::new((error, index)))
         };
-        let assigned: Vec<_> = self.series.drain(..).map(|series| assign(series).map_err(Box::new)).collect();
+        let assigned: Vec<_> = self.series.drain(..).map(assign).collect();
         self.rows.retain_mut(|row| {
             let table = &assigned[row.owner];
             match table {
                 Ok(table) => row.owner = *table,
-                Err(error) => self.rejections.push(PointError::new(Error::clone(error), row.offset)),
+                Err(refusal) => {
+                    let (error, measurement) = &**refusal;
+                    let table = self.measurements[*measurement].needed.name();
+                    self.rejections.push(PointError::new(error.clone(), row.offset).in_table(table));
+                }
             }
             table.is_ok()
         });
@@ -98,9 +111,8 @@ impl Chunk {
     }
 }
 
-fn bound_stable(measurement: &Measurement) -> Result<&Arc<StableInfo>> {
-    let unbound = || Error::internal("the measurement has no super table");
-    measurement.stable().ok_or_else(|| measurement.refusal.clone().unwrap_or_else(unbound))
+fn stable_of(measurement: &Measurement) -> Result<&Arc<StableInfo>> {
+    measurement.needed.stored().ok_or_else(|| Error::internal("the measurement has no super table"))
 }
 
 /// The target of an uncached series. It is cached if the table exists, so series that occur only once are not.
@@ -109,23 +121,21 @@ fn new_target(
     measurement: &Measurement,
     series: UncachedSeries,
 ) -> Result<Arc<Target>> {
-    let stable = bound_stable(measurement)?;
+    let stable = stable_of(measurement)?;
     let table = series.search.finish()?;
-    if !table.exists && (table.name == stable.name || (context.stable)(&table.name).is_some()) {
+    if !table.exists && (context.stable)(&table.name).is_some_and(|found| found.info.name == table.name) {
         return Err(
             Error::with(Code::TableExists, &table.name).hint("a super table has this name: choose another")
         );
     }
-    let create_tags = (!table.exists).then(|| {
-        let mut values = vec![Value::Null; stable.schema.tags.len()];
-        for (column, value) in series.tags {
-            if let Some((position, _)) = stable.schema.tag(&measurement.columns[column].name) {
-                values[position] = value;
-            }
-        }
-        values
-    });
-    let target = context.cache.target(&context.database, stable, TableName::new(table.name, create_tags))?;
+    let name = if table.exists {
+        TableName::new(table.name, None)
+    } else {
+        let tags = series.tags.into_iter().map(|(position, value)| (stable.schema.tags[position].id, value));
+        let (ids, values) = tags.unzip();
+        TableName::with_tags(table.name, ids, values)
+    };
+    let target = context.cache.target(&context.database, stable, series.folded_from, name)?;
     if table.exists && table.is_exclusive {
         context.cache.insert(series.key, Arc::clone(&target));
     }
@@ -182,20 +192,17 @@ impl BlockRows {
 
     fn finish(
         mut self,
-        measurement: &Measurement,
+        stable: &StableInfo,
         cells: &Cells,
         layout: usize,
         precision: Precision,
     ) -> Result<WriteBlock> {
-        let stable = bound_stable(measurement)?;
         self.ticks.shrink_to_fit();
-        let ticks = fixed_array(DataType::Timestamp, precision, Buffer::from_vec(self.ticks))?;
+        let ticks = fixed_array(DataType::Timestamp, precision, Buffer::from_vec(self.ticks), None)?;
         let mut columns = vec![(ColumnId::TIMESTAMP, ticks)];
-        for (position, &column) in cells.layout(layout).iter().enumerate() {
-            let column = &measurement.columns[column];
-            let (_, stored) =
-                stable.schema.column(&column.name).ok_or_else(|| Error::internal("a field has no column"))?;
-            columns.push((stored.id, cells.array(&self.values, position, column.needed, precision)?));
+        for (position, &column) in cells.layout(layout).columns.iter().enumerate() {
+            let column = &stable.schema.columns[column];
+            columns.push((column.id, cells.array(&self.values, position, column.data_type, precision)?));
         }
         Ok(WriteBlock { stable: Some(stable.uid), columns, runs: self.runs })
     }

@@ -2,45 +2,67 @@
 
 use std::borrow::Cow;
 
+use hashbrown::HashSet;
 use model::limits::{COLUMNS_MAX, TAGS_MAX};
 use model::{Code, Error};
 
 use super::names::Name;
 use super::reader::{Reader, malformed, read_lines};
+use super::time::LineTimes;
 use super::value::leading_integer;
-use crate::schemaless::chunk::{Chunk, SeriesId};
-use crate::schemaless::point::{Field, PointError, PointResult, Scalar};
+use crate::points::chunk::{Chunk, SeriesId};
+use crate::points::point::{Field, PointError, PointResult};
+use crate::value::Scalar;
 
-pub(super) fn read(
-    text: &[u8],
-    from: usize,
-    unit_ns: i64,
-    time_max: i128,
-    chunk: &mut Chunk,
-) -> Option<usize> {
-    let mut parser = LineParser { unit_ns, time_max, tags: Vec::new(), fields: Vec::new() };
+pub(super) fn read(text: &[u8], from: usize, times: LineTimes, chunk: &mut Chunk) -> Option<usize> {
+    let mut parser = LineParser { times, tags: Vec::new(), fields: Vec::new() };
     read_lines(text, from, chunk, |reader, chunk| parser.line(reader, chunk))
 }
 
 /// Its buffers are reused from line to line.
 struct LineParser<'a> {
-    unit_ns: i64,
-    time_max: i128,
+    times: LineTimes,
     tags: Vec<Field<'a>>,
     fields: Vec<Field<'a>>,
 }
 
 impl<'a> LineParser<'a> {
     fn line(&mut self, reader: &mut Reader<'a>, chunk: &mut Chunk) -> PointResult<()> {
+        let start = *reader;
+        let mut added = self.add(reader, chunk, false);
+        // A repeated field is rare, so it is looked for only after it has failed its point.
+        if added.is_err() && reader.is_complete && self.drop_repeated_fields() {
+            chunk.restart_point();
+            *reader = start;
+            added = self.add(reader, chunk, true);
+        }
+        added
+    }
+
+    fn add(&mut self, reader: &mut Reader<'a>, chunk: &mut Chunk, has_repeats: bool) -> PointResult<()> {
         let series = self.series(reader, chunk)?;
         reader.skip_blanks();
         self.fields(reader)?;
+        if has_repeats {
+            self.drop_repeated_fields();
+        }
         reader.skip_blanks();
         let time_offset = reader.at;
-        let time = timestamp(reader, self.time_max)?;
+        let time = timestamp(reader, self.times.max)?;
         reader.complete()?;
-        let time_ns = (time != 0).then(|| time.saturating_mul(self.unit_ns.into()));
-        chunk.add_row(series, &self.fields, time_ns, time_offset)
+        let time_ns =
+            self.times.ns(time, chunk.now_ns()).map_err(|error| PointError::new(error, time_offset))?;
+        chunk.add_row(series, &mut self.fields, time_ns, time_offset)
+    }
+
+    /// Keeps the last field of each name, as InfluxDB does. Returns whether there were others.
+    #[cold]
+    fn drop_repeated_fields(&mut self) -> bool {
+        let (count, mut names) = (self.fields.len(), HashSet::new());
+        self.fields.reverse();
+        self.fields.retain(|field| names.insert(field.name.clone()));
+        self.fields.reverse();
+        self.fields.len() < count
     }
 
     fn series(&mut self, reader: &mut Reader<'a>, chunk: &mut Chunk) -> PointResult<SeriesId> {
@@ -111,26 +133,29 @@ fn up_to_unescaped_space(text: &[u8]) -> &[u8] {
     end.map_or(text, |end| &text[..end])
 }
 
-/// Reads the rest of the line. A missing timestamp is 0.
-fn timestamp(reader: &mut Reader<'_>, time_max: i128) -> PointResult<i128> {
+/// Reads the rest of the line.
+fn timestamp(reader: &mut Reader<'_>, time_max: i128) -> PointResult<Option<i128>> {
     if let Some((time, length)) = leading_integer(reader.rest())
         && matches!(reader.rest().get(length), None | Some(b'\n' | b'\r'))
     {
         reader.at += length;
-        return Ok(time.into());
+        return Ok(Some(time.into()));
     }
     let start = reader.at;
     match reader.word()? {
         _ if !reader.at_line_end() => Err(malformed("unexpected text after the timestamp", reader.at)),
-        "" => Ok(0),
-        text => {
-            text.parse().ok().filter(|time| (i64::MIN.into()..=time_max).contains(time)).ok_or_else(|| {
+        "" => Ok(None),
+        text => text
+            .parse::<i128>()
+            .ok()
+            .filter(|time| (i64::MIN.into()..=time_max).contains(time))
+            .map(Some)
+            .ok_or_else(|| {
                 malformed(
                     format_args!("{text:?} is not a valid timestamp: write a signed 64-bit integer"),
                     start,
                 )
-            })
-        }
+            }),
     }
 }
 

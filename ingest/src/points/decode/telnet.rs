@@ -1,11 +1,12 @@
 //! OpenTSDB's telnet format: `[put] metric timestamp value tag=value [tag=value..]`.
 
-use model::{Code, Error, Result};
-
 use super::line::check_tag_count;
 use super::reader::{Reader, malformed, read_lines};
-use crate::schemaless::chunk::Chunk;
-use crate::schemaless::point::{Field, PointError, PointResult, Scalar};
+use super::time::opentsdb_ns;
+use super::value::large_integer;
+use crate::points::chunk::Chunk;
+use crate::points::point::{Field, PointError, PointResult};
+use crate::value::Scalar;
 
 pub(super) fn read(text: &[u8], from: usize, chunk: &mut Chunk) -> Option<usize> {
     let mut series_text = Vec::new();
@@ -18,9 +19,10 @@ fn line(reader: &mut Reader<'_>, chunk: &mut Chunk, series_text: &mut Vec<u8>) -
         metric => metric,
     };
     let time_offset = reader.at;
-    let time_ns = time_ns(reader.word()?).map_err(|error| PointError::new(error, time_offset))?;
+    let time_ns = opentsdb_ns(reader.word()?).map_err(|error| PointError::new(error, time_offset))?;
     let value_offset = reader.at;
-    let field = Field::single(reader.value()?, value_offset);
+    let value = reader.value()?;
+    let field = Field::single(large_integer(reader.since(value_offset)?).unwrap_or(value), value_offset);
     if reader.peek() == Some(b',') {
         return Err(malformed("a space is expected after the value", reader.at));
     }
@@ -37,7 +39,7 @@ fn line(reader: &mut Reader<'_>, chunk: &mut Chunk, series_text: &mut Vec<u8>) -
         Some(series) => series,
         None => chunk.add_series(series_text, metric, &mut tags(tags_reader)?, reader.line_start)?,
     };
-    chunk.add_row(series, &[field], time_ns, time_offset)
+    chunk.add_row(series, &mut [field], time_ns, time_offset)
 }
 
 fn tags(mut reader: Reader<'_>) -> PointResult<Vec<Field<'_>>> {
@@ -51,16 +53,4 @@ fn tags(mut reader: Reader<'_>) -> PointResult<Vec<Field<'_>>> {
         tags.push(Field { name: name.into(), value: Scalar::nchar(value.into()), offset });
     }
     Ok(tags)
-}
-
-/// An OpenTSDB timestamp, whose length gives its unit. `None` is the server's time.
-pub(super) fn time_ns(text: &str) -> Result<Option<i128>> {
-    match (text.parse::<u64>().ok().filter(|_| !text.starts_with('+')), text.len()) {
-        (Some(0), _) => Ok(None),
-        (Some(seconds), 10) => Ok(Some(i128::from(seconds) * 1_000_000_000)),
-        (Some(milliseconds), 13) => Ok(Some(i128::from(milliseconds) * 1_000_000)),
-        // Programs written for TDengine match these words.
-        _ => Err(Error::with(Code::LineFormat, format!("parse timestamp failed: {text:?}"))
-            .hint("write 10 digits for seconds, 13 for milliseconds, or 0 for the server's time")),
-    }
 }

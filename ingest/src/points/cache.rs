@@ -25,7 +25,10 @@ pub(super) struct Target {
     pub vgroup_index: usize,
     /// How many vgroups the database had. Every split adds one, so this identifies the layout.
     pub vgroup_count: usize,
+    /// As the series spells it.
     pub measurement: Box<str>,
+    /// Whether the super table has another name. It loses the series once a table has the exact name.
+    pub is_folded: bool,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
 }
@@ -71,6 +74,7 @@ impl SeriesCache {
         &self,
         database: &DatabaseInfo,
         stable: &StableInfo,
+        folded_from: Option<Box<str>>,
         table: TableName,
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
@@ -80,7 +84,8 @@ impl SeriesCache {
                 .vgroup_index(&table.name)
                 .ok_or_else(|| Error::internal("the database has no vgroups"))?,
             table: Arc::new(table),
-            measurement: stable.name.as_str().into(),
+            is_folded: folded_from.is_some(),
+            measurement: folded_from.unwrap_or_else(|| stable.name.as_str().into()),
             stable: stable.uid,
             schema_version: stable.schema.version,
         }))

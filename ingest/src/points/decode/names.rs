@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use super::reader::{Reader, malformed};
-use crate::schemaless::point::PointResult;
+use crate::points::point::PointResult;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Name {

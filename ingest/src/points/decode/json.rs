@@ -9,9 +9,11 @@ use model::{Code, DataType, Error, Precision, Result};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Number, Value as Json};
 
-use super::{telnet, value};
-use crate::schemaless::chunk::Chunk;
-use crate::schemaless::point::{Field, PointError, Scalar};
+use super::time::opentsdb_ns;
+use super::value;
+use crate::points::chunk::Chunk;
+use crate::points::point::{Field, PointError, PointResult};
+use crate::value::Scalar;
 
 const POINT_BYTES_MAX: usize = 256 << 10;
 
@@ -26,33 +28,51 @@ pub(super) fn read(text: &[u8], mut at: usize, chunk: &mut Chunk) -> Result<Opti
             Some(b',' | b' ' | b'\t' | b'\n' | b'\r') => at += 1,
             Some(_) if chunk.is_full() => return Ok(Some(at)),
             Some(_) => {
-                let mut elements = Deserializer::from_slice(&text[at..]).into_iter::<IgnoredAny>();
-                elements.next().transpose().map_err(invalid)?;
-                let element = &text[at..at + elements.byte_offset()];
-                chunk
-                    .point(|chunk| add_point(element, at, chunk).map_err(|error| PointError::new(error, at)));
+                let element = element(&text[at..])?;
+                chunk.point(|chunk| add_point(element, at, chunk));
                 at += element.len();
             }
         }
     }
 }
 
-fn add_point(text: &[u8], offset: usize, chunk: &mut Chunk) -> Result<()> {
+/// The JSON value that `text` starts with.
+pub(super) fn element(text: &[u8]) -> Result<&[u8]> {
+    let mut elements = Deserializer::from_slice(text).into_iter::<IgnoredAny>();
+    elements.next().transpose().map_err(invalid)?;
+    Ok(&text[..elements.byte_offset()])
+}
+
+fn add_point(text: &[u8], offset: usize, chunk: &mut Chunk) -> PointResult<()> {
+    let at_point = |error| PointError::new(error, offset);
+    let point = parse(text).map_err(at_point)?;
+    let [metric, time, value, tags] =
+        members(&point, ["metric", "timestamp", "value", "tags"]).map_err(at_point)?;
+    let metric = metric.as_str().ok_or_else(|| at_point(invalid("metric must be a string")))?;
+    let time_ns = time_ns(time).map_err(at_point)?;
+    let mut field = Field::single(scalar(value, Scalar::varchar).map_err(at_point)?, offset);
+    let series_text =
+        serde_json::to_vec(&(metric, tags)).map_err(|cause| at_point(Error::internal(cause)))?;
+    let series = match chunk.find_series(&series_text) {
+        Some(series) => series,
+        None => chunk.add_series(
+            &series_text,
+            metric,
+            &mut tag_fields(tags, offset).map_err(at_point)?,
+            offset,
+        )?,
+    };
+    if value.is_string() {
+        chunk.read_quoted(series, &mut field)?;
+    }
+    chunk.add_row(series, &mut [field], time_ns, offset)
+}
+
+fn parse(text: &[u8]) -> Result<Json> {
     if text.len() > POINT_BYTES_MAX {
         return Err(invalid(format_args!("the point is longer than the limit of {POINT_BYTES_MAX} bytes")));
     }
-    let point: Json = serde_json::from_slice(text).map_err(invalid)?;
-    let [metric, time, value, tags] = members(&point, ["metric", "timestamp", "value", "tags"])?;
-    let metric = metric.as_str().ok_or_else(|| invalid("metric must be a string"))?;
-    let (time_ns, field) = (time_ns(time)?, Field::single(scalar(value, Scalar::varchar)?, offset));
-    let series_text = serde_json::to_vec(&(metric, tags)).map_err(Error::internal)?;
-    let series = match chunk.find_series(&series_text) {
-        Some(series) => Ok(series),
-        None => chunk.add_series(&series_text, metric, &mut tag_fields(tags, offset)?, offset),
-    };
-    series
-        .and_then(|series| chunk.add_row(series, &[field], time_ns, offset))
-        .map_err(|rejected| *rejected.error)
+    serde_json::from_slice(text).map_err(invalid)
 }
 
 fn tag_fields(tags: &Json, offset: usize) -> Result<Vec<Field<'_>>> {
@@ -81,8 +101,10 @@ fn typed(json: &Json) -> Result<(&Json, String)> {
 }
 
 fn time_ns(json: &Json) -> Result<Option<i128>> {
-    if !json.is_object() {
-        return telnet::time_ns(&json.to_string());
+    match json {
+        Json::Object(_) => {}
+        Json::String(text) => return opentsdb_ns(text),
+        _ => return opentsdb_ns(&json.to_string()),
     }
     let (count, unit) = typed(json)?;
     let count = count.as_i64().ok_or_else(|| invalid("the timestamp must be a signed 64-bit integer"))?;
@@ -97,7 +119,9 @@ fn time_ns(json: &Json) -> Result<Option<i128>> {
 fn scalar<'a>(json: &'a Json, untyped_string: fn(Cow<'a, str>) -> Scalar<'a>) -> Result<Scalar<'a>> {
     match json {
         Json::Bool(value) => Ok(Scalar::bits(DataType::Bool, (*value).into())),
-        Json::Number(value) => number(DataType::Double, value),
+        Json::Number(value) => {
+            value::large_integer(value.as_str()).map_or_else(|| number(DataType::Double, value), Ok)
+        }
         Json::String(text) => Ok(untyped_string(text.into())),
         Json::Object(_) => typed_scalar(json),
         Json::Null | Json::Array(_) => Err(invalid("a value or tag cannot be null or an array")),
@@ -125,16 +149,16 @@ fn typed_scalar(json: &Json) -> Result<Scalar<'_>> {
     }
 }
 
-fn number(data_type: DataType, number: &Number) -> Result<Scalar<'static>> {
-    let scalar = if data_type.is_integer() {
+fn number(data_type: DataType, number: &Number) -> Result<Scalar<'_>> {
+    let scalar: Option<Scalar<'_>> = if data_type.is_integer() {
         let digits = number.as_str().strip_suffix(".0").unwrap_or(number.as_str());
         digits.parse().ok().and_then(|number| value::integer(data_type, number))
     } else {
         number.as_f64().and_then(|number| value::float(data_type, number))
     };
-    scalar.ok_or_else(|| {
+    scalar.map(|scalar| scalar.spelled(number.as_str().as_bytes())).ok_or_else(|| {
         Error::with(Code::ValueOutOfRange, format!("type={data_type} value={number}"))
-            .hint(crate::literal::range_of(data_type))
+            .hint(sql::literal::range_of(data_type))
     })
 }
 

@@ -5,12 +5,18 @@ mod line;
 mod names;
 mod reader;
 mod telnet;
+mod time;
 mod value;
 
 use bytes::Bytes;
-use model::{Code, Error, Place, Result, TimeUnit};
+use model::{Error, Place, Result, TimeUnit};
 
+pub use self::time::LinePrecision;
+use self::time::LineTimes;
 use super::chunk::Chunk;
+
+/// The most that an excerpt shows of a point.
+const EXCERPT_BYTES_MAX: usize = 1_024;
 
 /// Reads the points of one request. Reading again from a cursor must give the same points.
 pub trait Decoder: Send + Sync {
@@ -28,10 +34,13 @@ pub trait Decoder: Send + Sync {
 
     /// Adds the position of a byte offset to an error.
     fn locate(&self, error: Error, offset: usize) -> Error;
+
+    /// The start of the point that an error's byte offset is in, as text.
+    fn excerpt(&self, offset: usize) -> String;
 }
 
 /// A position between two points. The default is the start of the request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor {
     /// The byte offset of a record.
     pub offset: usize,
@@ -42,9 +51,11 @@ pub struct Cursor {
 /// A schemaless text protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// InfluxDB line protocol with timestamps in this unit.
-    Line(TimeUnit),
-    /// Line protocol as gRPC accepts it: timestamps may exceed 64 bits, as nanoseconds after the year 2262 do.
+    /// Line protocol as InfluxDB reads it: the timestamp 0 is 1970, if the database keeps rows that long.
+    Influx(LinePrecision),
+    /// Line protocol as TDengine reads it: the timestamp 0 is the server's time.
+    Line(LinePrecision),
+    /// As `Line`, for gRPC: timestamps may exceed 64 bits, as nanoseconds after the year 2262 do.
     WideLine(TimeUnit),
     /// OpenTSDB's telnet format.
     Telnet,
@@ -69,7 +80,7 @@ struct TextDecoder {
 impl Decoder for TextDecoder {
     fn protocol(&self) -> &'static str {
         match self.protocol {
-            Protocol::Line(_) | Protocol::WideLine(_) => "line",
+            Protocol::Influx(_) | Protocol::Line(_) | Protocol::WideLine(_) => "line",
             Protocol::Telnet => "telnet",
             Protocol::Json => "json",
         }
@@ -81,10 +92,17 @@ impl Decoder for TextDecoder {
 
     fn read(&self, from: Cursor, chunk: &mut Chunk) -> Result<Option<Cursor>> {
         let next = match self.protocol {
-            Protocol::Line(unit) => {
-                line::read(&self.body, from.offset, unit_ns(unit)?, i64::MAX.into(), chunk)
+            Protocol::Influx(precision) => {
+                let times = LineTimes { zero_is_epoch: chunk.accepts_time(0), ..LineTimes::new(precision)? };
+                line::read(&self.body, from.offset, times, chunk)
             }
-            Protocol::WideLine(unit) => line::read(&self.body, from.offset, unit_ns(unit)?, i128::MAX, chunk),
+            Protocol::Line(precision) => {
+                line::read(&self.body, from.offset, LineTimes::new(precision)?, chunk)
+            }
+            Protocol::WideLine(unit) => {
+                let times = LineTimes { max: i128::MAX, ..LineTimes::new(LinePrecision::Given(unit))? };
+                line::read(&self.body, from.offset, times, chunk)
+            }
             Protocol::Telnet => telnet::read(&self.body, from.offset, chunk),
             Protocol::Json => json::read(&self.body, from.offset, chunk)?,
         };
@@ -101,9 +119,18 @@ impl Decoder for TextDecoder {
         let number = |before: usize| u32::try_from(before + 1).unwrap_or(u32::MAX);
         error.at(Place { line: number(line_ends.count()), column: number(characters.count()) })
     }
-}
 
-fn unit_ns(unit: TimeUnit) -> Result<i64> {
-    let unit_ns = unit.fixed_ns().filter(|_| !matches!(unit, TimeUnit::Day | TimeUnit::Week));
-    unit_ns.ok_or_else(|| Error::with(Code::LinePrecision, unit.letter()))
+    fn excerpt(&self, offset: usize) -> String {
+        let (before, after) = self.body.split_at_checked(offset).unwrap_or_default();
+        // Three more bytes complete the last character.
+        let point = if self.protocol == Protocol::Json {
+            json::element(after).unwrap_or(after)
+        } else {
+            let start = memchr::memrchr2(b'\n', b'\r', before).map_or(0, |line_end| line_end + 1);
+            let line = &self.body[start..self.body.len().min(start + EXCERPT_BYTES_MAX + 3)];
+            memchr::memchr2(b'\n', b'\r', line).map_or(line, |end| &line[..end])
+        };
+        let text = String::from_utf8_lossy(point.get(..EXCERPT_BYTES_MAX + 3).unwrap_or(point));
+        text[..text.floor_char_boundary(EXCERPT_BYTES_MAX)].to_owned()
+    }
 }

@@ -1,0 +1,190 @@
+//! The points of a chunk that go to one super table.
+
+use model::{Code, Error, Precision, Result, Value, Zone};
+
+use super::point::{Field, PointError, PointResult};
+use super::rows::{Cells, RowValues};
+use crate::convert::{ValueRules, loose};
+use crate::names::Role;
+use crate::rejected::RejectedValue;
+use crate::schema::{Admitted, NeededSchema};
+use crate::time::TimeRules;
+use crate::value::{Data, Datum, Scalar};
+
+/// In place of the position of a placeholder that has no column.
+const NO_COLUMN: usize = usize::MAX;
+
+/// The schema that the points need, and the order in which the last one had its fields.
+///
+/// An agent sends the same fields in the same order again and again, but seldom in that of the schema. So they are
+/// looked up and sorted only when they differ from the last point's.
+#[derive(Debug)]
+pub(super) struct Measurement {
+    pub needed: NeededSchema,
+    /// See [`crate::FoundStable::folds_names`].
+    pub folds_names: bool,
+    /// Why the super table cannot be created or changed.
+    refusal: Option<Error>,
+    /// For each field, the position of its column.
+    positions: Vec<usize>,
+    /// The indexes of the fields that have a column, in the order of the columns.
+    order: Vec<usize>,
+    /// The layout of those columns. `None` while `order` is out of date.
+    layout: Option<usize>,
+    /// The memory of `needed` that the chunk has counted.
+    counted_bytes: usize,
+}
+
+impl Measurement {
+    pub fn new(needed: NeededSchema, folds_names: bool, refusal: Option<Error>) -> Result<Self> {
+        if needed.schema().key().is_some() {
+            return Err(Error::with(Code::LineKey, needed.name()));
+        }
+        let (positions, order) = (Vec::new(), Vec::new());
+        Ok(Self { needed, folds_names, refusal, positions, order, layout: None, counted_bytes: 0 })
+    }
+
+    /// Returns the position of a tag, and its value there. `tag` stays as it was written, because that names the series.
+    pub fn admit_tag(&mut self, tag: &Field<'_>, guess: usize) -> PointResult<Option<(usize, Value)>> {
+        let mut value = tag.value.clone();
+        match self.needed.admit_scalar(Role::Tag, &tag.name, &mut value, guess) {
+            Ok(position) => Ok(position.map(|position| (position, value.to_value()))),
+            Err(error) => Err(self.reject(tag, error)),
+        }
+    }
+
+    /// Converts the fields for their columns. `index` is this measurement's in the chunk. Returns the layout of the row.
+    #[inline]
+    pub fn admit_fields(
+        &mut self,
+        index: usize,
+        fields: &mut [Field<'_>],
+        cells: &mut Cells,
+    ) -> PointResult<usize> {
+        if self.positions.len() != fields.len() {
+            self.positions.resize(fields.len(), NO_COLUMN);
+            self.layout = None;
+        }
+        for (last, field) in self.positions.iter_mut().zip(&mut *fields) {
+            match self.needed.admit_scalar(Role::Field, &field.name, &mut field.value, *last) {
+                Ok(position) if position.unwrap_or(NO_COLUMN) == *last => {}
+                Ok(position) => (*last, self.layout) = (position.unwrap_or(NO_COLUMN), None),
+                Err(error) => return Err(self.reject(field, error)),
+            }
+        }
+        match self.layout {
+            Some(layout) => Ok(layout),
+            None => self.sort_fields(index, fields, cells),
+        }
+    }
+
+    /// Sorted by column, the same fields share a layout and so a block, in whatever order they come.
+    fn sort_fields(&mut self, index: usize, fields: &[Field<'_>], cells: &mut Cells) -> PointResult<usize> {
+        let Self { positions, order, .. } = self;
+        order.clear();
+        order.extend((0..fields.len()).filter(|&field| positions[field] != NO_COLUMN));
+        order.sort_unstable_by_key(|&field| (positions[field], field));
+        if let Some(&[_, repeated]) = order.array_windows().find(|&&[a, b]| positions[a] == positions[b]) {
+            return Err(duplicate(&fields[repeated]));
+        }
+        let layout = cells.layout_of(index, order.iter().map(|&field| positions[field]));
+        self.layout = Some(layout);
+        Ok(layout)
+    }
+
+    /// Reads a text field as a JSON string of a message is read, if that makes it a number. Returns a note if the number does
+    /// not give its spelling back.
+    pub fn read_quoted(
+        &mut self,
+        field: &mut Field<'_>,
+        precision: Precision,
+    ) -> PointResult<Option<PointError>> {
+        let Data::Text(text) = &field.value.data else { return Ok(None) };
+        let (datum, time) = (Datum::Text(text.clone()), TimeRules::in_zone(Zone::UTC));
+        let rules = ValueRules {
+            type_cast: true,
+            integers_as_bigint: false,
+            max_string_bytes: 0,
+            precision,
+            time: &time,
+        };
+        let position = self.needed.position(Role::Field, &field.name);
+        let stored = position.map(|position| self.needed.schema().columns[position].data_type);
+        let column = stored.unwrap_or_else(|| loose::column_type(&datum, &rules));
+        if datum.is_placeholder() || !column.is_numeric() || column.is_decimal() {
+            return Ok(None);
+        }
+        let admitted = self.needed.admit(Role::Field, &field.name, &datum, position.unwrap_or(0), &rules);
+        let (position, value, note) = match admitted.map_err(|error| self.reject(field, error))? {
+            Admitted::Stored { position, value } => (position, value, None),
+            Admitted::Respelled { position, value, note } => (position, value, Some(note)),
+            Admitted::Placeholder | Admitted::Dropped => return Ok(None),
+        };
+        let note = note.map(|note| field.reject(note).in_table(self.needed.name()));
+        let bits = match value {
+            Value::Int(integer) => integer.cast_unsigned(),
+            Value::UInt(integer) => integer,
+            Value::Float(float) => float.to_bits().into(),
+            Value::Double(float) => float.to_bits(),
+            _ => return Ok(None),
+        };
+        field.value = Scalar::bits(self.needed.schema().columns[position].data_type, bits);
+        Ok(note)
+    }
+
+    /// Adds a note for each of the admitted `fields` that is a placeholder without a column.
+    #[inline]
+    pub fn note_placeholders(&self, fields: &[Field<'_>], notes: &mut Vec<PointError>) {
+        if self.order.len() < fields.len() {
+            let left_out = fields.iter().zip(&self.positions).filter(|(_, position)| **position == NO_COLUMN);
+            notes.extend(left_out.map(|(field, _)| {
+                let value = RejectedValue::placeholder(&field.name, &field.value.text());
+                PointError::of_value(value, field.offset).in_table(self.needed.name())
+            }));
+        }
+    }
+
+    /// Stores the admitted `fields`. `None` if none of them has a column.
+    ///
+    /// # Errors
+    /// If the point needs a schema change that was refused.
+    #[inline]
+    pub fn push_row(
+        &self,
+        layout: usize,
+        fields: &[Field<'_>],
+        cells: &mut Cells,
+    ) -> Result<Option<RowValues>> {
+        if self.order.is_empty() {
+            return Ok(None);
+        }
+        if let Some(refusal) = self.refusal.as_ref().filter(|_| self.needed.is_changed()) {
+            return Err(refusal.clone());
+        }
+        let values = cells.begin_row(layout);
+        self.order.iter().for_each(|&field| cells.push(&fields[field].value));
+        Ok(Some(values))
+    }
+
+    /// Must be called when the cells are replaced.
+    pub const fn forget_layout(&mut self) {
+        self.layout = None;
+    }
+
+    /// The memory that the schema has gained since the last call.
+    #[inline]
+    pub fn take_growth(&mut self) -> usize {
+        let growth = self.needed.bytes().saturating_sub(self.counted_bytes);
+        self.counted_bytes += growth;
+        growth
+    }
+
+    #[cold]
+    fn reject(&self, field: &Field<'_>, error: Error) -> PointError {
+        field.reject(error.about(format_args!("measurement={}", self.needed.name())))
+    }
+}
+
+pub(super) fn duplicate(field: &Field<'_>) -> PointError {
+    field.reject(Error::with(Code::DuplicateColumn, &field.name).hint("use each name once in a point"))
+}

@@ -1,0 +1,27 @@
+//! Schemaless writes: points that name their measurement, tags and fields.
+//!
+//! A [`Decoder`] fills a [`Chunk`] of bounded size, which validates each point against the schema. If a super table must
+//! change, the caller changes it and decodes the points again. It then looks up the tables of uncached series, and sends
+//! the blocks of the [`ChunkPlan`].
+
+mod blocks;
+mod cache;
+mod chunk;
+mod decode;
+mod measurement;
+mod point;
+mod rejections;
+mod rows;
+mod series;
+
+pub use blocks::{ChunkPlan, VgroupPart};
+pub use cache::SeriesCache;
+pub use chunk::{Chunk, ChunkContext, SeriesId};
+pub use decode::{Cursor, Decoder, LinePrecision, Protocol};
+pub use point::{Field, PointError, PointResult};
+pub use rejections::Rejections;
+
+pub use crate::value::Scalar;
+
+#[cfg(test)]
+mod tests;

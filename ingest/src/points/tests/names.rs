@@ -1,0 +1,99 @@
+//! Measurements, tags and fields keep their names, and existing series keep their tables.
+
+use super::*;
+
+/// As an earlier release leaves the line `a.b,h=1 v=1`.
+fn with_old_table() -> (Database, String) {
+    let mut database = Database::new();
+    let child = database.write("a_b,h=1 v=1 1").tables()[0].to_owned();
+    database.stables.get_mut("a_b").unwrap().folds_names = true;
+    (database, child)
+}
+
+#[test]
+fn different_names_share_nothing() {
+    let long = "x".repeat(200);
+    let written = write(format!("a.b,h=1 v=1i 1\na_b,h=1 v=2i 1\n{long},{long}=1 {long}=3i 1"));
+    let third = format!("{long}|{long}:1|_ts:1|{long}::field:3");
+    assert_eq!(written.rows(), ["a.b|h:1|_ts:1|v:1", "a_b|h:1|_ts:1|v:2", &third]);
+    assert_eq!(written.children.len(), 3);
+    assert_eq!(write(format!("{} v=1", "x".repeat(513))).refusals(), [(Code::TableNameTooLong, 1, 1)]);
+}
+
+#[test]
+fn a_suffix_does_not_change_the_child_table() {
+    let written = write("m,status=ok,_ts=a,_value=b status=1i,_ts=2i 1");
+    assert_eq!(written.rows(), ["m|status:ok|_ts::tag:a|_value::tag:b|_ts:1|status::field:1|_ts::field:2"]);
+    let suffixed = write("m status=1i 1\nm,status=ok status=2i 1");
+    assert_eq!(suffixed.rows()[1], "m|status::tag:ok|_ts:1|status:2");
+    assert_eq!(suffixed.tables()[1], write("m,status=ok v=1").tables()[0]);
+}
+
+#[test]
+fn an_old_table_receives_its_series_until_one_has_the_exact_name() {
+    let (mut database, child) = with_old_table();
+    for lookups in [2, 0] {
+        let written = database.write("a_b,h=1 v=2 2\na.b,h=1 v=3 3");
+        assert_eq!((written.tables(), written.lookups), (vec![child.as_str()], lookups));
+    }
+    let schema = TableSchema::clone(&database.stables["a_b"].info.schema);
+    database.put("a.b", schema);
+    let written = database.write("a_b,h=1 v=4 4\na.b,h=1 v=5 4");
+    assert_eq!(written.rows(), ["a_b|h:1|_ts:4|v:4.0", "a.b|h:1|_ts:4|v:5.0"]);
+}
+
+#[test]
+fn names_that_fold_to_one_table_change_it_together() {
+    let (mut database, _) = with_old_table();
+    let written = database.write("a_b,h=1 w=1i 2\na.b,h=1 w=1.5,x=t 3");
+    assert_eq!(written.schema(), "v DOUBLE, w DOUBLE, x BOOL, h NCHAR(2)");
+}
+
+#[test]
+fn retention_policies_keep_series_apart() {
+    let mut database = Database::new();
+    let mut write = |policy: &str, line: &str| {
+        database.retention_policy = Some(policy.into());
+        // The third write takes its series from the cache.
+        let written = [0; 3].map(|_| database.write(line));
+        (written[2].rows().remove(0), written[2].tables()[0].to_owned())
+    };
+    let plain = write("", "m,h=1 v=1i 1");
+    assert_eq!(
+        [write("autogen", "m,h=1 v=1i 1"), write("default", "m,h=1 v=1i 1")],
+        [plain.clone(), plain.clone()]
+    );
+    let others =
+        [write("week", "m,h=1 v=1i 1"), write("year", "m,h=1 v=1i 1"), write("", "m,h=1,_rp=week v=1i 1")];
+    let rows = ["m|h:1|_rp:week|_ts:1|v:1", "m|h:1|_rp:year|_ts:1|v:1", "m|h:1|_rp::tag:week|_ts:1|v:1"];
+    assert_eq!(others.clone().map(|(row, _)| row), rows);
+    // The name is part of the stored format.
+    assert_eq!(others[0].1, "t_02e2e9be73bd07e2dc90551b3f5257c4");
+    assert_eq!(database.children.len(), 4);
+}
+
+#[test]
+fn an_old_table_ignores_the_retention_policy_until_it_has_the_tag() {
+    let (mut database, child) = with_old_table();
+    database.retention_policy = Some("week".into());
+    assert_eq!(database.write("a.b,h=1 v=2 2").tables(), [&child]);
+    let tags = vec![NeededColumn::new("_rp", DataType::NChar(8))];
+    database.extend(NeededTable { name: "a_b".into(), is_new: false, columns: Vec::new(), tags });
+    assert_eq!(database.write("a.b,h=1 v=3 3").rows(), ["a_b|h:1|_rp:week|_ts:3|v:3.0"]);
+}
+
+#[test]
+fn a_chosen_table_name_keeps_its_dots_unless_an_old_table_has_the_series() {
+    let mut database = Database { table_name_key: Some("id".into()), ..Database::new() };
+    assert_eq!(database.write("m,id=d_1 v=1 1\nother,id=d_3 v=1 1").tables(), ["d_1", "d_3"]);
+    assert_eq!(database.write("other,id=d.3 v=1 1").tables(), ["d.3"]);
+    database.stables.get_mut("m").unwrap().folds_names = true;
+    database.children.remove("d.3");
+    for _ in 0..3 {
+        assert_eq!(
+            database.write("m,id=d.1 v=1\nm,id=d.2 v=1\nm,id=d.3 v=1").tables(),
+            ["d_1", "d.2", "d.3"]
+        );
+    }
+    assert_eq!(database.write("m,id=d_2 v=1\nm,id=d.2 v=1").tables(), ["d_2", "d.2"]);
+}
