@@ -1,5 +1,6 @@
 //! JSON payloads, and the shapes of device telemetry.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use model::Result;
@@ -7,20 +8,28 @@ use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde_json::{Map, Value as Json};
 
-use crate::datum::{Datum, Field, Point};
-use crate::limits::{MESSAGE_ROWS_MAX, bad_payload, check_size};
+use super::limits::{MESSAGE_ROWS_MAX, bad_payload, check_size};
+use super::rejections::Rejections;
+use super::series::{Field, Point};
+use super::tolerant_json::{self, DEPTH_MAX};
+use crate::{Datum, MESSAGE_TIME, RejectedValue};
 
-const DEPTH_MAX: usize = 32;
+/// The member that holds the values of a row beside its time.
+const VALUES: &str = "values";
 
-/// Parses a payload, and limits its depth.
-pub fn parse(payload: &[u8]) -> Result<Json> {
+/// Parses a payload. A value that is invalid or nested too deeply becomes null, and is added to `rejected`.
+///
+/// # Errors
+/// [`model::Code::MqttPayload`] if the structure of the payload is broken.
+pub fn parse(payload: &[u8], rejected: &mut Rejections) -> Result<Json> {
+    let payload = without_bom(payload);
     // The parser stops at a depth of 128, which also bounds the recursion below.
-    let document = serde_json::from_slice(without_bom(payload))
-        .map_err(|error| bad_payload(format_args!("not JSON: {error}")))?;
-    if depth(&document) > DEPTH_MAX {
-        return Err(bad_payload(format_args!("JSON is nested deeper than {DEPTH_MAX} levels")));
-    }
-    Ok(document)
+    let problem = match serde_json::from_slice(payload) {
+        Ok(document) if depth(&document) <= DEPTH_MAX => return Ok(document),
+        Ok(_) => "it is nested too deeply".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    tolerant_json::parse(payload, rejected).ok_or_else(|| bad_payload(format_args!("not JSON: {problem}")))
 }
 
 /// The payload, if it is one object of telemetry with a value, and without a time, nesting or escapes. Checking that
@@ -33,7 +42,7 @@ pub fn flat_object(payload: &[u8]) -> Option<&str> {
 }
 
 /// The members of a [`flat_object`], which borrow its text. `None` if it needs [`parse`] after all, as for a repeated key.
-pub(crate) fn flat_fields(object: &str) -> Option<Vec<Field<'_>>> {
+pub fn flat_fields(object: &str) -> Option<Vec<Field<'_>>> {
     let (mut fields, mut rest) = (Vec::new(), object);
     // The text is valid and has no escapes, so quotes always delimit strings.
     while let Some((_, from_key)) = rest.split_once('"') {
@@ -51,9 +60,9 @@ pub(crate) fn flat_fields(object: &str) -> Option<Vec<Field<'_>>> {
         if matches!(datum, Datum::Number(number) if number == "-0" || number.contains(['e', 'E'])) {
             return None;
         }
-        fields.push((key, datum));
+        fields.push((Cow::Borrowed(key), datum));
     }
-    fields.sort_unstable_by_key(|(key, _)| *key);
+    fields.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
     fields.is_sorted_by(|(a, _), (b, _)| a < b).then_some(fields)
 }
 
@@ -71,7 +80,7 @@ impl<'de> Visitor<'de> for HasUntimedValues {
         let (mut has_any, mut are_values) = (false, true);
         while let Some((key, value)) = members.next_entry::<&str, Option<IgnoredAny>>()? {
             has_any = true;
-            are_values &= key != "ts" && value.is_some();
+            are_values &= key != MESSAGE_TIME && value.is_some();
         }
         Ok(has_any && are_values)
     }
@@ -90,34 +99,59 @@ fn depth(value: &Json) -> usize {
     }
 }
 
-/// The rows of `{key: value, ..}`, `{"ts": ms, "values": {..}}` or an array of those.
-pub fn telemetry(document: &Json) -> Result<Vec<Point<'_>>> {
-    let entries = document.as_array().map_or(std::slice::from_ref(document), Vec::as_slice);
-    check_size("rows", entries.len(), MESSAGE_ROWS_MAX)?;
-    entries.iter().map(point).collect()
+/// One object of telemetry.
+pub struct Entry<'a> {
+    /// The time beside `"values"`. A member may hold the time instead.
+    pub time: Option<&'a Json>,
+    /// The values.
+    pub members: &'a Map<String, Json>,
 }
 
-fn point(entry: &Json) -> Result<Point<'_>> {
-    let members = object(entry)?;
-    let (Some(time), Some(values)) = (members.get("ts"), members.get("values")) else {
-        return Ok(Point { fields: fields(members).collect(), ..Point::default() });
-    };
-    match values.as_object() {
-        Some(values) if members.len() == 2 => {
-            Ok(Point { time: Datum::of_json(time), default_ns: None, fields: fields(values).collect() })
-        }
-        _ => Err(bad_payload("expected only \"ts\" and an object in \"values\"")),
+/// The entries of `{key: value, ..}`, `{"ts": ms, "values": {..}}` or an array of those. Anything else is rejected.
+pub fn entries<'a>(document: &'a Json, rejected: &mut Rejections) -> impl Iterator<Item = Entry<'a>> {
+    let all = document.as_array().map_or(std::slice::from_ref(document), Vec::as_slice);
+    if let Err(reason) = check_size("rows", all.len(), MESSAGE_ROWS_MAX) {
+        let rest = serde_json::to_vec(all.get(MESSAGE_ROWS_MAX..).unwrap_or_default());
+        rejected.payload(&rest.unwrap_or_default(), reason);
     }
+    all.iter().take(MESSAGE_ROWS_MAX).filter_map(|value| entry(value, rejected))
 }
 
-/// The members of `value`, which must be an object.
-pub fn object(value: &Json) -> Result<&Map<String, Json>> {
-    value.as_object().ok_or_else(|| bad_payload("expected a JSON object"))
+fn entry<'a>(value: &'a Json, rejected: &mut Rejections) -> Option<Entry<'a>> {
+    let members = object(value, rejected)?;
+    let (Some(time), Some(Json::Object(values))) = (members.get(MESSAGE_TIME), members.get(VALUES)) else {
+        return Some(Entry { time: None, members });
+    };
+    for (key, datum) in fields(members.iter().filter(|(key, _)| *key != MESSAGE_TIME && *key != VALUES)) {
+        let reason = bad_payload("the key is outside \"values\"").hint("move it into \"values\"");
+        rejected.push("", RejectedValue::of_datum(&key, &datum, reason));
+    }
+    Some(Entry { time: Some(time), members: values })
+}
+
+/// The [`entries`] as rows.
+pub fn telemetry<'a>(document: &'a Json, rejected: &mut Rejections) -> Vec<Point<'a>> {
+    let point = |Entry { time, members }: Entry<'a>| Point {
+        time: time.and_then(Datum::of_json),
+        default_ns: None,
+        fields: fields(members).collect(),
+    };
+    entries(document, rejected).map(point).collect()
+}
+
+/// The members of `value`. It is rejected if it is neither an object nor null.
+pub fn object<'a>(value: &'a Json, rejected: &mut Rejections) -> Option<&'a Map<String, Json>> {
+    if !value.is_object() && !value.is_null() {
+        rejected.payload(value.to_string().as_bytes(), bad_payload("expected a JSON object"));
+    }
+    value.as_object()
 }
 
 /// The members that are not null.
-pub(crate) fn fields(members: &Map<String, Json>) -> impl Iterator<Item = Field<'_>> {
-    members.iter().filter_map(|(key, value)| Some((key.as_str(), Datum::of_json(value)?)))
+pub fn fields<'a>(
+    members: impl IntoIterator<Item = (&'a String, &'a Json)>,
+) -> impl Iterator<Item = Field<'a>> {
+    members.into_iter().filter_map(|(key, value)| Some((key.as_str().into(), Datum::of_json(value)?)))
 }
 
 #[cfg(test)]
@@ -127,9 +161,9 @@ mod tests {
     #[test]
     fn flat_fields_are_those_of_the_parser() {
         for text in [r#"{"b":-1.50,"a":true}"#, "{ \"é:,}\" :\t\"x,}: \" ,\n\"\": false , \"n\" : 0 } "] {
-            let (flat, document) =
-                (flat_fields(flat_object(text.as_bytes()).unwrap()), parse(text.as_bytes()).unwrap());
-            let parsed = Vec::from_iter(fields(object(&document).unwrap()));
+            let flat = flat_fields(flat_object(text.as_bytes()).unwrap());
+            let document = parse(text.as_bytes(), &mut Rejections::default()).unwrap();
+            let parsed = Vec::from_iter(fields(document.as_object().unwrap()));
             assert_eq!(format!("{:?}", flat.unwrap()), format!("{parsed:?}"));
         }
         assert!(flat_fields(r#"{"a":1,"b":2,"a":3}"#).is_none() && flat_fields(r#"{"a":1E2}"#).is_none());
@@ -139,7 +173,7 @@ mod tests {
     fn only_flat_untimed_objects_skip_the_parser() {
         for flat in [r#"{"b": 1.50, "a": "é", "c": true}"#, r#"{"values":-1e400} "#] {
             assert_eq!(flat_object(flat.as_bytes()), Some(flat));
-            assert!(parse(flat.as_bytes()).is_ok());
+            assert!(flat.parse::<Json>().is_ok());
         }
         let others =
             ["{}", r#"{"a":null}"#, r#"{"a":1,"ts":2}"#, r#"{"t\u0073":2}"#, r#"{"a":[1]}"#, r#"[{"a":1}]"#];

@@ -11,8 +11,7 @@ use tokio::sync::oneshot;
 
 /// One result for each submitted message, once all are durable or have failed. Dropping it cancels nothing.
 ///
-/// [`Code::MqttPayload`], [`Code::MqttTooLarge`] and [`Code::MqttLimit`] are the message's fault. After any other
-/// error, the client may send the message again.
+/// After an error that is not [bad content](is_bad_content), the client may send the message again.
 #[derive(Debug)]
 pub struct Stored {
     results: oneshot::Receiver<Vec<Result<()>>>,
@@ -39,6 +38,11 @@ impl Future for Stored {
     }
 }
 
+/// Whether the message itself is the cause, so that it would fail again.
+pub fn is_bad_content(error: &Error) -> bool {
+    matches!(error.code(), Code::MqttPayload | Code::MqttTooLarge)
+}
+
 /// Completes its [`Stored`] when the last reference is dropped.
 pub struct Receipt {
     results: Mutex<Vec<Result<()>>>,
@@ -53,9 +57,16 @@ impl Receipt {
         (Arc::new(receipt), Stored { results, count })
     }
 
-    /// Keeps the first error of a message.
+    /// Keeps the first of the most serious errors of a message, so that one that is acknowledged hides no other.
     pub fn fail(&self, index: usize, error: Error) {
-        if let Some(result @ Ok(())) = self.results.lock().get_mut(index) {
+        let severity = |error: &Error| match error.code() {
+            _ if is_bad_content(error) => 0,
+            Code::TypeChanged => 1,
+            _ => 2,
+        };
+        if let Some(result) = self.results.lock().get_mut(index)
+            && result.as_ref().err().map(severity) < Some(severity(&error))
+        {
             *result = Err(error);
         }
     }
@@ -105,5 +116,24 @@ impl Drop for Ticket {
         if !self.is_written {
             self.fail(&Error::of(Code::ShuttingDown));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_failure_to_store_outranks_bad_content() {
+        let (receipt, stored) = Receipt::new(3);
+        for code in [Code::MqttPayload, Code::NoDiskSpace, Code::TypeChanged, Code::NotLeader] {
+            receipt.fail(0, Error::of(code));
+        }
+        receipt.fail(1, Error::of(Code::MqttPayload));
+        drop(receipt);
+        let codes = stored.now_or_never().unwrap().into_iter().map(|result| result.err().map(|e| e.code()));
+        assert_eq!(Vec::from_iter(codes), [Some(Code::NoDiskSpace), Some(Code::MqttPayload), None]);
     }
 }

@@ -13,11 +13,12 @@ use arrow::datatypes::{
     ArrowPrimitiveType, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
     UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
+use ingest::messages::{ChildRows, Row};
 use model::{ColumnId, DataType, DecimalText, Error, Precision, Result, StableInfo, TableUid, Value};
 use proto::write::{TableName, TableRun, WriteBlock};
 use vnode::WriteRequest;
 
-use crate::bind::{Bound, Row, is_normal};
+use crate::bound::{Bound, is_normal};
 
 struct Table {
     name: Arc<TableName>,
@@ -46,10 +47,7 @@ pub(crate) fn request<'a>(
         request.as_of_ns = Some(request.as_of_ns.map_or(*checked_ns, |ns| ns.min(*checked_ns)));
         let index = *table_indexes.entry((stable.uid, &child.name)).or_insert(tables.len());
         if index == tables.len() {
-            let tags = (!is_normal(stable)).then(|| child.tags.clone());
-            tables.push(Table { name: Arc::new(TableName::new(&child.name, tags)), last: None });
-            let tag_ids = || stable.schema.tags.iter().map(|tag| tag.id).collect();
-            request.new_children.tag_ids.entry(stable.uid).or_insert_with(tag_ids);
+            tables.push(Table { name: Arc::new(table_name(stable, child)), last: None });
         }
         let Some(table) = tables.get_mut(index) else { continue };
         for row in &child.rows {
@@ -73,6 +71,16 @@ pub(crate) fn request<'a>(
     request.blocks =
         blocks.into_iter().map(|block| block.finish(&tables, precision)).collect::<Result<_>>()?;
     Ok(request)
+}
+
+fn table_name(stable: &StableInfo, child: &ChildRows) -> TableName {
+    if is_normal(stable) {
+        return TableName::new(&child.name, None);
+    }
+    let tag =
+        |(position, value): &(usize, Value)| Some((stable.schema.tags.get(*position)?.id, value.clone()));
+    let (ids, values) = child.tags.iter().filter_map(tag).unzip();
+    TableName::with_tags(&child.name, ids, values)
 }
 
 fn positions(row: &Row) -> impl Iterator<Item = usize> {
@@ -161,7 +169,6 @@ mod tests {
     use model::{DatabaseId, DatabaseInfo, TableSchema, VgroupId};
 
     use super::*;
-    use crate::bind::ChildRows;
 
     /// Rows of one table, as (tick, whether it is generated).
     fn bound(name: &str, rows: &[(i64, bool)]) -> Bound {
@@ -182,8 +189,7 @@ mod tests {
             is_generated,
             cells: vec![(1, Value::Int(0))],
         };
-        let child =
-            ChildRows { name: name.into(), tags: vec![Value::Null], rows: rows.iter().map(row).collect() };
+        let child = ChildRows { name: name.into(), tags: Vec::new(), rows: rows.iter().map(row).collect() };
         Bound { database: Arc::new(database), stable: Arc::new(stable), checked_ns: 0, mark: 0, child }
     }
 

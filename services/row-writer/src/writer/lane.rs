@@ -11,8 +11,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::tables::{Table, name_taken};
 use super::time_queue::TimeQueue;
-use crate::bind::Bound;
 use crate::blocks;
+use crate::bound::Bound;
 use crate::receipt::Ticket;
 
 /// A write takes no further job once it has this size.
@@ -148,9 +148,14 @@ async fn write(engine: &Engine, layout: &DatabaseInfo, vgroup: VgroupId, jobs: &
 }
 
 fn is_refusal(error: &Error) -> bool {
-    use Code::{InvalidColumn, OtherStable, StableNotExist, TableExists, TableNotExist, TimestampOutOfRange};
     matches!(
         error.code(),
-        OtherStable | TableExists | TableNotExist | StableNotExist | InvalidColumn | TimestampOutOfRange
+        Code::OtherStable
+            | Code::TableExists
+            | Code::TableNotExist
+            | Code::StableNotExist
+            | Code::InvalidColumn
+            | Code::TypeChanged
+            | Code::TimestampOutOfRange
     )
 }

@@ -1,4 +1,4 @@
-//! The limits of one message, and the errors for a message that cannot be stored.
+//! The limits of one message, and the errors for what cannot be stored.
 
 use std::fmt::Display;
 
@@ -10,7 +10,7 @@ pub const MESSAGE_ROWS_MAX: usize = 10_000;
 /// The most memory that the rows of one message may take. A template can repeat a long value in each row.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// The error for a message that is malformed or does not fit its table.
+/// The error for a malformed message, or for a malformed part of one.
 pub fn bad_payload(detail: impl Display) -> Error {
     Error::with(Code::MqttPayload, detail).hint("docs/mqtt-tables.md lists the payload formats and types")
 }

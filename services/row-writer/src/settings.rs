@@ -11,6 +11,6 @@ pub struct IngestSettings {
     pub integers_as_bigint: bool,
     /// The longest text value, or 0 for the limit of a column.
     pub max_string_bytes: usize,
-    /// The zone of times without an offset.
-    pub zone: model::Zone,
+    /// How times are read, unless a mapping says otherwise.
+    pub time: ingest::TimeRules,
 }

@@ -6,10 +6,9 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use ingest::messages::Row;
 use model::Precision;
 use vnode::GENERATED_AHEAD_MAX_NS;
-
-use crate::bind::Row;
 
 /// A publisher waits rather than get a timestamp further ahead of the clock.
 pub(super) const LEAD_MAX_NS: i64 = 60_000_000_000;
@@ -21,6 +20,28 @@ pub(super) struct TableTimes {
     /// The elapsed time at which the table is no longer ahead, if every node writes as much to it as this one. A jump of
     /// the clock does not change it, and so stalls no publisher.
     caught_up_ns: AtomicI64,
+}
+
+/// Rows that are counted against the lead. Unless they are confirmed, they count no longer once this is dropped. Otherwise
+/// each resend of a message that has timed out would wait longer than the last.
+pub(super) struct Admission<'a> {
+    pub wait: Duration,
+    times: &'a TableTimes,
+    added_ns: i64,
+}
+
+impl Admission<'_> {
+    pub fn confirm(mut self) {
+        self.added_ns = 0;
+    }
+}
+
+impl Drop for Admission<'_> {
+    fn drop(&mut self) {
+        if self.added_ns > 0 {
+            self.times.caught_up_ns.fetch_sub(self.added_ns, Ordering::Relaxed);
+        }
+    }
 }
 
 impl TableTimes {
@@ -38,9 +59,9 @@ impl TableTimes {
         self.caught_up_ns.fetch_max(caught_up_ns, Ordering::Relaxed);
     }
 
-    /// Counts `rows` without timestamps, and returns how long they must wait. Each of the `nodes` gets an equal share of
+    /// Counts `rows` without timestamps, and says how long they must wait. Each of the `nodes` gets an equal share of
     /// the table's ticks, so the lead is limited without a call between them.
-    pub fn admit(&self, rows: usize, nodes: usize, precision: Precision, elapsed_ns: i64) -> Duration {
+    pub fn admit(&self, rows: usize, nodes: usize, precision: Precision, elapsed_ns: i64) -> Admission<'_> {
         let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let row_ns = precision.ns_per_tick().saturating_mul(count(nodes.max(1))).max(STEP_MIN_NS);
         let cost_ns = row_ns.saturating_mul(count(rows));
@@ -50,7 +71,11 @@ impl TableTimes {
         let add = |before| Some(elapsed_ns.saturating_add(lead_ns(before)));
         let (Ok(before) | Err(before)) =
             self.caught_up_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
-        Duration::from_nanos((lead_ns(before) - LEAD_MAX_NS).max(0).unsigned_abs())
+        Admission {
+            wait: Duration::from_nanos((lead_ns(before) - LEAD_MAX_NS).max(0).unsigned_abs()),
+            times: self,
+            added_ns: lead_ns(before) - before.saturating_sub(elapsed_ns).max(0),
+        }
     }
 
     /// Gives each row a timestamp. The caller holds the lane's lock, so they rise in queue order.
@@ -100,7 +125,14 @@ mod tests {
     #[test]
     fn each_node_waits_once_it_has_used_its_share_of_the_lead() {
         let times = TableTimes::after(0);
-        let admit = |rows, elapsed_ms| times.admit(rows, 3, Precision::Ms, elapsed_ms * MS).as_millis();
+        let admit = |rows, elapsed_ms| {
+            let admission = times.admit(rows, 3, Precision::Ms, elapsed_ms * MS);
+            let wait_ms = admission.wait.as_millis();
+            admission.confirm();
+            wait_ms
+        };
+        // Rows that give up waiting delay no others.
+        assert_eq!(times.admit(30_000, 3, Precision::Ms, 0).wait, Duration::from_secs(30));
         assert_eq!(
             [admit(20_000, 0), admit(100, 0), admit(100, 600), admit(100_000, 600)],
             [0, 300, 0, 60_000]

@@ -9,6 +9,7 @@ use arrow::array::AsArray as _;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use futures::future::BoxFuture;
+use ingest::messages::{Row, bad_payload};
 use model::{
     Clock as _, DatabaseId, DatabaseInfo, Error, Precision, Result, TableInfo, TableKind, TableUid,
     vgroup_slot,
@@ -22,8 +23,7 @@ use vnode::TimesRequest;
 use super::RowWriter;
 use super::lane::{Job, Lane, Reservation};
 use super::times::{LEAD_MAX_NS, TableTimes};
-use crate::bind::{Bound, Row};
-use crate::limits::bad_payload;
+use crate::bound::Bound;
 use crate::receipt::Ticket;
 
 /// How far ahead a restarted server looks for its own timestamps. Concurrent publishers can exceed the lead a little.
@@ -178,10 +178,11 @@ impl RowWriter {
             return;
         }
         let nodes = self.engine.metadata().dnodes().count();
-        let wait = table.times.admit(untimed, nodes, precision, self.elapsed_ns());
-        if !wait.is_zero() {
-            tokio::time::sleep(wait).await;
+        let admission = table.times.admit(untimed, nodes, precision, self.elapsed_ns());
+        if !admission.wait.is_zero() {
+            tokio::time::sleep(admission.wait).await;
         }
+        admission.confirm();
     }
 
     fn elapsed_ns(&self) -> i64 {

@@ -1,0 +1,242 @@
+//! Gives each decoded value its column, and rejects those that can have none.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use model::limits::check_table_name;
+use model::{Code, Error, Result, Value};
+use serde_json::Value as Json;
+
+use super::limits::{MESSAGE_BYTES_MAX, bad_payload, check_size};
+use super::rejections::Rejections;
+use super::series::{Field, Point, Series};
+use crate::{Admitted, Datum, MESSAGE_TIME, NeededSchema, RejectedValue, Role, ValueRules};
+
+/// The rows of one table.
+pub struct ChildRows {
+    /// The table's name.
+    pub name: String,
+    /// Values by their tag's position in the schema, ascending. They apply if the table does not exist.
+    pub tags: Vec<(usize, Value)>,
+    /// In arrival order.
+    pub rows: Vec<Row>,
+}
+
+/// One row.
+pub struct Row {
+    /// `None` until the server assigns one.
+    pub tick: Option<i64>,
+    /// Whether the server has assigned `tick`. The vgroup's leader may still move it.
+    pub is_generated: bool,
+    /// Values by their column's position in the schema, ascending.
+    pub cells: Vec<(usize, Value)>,
+}
+
+/// A value that has a tag.
+pub struct BoundTag<'a> {
+    /// As it was written.
+    pub key: &'a str,
+    /// Among the tags of the schema.
+    pub position: usize,
+    /// In the type of the tag.
+    pub value: Value,
+}
+
+impl ChildRows {
+    /// The approximate memory that it takes.
+    pub fn bytes(&self) -> usize {
+        let cells = self.rows.iter().flat_map(|row| &row.cells).chain(&self.tags);
+        self.name.len()
+            + self.rows.len() * size_of::<Row>()
+            + cells.map(|(_, value)| bytes_of(value)).sum::<usize>()
+    }
+}
+
+fn bytes_of(value: &Value) -> usize {
+    size_of::<(usize, Value)>()
+        + match value {
+            Value::Text(text) => text.len(),
+            Value::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        }
+}
+
+/// Binds the series of one message. Its results hold only if `needed` has not changed.
+pub struct Binder<'a> {
+    /// The schema that the values need.
+    pub needed: NeededSchema,
+    /// What it has left out.
+    pub rejected: Rejections,
+    rules: ValueRules<'a>,
+    accepted: RangeInclusive<i64>,
+    bytes: usize,
+}
+
+impl<'a> Binder<'a> {
+    /// The database keeps the times in `accepted`.
+    pub fn new(needed: NeededSchema, rules: ValueRules<'a>, accepted: RangeInclusive<i64>) -> Self {
+        Self { needed, rejected: Rejections::default(), rules, accepted, bytes: 0 }
+    }
+
+    /// The rows that have a value. `None` if there is no such row.
+    pub fn bind(&mut self, series: &Series<'_>) -> Option<ChildRows> {
+        let table = &*series.table;
+        if let Err(reason) = check_table_name(table).and_then(|()| self.check_bytes()) {
+            series.points.iter().for_each(|point| self.reject_row(table, point, reason.clone()));
+            return None;
+        }
+        // Tags come first, so that they keep their names if a key has the same.
+        let tags = self.cells(table, Role::Tag, &series.tags);
+        self.needed.commit();
+        let mut rows = Vec::with_capacity(series.points.len());
+        for point in &series.points {
+            match self.row(table, point) {
+                Ok(row) => {
+                    self.needed.commit();
+                    rows.extend((!row.cells.is_empty()).then_some(row));
+                }
+                Err(reason) => {
+                    self.needed.roll_back();
+                    self.reject_row(table, point, reason);
+                }
+            }
+        }
+        (!rows.is_empty()).then(|| ChildRows { name: table.to_owned(), tags, rows })
+    }
+
+    /// The fields that can be stored as tags of `table`.
+    pub fn bind_tags<'f>(&mut self, table: &str, fields: &'f [Field<'_>]) -> Vec<BoundTag<'f>> {
+        let mut tags: Vec<BoundTag<'f>> = Vec::with_capacity(fields.len());
+        for field in fields {
+            let guess = tags.last().map_or(0, |last| last.position + 1);
+            let cell = self.cell(table, Role::Tag, field, guess);
+            tags.extend(cell.map(|(position, value)| BoundTag { key: &field.0, position, value }));
+        }
+        self.needed.commit();
+        tags
+    }
+
+    /// Fails if the row cannot be stored at all.
+    fn row(&mut self, table: &str, point: &Point<'_>) -> Result<Row> {
+        self.check_bytes()?;
+        let tick = self.tick(table, point)?;
+        let cells = self.cells(table, Role::Field, &point.fields);
+        if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {
+            return Err(Error::with(Code::KeyNull, &key.name));
+        }
+        self.check_bytes()?;
+        Ok(Row { tick, is_generated: false, cells })
+    }
+
+    /// A time that cannot be read is rejected, and the row goes on without it.
+    fn tick(&mut self, table: &str, point: &Point<'_>) -> Result<Option<i64>> {
+        let mut time = point.time.as_ref().map(|time| (MESSAGE_TIME, time));
+        for (key, datum) in &point.fields {
+            match time {
+                _ if !self.is_time(key) => {}
+                None => time = Some((&**key, datum)),
+                Some(_) => self.rejected.push(table, RejectedValue::of_datum(key, datum, second_time())),
+            }
+        }
+        let given = time.and_then(|(key, datum)| {
+            self.rules.time.ticks(datum, self.rules.precision).unwrap_or_else(|reason| {
+                self.rejected.push(table, RejectedValue::of_datum(key, datum, reason));
+                None
+            })
+        });
+        match given.or_else(|| point.default_ns.map(|ns| self.rules.precision.ticks_from_ns(ns))) {
+            Some(tick) if !self.accepted.contains(&tick) => Err(Error::with(
+                Code::TimestampOutOfRange,
+                "the time of the row is outside the database's KEEP",
+            )
+            .hint("check the device's clock and the unit of its times, or raise KEEP")),
+            tick => Ok(tick),
+        }
+    }
+
+    fn is_time(&mut self, key: &str) -> bool {
+        self.needed.schema().columns.first().is_some_and(|first| first.name == key)
+            || (key == MESSAGE_TIME && self.needed.position(Role::Field, key).is_none())
+    }
+
+    /// In the order of their positions.
+    fn cells(&mut self, table: &str, role: Role, fields: &[Field<'_>]) -> Vec<(usize, Value)> {
+        let mut cells: Vec<(usize, Value)> = Vec::with_capacity(fields.len());
+        for field in fields {
+            if role == Role::Tag || !self.is_time(&field.0) {
+                let guess = cells.last().map_or(usize::from(role == Role::Field), |(last, _)| last + 1);
+                cells.extend(self.cell(table, role, field, guess));
+            }
+        }
+        if !cells.is_sorted_by(|(a, _), (b, _)| a < b) {
+            let count = cells.len();
+            cells.sort_by_key(|(position, _)| *position);
+            cells.dedup_by_key(|(position, _)| *position);
+            if cells.len() < count {
+                self.reject_repeats(table, fields);
+            }
+        }
+        cells
+    }
+
+    fn cell(
+        &mut self,
+        table: &str,
+        role: Role,
+        (key, datum): &Field<'_>,
+        guess: usize,
+    ) -> Option<(usize, Value)> {
+        let (cell, reason) = match self.needed.admit(role, key, datum, guess, &self.rules) {
+            Ok(Admitted::Stored { position, value }) => (Some((position, value)), None),
+            Ok(Admitted::Respelled { position, value, note }) => (Some((position, value)), Some(note)),
+            Ok(Admitted::Placeholder) => (None, None),
+            Ok(Admitted::Dropped) => {
+                self.rejected.dropped_keys += 1;
+                (None, None)
+            }
+            Err(reason) => (None, Some(reason)),
+        };
+        if let Some(reason) = reason {
+            self.rejected.push(table, RejectedValue::of_datum(key, datum, reason));
+        }
+        cell.inspect(|(_, value)| self.bytes += bytes_of(value))
+    }
+
+    fn check_bytes(&self) -> Result<()> {
+        check_size("decoded_bytes", self.bytes, MESSAGE_BYTES_MAX)
+    }
+
+    #[cold]
+    fn reject_repeats(&mut self, table: &str, fields: &[Field<'_>]) {
+        let mut seen = BTreeSet::new();
+        for (key, datum) in fields.iter().filter(|(key, _)| !seen.insert(key)) {
+            let reason = Error::with(Code::DuplicateColumn, key).hint("give each value of a row its own key");
+            self.rejected.push(table, RejectedValue::of_datum(key, datum, reason));
+        }
+    }
+
+    /// The log gets the start of the row as a JSON object.
+    #[cold]
+    fn reject_row(&mut self, table: &str, point: &Point<'_>, reason: Error) {
+        let fields = point.fields.iter().map(|(key, datum)| (&**key, datum));
+        let mut text = String::from("{");
+        for (key, datum) in point.time.iter().map(|time| (MESSAGE_TIME, time)).chain(fields) {
+            if text.len() > RejectedValue::VALUE_BYTES_MAX {
+                break;
+            }
+            let value = String::from_utf8_lossy(datum.bytes());
+            let value = match datum {
+                Datum::Bool(_) | Datum::Number(_) => value.into_owned(),
+                _ => Json::from(value).to_string(),
+            };
+            text.extend([if text.len() > 1 { "," } else { "" }, &Json::from(key).to_string(), ":", &value]);
+        }
+        text.push('}');
+        self.rejected.push(table, RejectedValue::new("", text.as_bytes(), reason));
+    }
+}
+
+/// Why a row's second timestamp is rejected.
+pub fn second_time() -> Error {
+    bad_payload("the row already has a timestamp")
+}

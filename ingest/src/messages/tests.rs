@@ -1,0 +1,182 @@
+//! Payloads, from their bytes to their rows.
+
+use std::sync::Arc;
+
+use model::{DataType, Precision, StableInfo, TableSchema, TableUid, Zone};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::{Value as Json, json};
+
+use super::{Binder, Rejections, Row, Series, json};
+use crate::{Datum, NeededSchema, SchemaRules, Style, TimeRules, ValueRules};
+
+static UTC: TimeRules = TimeRules::in_zone(Zone::UTC);
+
+/// Each as `key=value`, with the start of the value.
+fn shown(rejected: &Rejections) -> Vec<String> {
+    let all = rejected.entries().iter().map(|(_, entry)| (&entry.key, String::from_utf8_lossy(&entry.value)));
+    all.map(|(key, value)| format!("{key}={value:.30}")).collect()
+}
+
+fn parse(payload: &[u8]) -> (Option<Json>, Vec<String>) {
+    let mut rejected = Rejections::default();
+    (json::parse(payload, &mut rejected).ok(), shown(&rejected))
+}
+
+/// For a table with the integer columns `a` and `b`, which keeps the first million ticks. `a` may be a composite key.
+fn binder(has_key: bool) -> Binder<'static> {
+    let columns = [("ts", DataType::Timestamp), ("a", DataType::BigInt), ("b", DataType::BigInt)];
+    let columns = columns.map(|(name, data_type)| (name.to_owned(), data_type)).into();
+    let mut schema = TableSchema::new(columns, vec![("site".into(), DataType::NChar(8))]);
+    schema.columns[1].is_key = has_key;
+    let stable = StableInfo {
+        uid: TableUid(1),
+        name: "s".into(),
+        schema: Arc::new(schema),
+        create_time_ns: 0,
+        comment: None,
+    };
+    let rules = SchemaRules { style: Style::Messages, auto_columns: true, now_ns: 0 };
+    let needed = NeededSchema::new("s", Some(Arc::new(stable)), rules, Arc::default());
+    let rules = ValueRules {
+        type_cast: true,
+        integers_as_bigint: true,
+        max_string_bytes: 0,
+        precision: Precision::Ms,
+        time: &UTC,
+    };
+    Binder::new(needed, rules, 0..=1_000_000)
+}
+
+/// Each row as `tick position=value ..`, with `now` for a missing time.
+fn bind(binder: &mut Binder<'_>, document: &Json) -> Vec<String> {
+    let points = json::telemetry(document, &mut binder.rejected);
+    let child = binder.bind(&Series { table: "t".into(), tags: Vec::new(), points });
+    let show = |row: &Row| {
+        let cells =
+            String::from_iter(row.cells.iter().map(|(position, value)| format!(" {position}={value}")));
+        row.tick.map_or_else(|| "now".to_owned(), |tick| tick.to_string()) + &cells
+    };
+    child.iter().flat_map(|child| &child.rows).map(show).collect()
+}
+
+#[test]
+fn a_value_that_is_not_json_costs_only_itself() {
+    let (document, rejected) =
+        parse(b"{\"t\": NaN, \"unit\": \"\xb0C\", \"x\": {\"y\": [inf, 2]}, \"\xff\": [1], \"s\": \"\\ud800\\\"\", \"h\": 5}\0");
+    assert_eq!(
+        document.unwrap(),
+        json!({"t": "NaN", "unit": null, "x": {"y": [null, 2]}, "s": null, "h": 5})
+    );
+    assert_eq!(rejected, ["unit=\u{fffd}C", "x.y=inf", "\u{fffd}=[1]", r#"s=\ud800\""#]);
+}
+
+#[test]
+fn a_lone_placeholder_is_a_string() {
+    assert_eq!(parse(b"unavailable\n"), (Some(json!("unavailable")), vec![]));
+}
+
+#[test]
+fn a_broken_structure_gives_no_values() {
+    for payload in
+        ["", "Online", "{", r#"{"a":1,"b":2"#, r#"{"a":x,}"#, r#"{"a":1 2}"#, r#"{"a":"x}"#, "[1]]", "{a:1}"]
+    {
+        assert_eq!(parse(payload.as_bytes()), (None, vec![]), "{payload}");
+    }
+}
+
+#[test]
+fn too_much_nesting_costs_the_value_of_one_key() {
+    let nested = |depth: usize| format!("{}1{}", r#"{"n":["#.repeat(depth / 2), "]}".repeat(depth / 2));
+    assert!(parse(nested(32).as_bytes()).1.is_empty());
+    for depth in [32, 200, 20_000] {
+        let deep = nested(depth);
+        let (document, rejected) =
+            parse(format!(r#"[{{"a":{deep},"b":1}},{{"ts":1,"values":{{"c":{deep},"d":2}}}}]"#).as_bytes());
+        assert_eq!(document.unwrap(), json!([{"a": null, "b": 1}, {"ts": 1, "values": {"c": null, "d": 2}}]));
+        assert_eq!(rejected, [format!("a={deep:.30}"), format!("values.c={deep:.30}")]);
+    }
+}
+
+#[test]
+fn the_tolerant_reader_agrees_with_the_strict_one() {
+    let seed = br#"[{"a": -1.5e3, "b": "x\"\\", "c": {"d": [true, null, {}], "": []}}, "\u00e9"]"#;
+    let (mut random, mut valid) = (StdRng::seed_from_u64(1), 0);
+    for _ in 0..20_000 {
+        let mut payload = seed.to_vec();
+        for _ in 0..random.random_range(0..4) {
+            let at = random.random_range(0..payload.len());
+            match random.random_range(0..3) {
+                0 => _ = payload.remove(at),
+                1 => payload.insert(at, seed[random.random_range(0..seed.len())]),
+                _ => payload[at] = random.random(),
+            }
+        }
+        let mut rejected = Rejections::default();
+        let tolerant = super::tolerant_json::parse(&payload, &mut rejected);
+        if let Ok(strict) = serde_json::from_slice::<Json>(&payload) {
+            assert_eq!((tolerant, rejected.is_empty()), (Some(strict), true));
+            valid += 1;
+        }
+    }
+    assert!((5_000..15_000).contains(&valid), "{valid}");
+}
+
+#[test]
+fn bad_values_times_and_entries_leave_the_rest() {
+    let mut binder = binder(false);
+    let document = json!([
+        {"a": "error", "b": 1},
+        7,
+        {"ts": "soon", "b": 2},
+        {"ts": 1_767_225_600, "b": 3},
+        {"ts": 5, "values": {"ts": 6, "a": 4}, "extra": true},
+        {"ts": -1, "a": 5, "new": "x"},
+        {"a": "error"},
+    ]);
+    assert_eq!(bind(&mut binder, &document), ["now 2=1", "now 2=2", "now 2=3", "5 1=4"]);
+    let row = r#"={"a":5,"new":"x","ts":-1}"#;
+    let rejected = ["=7", "extra=true", "a=error", "ts=soon", "ts=1767225600", "ts=6", row, "a=error"];
+    assert_eq!(shown(&binder.rejected), rejected);
+    assert!(!binder.needed.is_changed());
+}
+
+#[test]
+fn a_row_without_its_composite_key_is_rejected_and_adds_no_column() {
+    let mut binder = binder(true);
+    let document = json!([{"b": 1, "new": 2}, {"a": "nan", "b": 2}, {"a": 3}]);
+    assert_eq!(bind(&mut binder, &document), ["now 1=3"]);
+    assert_eq!(shown(&binder.rejected), [r#"={"b":1,"new":2}"#, "a=nan", r#"={"a":"nan","b":2}"#]);
+    assert!(!binder.needed.is_changed());
+}
+
+#[test]
+fn rows_and_keys_past_their_limits_are_rejected() {
+    let mut long = binder(false);
+    let rows = Json::from_iter((0..10_002).map(|n| json!({"a": n})));
+    assert_eq!(bind(&mut long, &rows).len(), 10_000);
+    assert_eq!(shown(&long.rejected), [r#"=[{"a":10000},{"a":10001}]"#]);
+
+    let mut wide = binder(false);
+    assert_eq!(bind(&mut wide, &Json::from_iter((0..6_000).map(|n| (format!("k{n}"), n)))).len(), 1);
+    assert_eq!(wide.needed.schema().columns.len(), 4_096);
+    assert_eq!((wide.rejected.entries().len(), wide.rejected.omitted()), (1_000, 907));
+}
+
+#[test]
+fn a_repeated_key_and_a_bad_table_name_are_rejected() {
+    let mut binder = binder(false);
+    let series = |table: &'static str| {
+        let fields =
+            [("b", "1"), ("a", "2"), ("b", "3")].map(|(key, n)| (key.into(), Datum::Number(n))).into();
+        Series {
+            table: table.into(),
+            tags: Vec::new(),
+            points: vec![super::Point { fields, ..Default::default() }],
+        }
+    };
+    let cells = binder.bind(&series("t")).unwrap().rows.remove(0).cells;
+    assert_eq!(cells, [(1, model::Value::Int(2)), (2, model::Value::Int(1))]);
+    assert!(binder.bind(&series("")).is_none());
+    assert_eq!(shown(&binder.rejected), ["b=3", r#"={"b":1,"a":2,"b":3}"#]);
+}
