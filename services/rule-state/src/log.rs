@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ingest::Stored;
 use model::rules::{MAIN, Queued, Uuid};
 use model::{Code, Error, Result};
+use row_writer::Stored;
 use system_logs::queue_rows;
 use tokio::time::Instant;
 

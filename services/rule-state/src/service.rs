@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock, Weak};
 
 use engine::Engine;
-use ingest::RowWriter;
 use model::Result;
 use model::rules::{ChainCompiler, Queued};
 use parking_lot::Mutex;
 use routing::Leaders;
 use routing::relay::MqttRelay;
+use row_writer::RowWriter;
 use system_logs::SystemLogs;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 

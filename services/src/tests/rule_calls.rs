@@ -97,6 +97,31 @@ async fn reads_see_the_earlier_saves_of_their_batch() {
 }
 
 #[tokio::test]
+async fn a_save_succeeds_with_its_other_values_and_logs_each_rejected_one_once() {
+    let db = Fixture::new().await;
+    let a = table("d", "a", "s");
+    let at = |ms: i64, data| save(&a, Some((T0 + ms) * MS), data);
+    // `k` is also a tag.
+    let saves = [at(1, r#"{"v": 1}"#), at(2, r#"{"v": "error", "k": 5}"#), at(3, "7")];
+    assert_eq!(db.calls(saves).await, ["Done", "Done", "NodeFailed"]);
+    let latest = Call::Latest { originator: Arc::clone(&a), keys: vec!["v".into(), "k".into()] };
+    let attributes = Call::SaveAttributes {
+        originator: Arc::clone(&a),
+        scope: Scope::Client,
+        data: r#"{"k": "high", "v": 2}"#.into(),
+        is_only_changes: false,
+    };
+    let delete =
+        Call::DeleteAttributes { originator: Arc::clone(&a), scope: Scope::Client, keys: vec!["v".into()] };
+    assert_eq!(
+        db.calls([latest, attributes, delete]).await,
+        ["v@1=1 k@2=5", r#"{"k":null,"v":2}"#, r#"["v"]"#]
+    );
+    let log = "SHOW REJECTED VALUES WHERE protocol = 'rule_chain' AND device = 'a'";
+    assert_eq!(db.column(&db.root, log, 9).await.unwrap(), ["high", "7", "error"]);
+}
+
+#[tokio::test]
 async fn a_normal_table_gets_new_columns_and_unique_server_times() {
     let db = Fixture::new().await;
     db.sql("CREATE DATABASE fine PRECISION 'us' KEEP 36500").await;

@@ -79,7 +79,10 @@ impl SaveAttributes {
         let known = BTreeSet::from_iter(keys.iter().filter_map(|key| announced.keys.take(key)));
         let Reply::Json(written) = write.await? else { return Err(unexpected_reply()) };
         let written = stored_value(&written)?;
-        members.retain(|key, _| written.get(key).is_some() || !known.contains(&name(key)));
+        // Null stands for a rejected value.
+        members.retain(|key, _| {
+            written.get(key).map_or_else(|| !known.contains(&name(key)), |value| !value.is_null())
+        });
         if !members.is_empty() {
             notify(message, "ATTRIBUTES_UPDATED", scope, Value::Object(members).to_string(), cx).await?;
         }

@@ -1,11 +1,11 @@
 //! The rows of `_executor.debug`, with one child table for each chain.
 
 use engine::service::{CheckedStable, SystemRows, SystemStable};
-use ingest::Stored;
 use model::DataType::{Timestamp, Varchar};
 use model::rules::{Chain, DebugEvent};
 use model::{Code, Error, Result, Value, Zone};
 use query::parser::parse;
+use row_writer::Stored;
 use serde_json::{Map, Value as Json};
 
 use crate::service::RuleState;

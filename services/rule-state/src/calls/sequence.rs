@@ -1,8 +1,9 @@
 //! Runs calls that have to take effect in order.
 
-use ingest::Stored;
-use model::rules::{Call, Reply, Request};
+use engine::{IngestProtocol, RejectedSource};
+use model::rules::{Call, Originator, Reply, Request};
 use model::{Code, Error, Result};
+use row_writer::{Stored, is_bad_content};
 
 use super::{Batch, Owner, debug, rpc};
 use crate::data::{self, TableAccess};
@@ -68,18 +69,18 @@ impl<'a> Sequence<'a> {
     async fn save_together(&mut self, requests: &[(usize, &Request)]) -> Option<Result<()>> {
         let [(_, first), _, ..] = requests else { return None };
         let Call::SaveTelemetry { originator: common, .. } = &first.call else { return None };
-        let (mut all, mut authorized) = (Vec::with_capacity(requests.len()), None);
+        let (mut all, mut authorized, mut owner) = (Vec::with_capacity(requests.len()), None, None);
         for (_, request) in requests {
             let Call::SaveTelemetry { originator, ts_ns, data } = &request.call else { return None };
             if originator != common || request.mark != first.mark {
                 return None;
             }
             if authorized.replace(request.chain) != Some(request.chain) {
-                self.authorize(request).ok()?;
+                owner = Some(self.authorize(request).ok()?);
             }
             all.push((&**data, *ts_ns));
         }
-        self.table.save_all_telemetry(common, &all, first.mark).await
+        self.table.save_all_telemetry(&source(owner?, common), common, &all, first.mark).await
     }
 
     /// Alarms and held messages check their own privileges.
@@ -112,7 +113,11 @@ impl<'a> Sequence<'a> {
         let rules = self.batch.rules;
         Some(match &request.call {
             Call::SaveTelemetry { originator, ts_ns, data } => {
-                self.table.save_telemetry(originator, (data, *ts_ns), request.mark).await.map(Write::Rows)
+                let source = source(owner, originator);
+                self.table
+                    .save_telemetry(&source, originator, (data, *ts_ns), request.mark)
+                    .await
+                    .map(Write::Rows)
             }
             Call::Enqueue { queue, queued } => rules.start_enqueue(queue, queued).await.map(Write::Log),
             Call::Debug(event) => Box::pin(debug::queue(rules, &owner.chain, event)).await.map(Write::Rows),
@@ -124,7 +129,11 @@ impl<'a> Sequence<'a> {
         let (rules, table) = (self.batch.rules, &mut self.table);
         match &request.call {
             Call::SaveAttributes { originator, scope, data, is_only_changes } => {
-                table.save_attributes(originator, *scope, data, *is_only_changes).await.map(Reply::Json)
+                let source = source(owner, originator);
+                table
+                    .save_attributes(&source, originator, *scope, data, *is_only_changes)
+                    .await
+                    .map(Reply::Json)
             }
             Call::DeleteAttributes { originator, scope, keys } => {
                 table.delete_attributes(originator, *scope, keys).await.map(Reply::Json)
@@ -183,6 +192,17 @@ pub(super) async fn look_up_tables(batch: &Batch<'_>, sequences: &mut [Sequence<
     }
 }
 
+/// What the rejected log says about the values of a chain.
+fn source<'a>(owner: &'a Owner, originator: &'a Originator) -> RejectedSource<'a> {
+    RejectedSource {
+        table: &originator.name,
+        user: &owner.chain.owner,
+        device: &originator.name,
+        client: &owner.chain.name,
+        ..RejectedSource::new(IngestProtocol::RuleChain, &originator.database)
+    }
+}
+
 async fn finish(
     rules: &RuleState,
     writes: &mut Vec<(usize, Write)>,
@@ -200,7 +220,7 @@ async fn finish(
 /// The writer reports bad data as a bad MQTT message, which it need not have been.
 fn of_writer(error: Error) -> Error {
     let code = error.code();
-    if !matches!(code, Code::MqttPayload | Code::MqttTooLarge | Code::MqttLimit) {
+    if !is_bad_content(&error) {
         return error;
     }
     let detail = error.message().trim_start_matches(code.message()).trim_start_matches(": ");

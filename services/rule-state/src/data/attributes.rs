@@ -2,18 +2,22 @@
 
 use std::sync::Arc;
 
-use ingest::{SchemaOwner, device_originator, named_tags};
+use engine::RejectedSource;
+use ingest::messages::{Rejections, bad_payload, json};
+use ingest::{RejectedValue, Role, stored_column};
 use model::rules::{Device, EntityType, Originator, Scope, scope_of, tag_name};
 use model::{Code, Error, Precision, Result, TableKind, Value};
+use row_writer::{SchemaOwner, device_originator, named_tags};
 use serde_json::{Map, Value as Json};
 use vnode::{TableChange, TableDdl};
 
-use super::{Lookup, Table, TableAccess, mqtt_device};
+use super::{Lookup, Table, TableAccess, mqtt_device, nothing_saved};
 
 impl TableAccess<'_> {
-    /// Returns a JSON object with the members that were written.
+    /// Returns a JSON object with the members that were written, and with null for those that cannot be stored.
     pub async fn save_attributes(
         &mut self,
+        source: &RejectedSource<'_>,
         originator: &Originator,
         scope: Scope,
         data: &str,
@@ -27,21 +31,28 @@ impl TableAccess<'_> {
             let detail = format!("a normal table has no tags to hold attributes: table={}", table.name);
             return Err(Error::with(Code::NodeFailed, detail).hint("use a child table of a super table"));
         }
-        let mut tags = Map::new();
-        for (key, value) in members {
-            let name = tag_name(scope, &key).ok_or_else(|| {
-                Error::with(
-                    Code::NodeFailed,
-                    format_args!("the key has the prefix of another scope: key={key}"),
-                )
-                .hint("rename the key, or save it in that scope without the prefix")
-            })?;
-            tags.insert(name, value);
+        let (mut fields, mut rejected) = (Vec::with_capacity(members.len()), Rejections::default());
+        for (key, datum) in json::fields(&members) {
+            match tag_name(scope, &key) {
+                Some(name) => fields.push((name.into(), datum)),
+                None => rejected.push("", RejectedValue::of_datum(&key, &datum, other_scope())),
+            }
         }
         self.lookup = Lookup::Unknown;
-        let names = self.rules.writer.save_tags(&table, &tags, is_only_changes).await?;
-        let written = names.iter().filter_map(|name| Some((scope_of(name).1.to_owned(), tags.remove(name)?)));
-        Ok(Json::Object(written.collect()).to_string())
+        let (writer, to, series) = (&self.rules.writer, table.destination(true), table.series());
+        let saved = writer.set_tags(&to, &series, &fields, is_only_changes, &mut rejected).await?;
+        writer.record(source, &rejected);
+        if saved.written.is_empty() && saved.unchanged.is_empty() {
+            nothing_saved(&rejected)?;
+        }
+        let given = members.iter().filter(|(_, value)| !value.is_null());
+        let mut reply = Map::from_iter(given.map(|(key, _)| (key.clone(), Json::Null)));
+        for name in saved.unchanged {
+            reply.remove(scope_of(name).1);
+        }
+        let written = saved.written.iter().filter_map(|name| members.get_key_value(scope_of(name).1));
+        reply.extend(written.map(|(key, value)| (key.clone(), value.clone())));
+        Ok(Json::Object(reply).to_string())
     }
 
     /// Returns a JSON array of the keys that had a value.
@@ -58,7 +69,10 @@ impl TableAccess<'_> {
         names.retain(|name| keys.iter().any(|key| scope_of(name) == (scope, key)));
         if !names.is_empty() {
             self.lookup = Lookup::Unknown;
-            let change = TableChange::SetTags(names.iter().map(|name| (name.clone(), Value::Null)).collect());
+            let schema = &table.owner.schema;
+            let stored =
+                |name: &String| stored_column(schema, Role::Tag, name).map_or(name, |tag| &tag.name).clone();
+            let change = TableChange::SetTags(names.iter().map(|name| (stored(name), Value::Null)).collect());
             let (session, name) = (self.rules.engine.executor_session(), &originator.name);
             let ddl = TableDdl::Alter { name: name.clone(), change };
             self.rules.engine.define_table(&session, table.database, name, ddl).await?;
@@ -93,6 +107,11 @@ impl TableAccess<'_> {
             attributes: table.tags()?.into_iter().map(attribute).collect(),
         }))
     }
+}
+
+fn other_scope() -> Error {
+    bad_payload("the key has the prefix of another scope")
+        .hint("rename the key, or save it in that scope without the prefix")
 }
 
 impl Table {

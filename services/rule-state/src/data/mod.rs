@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::service::writable;
-use ingest::{ChainTable, SchemaOwner, normal_owner};
+use ingest::RejectedValue;
+use ingest::messages::Rejections;
 use mnode::{Metadata, MqttDevice};
 use model::rules::{EntityType, Originator, Point};
 use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind};
+use row_writer::{ChainTable, SchemaOwner, normal_owner};
 
 use crate::service::RuleState;
 
@@ -84,6 +86,13 @@ impl<'a> TableAccess<'a> {
     }
 }
 
+/// The result of a save that has kept no value. It fails unless there were only nulls, placeholders and dropped keys.
+fn nothing_saved(rejected: &Rejections) -> Result<()> {
+    let Some((_, RejectedValue { reason, .. })) = rejected.entries().first() else { return Ok(()) };
+    Err(Error::text(Code::NodeFailed, format!("cannot save the data: {}", reason.message()))
+        .hint(reason.help()))
+}
+
 fn mqtt_device<'a>(metadata: &'a Metadata, database: &str, name: &str) -> Option<&'a Arc<MqttDevice>> {
     metadata.mqtt().device(name).filter(|device| device.database == database)
 }
@@ -103,7 +112,7 @@ pub(crate) fn require_write(metadata: &Metadata, user: &str, database: &str) -> 
     writable(metadata, user, database)?;
     let is_log =
         || database.starts_with('_') && metadata.rules().queues.iter().any(|queue| queue.log() == database);
-    if matches!(database, model::mqtt::DATABASE | "_executor") || is_log() {
+    if matches!(database, model::mqtt::DATABASE | model::REJECTED_DATABASE | "_executor") || is_log() {
         let detail = format!("a rule chain cannot write to a database of the server: database={database}");
         return Err(
             Error::with(Code::NodeFailed, detail).hint("add a change originator node before this one")

@@ -1,14 +1,17 @@
 //! Telemetry, which is the columns of a table.
 
 use arrow::datatypes::DataType;
-use ingest::{Stored, Telemetry};
+use engine::RejectedSource;
+use ingest::messages::Rejections;
+use ingest::{Role, stored_column};
 use model::rules::{HistoryQuery, Originator, Point, history_sql};
 use model::{Code, Error, Precision, Result, Value};
 use proto::value::value_at;
 use query::ast::ObjectName;
+use row_writer::{Receipt, Stored, Telemetry};
 use text::json::Encoder;
 
-use super::{Lookup, Table, TableAccess};
+use super::{Lookup, Table, TableAccess, nothing_saved};
 
 /// The most text that one call reads.
 const REPLY_BYTES_MAX: usize = 2 << 20;
@@ -16,25 +19,31 @@ const REPLY_BYTES_MAX: usize = 2 << 20;
 impl TableAccess<'_> {
     pub async fn save_telemetry(
         &mut self,
+        source: &RejectedSource<'_>,
         originator: &Originator,
         telemetry: Telemetry<'_>,
         mark: u32,
     ) -> Result<Stored> {
-        let table = self.destination(originator).await?;
-        self.rules.writer.queue_telemetry(&table, telemetry, mark).await
+        let (table, mut rejected) = (self.destination(originator).await?, Rejections::default());
+        let stored = self.rules.writer.queue_telemetry(&table, telemetry, mark, &mut rejected).await?;
+        self.rules.writer.record(source, &rejected);
+        stored.map_or_else(|| nothing_saved(&rejected).map(|()| Receipt::new(1).1), Ok)
     }
 
     /// Saves many messages in one write. `None` means that none is saved, and that they need to be saved one by one.
     pub async fn save_all_telemetry(
         &mut self,
+        source: &RejectedSource<'_>,
         originator: &Originator,
         all: &[Telemetry<'_>],
         mark: u32,
     ) -> Option<Result<()>> {
-        let table = self.destination(originator).await.ok()?;
-        let written = self.rules.writer.queue_all_telemetry(&table, all, mark).await?.all().await;
-        // A refusal may concern only some of the messages.
-        Some(written).filter(|written| !written.as_ref().is_err_and(|error| !error.may_retry()))
+        let (table, mut rejected) = (self.destination(originator).await.ok()?, Rejections::default());
+        match self.rules.writer.queue_all_telemetry(&table, all, mark, &mut rejected).await?.all().await {
+            // A refusal may concern only some of the messages.
+            Err(error) if !error.may_retry() => None,
+            written => Some(written.inspect(|()| self.rules.writer.record(source, &rejected))),
+        }
     }
 
     /// Forgets what a write of rows can have changed.
@@ -84,12 +93,12 @@ impl TableAccess<'_> {
     /// Runs a query of the column `key`, if the table has it. It selects a value, and then a time unless it aggregates.
     async fn read(&self, table: &Table, key: &str, sql: &str, values: Vec<Value>) -> Result<Vec<Point>> {
         let (mut points, precision) = (Vec::new(), table.database.options.precision);
-        if table.owner.schema.column(key).is_none() {
-            return Ok(points);
-        }
+        let schema = &table.owner.schema;
+        let column = stored_column(schema, Role::Field, key).or_else(|| Some(schema.column(key)?.1));
+        let Some(column) = column else { return Ok(points) };
         let _turn = self.rules.query_permits.acquire().await.map_err(Error::internal)?;
         let name = ObjectName::new(Some(&table.database.name), &table.info.name);
-        let mut batches = self.rules.engine.select_column(sql, name, key, values).await?;
+        let mut batches = self.rules.engine.select_column(sql, name, &column.name, values).await?;
         while let Some(batch) = batches.next().await.transpose()? {
             let Some((values, times)) = batch.columns().split_first() else { continue };
             for row in 0..batch.num_rows() {
