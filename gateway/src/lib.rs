@@ -8,12 +8,12 @@
 //! 1. `routes`: the route table of the HTTP port.
 //! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `integrations`, `rules`, `monitoring`,
 //!    `readiness`: one module for each protocol.
-//! 3. `ingest`, `api`: what the protocols of metric agents share, and what the JSON APIs share.
+//! 3. `agents`, `api`: what the protocols of metric agents share, and what the JSON APIs share.
 
+mod agents;
 mod api;
 mod flight;
 mod influxdb;
-mod ingest;
 mod integrations;
 mod monitoring;
 mod mqtt;

@@ -133,13 +133,19 @@ impl DatabaseOptions {
         )
     }
 
+    /// The longest KEEP that the precision allows.
+    #[must_use]
+    pub fn keep_minutes_max(&self) -> u64 {
+        if self.precision == Precision::Ns { KEEP_MINUTES_MAX_NS } else { KEEP_MINUTES_MAX }
+    }
+
     /// KEEP against its own range, its order and DURATION: a KEEP of nothing would hide every row, and its files go.
     ///
     /// # Errors
     /// [`Code::InvalidDatabaseOption`].
     pub fn check_keep(&self) -> Result<()> {
         let [keep0, keep1, keep2] = self.keep_minutes;
-        let max = if self.precision == Precision::Ns { KEEP_MINUTES_MAX_NS } else { KEEP_MINUTES_MAX };
+        let max = self.keep_minutes_max();
         if self.keep_minutes.iter().any(|k| !(MINUTES_PER_DAY..=max).contains(k)) {
             let text = format!(
                 "Invalid option keep: {keep0}, {keep1}, {keep2} valid range: [{MINUTES_PER_DAY}m, {max}m]"

@@ -66,6 +66,32 @@ def test_idle_and_slow_clients_are_disconnected(http, sql):
     assert sql("SHOW USER DATABASES") == []
 
 
+@pytest.mark.parametrize(
+    "route",
+    [
+        "/write?db=d",
+        "/api/v2/write?bucket=d",
+        "/api/v3/write_lp?db=d",
+        "/api/put",
+        "/opentsdb/v1/put/telnet/d",
+        "/prometheus/v1/remote_write/d",
+    ],
+)
+def test_agents_are_told_whether_to_retry(http: str, route: str) -> None:
+    for rest, status in [
+        (b"Content-Length: 100\r\n\r\nbroken off", b"503"),
+        (b"Transfer-Encoding: chunked\r\n\r\nno size\r\n", b"400"),
+        (b"Content-Length: 99999999\r\n\r\n", b"413"),
+        (b"Content-Encoding: br\r\nContent-Length: 1\r\n\r\nx", b"415"),
+    ]:
+        with connect(http) as connection:
+            connection.sendall(HEAD.replace(b"/rest/sql", route.encode()) + b"Connection: close\r\n" + rest)
+            if status == b"503":
+                connection.shutdown(socket.SHUT_WR)
+            response = connection.makefile("rb").read()
+        assert (response[9:12], b"retry-after: 1" in response) == (status, status == b"503"), response
+
+
 def test_connection_limit(http):
     response = post(http)
     while response.ok:

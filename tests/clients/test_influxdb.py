@@ -1,12 +1,17 @@
-"""InfluxData's two Python clients, and the requests that Telegraf sends."""
+"""InfluxData's three Python clients, and the requests that Telegraf sends."""
+
+import gzip
+from collections.abc import Callable
 
 import influxdb
 import influxdb_client
+import influxdb_client_3
 import pytest
 import requests
 from influxdb.exceptions import InfluxDBClientError
 from influxdb_client.client.write_api import SYNCHRONOUS
 from influxdb_client.rest import ApiException
+from influxdb_client_3.exceptions import InfluxDBPartialWriteError
 
 ROOT = ("root", "taosdata")
 SECONDS = 1_700_000_000
@@ -22,16 +27,16 @@ def version_2(http, token="root:taosdata", **options):
     return influxdb_client.InfluxDBClient(f"http://{http}", token, org="any", **options)
 
 
-@pytest.mark.parametrize("gzip", [False, True])
+@pytest.mark.parametrize("compress", [False, True])
 @pytest.mark.parametrize("version", [1, 2])
-def test_points_in_every_precision(http, sql, new_database, version, gzip):
+def test_points_in_every_precision(http, sql, new_database, version, compress):
     db = new_database("VGROUPS 1 PRECISION 'ns'")
     for unit, scale in PER_SECOND.items():
         point = {"measurement": "a b", "tags": {"t": "x, y=z"}, "fields": FIELDS, "time": SECONDS * scale + 1}
         if version == 1:
-            version_1(http, gzip=gzip).write_points([point], {"us": "u", "ns": "n"}.get(unit, unit), db)
+            version_1(http, gzip=compress).write_points([point], {"us": "u", "ns": "n"}.get(unit, unit), db)
         else:
-            with version_2(http, enable_gzip=gzip) as client:
+            with version_2(http, enable_gzip=compress) as client:
                 client.write_api(SYNCHRONOUS).write(f"{db}/autogen", record=point, write_precision=unit)
     rows = sql(f"SELECT CAST(_ts AS BIGINT), t, d, i, b, s FROM {db}.`a b` ORDER BY _ts")
     assert rows == [[SECONDS * 10**9 + ns, "x, y=z", *FIELDS.values()] for ns in PER_SECOND.values()]
@@ -42,7 +47,7 @@ def test_partial_writes(http, sql, new_database):
     with pytest.raises(InfluxDBClientError, match="400.*partial write.*line 2, column 5"):
         version_1(http).write_points(["m v=1 1", "m v= 2", "m v=3 3"], "s", db, protocol="line")
     with version_2(http) as client, pytest.raises(ApiException) as raised:
-        client.write_api(SYNCHRONOUS).write(db, record=["m v=4i 4", "m v=5 5"], write_precision="s")
+        client.write_api(SYNCHRONOUS).write(db, record=["m v=true 4", "m v=5 5"], write_precision="s")
     assert raised.value.status == 400 and "field type conflict" in raised.value.message
     assert sql(f"SELECT v FROM {db}.m ORDER BY v") == [[1], [3], [5]]
 
@@ -82,6 +87,57 @@ def test_created_database_keeps_points_one_nanosecond_apart(http, sql):
     [[now]] = sql("SELECT CAST(NOW() AS BIGINT)")
     client.write_points([f"m v={n} {now}00000{n}" for n in (1, 2)], database="nanos", protocol="line")
     assert sql("SELECT v FROM nanos.m ORDER BY _ts") == [[1], [2]]
+
+
+def test_created_database_keeps_old_points_and_each_retention_policy(http: str, sql: Callable) -> None:
+    client = version_1(http, database="old")
+    client.create_database("old")
+    for value, policy in enumerate([None, "week"]):
+        client.write_points([f"m v={value} 1"], "s", retention_policy=policy, protocol="line")
+    with version_2(http) as client:
+        client.write_api(SYNCHRONOUS).write("old/year", record="m v=2 1", write_precision="s")
+    assert sql("SELECT _rp, v FROM old.m ORDER BY v") == [[None, 0], ["week", 1], ["year", 2]]
+
+
+def test_version_3_client(http: str, sql: Callable, new_database: Callable) -> None:
+    db = new_database("VGROUPS 1")
+
+    def write(lines: list[str], **options: bool) -> None:
+        with influxdb_client_3.InfluxDBClient3(
+            f"http://{http}", database=db, token="root:taosdata", **options
+        ) as client:
+            client.write(lines, write_precision="s")
+
+    write(["m v=1 1"])
+    write(["m v=2 2"], write_use_v2_api=False, write_no_sync=True)
+    for value, partial in [(3, True), (4, False)]:
+        with pytest.raises(InfluxDBPartialWriteError) as raised:
+            write([f"m v={value} {value}\r", "m v= 9"], write_use_v2_api=False, write_accept_partial=partial)
+        assert [(line.line_number, line.original_line) for line in raised.value.line_errors] == [(2, "m v= 9")]
+    assert sql(f"SELECT CAST(_ts AS BIGINT), v FROM {db}.m ORDER BY v") == [[n * 1000, n] for n in (1, 2, 3)]
+
+
+def test_telegraf_version_3_gets_its_database_and_any_precision(http: str, sql: Callable) -> None:
+    def post(query: str, token: str) -> int:
+        body = "".join(f"m,unit={unit} v=1u {SECONDS * scale}\n" for unit, scale in PER_SECOND.items())
+        headers = {"Authorization": f"Bearer {token}", "Content-Encoding": "gzip"}
+        url = f"http://{http}/api/v3/write_lp?{query}"
+        return requests.post(url, iter([gzip.compress(body.encode())]), headers=headers).status_code
+
+    sql("CREATE USER third PASS 'Secret_123'")
+    token = requests.get(f"http://{http}/rest/login/root/taosdata").json()["desc"]
+    assert [post("db=v3", other) for other in ("unknown", "third:Secret_123")] == [401, 403]
+    for query in ["", "db=v3&precision=day", "db=v3&accept_partial=maybe", "db=information_schema"]:
+        assert post(query, token) == 400, query
+    assert ["v3"] not in sql("SHOW DATABASES")
+    assert post("db=v3", token) == 204
+    assert sql("SELECT CAST(_ts AS BIGINT) FROM v3.m") == [[SECONDS * 10**9]] * 4
+
+
+def test_a_rejected_field_does_not_make_telegraf_resend(http: str, new_database: Callable) -> None:
+    body = "\n".join(rf"m database\ not\ found={value}" for value in ("1", '"text"'))
+    response = requests.post(f"http://{http}/write?db={new_database()}", body, auth=ROOT)
+    assert response.status_code == 400 and "database not found" not in response.text
 
 
 def test_telegraf_creates_a_missing_database(http):

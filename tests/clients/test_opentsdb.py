@@ -1,9 +1,12 @@
 """OpenTSDB's telnet and JSON formats over HTTP."""
 
+import gzip
 import json
+from collections.abc import Callable
 
 import pytest
 import requests
+from opentsdb import TSDBClient
 
 
 @pytest.fixture
@@ -74,3 +77,31 @@ def test_json_rejects_single_points_but_a_syntax_error_rejects_all(put, sql, new
     ):
         assert code in put("json", db, [bad, point(value=value)], status=400)
         assert sql(f"SELECT _value FROM {db}.pump_flow") == [[value]]
+
+
+def test_a_client_that_names_no_database(http: str, sql: Callable) -> None:
+    client = TSDBClient(uri=f"http://root:taosdata@{http}")
+    assert client.is_alive()
+    client.send("client.load", 1.5, site="north")
+    client.close()
+    client.wait()
+    assert sql("SELECT _value, site FROM opentsdb.`client.load`") == [[1.5, "north"]]
+    # As Telegraf sends it.
+    body, headers = gzip.compress(json.dumps([point()]).encode()), {"Content-Encoding": "gzip"}
+    assert requests.post(f"http://root:taosdata@{http}/api/put", body, headers=headers).status_code == 204
+
+
+def test_summary_and_details(http: str, new_database: Callable) -> None:
+    def post(query: str, *points: dict, status: int) -> dict:
+        response = requests.post(f"http://root:taosdata@{http}/api/put?{query}", json=points)
+        assert response.status_code == status, response.text
+        return response.json()
+
+    db, bad = new_database("VGROUPS 1"), point(tags={})
+    assert post(f"db={db}&summary", point(), status=200) == {"success": 1, "failed": 0}
+    assert post(f"db={db}&details", point(), status=200) == {"success": 1, "failed": 0, "errors": []}
+    details = post(f"db={db}&summary&details=true", point(), *[bad] * 20, status=400)
+    assert (details["success"], details["failed"]) == (1, 20)
+    assert [(error["datapoint"], "tags" in error["error"]) for error in details["errors"]] == [(bad, True)] * 20
+    assert "written=1 dropped=1" in post(f"db={db}", point(), bad, status=400)["error"]["message"]
+    assert post("db=missing&summary", point(), status=404)["error"]["code"] == 404

@@ -62,7 +62,8 @@ impl Authorization {
         }
     }
 
-    fn password(pair: &str) -> Option<Self> {
+    /// Reads `USER:PASSWORD`.
+    pub fn password(pair: &str) -> Option<Self> {
         let (user, password) = pair.split_once(':')?;
         let is_complete = !user.is_empty() && !password.is_empty();
         is_complete.then(|| Self::Password { user: user.to_owned(), password: password.to_owned() })

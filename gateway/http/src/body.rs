@@ -1,6 +1,7 @@
 //! Reads request bodies within the limits on size, time and memory.
 
-use std::io::Read as _;
+use std::error::Error as _;
+use std::io::{self, Read as _};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
@@ -42,6 +43,15 @@ pub fn read_body<'a>(
     })
 }
 
+/// Whether [`read_body`] failed because the connection did, so that the same request may succeed later.
+pub fn is_broken_off(error: &Error) -> bool {
+    let causes = || std::iter::successors(error.source(), |&cause| cause.source());
+    let is_malformed =
+        |cause: &io::Error| matches!(cause.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::InvalidData);
+    causes().any(|cause| cause.is::<axum::Error>())
+        && !causes().filter_map(|cause| cause.downcast_ref()).any(is_malformed)
+}
+
 fn is_gzip(headers: &HeaderMap) -> Result<bool> {
     let encoding = headers.get(CONTENT_ENCODING).map(|value| String::from_utf8_lossy(value.as_bytes()));
     match encoding.unwrap_or_default().to_ascii_lowercase().as_str() {
@@ -72,6 +82,7 @@ async fn receive(gateway: &Gateway, mut body: Body) -> Result<Buffer> {
                 format!("the body broke off: received_bytes={received} cause={cause}"),
             )
             .hint("nothing was executed: send the request again")
+            .caused_by(cause)
         })?;
         if let Some(data) = frame.data_ref() {
             buffer.push(data)?;

@@ -23,10 +23,10 @@ mod state;
 
 pub use auth::{Authorization, AuthorizationError};
 pub use batch::plain_arrays;
-pub use body::read_body;
+pub use body::{is_broken_off, read_body};
 pub use origin::check_origins;
 pub use params::{Params, parse_zone};
-pub use response::{describe, json, refusal, status_of};
+pub use response::{describe, json, refusal, status_of, with_retry_after};
 pub use server::{Peer, serve};
 pub use state::{Gateway, Mount, Settings};
 

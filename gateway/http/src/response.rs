@@ -13,8 +13,13 @@ pub fn json(status: StatusCode, body: impl Into<Body>) -> Response {
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json; charset=utf-8"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    if status == StatusCode::SERVICE_UNAVAILABLE {
-        headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+    with_retry_after(response)
+}
+
+/// Adds `Retry-After` if the status is 503.
+pub fn with_retry_after(mut response: Response) -> Response {
+    if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
     }
     response
 }
@@ -34,8 +39,7 @@ pub fn describe(error: &Error) -> String {
     text.split_once(": ").map_or(&*text, |(_code, rest)| rest).to_owned()
 }
 
-/// The status for an error. Agents drop a batch after a 4xx status and resend it after a 5xx, so every error that may
-/// pass is a 5xx.
+/// The status for an error. The routes of metric agents have their own.
 pub fn status_of(error: &Error) -> StatusCode {
     match error.code() {
         Code::AuthFailure | Code::UserDisabled => StatusCode::UNAUTHORIZED,

@@ -5,11 +5,11 @@ use axum::response::{IntoResponse, Response};
 use model::Error;
 use serde_json::json;
 
-use crate::ingest::Failure;
+use crate::agents::Failure;
 
 const HEADER_BYTES_MAX: usize = 1_024;
 
-/// One body serves all clients: those of version 1 read `error`, and those of version 2 read `code` and `message`.
+/// One body serves all clients: those of versions 1 and 3 read `error`, and those of version 2 read `code` and `message`.
 #[derive(Debug)]
 pub(super) struct InfluxFailure {
     code: &'static str,
@@ -33,6 +33,7 @@ impl From<Failure> for InfluxFailure {
             StatusCode::FORBIDDEN => "forbidden",
             StatusCode::NOT_FOUND => "not found",
             StatusCode::PAYLOAD_TOO_LARGE => "request too large",
+            StatusCode::UNSUPPORTED_MEDIA_TYPE => "unsupported media type",
             StatusCode::SERVICE_UNAVAILABLE => "unavailable",
             status if status.is_server_error() => "internal error",
             _ => "invalid",

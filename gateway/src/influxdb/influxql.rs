@@ -1,34 +1,25 @@
 //! The two InfluxQL statements that writers send before they write.
 
-use model::{Code, DatabaseOptions, Error, Precision, Result};
+use model::{Error, Result};
 use query::ast::{Show, Statement};
-use query::parser::is_system_database;
+
+use crate::agents::create_database;
 
 /// InfluxQL's CREATE DATABASE gets `replica` as its REPLICA option.
 pub(super) fn parse(text: &str, replica: u8) -> Result<Statement> {
-    match statement(text.trim().trim_end_matches(';').trim_end(), replica) {
-        Some(Statement::CreateDatabase { name, .. }) if is_system_database(&name) => {
-            Err(Error::with(Code::DatabaseExists, name)
-                .hint("this is a system database: choose another name"))
-        }
-        Some(statement) => Ok(statement),
-        None => {
-            Err(Error::not_supported("InfluxQL other than a single CREATE DATABASE name or SHOW DATABASES")
-                .hint("send SQL to /rest/sql; its CREATE DATABASE sets retention with KEEP"))
-        }
-    }
+    statement(text.trim().trim_end_matches(';').trim_end(), replica).unwrap_or_else(|| {
+        Err(Error::not_supported("InfluxQL other than a single CREATE DATABASE name or SHOW DATABASES")
+            .hint("send SQL to /rest/sql; its CREATE DATABASE sets retention with KEEP"))
+    })
 }
 
-fn statement(text: &str, replica: u8) -> Option<Statement> {
+fn statement(text: &str, replica: u8) -> Option<Result<Statement>> {
     if let Some(what) = after_keyword(text, "SHOW") {
         let show = Show::Databases { user: true, system: false };
-        return what.eq_ignore_ascii_case("DATABASES").then_some(Statement::Show(show));
+        return what.eq_ignore_ascii_case("DATABASES").then_some(Ok(Statement::Show(show)));
     }
     let name = identifier(after_keyword(after_keyword(text, "CREATE")?, "DATABASE")?)?;
-    // InfluxDB stores nanoseconds. With a coarser precision, its clients' points would overwrite each other.
-    let options =
-        Box::new(DatabaseOptions { precision: Precision::Ns, replica, ..DatabaseOptions::default() });
-    Some(Statement::CreateDatabase { if_not_exists: true, name, options })
+    Some(create_database(name, replica))
 }
 
 fn after_keyword<'a>(text: &'a str, keyword: &str) -> Option<&'a str> {

@@ -4,15 +4,15 @@ use arrow::array::AsArray as _;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Engine, Outcome, ResultStream};
+use engine::{Outcome, ResultStream};
 use gateway_http::{Gateway, plain_arrays};
-use model::{Code, Error, Result, Zone, quote_name};
+use model::{Code, Error, Result, Zone};
 use query::ast::Statement;
 use serde_json::json;
 
 use super::failure::InfluxFailure;
 use super::influxql;
-use crate::ingest::AgentRequest;
+use crate::agents::AgentRequest;
 
 const FORM_BYTES_MAX: usize = 64 << 10;
 
@@ -21,7 +21,7 @@ pub(super) async fn answer(
     request: Request,
 ) -> Result<Response, InfluxFailure> {
     let mut request = AgentRequest::authenticate(gateway, request).await?;
-    let form = request.read_body().await?;
+    let form = request.read_text().await?;
     if form.len() > FORM_BYTES_MAX {
         return Err(
             Error::with(Code::RequestTooLarge, format!("the form exceeds {FORM_BYTES_MAX} bytes")).into()
@@ -39,23 +39,10 @@ pub(super) async fn answer(
         let names = database_names(rows).await?;
         result["series"] = json!([{ "name": "databases", "columns": ["name"], "values": names }]);
     }
-    if let Some(database) = created.filter(|name| is_unreplicated(engine, name)) {
-        let text = format!(
-            "the database has REPLICA 1, so the loss of one node loses data: with three nodes online, \
-             run ALTER DATABASE {} REPLICA 3 in SQL",
-            quote_name(&database)
-        );
-        // Agents do not show the warnings of a result.
-        tracing::warn!(database, "InfluxQL CREATE DATABASE: {text}");
+    if let Some(text) = created.and_then(|name| request.warn_if_unreplicated(&name)) {
         result["messages"] = json!([{ "level": "warning", "text": text }]);
     }
     Ok(gateway_http::json(StatusCode::OK, json!({ "results": [result] }).to_string()))
-}
-
-/// Whether the database has one replica although there are several nodes.
-fn is_unreplicated(engine: &Engine, name: &str) -> bool {
-    engine.dnodes().len() > 1
-        && engine.metadata().catalog().database(name).is_ok_and(|database| database.info.options.replica == 1)
 }
 
 async fn database_names(mut rows: ResultStream) -> Result<Vec<[String; 1]>> {
