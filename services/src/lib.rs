@@ -1,19 +1,19 @@
 //! Builds an engine together with the services that run on it: MQTT, rule chains, integrations and streams.
 //!
-//! Each service is a crate of its own that holds the engine, and none depends on another. They share `ingest`, which
+//! Each service is a crate of its own that holds the engine, and none depends on another. They share `row_writer`, which
 //! writes their rows, and `system_logs`. This crate only connects them, and re-exports what a protocol adapter needs.
 
 mod hooks;
 mod services;
 mod statistics;
 
-pub use ingest::Stored;
 pub use integrations::{IntegrationStatistics, Integrations};
 pub use mnode::MqttDevice;
 pub use mqtt_state::{
     AcknowledgedRows, FilterTrie, GroupPartition, MqttClient, MqttGroups, MqttLogin, MqttState, MqttStore,
-    MqttStoreSettings, is_device_api,
+    MqttStoreSettings, Outcomes, Publisher, is_device_api,
 };
+pub use row_writer::Stored;
 pub use rule_state::{
     AlarmCount, AlarmFilter, ChainSnapshot, ImportOptions, ImportedChain, ListedAlarm, NodeEdit, RuleState,
 };

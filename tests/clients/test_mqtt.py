@@ -81,6 +81,31 @@ def test_telemetry_of_every_qos_is_stored(connect, version, sql, new_database):
 
 
 @both_versions
+def test_an_odd_value_does_not_make_a_client_with_default_settings_reconnect(version, sql, new_database):
+    database = new_database()
+    sql(f"CREATE MQTT DEVICE 'd_{database}' TOKEN 'token-of-{database}' INTO {database}.meters")
+    connacks = []
+    device = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=version)
+    device.username_pw_set(f"token-of-{database}")
+    device.on_connect = lambda _client, _data, _flags, code, _properties: connacks.append(code)
+    host, port = os.environ["TIDEMARK_TEST_MQTT"].rsplit(":", 1)
+    device.connect(host, int(port))
+    device.loop_start()
+    try:
+        readings = [{"n": n, "t": "error" if n == 1 else n} for n in range(42)]
+        for sent in [device.publish("v1/devices/me/telemetry", json.dumps(reading), 1) for reading in readings]:
+            sent.wait_for_publish(PATIENCE)
+            assert sent.is_published()
+    finally:
+        device.disconnect()
+        device.loop_stop()
+    assert connacks == ["Success"]
+    assert sql(f"SELECT COUNT(n), COUNT(t) FROM {database}.meters") == [[42, 41]]
+    [rejected] = sql(f"SHOW REJECTED VALUES FROM {database}")
+    assert {f"d_{database}", "v1/devices/me/telemetry", "t", "error"} <= set(rejected)
+
+
+@both_versions
 def test_a_wrong_password_is_refused(connect, version):
     assert connect(version, password="wrong").connack == "Bad user name or password"
 

@@ -7,9 +7,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use metrics::{counter, gauge};
+use model::Result;
 use model::mqtt::{Message, Properties};
-use model::{Code, Error, Result};
-use services::MqttClient;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::hub::{Registration, Successor};
@@ -63,8 +62,8 @@ impl Connection {
                 self.session.close(End::Closed(refusal));
             }
             let mut has_progressed = self.read(cx, now, &mut effects);
-            has_progressed |=
-                self.writes.poll(cx, &self.state, now.instant, |results| self.session.stored(results));
+            let stored = |results| self.session.stored(results);
+            has_progressed |= self.writes.poll(cx, &self.state, &self.peer.publisher, now.instant, stored);
             let request = self.session.advance(now.instant, &mut effects);
             self.apply(effects);
             self.deliver(cx, now);
@@ -105,7 +104,7 @@ impl Connection {
         if !effects.to_store.is_empty() {
             self.writes.submit(
                 &self.state,
-                &self.peer.client,
+                &self.peer.publisher,
                 std::mem::take(&mut effects.to_store),
                 now.instant,
             );
@@ -189,7 +188,9 @@ impl Connection {
                 self.session.output.unsuback(id, &existed);
             }
             Request::Attributes { ack, message } => {
-                let result = self.attributes(&message).await.map(|reply| self.subscriptions.reply(reply));
+                let result = self.attributes(&message).await;
+                let result =
+                    result.map(|reply| reply.into_iter().for_each(|reply| self.subscriptions.reply(reply)));
                 let mut effects = Effects::default();
                 self.session.answer(ack, &message.topic, &result, &mut effects);
                 self.apply(effects);
@@ -198,16 +199,18 @@ impl Connection {
         self.session.resume(Instant::now());
     }
 
-    fn attributes<'a>(&self, request: &'a Message) -> impl Future<Output = Result<Message>> + use<'a> {
-        let (state, client) = (Arc::clone(&self.state), self.peer.client.clone());
+    fn attributes<'a>(
+        &self,
+        request: &'a Message,
+    ) -> impl Future<Output = Result<Option<Message>>> + use<'a> {
+        let (state, publisher) = (Arc::clone(&self.state), Arc::clone(&self.peer.publisher));
         async move {
-            let MqttClient::Device(device) = client else { return Err(Error::of(Code::MqttDenied)) };
-            let read = timeout(state.settings.timeout(), state.store.attributes(&device, &request.payload));
-            let payload = read.await.map_err(|_| state.timed_out())??;
+            let read = timeout(state.settings.timeout(), state.store.attributes(&publisher, request));
+            let Some(payload) = read.await.map_err(|_| state.timed_out())?? else { return Ok(None) };
             let correlation_data = request.properties.correlation_data.clone();
             let properties = Properties { correlation_data, ..Properties::default() };
             let topic = device_api::attribute_response_topic(&request.topic);
-            Ok(Message { topic, payload, properties, ..Message::default() })
+            Ok(Some(Message { topic, payload, properties, ..Message::default() }))
         }
     }
 

@@ -143,7 +143,8 @@ async fn admit(
         peer: Some(address),
     };
     let client = log_in(state, address, login).await?;
-    let peer = Peer { name: format!("{}/{id}", owner(&client)), client, address };
+    let peer =
+        Peer { name: format!("{}/{id}", owner(&client)), publisher: client.publisher(), client, address };
     connect.will.iter().try_for_each(|will| will::check(state, &peer, &will.message))?;
     Ok(peer)
 }

@@ -28,7 +28,7 @@ pub struct MqttSettings {
     pub type_cast: bool,
     /// The type of a new column for a number.
     pub numbers: MqttNumbers,
-    /// Whether a bad payload is acknowledged and dropped where it would otherwise close the connection.
+    /// Has no effect, because a bad payload is always acknowledged. Existing files may set it.
     pub ack_bad_payload: bool,
     /// The largest packet that a client may send.
     pub max_packet_bytes: u32,

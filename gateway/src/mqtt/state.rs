@@ -9,7 +9,7 @@ use model::mqtt::Message;
 use model::{Clock as _, Code, Error};
 use parking_lot::Mutex;
 use routing::relay::Relayed;
-use services::{MqttClient, MqttState, MqttStore, Services, is_device_api};
+use services::{MqttClient, MqttState, MqttStore, Publisher, Services, is_device_api};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -41,6 +41,7 @@ pub(super) struct State {
 /// An authenticated client.
 pub(super) struct Peer {
     pub client: MqttClient,
+    pub publisher: Arc<Publisher>,
     pub address: SocketAddr,
     /// Names it in the log. It omits an assigned client id, which changes with each connection.
     pub name: String,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use model::mqtt::{Message, check_topic};
 use tokio::time::{sleep, timeout};
 
+use super::device_api;
 use super::hub::{Registration, Successor};
 use super::packet::{Reason, Refusal, Will};
 use super::session::refusal_of;
 use super::state::{Peer, State};
-use super::{device_api, writes};
 
 const DELAY_SEC_MAX: u32 = 600;
 
@@ -53,7 +53,7 @@ pub(super) async fn publish(state: &State, peer: &Peer, registration: &mut Regis
 
 async fn store(state: &State, peer: &Peer, message: &Arc<Message>) -> Result<(), Refusal> {
     check(state, peer, message)?;
-    let stored = async { writes::submit(state, &peer.client, vec![Arc::clone(message)]).await.await };
+    let stored = async { state.store.submit(&peer.publisher, vec![Arc::clone(message)]).await.await };
     let result = timeout(state.settings.timeout(), stored).await.ok().and_then(|mut results| results.pop());
     result.unwrap_or_else(|| Err(state.timed_out())).map_err(|error| refusal_of(&error))
 }

@@ -10,16 +10,16 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use model::Result;
 use model::mqtt::Message;
-use services::{MqttClient, Stored};
+use services::{Outcomes, Publisher};
 use tokio::time::Instant;
 
 use super::state::State;
 
 #[derive(Default)]
 pub(super) struct Writes {
-    queued: VecDeque<(Stored, Batch)>,
+    queued: VecDeque<(Outcomes, Batch)>,
     /// The newest batch, while it waits for room in the store's queue.
-    waiting: Option<(BoxFuture<'static, Stored>, Batch)>,
+    waiting: Option<(BoxFuture<'static, Outcomes>, Batch)>,
 }
 
 #[derive(Clone, Copy)]
@@ -35,9 +35,15 @@ impl Writes {
     }
 
     /// Call it only while no batch is waiting.
-    pub fn submit(&mut self, state: &State, client: &MqttClient, messages: Vec<Arc<Message>>, now: Instant) {
+    pub fn submit(
+        &mut self,
+        state: &State,
+        publisher: &Arc<Publisher>,
+        messages: Vec<Arc<Message>>,
+        now: Instant,
+    ) {
         let batch = Batch { messages: messages.len(), deadline: now + state.settings.timeout() };
-        self.waiting = Some((submit(state, client, messages).boxed(), batch));
+        self.waiting = Some((state.store.submit(publisher, messages), batch));
     }
 
     /// Passes the results of finished batches to `stored`, in order. Returns whether anything has changed.
@@ -45,11 +51,19 @@ impl Writes {
         &mut self,
         cx: &mut Context<'_>,
         state: &State,
+        publisher: &Publisher,
         now: Instant,
         mut stored: impl FnMut(Vec<Result<()>>),
     ) -> bool {
         let timed_out = |batch: &Batch| vec![Err(state.timed_out()); batch.messages];
         let mut has_changed = self.poll_waiting(cx);
+        // The timeout is for one step of the store, however many steps the newest batch needs.
+        let waiting = self.waiting.as_mut().map(|(_, batch)| batch);
+        if let Some(newest) = waiting.or_else(|| self.queued.back_mut().map(|(_, batch)| batch))
+            && publisher.take_progress()
+        {
+            newest.deadline = now + state.settings.timeout();
+        }
         while let Some((queued, batch)) = self.queued.front_mut() {
             match queued.poll_unpin(cx) {
                 Poll::Ready(results) => stored(results),
@@ -91,19 +105,4 @@ impl Writes {
         let waiting = self.waiting.as_ref().map(|(_, batch)| batch);
         self.queued.front().map(|(_, batch)| batch).or(waiting).map(|batch| batch.deadline)
     }
-}
-
-/// Waits for room in the store's queue.
-#[expect(clippy::async_yields_async, reason = "queueing and completion are separate waits")]
-pub(super) fn submit(
-    state: &State,
-    client: &MqttClient,
-    messages: Vec<Arc<Message>>,
-) -> impl Future<Output = Stored> + use<> {
-    let device = match client {
-        MqttClient::Device(device) => Some(Arc::clone(device)),
-        MqttClient::User(_) | MqttClient::Anonymous => None,
-    };
-    let store = state.store.clone();
-    async move { store.submit(device.as_ref(), messages).await }
 }

@@ -24,7 +24,7 @@ pub use device_api::is_device_api;
 pub use groups::{AcknowledgedRows, GroupPartition, MqttGroups};
 pub use service::MqttState;
 pub use settings::MqttStoreSettings;
-pub use store::MqttStore;
+pub use store::{MqttStore, Outcomes, Publisher};
 pub use trie::FilterTrie;
 
 #[cfg(test)]

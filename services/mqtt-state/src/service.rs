@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use engine::Engine;
-use ingest::RowWriter;
 use routing::relay::MqttRelay;
+use row_writer::RowWriter;
 use system_logs::SystemLogs;
 
 use crate::groups::MqttGroups;

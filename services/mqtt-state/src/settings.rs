@@ -1,6 +1,7 @@
 //! The settings of the message store.
 
-use ingest::IngestSettings;
+use ingest::TimeRules;
+use row_writer::IngestSettings;
 
 /// How messages become rows.
 #[derive(Clone, Debug)]
@@ -43,6 +44,12 @@ impl MqttStoreSettings {
     #[must_use]
     pub const fn ingest(&self, zone: model::Zone) -> IngestSettings {
         let Self { auto_columns, type_cast, integers_as_bigint, max_string_bytes, .. } = *self;
-        IngestSettings { auto_columns, type_cast, integers_as_bigint, max_string_bytes, zone }
+        IngestSettings {
+            auto_columns,
+            type_cast,
+            integers_as_bigint,
+            max_string_bytes,
+            time: TimeRules::in_zone(zone),
+        }
     }
 }

@@ -146,7 +146,6 @@ fn bad_input_gets_its_code_and_affects_nobody_else() {
     let mut bystander = Client::connect(&server, Version::V5, &Login::root());
     bystander.subscribe("#", 1);
     let telemetry = "v1/devices/me/telemetry";
-    let deep = format!("{}1{}", r#"{"a":"#.repeat(33), "}".repeat(33));
     for version in VERSIONS {
         let by_version = |v3, v5| if version == Version::V5 { v5 } else { v3 };
         let refusal = |login: &Login| Client::try_connect(server.mqtt_address(), version, login).err();
@@ -169,13 +168,9 @@ fn bad_input_gets_its_code_and_affects_nobody_else() {
         client.send_publish(&Publish::new(telemetry, vec![b' '; 5 << 20]));
         assert_closed(&mut client, version, 0x95);
 
-        for (topic, payload, code) in [
-            ("a/+", "{}", 0x90),
-            ("$SYS/x", "{}", 0x90),
-            (&"a/".repeat(128), "{}", 0x90),
-            (telemetry, "{", 0x99),
-            (telemetry, &deep, 0x99),
-        ] {
+        for (topic, payload, code) in
+            [("a/+", "{}", 0x90), ("$SYS/x", "{}", 0x90), (&"a/".repeat(128), "{}", 0x90)]
+        {
             assert_eq!(connect().publish(topic, payload), by_version(None, Some(code)), "{topic} {payload}");
             let mut client = connect();
             client.send_publish(&Publish { qos: 0, ..Publish::new(topic, payload) });
@@ -189,7 +184,7 @@ fn bad_input_gets_its_code_and_affects_nobody_else() {
     // Neither the refused messages nor the device's telemetry were forwarded or retained.
     bystander.subscribe("+/devices/#", 1);
     bystander.ping();
-    assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="payload"}"#), 8.0);
+    assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="topic"}"#), 12.0);
     let log = server.log();
     assert_eq!(log.matches("device:d1").count(), 1, "one line a minute for each client\n{log}");
     assert!(!log.contains("token-of-d1") && !log.contains("wrong-token"), "{log}");

@@ -6,8 +6,6 @@ use super::Version::{V5, V311};
 use super::{Client, Login, Publish, Reply, metric, mosquitto_pub, start, start_with};
 use crate::support::Server;
 
-pub(super) const BAD_PAYLOAD: Option<u8> = Some(0x99);
-const QUOTA_EXCEEDED: Option<u8> = Some(0x97);
 const TELEMETRY: &str = "v1/devices/me/telemetry";
 /// 2100-01-01, which KEEP accepts on any day.
 pub(super) const T0: i64 = 4_102_444_800_000;
@@ -21,6 +19,13 @@ pub(super) fn rows(server: &Server, sql: &str) -> Vec<String> {
 pub(super) fn columns(server: &Server, table: &str) -> Vec<String> {
     let start = |row: &String| row.split(',').take(3).collect::<Vec<_>>().join(",");
     rows(server, &format!("DESCRIBE {table}")).iter().map(start).collect()
+}
+
+/// The rejected log, oldest first, each entry as `topic,key,value`.
+pub(super) fn rejected(server: &Server) -> Vec<String> {
+    // It writes the values that still wait.
+    server.sql("SHOW REJECTED VALUES LIMIT 1");
+    rows(server, "SELECT `topic`, `key`, `value` FROM _ingest.rejected_values ORDER BY `ts`, `slot`")
 }
 
 /// Sends all messages in one write, and returns the code of each PUBACK.
@@ -58,7 +63,8 @@ fn an_identifier_is_not_rounded_into_a_double_column() {
     let server = start();
     let mut client = device(&server, "pump", "d.s");
     let messages = ["\u{feff}{\"id\": \"12345\"}", r#"{"id": "89014103211118510720"}"#];
-    assert_eq!(publish_all(&mut client, messages.map(|payload| Publish::new(TELEMETRY, payload))), [0, 0x99]);
+    assert_eq!(publish_all(&mut client, messages.map(|payload| Publish::new(TELEMETRY, payload))), [0, 0]);
+    assert_eq!(rejected(&server), [format!("{TELEMETRY},id,89014103211118510720")]);
     assert_eq!(rows(&server, "SELECT CAST(id AS INT) FROM d.pump"), ["12345"]);
 }
 
@@ -106,46 +112,42 @@ fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {
 
 /// M8
 #[test]
-fn a_bad_message_fails_alone_and_changes_no_schema() {
+fn no_payload_is_refused_or_closes_the_connection() {
     let server = start();
-    let mut client = device(&server, "a", "d.s TAGS (site = 'x')");
-    let values = ["25", "25.5", r#""26""#, r#""abc""#, "27"];
-    let messages = values.map(|value| Publish::new(TELEMETRY, format!(r#"{{"v":{value}}}"#)));
-    assert_eq!(publish_all(&mut client, messages), [0, 0, 0, 0x99, 0]);
-    assert_eq!(rows(&server, "SELECT CAST(v * 10 AS INT) FROM d.a"), ["250", "255", "260", "270"]);
-
-    let nested = |depth: usize| format!(r#"{{"new":{}{}}}"#, "[".repeat(depth - 1), "]".repeat(depth - 1));
-    for payload in [
-        "",
-        "7",
-        "[1]",
-        r#"{"new":1,"v":true}"#,
-        r#"{"new":1e999}"#,
-        r#"[{"new":1},{"new":"x"}]"#,
-        r#"{"ts":5,"values":{"new":1}}"#,
-        r#"{"ts":1e30,"new":1}"#,
-        r#"{"ts":4102444800000,"values":{"new":1},"lost":2}"#,
-        r#"{"site":1}"#,
-        r#"{"tbname":1}"#,
-        r#"{"":1}"#,
-        r#"{"a\u0000b":1}"#,
-        &json!({"k".repeat(65): 1}).to_string(),
-        &json!({"new": "x".repeat(16_379)}).to_string(),
-        &json!(vec![json!({}); 10_001]).to_string(),
-        &nested(33),
-        &nested(30_000),
-    ] {
-        assert_eq!(client.publish(TELEMETRY, payload), BAD_PAYLOAD, "{payload:.60}");
+    device(&server, "a", "d.s TAGS (site = 'x')").disconnect();
+    // Each has the good value `n`.
+    let odd = [
+        br#""n":2"#.to_vec(),
+        br#""v":"error""#.to_vec(),
+        br#""v":[12,3]"#.to_vec(),
+        br#""v":1e999"#.to_vec(),
+        b"\"v\":\"\xff\"".to_vec(),
+        br#""ts":1e30"#.to_vec(),
+        br#""":1,"site":1,"tbname":1,"a\u0000`.b":1"#.to_vec(),
+        format!(r#""{}":1"#, "k".repeat(513)).into(),
+        format!(r#""long":"{}""#, "x".repeat(16_380)).into(),
+        format!(r#""deep":{}{}"#, "[".repeat(30_000), "]".repeat(30_000)).into(),
+    ];
+    let partly = odd.iter().map(|member| [br#"{"v":1,"n":1,"#, member.as_slice(), b"}"].concat());
+    let wholly = [&b""[..], b"7", b"[1]", b"{", b"\xff\0", br#"{"ts":5,"n":1}"#].map(<[u8]>::to_vec);
+    let payloads = Vec::from_iter(partly.chain(wholly));
+    for version in [V311, V5] {
+        let mut client = Client::connect(&server, version, &Login::token("a-token"));
+        for payload in &payloads {
+            client.send_publish(&Publish { qos: 0, ..Publish::new(TELEMETRY, payload) });
+            assert_eq!(
+                client.publish(TELEMETRY, payload),
+                Some(0),
+                "{:.60}",
+                String::from_utf8_lossy(payload)
+            );
+            client.send_publish(&Publish { qos: 2, ..Publish::new(TELEMETRY, payload) });
+            assert!(matches!(client.next(), Reply::Pubrec { code: 0, .. }));
+        }
+        client.ping();
     }
-    let wide = Value::from_iter((0..4_096).map(|n| (format!("k{n}"), 1)));
-    assert_eq!(client.publish(TELEMETRY, wide.to_string()), QUOTA_EXCEEDED);
-    assert_eq!(columns(&server, "d.s"), ["ts,TIMESTAMP,8", "v,DOUBLE,8", "site,NCHAR,16"]);
-    assert_eq!(client.publish(TELEMETRY, nested(32)), Some(0));
-    assert_eq!(client.publish(TELEMETRY, json!({"new": "x".repeat(16_378)}).to_string()), Some(0));
-
-    let mut old = Client::connect(&server, V311, &Login::token("a-token"));
-    assert_eq!(old.publish(TELEMETRY, r#"{"v":"abc"}"#), None);
-    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.a"), ["6"]);
+    assert_eq!(rows(&server, "SELECT COUNT(*), COUNT(n) FROM d.a"), ["60,60"]);
+    assert_eq!(metric(&server, r#"rejected_values_total{protocol="mqtt"}"#), 90.0);
 }
 
 #[test]
@@ -153,7 +155,7 @@ fn values_take_the_types_of_an_existing_table() {
     let server = start();
     server.sql(
         "CREATE DATABASE d PRECISION 'us'; CREATE STABLE d.s (at TIMESTAMP, i TINYINT, u BIGINT UNSIGNED, f FLOAT, \
-         m DECIMAL(20,2), t VARCHAR(2), seen TIMESTAMP) TAGS (line INT); CREATE TABLE d.taken (ts TIMESTAMP, v INT)",
+         m DECIMAL(20,2), t VARCHAR(2), seen TIMESTAMP) TAGS (line INT)",
     );
     let mut client = device(&server, "a", "d.s TAGS (line = 7)");
     let values =
@@ -174,10 +176,9 @@ fn values_take_the_types_of_an_existing_table() {
             "{T0}000,-2,18446744073709551615,true,123456789012345678.25,1234,1500,89014103211118510720,007,7"
         )]
     );
-    for payload in [r#"{"i":128}"#, r#"{"i":1.5}"#, r#"{"u":-1}"#, r#"{"f":"null"}"#, r#"{"m":1e19}"#] {
-        assert_eq!(client.publish(TELEMETRY, payload), BAD_PAYLOAD, "{payload}");
-    }
-    assert_eq!(device(&server, "taken", "d.s").publish(TELEMETRY, r#"{"i":1}"#), BAD_PAYLOAD);
+    assert_eq!(client.publish("v2/t", r#"{"f":"null","i":128,"m":10000000000000000000,"u":-1}"#), Some(0));
+    assert_eq!(rejected(&server), ["v2/t,f,null", "v2/t,m,10000000000000000000", "v2/t,u,-1"]);
+    assert_eq!(rows(&server, "SELECT MAX(i) FROM d.a"), ["128"]);
 
     server.sql("DROP STABLE d.s");
     assert_eq!(client.publish(TELEMETRY, r#"{"i":1.5}"#), Some(0));
@@ -192,8 +193,9 @@ fn settings_change_how_values_are_stored() {
     assert_eq!(client.publish(TELEMETRY, r#"{"a":9007199254740993,"b":0.5,"c":"26"}"#), Some(0));
     assert_eq!(columns(&server, "d.s")[1..4], ["a,BIGINT,8", "b,DOUBLE,8", "c,NCHAR,16"]);
     for payload in [r#"{"a":"1"}"#, r#"{"a":0.5}"#, r#"{"c":"12345"}"#] {
-        assert_eq!(client.publish(TELEMETRY, payload), BAD_PAYLOAD, "{payload}");
+        assert_eq!(client.publish("v2/t", payload), Some(0), "{payload}");
     }
+    assert_eq!(rejected(&server), ["v2/t,a,1", "v2/t,a,0.5", "v2/t,c,12345"]);
     assert_eq!(client.publish(TELEMETRY, r#"[{"a":2,"x":1},{"y":1}]"#), Some(0));
     assert_eq!(rows(&server, "SELECT a FROM d.a"), ["9007199254740993", "2"]);
     assert_eq!(metric(&server, "mqtt_dropped_keys_total"), 2.0);
@@ -241,13 +243,17 @@ fn attributes_are_tags_and_a_device_sees_only_its_scopes() {
         Some(0)
     );
     assert_eq!(client.publish("v2/a", r#"{"fw":"a version with a much longer name","level":null}"#), Some(0));
-    for payload in
-        [r#"{"shared_mode":"x"}"#, r#"{"ss_secret":"y"}"#, r#"{"level":"high"}"#, r#"{"ts":1}"#, "[]"]
-    {
-        assert_eq!(client.publish("v2/a", payload), BAD_PAYLOAD, "{payload}");
-    }
-    let many = Value::from_iter((0..128).map(|n| (format!("k{n}"), 1)));
-    assert_eq!(client.publish("v2/a", many.to_string()), QUOTA_EXCEEDED);
+    assert_eq!(client.publish("v2/a", r#"{"shared_mode":"x","ss_secret":"y","level":"high"}"#), Some(0));
+    assert_eq!(client.publish("v1/devices/me/attributes/request/1", "what"), Some(0));
+    assert_eq!(
+        rejected(&server),
+        [
+            "v2/a,shared_mode,x",
+            "v2/a,ss_secret,y",
+            "v2/a,level,high",
+            r#"v1/devices/me/attributes/request/1,"",what"#
+        ]
+    );
     server.sql("ALTER TABLE d.a SET TAG shared_mode = 'boost'");
     let attributes = json!({"fw": "a version with a much longer name", "level": 3, "cfg": {"a": true}});
     assert_eq!(ask(&mut client, "{}"), json!({"client": attributes, "shared": {"mode": "boost"}}));

@@ -7,7 +7,6 @@ use crate::mqtt::{Client, LISTEN, Login, Version};
 use crate::support::{connect, wait_for};
 
 const TELEMETRY: &str = "v1/devices/me/telemetry";
-const BAD_PAYLOAD: Option<u8> = Some(0x99);
 /// Creates the device `pump`, and makes Main small and patient.
 pub(super) const SETUP: [&str; 2] = [
     "CREATE MQTT DEVICE 'pump' TOKEN 'pump-token' INTO d.pumps TAGS (site = 'north')",
@@ -61,10 +60,11 @@ async fn the_chain_decides_what_is_saved() {
     assert_eq!(pump.publish(TELEMETRY, json!([timed(1, 5), timed(2, -5), timed(3, 7)]).to_string()), Some(0));
     assert_eq!(pump.publish("v1/devices/me/attributes", r#"{"firmware": "v2"}"#), Some(0));
     let too_large = json!({"text": "x".repeat(65_450)}).to_string();
-    for payload in ["not json", r#"{"ts": "soon", "t": 1}"#, &too_large] {
-        assert_eq!(pump.publish(TELEMETRY, payload), BAD_PAYLOAD);
+    for payload in ["not json", r#"{"ts": "soon", "t": -1}"#, &too_large] {
+        assert_eq!(pump.publish(TELEMETRY, payload), Some(0));
     }
-    assert_eq!(pump.publish("v1/devices/me/attributes", r#"{"ss_limit": 1}"#), BAD_PAYLOAD);
+    assert_eq!(pump.publish("v1/devices/me/attributes", r#"{"ss_limit": 1}"#), Some(0));
+    assert_eq!(session.column::<String>("SHOW REJECTED VALUES", "key").await, ["ss_limit", "text", "ts", ""]);
     pump.disconnect();
 
     await_count(session, "SELECT COUNT(`event`) FROM d.pump", 2).await;

@@ -75,7 +75,7 @@ async fn a_subscribed_device_answers_and_any_other_fails() {
     let mut deaf = pump(&fixture.server);
     assert_eq!(deaf.publish("v1/devices/me/telemetry", r#"{"rpm": 1}"#), Some(0));
     await_count(&fixture.session, "SELECT COUNT(*) FROM d.pump WHERE failure LIKE '%error%'", 1).await;
-    assert_eq!(deaf.publish(&format!("{REQUESTS}1"), r#"{"params": 1}"#), Some(0x99));
+    assert_eq!(deaf.publish(&format!("{REQUESTS}1"), r#"{"params": 1}"#), Some(0));
     call_both_ways(&fixture.session, &fixture.server, 1).await;
     // The other connection has not subscribed, so it gets nothing.
     deaf.ping();

@@ -111,7 +111,6 @@ pub(super) enum Reason {
     InvalidAlias = 0x94,
     PacketTooLarge = 0x95,
     QuotaExceeded = 0x97,
-    InvalidPayload = 0x99,
     SubscriptionIdsUnsupported = 0xA1,
 }
 
@@ -152,7 +151,6 @@ impl Reason {
             Self::TakenOver => "takeover",
             Self::InvalidFilter | Self::InvalidTopic => "topic",
             Self::PacketTooLarge | Self::QuotaExceeded => "limit",
-            Self::InvalidPayload => "payload",
         }
     }
 }

@@ -283,7 +283,6 @@ impl Session {
         match refusal.reason {
             _ if self.output.version == Version::V5 && ack != Ack::None => refusal.is_transient,
             Reason::NotAuthorized => false,
-            Reason::InvalidPayload => !self.settings.ack_bad_payload,
             Reason::InvalidTopic => true,
             _ => ack != Ack::None,
         }
@@ -410,7 +409,6 @@ impl Session {
 /// How a client is told about an error of the store.
 pub(super) fn refusal_of(error: &Error) -> Refusal {
     match error.code() {
-        Code::MqttPayload | Code::MqttTooLarge => Reason::InvalidPayload.of(error),
         Code::MqttTopic => Reason::InvalidTopic.of(error),
         Code::MqttLimit => Reason::QuotaExceeded.of(error),
         _ => Reason::Failed.of(error),

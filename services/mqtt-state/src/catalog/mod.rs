@@ -13,6 +13,7 @@ use mnode::MqttDevice;
 use ring::digest::{SHA256, digest};
 
 pub use self::login::MqttLogin;
+use crate::store::Publisher;
 
 /// Who an MQTT connection belongs to.
 #[derive(Clone, Debug)]
@@ -23,6 +24,18 @@ pub enum MqttClient {
     User(Session),
     /// A client without credentials.
     Anonymous,
+}
+
+impl MqttClient {
+    /// The client as the store knows it. Each connection needs its own.
+    #[must_use]
+    pub fn publisher(&self) -> Arc<Publisher> {
+        Arc::new(match self {
+            Self::Device(device) => Publisher::new(Some(Arc::clone(device)), None),
+            Self::User(session) => Publisher::new(None, Some(Arc::clone(&session.user))),
+            Self::Anonymous => Publisher::new(None, None),
+        })
+    }
 }
 
 /// The stored form of a device's token.

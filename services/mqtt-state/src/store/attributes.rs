@@ -3,13 +3,19 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use ingest::{Destination, Series, bad_payload, is_child_of, json, named_tags};
+use ingest::RejectedValue;
+use ingest::messages::{Rejections, bad_payload, json};
 use mnode::MqttDevice;
+use model::mqtt::Message;
 use model::rules::{SERVER_PREFIX, SHARED_PREFIX, Scope, scope_of};
-use model::{Result, TableKind};
+use model::{Code, Error, Result, TableKind};
+use row_writer::{Destination, device_series, is_child_of, named_tags};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
+use super::decode::document;
+use super::publisher::Publisher;
+use super::routes::Target;
 use super::{MqttStore, Store};
 
 /// Comma-separated names. A request without either asks for everything.
@@ -21,22 +27,22 @@ struct Request {
 }
 
 impl MqttStore {
-    /// The reply to `v1/devices/me/attributes/request/ID`.
+    /// The reply to `v1/devices/me/attributes/request/ID`. A malformed request has none, and goes to the rejected log.
     ///
     /// # Errors
-    /// [`model::Code::MqttPayload`] for a malformed request, or the reason why the device's table cannot be looked up.
+    /// [`Code::MqttDenied`] unless a device asks, or the reason why its table cannot be looked up.
     #[inline(never)]
     pub fn attributes<'a>(
         &'a self,
-        device: &'a MqttDevice,
-        request: &'a [u8],
-    ) -> BoxFuture<'a, Result<Vec<u8>>> {
+        publisher: &'a Publisher,
+        message: &'a Message,
+    ) -> BoxFuture<'a, Result<Option<Vec<u8>>>> {
         Box::pin(async move {
-            let malformed = |_| bad_payload("expected an object with the strings clientKeys and sharedKeys");
-            let Request { client_keys, shared_keys } = match request {
-                [] => Request::default(),
-                _ => serde_json::from_value(json::parse(request)?).map_err(malformed)?,
-            };
+            let device = publisher.device.as_deref().ok_or_else(|| Error::of(Code::MqttDenied))?;
+            let mut rejected = Rejections::default();
+            let request = request(&message.payload, &mut rejected);
+            self.0.writer.record(&publisher.source(Target::Attributes, message), &rejected);
+            let Some(Request { client_keys, shared_keys }) = request else { return Ok(None) };
             let wants_all = client_keys.is_none() && shared_keys.is_none();
             let is_wanted = |keys: &Option<String>, name: &str| {
                 wants_all || keys.iter().flat_map(|keys| keys.split(',')).any(|key| key.trim() == name)
@@ -45,7 +51,7 @@ impl MqttStore {
             let mut shared = shared_scope(&client);
             client.retain(|name, _| is_client_scope(name) && is_wanted(&client_keys, name));
             shared.retain(|name, _| is_wanted(&shared_keys, name));
-            Ok(serde_json::json!({ "client": client, "shared": shared }).to_string().into_bytes())
+            Ok(Some(serde_json::json!({ "client": client, "shared": shared }).to_string().into_bytes()))
         })
     }
 
@@ -67,10 +73,16 @@ impl MqttStore {
 
 impl Store {
     /// Stores an object of client attributes.
-    pub(super) async fn set_attributes(&self, device: &MqttDevice, payload: &[u8]) -> Result<()> {
-        let document = json::parse(payload)?;
-        let (to, series) = (Destination::of_device(device, true), Series::of_device(device));
-        self.writer.set_tags(&to, series, client_attributes(&document)?, false).await.map(drop)
+    pub(super) async fn set_attributes(
+        &self,
+        device: &MqttDevice,
+        payload: &[u8],
+        rejected: &mut Rejections,
+    ) -> Result<()> {
+        let members = client_attributes(payload, rejected).unwrap_or_default();
+        let (to, series) = (Destination::of_device(device, true), device_series(device));
+        let fields = Vec::from_iter(json::fields(&members));
+        self.writer.set_tags(&to, &series, &fields, false, rejected).await.map(drop)
     }
 
     /// The tags of each device that are not NULL. Before its table exists, those are the tags of its definition.
@@ -103,15 +115,27 @@ impl Store {
     }
 }
 
-/// The members of what a device has published as its attributes.
-pub(super) fn client_attributes(document: &Json) -> Result<&Map<String, Json>> {
-    let members = json::object(document)?;
-    if !members.keys().all(|name| is_client_scope(name)) {
-        return Err(bad_payload(format_args!(
-            "a device cannot set attributes named {SHARED_PREFIX}* or {SERVER_PREFIX}*"
-        )));
+fn request(payload: &[u8], rejected: &mut Rejections) -> Option<Request> {
+    if payload.is_empty() {
+        return Some(Request::default());
     }
-    Ok(members)
+    let malformed = |_| bad_payload("expected an object with the strings clientKeys and sharedKeys");
+    let request =
+        json::parse(payload, rejected).and_then(|json| serde_json::from_value(json).map_err(malformed));
+    request.map_err(|error| rejected.payload(payload, error)).ok()
+}
+
+/// The attributes in a payload that a device may set. `None` unless it is a JSON object.
+pub(super) fn client_attributes(payload: &[u8], rejected: &mut Rejections) -> Option<Map<String, Json>> {
+    let document = document(payload, rejected);
+    json::object(&document, rejected)?;
+    let Json::Object(mut members) = document else { return None };
+    for (key, datum) in json::fields(members.iter().filter(|(key, _)| !is_client_scope(key))) {
+        let detail = format!("a device cannot set attributes named {SHARED_PREFIX}* or {SERVER_PREFIX}*");
+        rejected.push("", RejectedValue::of_datum(&key, &datum, bad_payload(detail).hint("rename the key")));
+    }
+    members.retain(|key, _| is_client_scope(key));
+    Some(members)
 }
 
 fn is_client_scope(name: &str) -> bool {

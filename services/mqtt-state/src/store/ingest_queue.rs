@@ -1,36 +1,28 @@
 //! With `ingest = "queue"`, turns what a device sends into messages of the queue Main.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use ingest::{
-    Bound, Datum, Receipt, Row, Stored, TIME, Table, bad_payload, device_originator, invalid_timestamp, json,
-};
+use ingest::messages::{Rejections, Row, bad_payload, json};
+use ingest::{Datum, RejectedValue};
 use mnode::MqttDevice;
 use model::mqtt::Message as Published;
 use model::rules::{MAIN, Message, Originator, POST_ATTRIBUTES, POST_TELEMETRY, Queued, Route, Uuid};
-use model::{Clock as _, Code, DatabaseInfo, Error, Precision, Result, Zone};
+use model::{Clock as _, Code, DatabaseInfo, Error, Precision, Result};
 use routing::relay::rpc;
+use row_writer::{Bound, Receipt, Stored, Table, device_originator};
 use serde_json::{Map, Value as Json, json};
 use system_logs::{latest_queued_time_ns, queue_rows};
 
 use super::attributes::client_attributes;
+use super::publisher::Publisher;
+use super::readings::{Reading, push_readings};
 use super::routes::{Routes, Target};
 use super::{MqttStore, Store};
 
 const RPC_REQUEST: &str = "TO_SERVER_RPC_REQUEST";
 /// The payloads of the messages that are queued as one job. It keeps their rows below the limit of one message.
 const RUN_BYTES_MAX: usize = 64 << 10;
-
-/// The values of a device at one time.
-#[derive(Debug, PartialEq)]
-struct Reading {
-    /// `None` if the device has sent none.
-    ts_ns: Option<i64>,
-    /// A JSON object.
-    values: Arc<str>,
-}
 
 impl MqttStore {
     /// Queues the event that a device has connected or disconnected. Returns `None` unless `ingest` is `"queue"`.
@@ -64,43 +56,39 @@ impl MqttStore {
 }
 
 impl Store {
-    /// How many of the first `messages` are telemetry from one socket read that goes only to Main.
-    pub(super) fn queued_run_length(
+    /// The first `messages`, if they are telemetry from one socket read that goes only to Main.
+    pub(super) fn queued_run<'a>(
         &self,
-        is_device: bool,
+        publisher: &Publisher,
         routes: &Routes,
-        messages: &[Arc<Published>],
-    ) -> usize {
+        messages: &'a [Arc<Published>],
+    ) -> &'a [Arc<Published>] {
         let is_queued = |first: &&Arc<Published>| {
             self.settings.ingests_into_queue
-                && matches!(routes.target(is_device, &first.topic), Target::Telemetry)
+                && matches!(routes.target(publisher.device.is_some(), &first.topic), Target::Telemetry)
                 && !routes.has_integration(&first.topic)
         };
-        let Some(first) = messages.first().filter(is_queued) else { return 0 };
+        let Some(first) = messages.first().filter(is_queued) else { return &[] };
         let mut bytes = 0;
         let belongs = |message: &&Arc<Published>| {
             bytes += message.payload.len();
             bytes <= RUN_BYTES_MAX && message.received_ns == first.received_ns && message.topic == first.topic
         };
-        messages.iter().take_while(belongs).count()
+        messages.get(..messages.iter().take_while(belongs).count()).unwrap_or_default()
     }
 
-    /// Queues such a run as one job, or none of it. Its first message has the index `first` in `receipt`.
-    pub(super) async fn queue_run(
+    /// The rows in the log of Main for such a run.
+    pub(super) async fn bind_run(
         &self,
         device: &MqttDevice,
         run: &[Arc<Published>],
-        receipt: &Arc<Receipt>,
-        first: usize,
-    ) -> Result<()> {
-        let (mut all, now_ns) =
-            (Vec::with_capacity(run.len()), run.first().map_or(0, |first| first.received_ns));
+        rejected: &mut Rejections,
+    ) -> Result<Option<Bound>> {
+        let mut readings = Vec::with_capacity(run.len());
         for published in run {
-            push_readings(&published.payload, self.engine.time_zone(), &mut all)?;
+            push_readings(&published.payload, self.writer.time_rules(), &mut readings, rejected);
         }
-        let Some(bound) = self.bind_readings(device, all, now_ns).await? else { return Ok(()) };
-        let table = self.table(&bound).await?;
-        self.writer.queue(table, bound, now_ns, receipt.shared_ticket(first..first + run.len())).await
+        self.bind_readings(device, readings, run.first().map_or(0, |first| first.received_ns), rejected).await
     }
 
     /// The rows in the log of Main for a message of the device API.
@@ -109,43 +97,49 @@ impl Store {
         target: Target<'_>,
         device: &MqttDevice,
         published: &Published,
-    ) -> Result<Vec<Bound>> {
-        let now_ns = published.received_ns;
-        if matches!(target, Target::Telemetry) {
-            let mut readings = Vec::new();
-            push_readings(&published.payload, self.engine.time_zone(), &mut readings)?;
-            return Ok(Vec::from_iter(self.bind_readings(device, readings, now_ns).await?));
-        }
-        let document = json::parse(&published.payload)?;
+        rejected: &mut Rejections,
+    ) -> Result<Option<Bound>> {
+        let (payload, now_ns) = (published.payload.as_slice(), published.received_ns);
         let received =
-            |kind| message(Arc::new(device_originator(device)), kind, now_ns, document.to_string());
+            |kind, data: Json| message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
+        let mut encoded = Vec::new();
         let queued = match target {
+            Target::Telemetry => {
+                let mut readings = Vec::new();
+                push_readings(payload, self.writer.time_rules(), &mut readings, rejected);
+                return self.bind_readings(device, readings, now_ns, rejected).await;
+            }
             Target::RpcRequest(id) => {
                 rpc::check_request_id(id).map_err(|error| bad_payload(error.message()))?;
+                let document = json::parse(payload, rejected)?;
                 if !document.get("method").is_some_and(Json::is_string) {
                     return Err(bad_payload("an RPC request needs the string \"method\""));
                 }
-                let mut request = received(RPC_REQUEST);
+                let mut request = received(RPC_REQUEST, document);
                 let Message { metadata, originator, .. } = &mut request.message;
                 metadata.set("requestId", id);
                 metadata.set("serviceId", self.engine.endpoint());
                 metadata.set("sessionId", originator.id().to_string());
+                encoded.push(encode(&request)?);
                 request
             }
             _ => {
-                client_attributes(&document)?;
-                received(POST_ATTRIBUTES)
+                let Some(members) = client_attributes(payload, rejected) else { return Ok(None) };
+                let mut attributes = received(POST_ATTRIBUTES, members.into());
+                encode_values(&mut attributes, &mut encoded, rejected)?;
+                attributes
             }
         };
-        Ok(vec![self.bind_encoded(&queued, vec![encode(&queued)?]).await?])
+        if encoded.is_empty() { Ok(None) } else { self.bind_encoded(&queued, encoded).await.map(Some) }
     }
 
-    /// One row for each reading, if there is any.
+    /// The rows for the readings, if there is any.
     async fn bind_readings(
         &self,
         device: &MqttDevice,
         readings: Vec<Reading>,
         now_ns: i64,
+        rejected: &mut Rejections,
     ) -> Result<Option<Bound>> {
         if readings.is_empty() {
             return Ok(None);
@@ -158,9 +152,9 @@ impl Store {
             (message.id, message.ts_ns) = (new_id(now_ns), ts_ns);
             message.data = reading.values;
             message.metadata.set("ts", message.ts_ms().to_string());
-            encoded.push(encode(&queued)?);
+            encode_values(&mut queued, &mut encoded, rejected)?;
         }
-        self.bind_encoded(&queued, encoded).await.map(Some)
+        if encoded.is_empty() { Ok(None) } else { self.bind_encoded(&queued, encoded).await.map(Some) }
     }
 
     /// The `encoded` messages have the originator of `sample`.
@@ -223,6 +217,46 @@ fn encode(queued: &Queued) -> Result<Vec<u8>> {
     queued.encode().map_err(|error| too_large(error).hint("send less in one message"))
 }
 
+/// Encodes a message whose data is an object of values. If it is too large, its values are divided among several messages,
+/// and those that are too large by themselves are rejected.
+fn encode_values(queued: &mut Queued, encoded: &mut Vec<Vec<u8>>, rejected: &mut Rejections) -> Result<()> {
+    /// The braces of the data, and the most that its length takes.
+    const FRAME_BYTES: usize = 8;
+    let reason = match encode(queued) {
+        Ok(bytes) => {
+            encoded.push(bytes);
+            return Ok(());
+        }
+        Err(reason) => reason,
+    };
+    let data = std::mem::take(&mut queued.message.data);
+    let room = usize::from(Queued::BYTES_MAX).saturating_sub(encode(queued)?.len() + FRAME_BYTES);
+    let document = json::parse(data.as_bytes(), rejected)?;
+    let (mut parts, mut bytes) = (Vec::<Map<_, _>>::new(), 0);
+    for (key, value) in document.as_object().into_iter().flatten() {
+        let length = Json::from(key.as_str()).to_string().len() + value.to_string().len() + ":,".len();
+        if length > room {
+            let datum = Datum::of_json(value).unwrap_or(Datum::Bytes(&[]));
+            rejected.push("", RejectedValue::of_datum(key, &datum, reason.clone()));
+            continue;
+        }
+        bytes += length;
+        match parts.last_mut().filter(|_| bytes <= room) {
+            Some(part) => _ = part.insert(key.clone(), value.clone()),
+            None => {
+                parts.push(Map::from_iter([(key.clone(), value.clone())]));
+                bytes = length;
+            }
+        }
+    }
+    for part in parts {
+        queued.message.id = new_id(queued.message.ts_ns);
+        queued.message.data = Json::Object(part).to_string().into();
+        encoded.push(encode(queued)?);
+    }
+    Ok(())
+}
+
 fn new_id(now_ns: i64) -> Uuid {
     let mut random = [0; 10];
     rand::fill(&mut random);
@@ -247,82 +281,31 @@ fn message(originator: Arc<Originator>, kind: &str, ts_ns: i64, data: String) ->
     Queued { message, route: Route::default() }
 }
 
-fn push_readings(payload: &[u8], zone: Zone, all: &mut Vec<Reading>) -> Result<()> {
-    match json::flat_object(payload) {
-        Some(values) => all.push(Reading { ts_ns: None, values: values.into() }),
-        None => all.extend(readings(json::parse(payload)?, zone)?),
-    }
-    Ok(())
-}
-
-/// One reading for each timestamp, and one for each entry without a time. Entries without values are left out.
-fn readings(document: Json, zone: Zone) -> Result<Vec<Reading>> {
-    json::telemetry(&document)?;
-    let entries = if let Json::Array(entries) = document { entries } else { vec![document] };
-    let (mut readings, mut by_time) = (Vec::<(_, Map<_, _>)>::new(), BTreeMap::new());
-    for entry in entries {
-        let Json::Object(mut values) = entry else { continue };
-        let mut time = values.remove(TIME);
-        if time.is_some()
-            && let Some(Json::Object(nested)) = values.remove("values")
-        {
-            values = nested;
-            match (values.remove(TIME).filter(|inner| !inner.is_null()), &time) {
-                (None, _) => {}
-                (inner, Some(Json::Null)) => time = inner,
-                _ => return Err(bad_payload("a row has two timestamps")),
-            }
-        }
-        let to_ns = |time: Datum<'_>| time.ticks(Precision::Ns, zone).ok_or_else(invalid_timestamp);
-        let ts_ns = time.as_ref().and_then(Datum::of_json).map(to_ns).transpose()?;
-        if values.values().all(Json::is_null) {
-            continue;
-        }
-        let index = ts_ns.map_or(readings.len(), |ts_ns| *by_time.entry(ts_ns).or_insert(readings.len()));
-        match readings.get_mut(index) {
-            Some((_, known)) => known.extend(values.into_iter().filter(|(_, value)| !value.is_null())),
-            None => readings.push((ts_ns, values)),
-        }
-    }
-    let reading = |(ts_ns, values)| Reading { ts_ns, values: Json::Object(values).to_string().into() };
-    Ok(readings.into_iter().map(reading).collect())
-}
-
 #[cfg(test)]
 mod tests {
+    use model::rules::EntityType;
+
     use super::*;
 
-    fn read(document: Json) -> Result<Vec<(Option<i64>, Json)>> {
-        Ok(readings(document, Zone::UTC)?
-            .into_iter()
-            .map(|reading| (reading.ts_ns, reading.values.parse().unwrap()))
-            .collect())
-    }
-
     #[test]
-    fn telemetry_becomes_one_reading_for_each_timestamp() {
-        let document = json!([
-            {"ts": 2, "values": {"a": 1, "b": 1}},
-            {"a": 2, "values": 3},
-            {"ts": 1, "a": 3},
-            {"ts": 2, "values": {"a": 4, "b": null}},
-            {"ts": 3, "values": {"a": null}},
-            {"a": 5},
-        ]);
-        let expected = [
-            (Some(2_000_000), json!({"a": 4, "b": 1})),
-            (None, json!({"a": 2, "values": 3})),
-            (Some(1_000_000), json!({"a": 3})),
-            (None, json!({"a": 5})),
-        ];
-        assert_eq!(read(document).unwrap(), expected);
-    }
-
-    #[test]
-    fn bad_shapes_and_times_are_refused() {
-        let twice = json!({"ts": 1, "values": {"ts": 2, "a": 1}});
-        for document in [json!([1]), json!({"ts": 1, "values": 2}), json!({"ts": "soon", "a": 1}), twice] {
-            assert_eq!(read(document).unwrap_err().code(), Code::MqttPayload);
-        }
+    fn values_beyond_one_queued_message_are_divided() {
+        let (database, name, stable) = ("d".into(), "a".into(), "s".into());
+        let originator = Arc::new(Originator { entity: EntityType::Device, database, name, stable });
+        let text = |length| "x".repeat(length);
+        let data = json!({"a": 1, "b": text(65_450), "c": text(40_000), "d": text(40_000), "e": 2});
+        let (mut encoded, mut rejected) = (Vec::new(), Rejections::default());
+        encode_values(
+            &mut message(originator, POST_TELEMETRY, 7, data.to_string()),
+            &mut encoded,
+            &mut rejected,
+        )
+        .unwrap();
+        let keys = |bytes: &Vec<u8>| {
+            let message = Queued::decode(bytes).unwrap().message;
+            assert_eq!(message.ts_ns, 7);
+            String::from_iter(message.data.parse::<Map<_, _>>().unwrap().keys().cloned())
+        };
+        assert_eq!(Vec::from_iter(encoded.iter().map(keys)), ["ac", "de"]);
+        assert_eq!(Vec::from_iter(rejected.entries().iter().map(|(_, value)| &value.key)), ["b"]);
     }
 }

@@ -10,14 +10,16 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
-use ingest::Bound;
+use ingest::messages::Rejections;
 use model::mqtt::{DATABASE, Filter, Message};
-use model::{Clock as _, Code, Error, Result, TableUid, Value};
+use model::{Clock as _, Code, Error, Result, TableUid, VARCHAR_TAG_BYTES_MAX, Value};
 use query::ast::ObjectName;
+use row_writer::Bound;
 use system_logs::mqtt::RETAINED;
 use tokio::sync::Mutex;
 
-use super::system::table_name;
+use super::batch::Checked;
+use super::system::{fits, table_name};
 use super::{MqttStore, Store};
 
 /// The timestamp of every row: 2200-01-01, which KEEP does not reach.
@@ -59,12 +61,28 @@ impl MqttStore {
 }
 
 impl Store {
-    /// The row that keeps or clears a retained message. `None` if there is nothing to clear.
-    pub(super) async fn bind_retained(
+    /// The row that keeps or clears a retained message. `None` if there is nothing to clear. A message that is too large
+    /// clears its predecessor, which would otherwise pass for the latest.
+    pub(super) async fn retained_row(
         &self,
         message: &Message,
-        properties: Option<&str>,
-    ) -> Result<Option<Bound>> {
+        rejected: &mut Rejections,
+    ) -> Result<Option<Checked>> {
+        if fits(RETAINED.name, message, rejected) {
+            return self.replace_retained(message, rejected).await;
+        }
+        if message.topic.len() > VARCHAR_TAG_BYTES_MAX.into() {
+            return Ok(None);
+        }
+        let (topic, received_ns) = (message.topic.clone(), message.received_ns);
+        self.replace_retained(&Message { topic, received_ns, ..Message::default() }, rejected).await
+    }
+
+    async fn replace_retained(
+        &self,
+        message: &Message,
+        rejected: &mut Rejections,
+    ) -> Result<Option<Checked>> {
         let is_cleared = message.payload.is_empty();
         let retained = match self.routes().retained.clone()? {
             Some(retained) => retained,
@@ -80,14 +98,19 @@ impl Store {
             None => ROW_TIME_NS,
         };
         let extra = [message.received_ns, expires_ns].map(Value::Timestamp);
-        let bound = self.bind_system(retained, message, properties, Some(ROW_TIME_NS), extra);
+        let bound = self.bind_system(retained, message, Some(ROW_TIME_NS), extra, rejected);
         let mut count = self.retained.0.lock().await;
         if is_cleared {
             count.tables.remove(&bound.child.name);
         } else {
             self.admit(&mut count, &bound, expires_ns).await?;
         }
-        Ok(Some(bound))
+        drop(count);
+        match self.table(&bound).await {
+            // Only a topic without a table is refused, and that has nothing to clear.
+            Err(error) if is_cleared && error.code() == Code::MqttLimit => Ok(None),
+            table => Ok(Some((table?, bound))),
+        }
     }
 
     async fn admit(&self, count: &mut Count, bound: &Bound, expires_ns: i64) -> Result<()> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engine::service::CheckedStable;
 use mnode::Metadata;
-use model::Result;
+use model::{Result, Zone};
 use routing::relay::rpc::{REQUEST_TOPIC, RESPONSE_TOPIC};
 use system_logs::mqtt::{RETAINED, find_messages};
 
@@ -38,11 +38,11 @@ pub(super) enum Target<'a> {
 }
 
 impl Routes {
-    pub fn new(metadata: Arc<Metadata>) -> Self {
+    pub fn new(metadata: Arc<Metadata>, zone: Zone) -> Self {
         let (mut mappings, mut mapping_indexes) = (Vec::new(), FilterTrie::default());
         for mapping in metadata.mqtt().mappings() {
             mapping_indexes.insert(&mapping.filter, mappings.len());
-            mappings.push(Mapping::new(Arc::clone(mapping)));
+            mappings.push(Mapping::new(Arc::clone(mapping), zone));
         }
         let mut integrations = FilterTrie::default();
         for integration in metadata.integrations().filter(|integration| !integration.is_backlog_dropped) {

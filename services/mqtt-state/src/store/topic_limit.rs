@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ingest::{Bound, Reservation, Table};
 use model::mqtt::DATABASE;
 use model::{Clock as _, Code, DatabaseId, Error, Result, VgroupId};
+use row_writer::{Bound, Reservation, Table};
 use tokio::sync::Mutex;
 
 use super::Store;

@@ -1,0 +1,77 @@
+//! Turns the payloads of telemetry and of mapped topics into series.
+
+use ingest::messages::{Field, Rejections, Series, json};
+use mnode::MqttDevice;
+use model::mqtt::Message;
+use row_writer::{Destination, device_series};
+use serde_json::Value as Json;
+
+use super::mapping::{Claims, Mapping, Record};
+
+/// What makes rows of a payload.
+#[derive(Clone, Copy)]
+pub(super) enum Decoder<'a> {
+    Telemetry(&'a MqttDevice),
+    Mapping(&'a Mapping),
+}
+
+/// A parsed payload, which its series borrow.
+pub(super) enum Parsed<'a> {
+    Telemetry(&'a MqttDevice, Json),
+    Mapping(&'a Mapping, &'a Message, Vec<Record<'a>>),
+}
+
+impl<'a> Decoder<'a> {
+    pub fn destination(self, auto_columns: bool) -> Destination<'a> {
+        match self {
+            Self::Telemetry(device) => Destination::of_device(device, auto_columns),
+            Self::Mapping(mapping) => mapping.destination(),
+        }
+    }
+
+    pub fn parse(self, message: &'a Message, rejected: &mut Rejections) -> Parsed<'a> {
+        match self {
+            Self::Telemetry(device) => Parsed::Telemetry(device, document(&message.payload, rejected)),
+            Self::Mapping(mapping) => {
+                Parsed::Mapping(mapping, message, mapping.parse(&message.payload, rejected))
+            }
+        }
+    }
+}
+
+impl Parsed<'_> {
+    pub fn series(&self, claims: &mut Claims, rejected: &mut Rejections) -> Vec<Series<'_>> {
+        match self {
+            Self::Telemetry(device, document) => {
+                vec![Series { points: json::telemetry(document, rejected), ..device_series(device) }]
+            }
+            Self::Mapping(mapping, message, records) => mapping.series(message, records, claims, rejected),
+        }
+    }
+}
+
+/// Null if the payload is rejected as a whole.
+pub(super) fn document(payload: &[u8], rejected: &mut Rejections) -> Json {
+    json::parse(payload, rejected).unwrap_or_else(|error| {
+        rejected.payload(payload, error);
+        Json::Null
+    })
+}
+
+/// An estimate of the memory that a payload takes as a document, as series and as rows together.
+pub(super) fn decoded_bytes(payload: &[u8]) -> usize {
+    /// A node of a `BTreeMap`.
+    const OBJECT_BYTES: usize = 640;
+    const ITEM_BYTES: usize = 128;
+    let objects = payload.iter().filter(|byte| **byte == b'{').count();
+    let items = payload.iter().filter(|byte| matches!(**byte, b':' | b',' | b'[' | b'\n' | b'\r')).count();
+    3 * payload.len() + objects * OBJECT_BYTES + items * ITEM_BYTES
+}
+
+/// An estimate of the memory of series and their rows. Templates and flattened names can make it far more than the payload.
+pub(super) fn series_bytes(all: &[Series<'_>]) -> usize {
+    let fields = all
+        .iter()
+        .flat_map(|series| series.points.iter().flat_map(|point| &point.fields).chain(&series.tags));
+    fields.map(|(key, value)| 2 * (size_of::<Field<'_>>() + value.bytes().len()) + key.len()).sum()
+}

@@ -1,0 +1,109 @@
+//! Divides telemetry into the messages that a rule chain gets: one for each timestamp, and one for each entry without one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ingest::messages::json::{self, Entry};
+use ingest::messages::{Rejections, second_time};
+use ingest::{Datum, MESSAGE_TIME, RejectedValue, TimeRules};
+use model::Precision;
+use serde_json::Value as Json;
+
+use super::decode::document;
+
+/// The values of a device at one time.
+#[derive(Debug, PartialEq)]
+pub(super) struct Reading {
+    /// `None` if the device has sent none that can be read.
+    pub ts_ns: Option<i64>,
+    /// A JSON object.
+    pub values: Arc<str>,
+}
+
+/// Entries without values are left out.
+pub(super) fn push_readings(
+    payload: &[u8],
+    rules: &TimeRules,
+    all: &mut Vec<Reading>,
+    rejected: &mut Rejections,
+) {
+    if let Some(values) = json::flat_object(payload) {
+        return all.push(Reading { ts_ns: None, values: values.into() });
+    }
+    let document = document(payload, rejected);
+    let (mut readings, mut by_time) = (Vec::<(_, BTreeMap<&String, &Json>)>::new(), BTreeMap::new());
+    for entry in Vec::from_iter(json::entries(&document, rejected)) {
+        let ts_ns = time_ns(&entry, rules, rejected);
+        let values = entry.members.iter().filter(|(key, _)| *key != MESSAGE_TIME);
+        if entry.members.iter().all(|(key, value)| key == MESSAGE_TIME || value.is_null()) {
+            continue;
+        }
+        let index = ts_ns.map_or(readings.len(), |ts_ns| *by_time.entry(ts_ns).or_insert(readings.len()));
+        match readings.get_mut(index) {
+            Some((_, known)) => known.extend(values.filter(|(_, value)| !value.is_null())),
+            None => readings.push((ts_ns, values.collect())),
+        }
+    }
+    // A map with string keys always has a JSON form.
+    let text = |values| serde_json::to_string(&values).unwrap_or_default().into();
+    all.extend(readings.into_iter().map(|(ts_ns, values)| Reading { ts_ns, values: text(values) }));
+}
+
+fn time_ns(entry: &Entry<'_>, rules: &TimeRules, rejected: &mut Rejections) -> Option<i64> {
+    let mut times =
+        [entry.time, entry.members.get(MESSAGE_TIME)].into_iter().flatten().filter_map(Datum::of_json);
+    let time = times.next()?;
+    let mut reject =
+        |time: &Datum<'_>, reason| rejected.push("", RejectedValue::of_datum(MESSAGE_TIME, time, reason));
+    times.for_each(|second| reject(&second, second_time()));
+    rules.ticks(&time, Precision::Ns).map_err(|reason| reject(&time, reason)).ok().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Zone;
+    use serde_json::json;
+
+    use super::*;
+
+    /// The readings, and the rejected values.
+    fn read(document: &Json) -> (Vec<(Option<i64>, Json)>, Vec<String>) {
+        let (mut all, mut rejected) = (Vec::new(), Rejections::default());
+        push_readings(
+            document.to_string().as_bytes(),
+            &TimeRules::in_zone(Zone::UTC),
+            &mut all,
+            &mut rejected,
+        );
+        let text = |(_, value): &(_, RejectedValue)| String::from_utf8(value.value.clone()).unwrap();
+        let readings = all.into_iter().map(|reading| (reading.ts_ns, reading.values.parse().unwrap()));
+        (readings.collect(), rejected.entries().iter().map(text).collect())
+    }
+
+    #[test]
+    fn telemetry_becomes_one_reading_for_each_timestamp() {
+        let document = json!([
+            {"ts": 2, "values": {"a": 1, "b": 1}},
+            {"a": 2, "values": 3},
+            {"ts": 1, "a": 3},
+            {"ts": 2, "values": {"a": 4, "b": null}},
+            {"ts": 3, "values": {"a": null}},
+            {"a": 5},
+        ]);
+        let expected = vec![
+            (Some(2_000_000), json!({"a": 4, "b": 1})),
+            (None, json!({"a": 2, "values": 3})),
+            (Some(1_000_000), json!({"a": 3})),
+            (None, json!({"a": 5})),
+        ];
+        assert_eq!(read(&document), (expected, vec![]));
+    }
+
+    #[test]
+    fn a_bad_entry_or_time_costs_only_itself() {
+        let (readings, rejected) =
+            read(&json!([7, {"ts": "soon", "a": 1}, {"ts": 1, "values": {"ts": 2, "a": 2}}]));
+        assert_eq!(readings, [(None, json!({"a": 1})), (Some(1_000_000), json!({"a": 2}))]);
+        assert_eq!(rejected, ["7", "soon", "2"]);
+    }
+}
