@@ -2,6 +2,7 @@
 
 import json
 import os
+import random
 import re
 import subprocess
 import threading
@@ -12,6 +13,8 @@ from types import SimpleNamespace
 
 import pytest
 import requests
+
+from test_prometheus_messages import Remote, series
 
 # Prometheus forwards only samples that are newer than its start.
 SAMPLE_TIME = int(time.time()) + 300
@@ -131,3 +134,27 @@ def test_a_series_that_ends_is_stale_when_read_back(servers, sql):
 def test_tidemark_is_scraped(servers):
     (rows,) = wait_for(lambda: servers.read_back("tidemark_written_rows_total > 0"))
     assert rows["metric"]["job"] == "tidemark"
+
+
+def test_random_patterns_match_as_in_prometheus(servers: SimpleNamespace, http: str) -> None:
+    """`label_replace` shows what Go makes of a pattern."""
+    tokens = r"""a b k A 1 ä - - , : & && ~~ . . ^ $ | | * + ? { } {2} {1,} {0,1} {,2} {01} [ [ [^ ] ] ]
+        ( (?: (?i: (?P<n> ) ) (?i) (?m) (?-s) (?U) [:alpha:] [:^lower:] [: :] \d \D \w \W \s \S \b \B
+        \A \z \101 \0 \1 \x61 \x{e4} \n \- \] \\ \< \e
+        \pL \P{Ll} \p{^Greek} \Q.\E \Q[a\E \E .* .* []a] [a-k]""".split()
+    characters = [*"abkAK1äÄ\u212a-,:&~.^[]{}\\ \n\v_<"]
+    generator = random.Random(int(os.environ.get("SEED", 1)))
+    values = {*characters, "a{01}", "a{,2}", *("".join(generator.choices(characters, k=2 + n % 2)) for n in range(60))}
+    remote = Remote(http, "prom")
+    remote.write(*(series("m", [(SAMPLE_TIME * 1000, 1)], v=value) for value in values))
+    for _ in range(int(os.environ.get("FUZZ_CASES", 30))):
+        pattern = "(?s:" + "".join(generator.choices(tokens, k=generator.randint(1, 5))) + ")"
+        try:
+            replaced = servers.read_back(f'label_replace(m, "matches", "yes", "v", {json.dumps(pattern)})', SAMPLE_TIME)
+        except AssertionError as refusal:
+            assert "invalid regular expression" in str(refusal), refusal
+            remote.read(("__name__", "=", "m"), ("v", "=~", f"^(?:{pattern})$"), status=400)
+        else:
+            assert len(replaced) == len(values)
+            expected = {f"m {found['metric']['v']}" for found in replaced if "matches" in found["metric"]}
+            assert set(remote.read(("__name__", "=", "m"), ("v", "=~", f"^(?:{pattern})$"))) == expected, pattern

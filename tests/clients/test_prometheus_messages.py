@@ -8,6 +8,11 @@ import pytest
 import requests
 
 STALE = struct.pack("<Q", 0x7FF0000000000002)
+VERSION_2 = {
+    "Content-Type": "application/x-protobuf;proto=io.prometheus.write.v2.Request",
+    "Content-Encoding": "snappy",
+    "X-Prometheus-Remote-Write-Version": "2.0.0",
+}
 
 
 def varint(number):
@@ -62,6 +67,17 @@ class Remote:
     def write(self, *parts, status=204, **options):
         return self.post("write", pyarrow.compress(b"".join(parts), "snappy", asbytes=True), status, **options).text
 
+    def write_2(self, *all_series: tuple[dict[str, str], bytes], status: int = 204) -> tuple[list[int], str]:
+        """Takes labels and the other fields of each series. Returns the counts that were written, and the message."""
+        symbols, body = {"": 0}, b""
+        for labels, fields in all_series:
+            references = (symbols.setdefault(text, len(symbols)) for label in labels.items() for text in label)
+            body += field(5, field(1, b"".join(map(varint, references))) + fields)
+        body = b"".join(field(4, symbol) for symbol in symbols) + body
+        response = self.post("write", pyarrow.compress(body, "snappy", asbytes=True), status, headers=VERSION_2)
+        kinds = ("Samples", "Histograms", "Exemplars")
+        return [int(response.headers[f"X-Prometheus-Remote-Write-{kind}-Written"]) for kind in kinds], response.text
+
     def read(self, *matchers, start=-(2**63), end=2**63 - 1, status=200, **options):
         """Maps the label values of each series to its samples."""
         query = field(1, start) + field(2, end)
@@ -85,7 +101,7 @@ def remote(http, new_database):
 
 
 def test_special_values_survive_and_stale_markers_are_null(remote, sql):
-    samples = list(enumerate(map(bits, [1.5, math.nan, math.inf, -math.inf, STALE, 0.0])))
+    samples = list(enumerate(map(bits, [1.5, math.nan, math.inf, -math.inf, STALE, 0.0, -0.0])))
     remote.write(series("m", reversed(samples)), series("ended", [(1, 2), (2, STALE)]))
     for _ in range(2):
         assert remote.read(("__name__", "=", "m")) == {"m": samples}
@@ -105,6 +121,7 @@ def test_matchers(remote, sql):
         ([("job", "=", "")], ["Up:sum x", "up"]),
         ([("job", "!=", ""), ("job", "!=", "api")], ["up api2", "up o'k`"]),
         ([("job", "=~", "pi|api|" + "x" * 500)], ["up api"]),
+        ([("job", "=~", "|".join(f"pod-{n * n:040}" for n in range(3_000)) + r"|{id}|[[\141]pi")], ["up api"]),
         ([("job", "!~", r"api\d?"), ("__name__", "=", "up")], ["up", "up o'k`"]),
         ([("__name__", "=~", ".*:sum"), ("absent", "=~", "a|")], ["Up:sum x"]),
         ([("__name__", "!=", "up"), ("tbname", "=", "x")], ["Up:sum x"]),
@@ -113,6 +130,40 @@ def test_matchers(remote, sql):
     ]:
         assert list(remote.read(*matchers)) == expected, matchers
     assert "label=job" in remote.read(("job", "=~", "("), status=400)
+
+
+def test_names_read_back_as_written(remote: Remote) -> None:
+    long = "n" * 200
+    labels = {"_rp": "r", "_ts": "t", "_value": "v", "a.b": "unknown", "a_b": "nan", long: "l", "x::tag": "x" * 5_000}
+    remote.write(series("a.b", [(1, 1)], **labels), series("a_b", [(1, 2)]), series(f"{long}.x", [(1, 3)]))
+    dotted = {" ".join(["a.b", *labels.values()]): [(1, bits(1))]}
+    assert remote.read(("__name__", "=", "a.b")) == remote.read(("__name__", "=~", r"a\..")) == dotted
+    for name, value in labels.items():
+        assert remote.read((name, "=", value)) == dotted, name
+    assert remote.read(("__name__", "=", "a_b")) == {"a_b": [(1, bits(2))]}
+    assert remote.read(("__name__", "=", f"{long}.x")) == {f"{long}.x": [(1, bits(3))]}
+    assert remote.read(("__name__", "=", f"{long}_x")) == remote.read(("_ts::tag", "=", "t")) == {}
+
+
+def test_version_2_counts_what_is_written(remote: Remote) -> None:
+    def sample(time: int) -> bytes:
+        return field(2, b"\x09" + bits(time) + field(2, time) + field(3, 1))
+
+    up, metadata = {"__name__": "up", "job": "a"}, field(5, field(1, 2))
+    remote.write(series("up", [(1, 1)], job="a"))
+    assert remote.write_2((up, sample(2) + sample(3) + metadata)) == ([2, 0, 0], "")
+    assert remote.write_2() == ([0, 0, 0], "")
+    for time, (other, reason) in enumerate(
+        [
+            (({"job": "a"}, sample(1)), "__name__"),
+            ((up, field(3, field(15, 1))), "native histograms"),
+            ((up, field(4, field(3, 1))), "send_exemplars"),
+        ],
+        4,
+    ):
+        counts, message = remote.write_2(other, (up, sample(time)), status=400)
+        assert counts == [1, 0, 0] and reason in message
+    assert remote.read() == {"up a": [(time, bits(time)) for time in range(1, 7)]}
 
 
 def test_many_series_and_a_series_longer_than_a_chunk(remote, sql):
@@ -136,8 +187,12 @@ def test_malformed_and_oversized_bodies_are_refused(remote):
         assert "decompressed_bytes" in remote.post(verb, varint(2**32 - 1) + b"x", 413).text
         assert "snappy" in remote.post(verb, varint(100_000) + b"x", 400).text
     assert "truncated" in remote.write(series("m", [(1, 1)])[:-1], status=400)
-    version_2 = {"Content-Type": "application/x-protobuf;proto=io.prometheus.write.v2.Request"}
-    assert "1.0" in remote.write(status=415, headers=version_2)
+    assert "version 1.0" in remote.write(series("m", [(1, 1)]), status=400, headers=VERSION_2)
+    for content_type in ("application/json", "application/x-protobuf;proto=other"):
+        assert content_type in remote.write(series("m", [(1, 1)]), status=415, headers={"Content-Type": content_type})
+    for encoding in ("gzip", "zstd"):
+        assert encoding in remote.write(series("m", [(1, 1)]), status=415, headers={"Content-Encoding": encoding})
+    remote.post("write", b"up 1", 415, headers={"Content-Type": "text/plain"})
     assert "matchers" in remote.read(*[("a", "=", "b")] * 128, status=413)
 
 

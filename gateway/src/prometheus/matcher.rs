@@ -1,16 +1,19 @@
 //! The selectors of a read request. SQL's MATCH has another syntax and a length limit, so they are evaluated here.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use model::{Code, Error, Result};
 use prost::Message as _;
-use regex::{Regex, RegexBuilder};
 
-use super::wire::{LabelMatcher, Query, ReadRequest, SAMPLES_RESPONSE, invalid};
+use super::pattern::{Charge, Pattern};
+use super::wire::{LabelMatcher, NAME_LABEL, Query, ReadRequest, SAMPLES_RESPONSE, invalid, next_message};
 
 /// Queries and matchers in one request.
 const ITEMS_MAX: usize = 128;
-const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// The field number of a request's queries, and of a query's matchers.
+const QUERY: u32 = 1;
+const MATCHER: u32 = 3;
 
 /// One query of a read request.
 pub(super) struct Selector {
@@ -26,49 +29,71 @@ pub(super) struct Matcher {
 
 enum Test {
     Equals(String),
-    Regex(Regex),
+    Regex(Box<Pattern>),
 }
 
 /// Decodes a `ReadRequest` and compiles its regular expressions.
-pub(super) fn selectors(body: &[u8]) -> Result<Vec<Selector>> {
-    let ReadRequest { queries, accepted_response_types: types } =
-        ReadRequest::decode(body).map_err(invalid)?;
-    if !types.is_empty() && !types.contains(&SAMPLES_RESPONSE) {
-        return Err(Error::not_supported("streamed remote read").hint("accept the response type SAMPLES"));
-    }
-    if queries.iter().map(|query| 1 + query.matchers.len()).sum::<usize>() > ITEMS_MAX {
+pub(super) fn selectors(body: &[u8], charge: Charge<'_>) -> Result<Vec<Arc<Selector>>> {
+    if count_items(body)? > ITEMS_MAX {
         return Err(Error::with(
             Code::RequestTooLarge,
             format!("more than {ITEMS_MAX} queries and matchers"),
         ));
     }
+    let ReadRequest { queries, accepted_response_types: types } =
+        ReadRequest::decode(body).map_err(invalid)?;
+    if !types.is_empty() && !types.contains(&SAMPLES_RESPONSE) {
+        return Err(Error::not_supported("streamed remote read").hint("accept the response type SAMPLES"));
+    }
     let selector = |query: Query| {
-        let matchers = query.matchers.into_iter().map(Matcher::new).collect::<Result<_>>()?;
-        Ok(Selector { time_ms: query.start_ms..=query.end_inclusive_ms, matchers })
+        let matchers = query.matchers.into_iter().map(|matcher| Matcher::new(matcher, &mut *charge));
+        let matchers = matchers.collect::<Result<_>>()?;
+        Ok(Arc::new(Selector { time_ms: query.start_ms..=query.end_inclusive_ms, matchers }))
     };
     queries.into_iter().map(selector).collect()
 }
 
+/// Decoded, they take many times the memory of the request.
+fn count_items(mut body: &[u8]) -> Result<usize> {
+    let mut count = 0;
+    while let Some((number, mut query)) = next_message(&mut body)? {
+        if number == QUERY {
+            count += 1;
+            while let Some((number, _)) = next_message(&mut query)? {
+                count += usize::from(number == MATCHER);
+            }
+        }
+    }
+    Ok(count)
+}
+
+impl Selector {
+    /// The name of the metric, if only one can match.
+    pub fn required_name(&self) -> Option<&str> {
+        self.matchers.iter().filter(|matcher| matcher.label == NAME_LABEL).find_map(Matcher::required_value)
+    }
+}
+
 impl Matcher {
-    fn new(LabelMatcher { operator, name, value }: LabelMatcher) -> Result<Self> {
+    fn new(LabelMatcher { operator, name, value }: LabelMatcher, charge: Charge<'_>) -> Result<Self> {
         let test = match operator {
             0 | 1 => Test::Equals(value),
-            2 | 3 => Test::Regex(
-                compile(&value)
-                    .map_err(|cause| Error::with(Code::RegexSyntax, format!("label={name} cause={cause}")))?,
-            ),
+            2 | 3 => {
+                let pattern = Pattern::compile(&value, charge);
+                Test::Regex(Box::new(pattern.map_err(|error| error.about(format_args!("label={name}")))?))
+            }
             _ => return Err(invalid(format_args!("unknown matcher type={operator}"))),
         };
         Ok(Self { label: name, test, is_negated: matches!(operator, 1 | 3) })
     }
 
     /// An absent label has the empty value.
-    pub fn matches(&self, value: &str) -> bool {
+    pub fn matches(&self, value: &str, is_late: &dyn Fn() -> bool) -> Result<bool> {
         let is_match = match &self.test {
             Test::Equals(expected) => expected == value,
-            Test::Regex(regex) => regex.is_match(value),
+            Test::Regex(pattern) => pattern.matches(value, is_late)?,
         };
-        is_match != self.is_negated
+        Ok(is_match != self.is_negated)
     }
 
     /// The value that the label must be present with, if there is only one.
@@ -78,31 +103,4 @@ impl Matcher {
             _ => None,
         }
     }
-}
-
-/// Anchors an RE2 pattern, and rewrites the escapes that the `regex` crate reads differently.
-fn compile(mut pattern: &str) -> Result<Regex, regex::Error> {
-    let mut text = String::new();
-    while let Some((before, after)) = pattern.split_once('\\') {
-        let escape;
-        (escape, pattern) = after.split_at(after.ceil_char_boundary(1));
-        text.push_str(before);
-        match escape {
-            "d" => text.push_str("[0-9]"),
-            "D" => text.push_str("[^0-9]"),
-            "w" => text.push_str("[[:word:]]"),
-            "W" => text.push_str("[[:^word:]]"),
-            "s" => text.push_str(r"[\t\n\f\r ]"),
-            "S" => text.push_str(r"[^\t\n\f\r ]"),
-            "b" | "B" => text.extend([r"(?-u:\", escape, ")"]),
-            "<" | ">" => text.push_str(escape),
-            "Q" => {
-                let literal;
-                (literal, pattern) = pattern.split_once(r"\E").unwrap_or((pattern, ""));
-                text.push_str(&regex::escape(literal));
-            }
-            _ => text.extend(["\\", escape]),
-        }
-    }
-    RegexBuilder::new(&format!("^(?s:{text}{pattern})$")).size_limit(COMPILED_BYTES_MAX).build()
 }

@@ -1,6 +1,8 @@
 //! Answers a remote read: for each metric, one query finds the matching child tables and another reads their samples.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _};
 use arrow::compute::cast;
@@ -8,16 +10,22 @@ use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 use engine::{Engine, Outcome, RequestMemory, ResultStream, Session};
-use model::{Code, Error, Result, Zone};
+use model::{Code, DatabaseInfo, Error, Result, StableInfo, Zone};
 use prost::Message as _;
 use query::ast::Statement;
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
-use super::matcher::selectors;
+use super::matcher::{Selector, selectors};
+use super::metric::Metric;
 use super::select::MetricScan;
 use super::snappy;
-use super::wire::{Label, NAME_LABEL, QueryResult, ReadResponse, STALE_NAN, Sample, TimeSeries};
+use super::wire::{Label, QueryResult, ReadResponse, STALE_NAN, Sample, TimeSeries};
 
-const REQUEST_BYTES_MAX: usize = 256 << 10;
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+/// The memory of all regular expressions of a request, and the time that matching them may take.
+const PATTERN_BYTES_MAX: usize = 128 << 20;
+const MATCH_TIME_MAX: Duration = Duration::from_secs(10);
 /// The response is one compressed block, so it is built in memory.
 const SAMPLES_MAX: usize = 5_000_000;
 /// The memory of a sample in a growing vector and in the encoded response.
@@ -35,18 +43,26 @@ pub(super) async fn answer(engine: &Engine, session: &Session, database: &str, b
     let database =
         engine.readable_database(session, database).map_err(|error| engine.retry_if_stale(error))?;
     let body = snappy::decompress(engine, body, REQUEST_BYTES_MAX).await?;
-    let selectors =
-        tokio::task::spawn_blocking(move || selectors(&body)).await.map_err(Error::internal)??;
-    let mut reader =
-        Reader { engine, session, memory: engine.reserve_request(0).await?, samples: 0, label_bytes: 0 };
+    let (selectors, _pattern_memory) = compile(engine, body).await?;
+    let memory = engine.reserve_request(0).await?;
+    let mut reader = Reader {
+        engine,
+        session,
+        database: &database.info,
+        memory,
+        samples: 0,
+        label_bytes: 0,
+        match_time_left: MATCH_TIME_MAX,
+    };
     let mut results = Vec::new();
-    for selector in &selectors {
+    for selector in selectors {
+        let stables = match selector.required_name() {
+            Some(name) => Vec::from_iter(engine::find_stable(&database, name).map(|found| found.info)),
+            None => database.stables.values().cloned().collect(),
+        };
         let mut series = Vec::new();
-        for stable in database.stables.values() {
-            let scan = MetricScan { database: &database.info, stable, selector };
-            if scan.may_match() {
-                series.extend(reader.metric(&scan).await?.into_values());
-            }
+        for metric in reader.matching(move |is_late| metrics(&stables, &selector, is_late)).await? {
+            series.extend(reader.metric(Arc::new(metric)).await?.into_values());
         }
         results.push(series);
     }
@@ -54,21 +70,79 @@ pub(super) async fn answer(engine: &Engine, session: &Session, database: &str, b
     snappy::compress(reader.memory, encode).await
 }
 
+/// Returns the selectors of a request, and the memory that their regular expressions take.
+async fn compile(engine: &Engine, body: Bytes) -> Result<(Vec<Arc<Selector>>, RequestMemory)> {
+    let mut memory = engine.reserve_request(0).await?;
+    let task = spawn_blocking(move || {
+        let mut total = 0_usize;
+        let selectors = selectors(&body, &mut |bytes| {
+            total = total.saturating_add(bytes);
+            if total > PATTERN_BYTES_MAX {
+                let detail = format!("the regular expressions need more than {PATTERN_BYTES_MAX} bytes");
+                return Err(Error::with(Code::RequestTooLarge, detail).hint("simplify them"));
+            }
+            memory.grow_to(total)
+        });
+        selectors.map(|selectors| (selectors, memory))
+    });
+    task.await.map_err(Error::internal)?
+}
+
+/// The super tables that can have matching series.
+fn metrics(
+    stables: &[Arc<StableInfo>],
+    selector: &Arc<Selector>,
+    is_late: &dyn Fn() -> bool,
+) -> Result<Vec<Metric>> {
+    let select = |stable: &Arc<StableInfo>| {
+        // A table from before format 10 has `_` for each dot of the name that was written.
+        let name = selector.required_name().unwrap_or(&stable.name);
+        Metric::select(Arc::clone(stable), name, selector, is_late).transpose()
+    };
+    stables.iter().filter_map(select).collect()
+}
+
 struct Reader<'a> {
     engine: &'a Engine,
     session: &'a Session,
+    database: &'a DatabaseInfo,
     memory: RequestMemory,
     samples: usize,
     label_bytes: usize,
+    match_time_left: Duration,
 }
 
 impl Reader<'_> {
-    async fn metric(&mut self, scan: &MetricScan<'_>) -> Result<SeriesByTable> {
+    /// Runs matchers off the I/O threads, and tells them when the request's time for that is over.
+    async fn matching<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&dyn Fn() -> bool) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let time_left = self.match_time_left;
+        let task = spawn_blocking(move || {
+            let deadline = Instant::now() + time_left;
+            (work(&|| Instant::now() > deadline), deadline.saturating_duration_since(Instant::now()))
+        });
+        let result;
+        (result, self.match_time_left) = task.await.map_err(Error::internal)?;
+        result
+    }
+
+    async fn metric(&mut self, metric: Arc<Metric>) -> Result<SeriesByTable> {
+        let scan = &MetricScan { database: self.database, metric: &metric };
         let (mut series, mut candidates) = (SeriesByTable::new(), 0);
         let mut tables = self.start(scan, scan.tables()).await?;
         while let Some(batch) = tables.query.next().await.transpose()? {
             candidates += batch.num_rows();
-            self.add_matching_tables(scan, &batch, &mut series)?;
+            let metric = Arc::clone(&metric);
+            for (table, labels) in
+                self.matching(move |is_late| matching_tables(&metric, &batch, is_late)).await?
+            {
+                self.label_bytes +=
+                    labels.iter().map(|label| LABEL_BYTES + 2 * label.encoded_len()).sum::<usize>();
+                series.insert(table, TimeSeries { labels, samples: Vec::new() });
+            }
+            self.check_size()?;
         }
         drop(tables);
         if series.len() == candidates && candidates > 0 {
@@ -80,33 +154,6 @@ impl Reader<'_> {
             }
         }
         Ok(series)
-    }
-
-    fn add_matching_tables(
-        &mut self,
-        scan: &MetricScan<'_>,
-        batch: &RecordBatch,
-        series: &mut SeriesByTable,
-    ) -> Result<()> {
-        let columns = (0..batch.num_columns()).map(|index| column(batch, index, &DataType::Utf8));
-        let columns = columns.collect::<Result<Vec<_>>>()?;
-        let [names, tags @ ..] = &columns[..] else { return Ok(()) };
-        for row in 0..batch.num_rows() {
-            let tags =
-                scan.stable.schema.tags.iter().zip(tags).map(|(tag, values)| (&*tag.name, text(values, row)));
-            let tags = tags.filter(|(name, value)| !value.is_empty() && *name != NAME_LABEL);
-            let labels = tags.chain([(NAME_LABEL, &*scan.stable.name)]);
-            let value_of =
-                |label: &str| labels.clone().find(|(name, _)| *name == label).unwrap_or_default().1;
-            if scan.selector.matchers.iter().all(|matcher| matcher.matches(value_of(&matcher.label))) {
-                let labels: Vec<_> =
-                    labels.map(|(name, value)| Label { name: name.into(), value: value.into() }).collect();
-                self.label_bytes +=
-                    labels.iter().map(|label| LABEL_BYTES + 2 * label.encoded_len()).sum::<usize>();
-                series.insert(text(names, row).to_owned(), TimeSeries { labels, samples: Vec::new() });
-            }
-        }
-        self.check_size()
     }
 
     async fn read_samples(
@@ -126,7 +173,8 @@ impl Reader<'_> {
 
     /// The query has no text, so SHOW QUERIES displays a description.
     async fn start(&self, scan: &MetricScan<'_>, query: Statement) -> Result<ResultStream> {
-        let text = format!("/* Prometheus remote read of {}.{} */", scan.database.name, scan.stable.name);
+        let text =
+            format!("/* Prometheus remote read of {}.{} */", scan.database.name, scan.metric.stable.name);
         let cx = self.engine.context(None, Zone::UTC);
         match self.engine.execute_listed(self.session, &cx, &text, query).await? {
             Outcome::Rows(rows) => Ok(rows),
@@ -144,6 +192,23 @@ impl Reader<'_> {
     }
 }
 
+/// The names and labels of the child tables in `batch` that satisfy the selector.
+fn matching_tables(
+    metric: &Metric,
+    batch: &RecordBatch,
+    is_late: &dyn Fn() -> bool,
+) -> Result<Vec<(String, Vec<Label>)>> {
+    let columns = (0..batch.num_columns()).map(|index| column(batch, index, &DataType::Utf8));
+    let columns = columns.collect::<Result<Vec<_>>>()?;
+    let [names, tags @ ..] = &columns[..] else { return Ok(Vec::new()) };
+    let mut tables = Vec::new();
+    for row in 0..batch.num_rows() {
+        let labels = metric.series(|tag| tags.get(tag).map_or("", |values| text(values, row)), is_late)?;
+        tables.extend(labels.map(|labels| (text(names, row).to_owned(), labels)));
+    }
+    Ok(tables)
+}
+
 fn add_samples(batch: &RecordBatch, ticks_per_ms: i64, series: &mut SeriesByTable) -> Result<()> {
     let names = column(batch, 0, &DataType::Utf8)?;
     let (ticks, values) = (column(batch, 1, &DataType::Int64)?, column(batch, 2, &DataType::Float64)?);
@@ -155,8 +220,8 @@ fn add_samples(batch: &RecordBatch, ticks_per_ms: i64, series: &mut SeriesByTabl
         }
         // A table that was created after the first query is unknown.
         if let Some(series) = &mut current {
-            let value = value.unwrap_or(f64::from_bits(STALE_NAN));
-            series.samples.push(Sample { value, timestamp_ms: tick.div_euclid(ticks_per_ms) });
+            let bits = value.map_or(STALE_NAN, f64::to_bits);
+            series.samples.push(Sample { bits, timestamp_ms: tick.div_euclid(ticks_per_ms) });
         }
     }
     Ok(())

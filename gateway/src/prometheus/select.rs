@@ -1,42 +1,31 @@
 //! The queries of a remote read, built as syntax trees.
 
-use model::{DatabaseInfo, StableInfo, Value};
+use ingest::POINT_VALUE;
+use model::{DatabaseInfo, Value};
 use query::ast::{At, BinaryOp, Expr, ObjectName, Query, Select, SelectItem, SetExpr, Statement, TableRef};
-use query::schemaless::Field;
 
-use super::matcher::Selector;
-use super::wire::NAME_LABEL;
+use super::metric::Metric;
 
-/// One selector applied to one super table.
+/// A metric and its database.
 pub(super) struct MetricScan<'a> {
     pub database: &'a DatabaseInfo,
-    pub stable: &'a StableInfo,
-    pub selector: &'a Selector,
+    pub metric: &'a Metric,
 }
 
 impl MetricScan<'_> {
-    /// Whether the super table is a metric, and its name and the labels that it lacks satisfy the selector.
-    pub fn may_match(&self) -> bool {
-        let schema = &self.stable.schema;
-        let is_match = self.selector.matchers.iter().all(|matcher| match matcher.label.as_str() {
-            NAME_LABEL => matcher.matches(&self.stable.name),
-            label => schema.tag(label).is_some() || matcher.matches(""),
-        });
-        is_match && schema.column(Field::VALUE).is_some_and(|(_, value)| value.data_type.is_numeric())
-    }
-
     /// The name and all tags of each child table that passes the equality matchers.
     pub fn tables(&self) -> Statement {
-        let tags = self.stable.schema.tags.iter().map(|tag| column(&tag.name));
+        let tags = self.metric.stable.schema.tags.iter().map(|tag| column(&tag.name));
         self.select(true, [table_name()].into_iter().chain(tags).collect(), Vec::new())
     }
 
     /// Table name, time and value of the samples in those tables, or only in `names`.
     pub fn samples(&self, names: Option<&[String]>) -> Statement {
-        let time = column(self.stable.schema.columns.first().map_or("", |time| &time.name));
+        let time = column(self.metric.stable.schema.columns.first().map_or("", |time| &time.name));
         let ticks_per_ms = self.ticks_per_ms();
-        let first = self.selector.time_ms.start().saturating_mul(ticks_per_ms);
-        let last = self.selector.time_ms.end().saturating_mul(ticks_per_ms).saturating_add(ticks_per_ms - 1);
+        let first = self.metric.selector.time_ms.start().saturating_mul(ticks_per_ms);
+        let last =
+            self.metric.selector.time_ms.end().saturating_mul(ticks_per_ms).saturating_add(ticks_per_ms - 1);
         let mut conditions = vec![
             binary(time.clone(), BinaryOp::GtEq, Expr::Literal(Value::Int(first))),
             binary(time.clone(), BinaryOp::LtEq, Expr::Literal(Value::Int(last))),
@@ -46,7 +35,7 @@ impl MetricScan<'_> {
             negated: false,
             list: names.iter().map(|name| text(name)).collect(),
         }));
-        self.select(false, vec![table_name(), time, column(Field::VALUE)], conditions)
+        self.select(false, vec![table_name(), time, column(POINT_VALUE)], conditions)
     }
 
     pub const fn ticks_per_ms(&self) -> i64 {
@@ -54,14 +43,13 @@ impl MetricScan<'_> {
     }
 
     fn select(&self, tags_only: bool, items: Vec<Expr>, conditions: Vec<Expr>) -> Statement {
-        let equalities = self.selector.matchers.iter().filter_map(|matcher| {
-            let (_, tag) = self.stable.schema.tag(&matcher.label)?;
-            let value =
-                matcher.required_value().filter(|_| tag.data_type.is_string() && tag.name != NAME_LABEL)?;
+        let equalities = self.metric.tag_matchers().filter_map(|(matcher, position)| {
+            let tag = self.metric.stable.schema.tags.get(position).filter(|tag| tag.data_type.is_string())?;
+            let value = matcher.required_value()?;
             Some(binary(column(&tag.name), BinaryOp::Eq, text(value)))
         });
         let item = |(index, expr)| SelectItem::Expr { expr, alias: None, text: format!("c{index}") };
-        let name = ObjectName::new(Some(&self.database.name), &self.stable.name);
+        let name = ObjectName::new(Some(&self.database.name), &self.metric.stable.name);
         let select = Select {
             tags_only,
             items: items.into_iter().enumerate().map(item).collect(),

@@ -10,6 +10,24 @@ pub(super) const NAME_LABEL: &str = "__name__";
 pub(super) const STALE_NAN: u64 = 0x7ff0_0000_0000_0002;
 /// The response type with raw samples.
 pub(super) const SAMPLES_RESPONSE: i32 = 0;
+/// The field number of a series' samples.
+pub(super) const SAMPLE: u32 = 2;
+
+/// Field numbers in the request of remote write 1.0, and in its series.
+pub(super) mod version_1 {
+    pub const SERIES: u32 = 1;
+    pub const LABEL: u32 = 1;
+    pub const HISTOGRAM: u32 = 4;
+}
+
+/// Field numbers in the request of remote write 2.0, and in its series.
+pub(super) mod version_2 {
+    pub const SYMBOL: u32 = 4;
+    pub const SERIES: u32 = 5;
+    pub const LABEL_REFERENCES: u32 = 1;
+    pub const HISTOGRAM: u32 = 3;
+    pub const EXEMPLAR: u32 = 4;
+}
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub(super) struct Label {
@@ -21,8 +39,9 @@ pub(super) struct Label {
 
 #[derive(Clone, Copy, Message)]
 pub(super) struct Sample {
-    #[prost(double, tag = "1")]
-    pub value: f64,
+    /// The bits of a `double`. As a number, -0 would be omitted like the default 0.
+    #[prost(fixed64, tag = "1")]
+    pub bits: u64,
     #[prost(int64, tag = "2")]
     pub timestamp_ms: i64,
 }
@@ -81,13 +100,17 @@ pub(super) fn next_message<'a>(rest: &mut &'a [u8]) -> Result<Option<(u32, &'a [
     while !rest.is_empty() {
         let (number, wire_type) = decode_key(rest).map_err(invalid)?;
         if wire_type == WireType::LengthDelimited {
-            let length = prost::decode_length_delimiter(&mut *rest).map_err(invalid)?;
-            let message = rest.split_off(..length).ok_or_else(|| invalid("a field is truncated"))?;
-            return Ok(Some((number, message)));
+            return Ok(Some((number, take_message(rest)?)));
         }
         skip_field(wire_type, number, rest, DecodeContext::default()).map_err(invalid)?;
     }
     Ok(None)
+}
+
+/// Takes a length and that many bytes from `rest`.
+pub(super) fn take_message<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8]> {
+    let length = prost::decode_length_delimiter(&mut *rest).map_err(invalid)?;
+    rest.split_off(..length).ok_or_else(|| invalid("a field is truncated"))
 }
 
 pub(super) fn invalid(cause: impl std::fmt::Display) -> Error {
