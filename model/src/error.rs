@@ -105,7 +105,7 @@ codes! {
     InvalidOperation = 0x0200, Invalid, false, "Invalid operation", "";
     InvalidUserName = 0x0207, Invalid, false, "Invalid user name", "";
     DatabaseNameTooLong = 0x0209, Invalid, false, "Database name too long", "at most 64 bytes";
-    TableNameTooLong = 0x020A, Invalid, false, "Table name too long", "at most 192 bytes";
+    TableNameTooLong = 0x020A, Invalid, false, "Table name too long", "at most 512 bytes";
     Terminated = 0x020F, State, false, "Query terminated", "";
     InsertSyntax = 0x0216, Invalid, false, "syntax error", "";
     SqlTooLong = 0x0219, Limit, false, "SQL statement too long", "send smaller batches, use the columnar writer, or raise the setting maxSQLLength";
@@ -252,7 +252,7 @@ codes! {
         "FILL returns a row for every window: limit the time range with WHERE ts >= .. AND ts < .., or use a longer INTERVAL";
     DuplicateColumn = 0x263C, Invalid, false, "Duplicated column names", "";
     TagsTooLong = 0x263D, Limit, false, "Tags length exceeds max length", "use shorter tags, or make the long ones columns";
-    RowTooLong = 0x263E, Limit, false, "Row length exceeds max length", "use narrower columns, or a second table";
+    RowTooLong = 0x263E, Limit, false, "Row length exceeds max length", "write fewer or shorter values in one row, or use a BLOB";
     ColumnCount = 0x263F, Invalid, false, "Illegal number of columns", "";
     TooManyColumns = 0x2640, Limit, false, "Too many columns", "use fewer columns, or a second table";
     FirstColumn = 0x2641, Invalid, false, "First column must be timestamp",
@@ -431,6 +431,8 @@ codes! {
     RequestTooLarge = 0x6F0A, Limit, false, "request too large", "send smaller batches";
     RequestTimeout = 0x6F0B, Unavailable, true, "the request arrived too slowly", "nothing was executed: send it again, or raise http_timeout_ms";
     ForeignOrigin = 0x6F0C, Denied, false, "request from another origin", "add the page's origin to http_allowed_origins if you trust it";
+    LossyTypeChange = 0x6F80, Invalid, false, "stored values do not fit the new type", "change the column to VARCHAR, which keeps every value";
+    TypeChanged = 0x6F81, Busy, true, "the type of a column has changed", "run the statement again, or prepare it again";
     RowsCollide = 0x6F1F, Invalid, false, "most rows would overwrite each other", "make the columns that identify a device tags";
 }
 
@@ -625,7 +627,8 @@ impl Error {
         let meant = known.into_iter().find(|known| *known != name && known.eq_ignore_ascii_case(name));
         match meant {
             Some(meant) => {
-                self.hint(format!("did you mean `{meant}`? Names keep their case only in backticks"))
+                let meant = crate::quote_name(meant);
+                self.hint(format!("did you mean {meant}? Names keep their case only in backticks"))
             }
             None => self,
         }

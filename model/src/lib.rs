@@ -13,6 +13,7 @@ mod decimal;
 mod duration;
 mod error;
 pub mod executor;
+mod extension;
 pub mod fields;
 mod ids;
 pub mod integration;
@@ -24,14 +25,17 @@ mod partial;
 mod placement;
 mod precision;
 mod quoting;
+mod retype;
 pub mod rules;
 mod schema;
 pub mod secret_text;
 pub mod secrets;
+mod server_databases;
 mod sql_dialect;
 pub mod stream;
 pub mod template;
 mod time;
+mod time_pattern;
 pub mod truncate;
 mod types;
 mod tzdb;
@@ -47,6 +51,7 @@ pub use clock::{
 pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
 pub use error::{Code, Error, ErrorKind, Place, Result};
+pub use extension::{ColumnEdit, DefinedStable, NeededColumn, NeededTable, definition_batches};
 pub use ids::{
     ColumnId, ConsumerId, DatabaseId, DnodeId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId,
 };
@@ -55,12 +60,15 @@ pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};
 pub use placement::{RetiredVgroup, Splits, vgroup_slot};
 pub use precision::Precision;
-pub use quoting::{quote_name, quote_text, unquote_name};
+pub use quoting::{quote_name, quote_text, split_qualified, unquote_name};
+pub use retype::{DOUBLE_INTEGER_MAX, TypeCheck};
 pub use schema::{
     ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,
 };
+pub use server_databases::{REJECTED_DATABASE, is_server_database};
 pub use sql_dialect::SqlDialect;
 pub use time::{Zone, format_timestamp, parse_timestamp};
+pub use time_pattern::TimePattern;
 pub use types::{
     BLOB_BYTES_MAX, DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, VARCHAR_BYTES_MAX,
     VARCHAR_TAG_BYTES_MAX, arrow_unit,

@@ -1,15 +1,21 @@
 //! Limits of tables and statements. Parser, mnode and vnode check alike, and say alike what was too much.
 
-use crate::{Code, DataType, Error, Result};
+use crate::{Code, ColumnDef, DataType, Error, Result, Value};
 
 /// Most columns of a table, its timestamp included.
 pub const COLUMNS_MAX: usize = 4_096;
 /// Most tags of a super table.
-pub const TAGS_MAX: usize = 128;
-/// Longest row in bytes, as [`DataType::limited_bytes`] counts.
-pub const ROW_BYTES_MAX: u32 = 65_531;
-/// Most bytes of all tags of a table together, counted likewise: the longest VARCHAR tag fits alone.
-pub const TAG_BYTES_MAX: u32 = 16_384;
+pub const TAGS_MAX: usize = 1_024;
+/// Longest name of a table, view, column or tag in bytes. A name may hold any character.
+pub const NAME_BYTES_MAX: usize = 512;
+/// The type of a column that holds names, such as `tbname`.
+#[expect(clippy::cast_possible_truncation, reason = "the limit fits 16 bits")]
+pub const NAME_TYPE: DataType = DataType::Varchar(NAME_BYTES_MAX as u16);
+/// Most bytes that the values of one written row hold together, BLOB excepted. Text and binary values count their
+/// length, other values their type's width, and NULL nothing. Declared lengths do not count.
+pub const ROW_BYTES_MAX: usize = 1 << 20;
+/// Most bytes that the tag values of one table hold together, counted likewise. The longest NCHAR tag fits alone.
+pub const TAG_BYTES_MAX: usize = 64 << 10;
 /// Longest statement in bytes that any setting of `maxSQLLength` allows.
 pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
 
@@ -29,11 +35,37 @@ pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
     cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
+/// Checks the name of a new table or view.
+///
+/// # Errors
+/// `InvalidIdentifier` if it is empty, and `TableNameTooLong`.
+pub fn check_table_name(name: &str) -> Result<()> {
+    check_name(name, Code::TableNameTooLong)
+}
+
+/// Checks the name of a new column or tag.
+///
+/// # Errors
+/// `InvalidIdentifier` if it is empty or too long.
+pub fn check_column_name(name: &str) -> Result<()> {
+    check_name(name, Code::InvalidIdentifier)
+}
+
+fn check_name(name: &str, too_long: Code) -> Result<()> {
+    if name.is_empty() {
+        return Err(Error::with(Code::InvalidIdentifier, "empty name"));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        return Err(Error::with(too_long, name).hint(format!("at most {NAME_BYTES_MAX} bytes")));
+    }
+    Ok(())
+}
+
 /// Checks the columns of a table, by name and type. The error names `changed`, the column that an ALTER is about, or
 /// else the first column that is too much.
 ///
 /// # Errors
-/// `TooManyColumns`, `RowTooLong`, with what there is, the limit and the column. `WrongValueType` for a second BLOB.
+/// `TooManyColumns`, with what there is, the limit and the column. `WrongValueType` for a second BLOB.
 pub fn check_columns<'c>(
     columns: impl IntoIterator<Item = (&'c str, DataType)>,
     changed: Option<&str>,
@@ -44,19 +76,18 @@ pub fn check_columns<'c>(
         let detail = format!("a table can have only one BLOB column: columns={first},{second}");
         return Err(Error::with(Code::WrongValueType, detail).hint("use VARBINARY, or a second table"));
     }
-    let sizes = Sizes::of(columns, COLUMNS_MAX, ROW_BYTES_MAX);
-    if let Some(column) = sizes.past_count {
+    if let Some((column, _)) = columns.get(COLUMNS_MAX) {
         let column = changed.unwrap_or(column);
-        let detail = format!("columns={} columns_max={COLUMNS_MAX} column={column}", sizes.count);
+        let detail = format!("columns={} columns_max={COLUMNS_MAX} column={column}", columns.len());
         return Err(Error::with(Code::TooManyColumns, detail));
     }
-    sizes.check_bytes(Code::RowTooLong, ROW_BYTES_MAX, "column", changed)
+    Ok(())
 }
 
 /// Checks the tags of a super table as [`check_columns`] does its columns.
 ///
 /// # Errors
-/// `TagCount`, `TagsTooLong`, with what there is, the limit and the tag. `WrongValueType` for a DECIMAL or BLOB.
+/// `TagCount`, with what there is, the limit and the tag. `WrongValueType` for a DECIMAL or BLOB.
 pub fn check_tags<'c>(
     tags: impl IntoIterator<Item = (&'c str, DataType)>,
     changed: Option<&str>,
@@ -70,57 +101,64 @@ pub fn check_tags<'c>(
         return Err(Error::with(Code::WrongValueType, format!("a tag cannot be BLOB: tag={tag}"))
             .hint("make it a column, or use VARBINARY"));
     }
-    let sizes = Sizes::of(tags, TAGS_MAX, TAG_BYTES_MAX);
-    if sizes.count == 0 {
+    if tags.is_empty() {
         return Err(Error::with(Code::TagCount, format!("tags=0 tags_max={TAGS_MAX}")));
     }
-    if let Some(tag) = sizes.past_count {
+    if let Some((tag, _)) = tags.get(TAGS_MAX) {
         let tag = changed.unwrap_or(tag);
-        return Err(Error::with(
-            Code::TagCount,
-            format!("tags={} tags_max={TAGS_MAX} tag={tag}", sizes.count),
-        ));
+        let detail = format!("tags={} tags_max={TAGS_MAX} tag={tag}", tags.len());
+        return Err(Error::with(Code::TagCount, detail));
     }
-    sizes.check_bytes(Code::TagsTooLong, TAG_BYTES_MAX, "tag", changed)
+    Ok(())
 }
 
-/// What a list of columns comes to.
-struct Sizes<'c> {
-    count: usize,
-    bytes: u64,
-    /// The first column that is one too many.
-    past_count: Option<&'c str>,
-    /// The first one that has no room any more.
-    past_bytes: Option<&'c str>,
+/// Checks the bytes that one row holds, as [`ROW_BYTES_MAX`] counts them.
+///
+/// # Errors
+/// `RowTooLong`, with what there is and the limit.
+pub fn check_row_bytes(bytes: usize) -> Result<()> {
+    check_bytes(bytes, ROW_BYTES_MAX, Code::RowTooLong)
 }
 
-impl<'c> Sizes<'c> {
-    fn of(columns: impl IntoIterator<Item = (&'c str, DataType)>, count_max: usize, bytes_max: u32) -> Self {
-        let mut sizes = Self { count: 0, bytes: 0, past_count: None, past_bytes: None };
-        for (name, data_type) in columns {
-            sizes.count += 1;
-            sizes.bytes += u64::from(data_type.limited_bytes());
-            if sizes.count > count_max {
-                sizes.past_count.get_or_insert(name);
-            }
-            if sizes.bytes > u64::from(bytes_max) {
-                sizes.past_bytes.get_or_insert(name);
-            }
-        }
-        sizes
-    }
+/// Checks the bytes that the tags of one table hold, as [`TAG_BYTES_MAX`] counts them.
+///
+/// # Errors
+/// `TagsTooLong`, with what there is and the limit.
+pub fn check_tag_bytes(bytes: usize) -> Result<()> {
+    check_bytes(bytes, TAG_BYTES_MAX, Code::TagsTooLong)
+}
 
-    /// `what` a column of the list is called.
-    fn check_bytes(&self, code: Code, bytes_max: u32, what: &str, changed: Option<&str>) -> Result<()> {
-        let Some(name) = self.past_bytes else { return Ok(()) };
-        let name = changed.unwrap_or(name);
-        Err(Error::with(code, format!("bytes={} bytes_max={bytes_max} {what}={name}", self.bytes)))
+/// Counts the tag values of one table, which are in the order of `tags`, and checks the sum.
+///
+/// # Errors
+/// As [`check_tag_bytes`].
+pub fn check_tag_values(tags: &[ColumnDef], values: &[Value]) -> Result<()> {
+    check_tag_bytes(tags.iter().zip(values).map(|(tag, value)| value_bytes(tag.data_type, value)).sum())
+}
+
+/// The bytes that `value` counts in a tag or column of `data_type`.
+#[must_use]
+pub fn value_bytes(data_type: DataType, value: &Value) -> usize {
+    match value {
+        Value::Null => 0,
+        Value::Text(text) if !data_type.is_decimal() => text.len(),
+        Value::Bytes(_) if data_type.is_blob() => 0,
+        Value::Bytes(bytes) => bytes.len(),
+        _ => data_type.length().into(),
     }
+}
+
+fn check_bytes(bytes: usize, bytes_max: usize, code: Code) -> Result<()> {
+    if bytes > bytes_max {
+        return Err(Error::with(code, format!("bytes={bytes} bytes_max={bytes_max}")));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{ColumnId, NCHAR_TAG_CHARS_MAX, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX};
 
     fn refused(checked: Result<()>) -> (Code, String) {
         let error = checked.unwrap_err();
@@ -136,35 +174,61 @@ mod tests {
     }
 
     #[test]
-    fn a_row_fits_to_its_last_byte() {
-        let row = |text| [("ts", DataType::Timestamp), ("w", DataType::Varchar(text)), ("v", DataType::Int)];
-        check_columns(row(65_517), None).unwrap();
-        let (code, message) = refused(check_columns(row(65_518), None));
-        assert_eq!(code, Code::RowTooLong);
-        assert_eq!(message, "Row length exceeds max length: bytes=65532 bytes_max=65531 column=v");
-        let (_, message) = refused(check_columns(row(65_518), Some("w")));
-        assert!(message.ends_with("column=w"), "the one that was changed: {message}");
+    fn names_are_limited_only_in_length() {
+        for name in ["a.b", "`", "\0", &"é".repeat(NAME_BYTES_MAX / 2)] {
+            check_table_name(name).unwrap();
+            check_column_name(name).unwrap();
+        }
+        let long = "x".repeat(NAME_BYTES_MAX + 1);
+        assert_eq!(refused(check_table_name(&long)).0, Code::TableNameTooLong);
+        assert_eq!(refused(check_column_name(&long)).0, Code::InvalidIdentifier);
+        assert_eq!(refused(check_table_name("")).0, Code::InvalidIdentifier);
     }
 
     #[test]
-    fn columns_are_counted() {
-        check_columns(named(&numbered(COLUMNS_MAX, DataType::Int)), None).unwrap();
-        let (code, message) = refused(check_columns(named(&numbered(COLUMNS_MAX + 2, DataType::Int)), None));
+    fn columns_are_counted_whatever_their_declared_lengths() {
+        check_columns(named(&numbered(COLUMNS_MAX, DataType::Varchar(VARCHAR_BYTES_MAX))), None).unwrap();
+        let too_many = numbered(COLUMNS_MAX + 2, DataType::Int);
+        let (code, message) = refused(check_columns(named(&too_many), None));
         assert_eq!(code, Code::TooManyColumns);
         assert_eq!(message, "Too many columns: columns=4098 columns_max=4096 column=c4096");
+        let (_, message) = refused(check_columns(named(&too_many), Some("c7")));
+        assert!(message.ends_with("column=c7"), "the one that was changed: {message}");
     }
 
     #[test]
-    fn tags_are_counted_and_measured() {
-        check_tags(named(&numbered(TAGS_MAX, DataType::Int)), None).unwrap();
+    fn tags_are_counted_whatever_their_declared_lengths() {
+        check_tags(named(&numbered(TAGS_MAX, DataType::Varchar(VARCHAR_TAG_BYTES_MAX))), None).unwrap();
         let (code, message) = refused(check_tags(named(&numbered(TAGS_MAX + 1, DataType::Int)), None));
-        assert_eq!((code, message.contains("tags=129 tags_max=128 tag=c128")), (Code::TagCount, true));
+        assert_eq!((code, message.contains("tags=1025 tags_max=1024 tag=c1024")), (Code::TagCount, true));
         assert_eq!(refused(check_tags([], None)).0, Code::TagCount);
-        let two = |first| [("a", DataType::Varchar(first)), ("b", DataType::NChar(95))];
-        check_tags(two(16_000), None).unwrap();
-        let (code, message) = refused(check_tags(two(16_001), None));
+    }
+
+    #[test]
+    fn a_row_fits_to_its_last_byte() {
+        check_row_bytes(ROW_BYTES_MAX).unwrap();
+        let (code, message) = refused(check_row_bytes(ROW_BYTES_MAX + 1));
+        assert_eq!(code, Code::RowTooLong);
+        assert_eq!(message, "Row length exceeds max length: bytes=1048577 bytes_max=1048576");
+    }
+
+    #[test]
+    fn tags_count_the_bytes_of_their_values() {
+        let wide = DataType::NChar(NCHAR_TAG_CHARS_MAX);
+        let tags = [wide, DataType::BigInt, wide, wide].map(|data_type| ColumnDef {
+            id: ColumnId(2),
+            name: "t".to_owned(),
+            data_type,
+            encoding: None,
+            compression: None,
+            level: None,
+            is_key: false,
+        });
+        let longest = Value::Text("🌊".repeat(NCHAR_TAG_CHARS_MAX.into()));
+        let values = |last| [longest.clone(), Value::Int(1), Value::Null, Value::Text("x".repeat(last))];
+        check_tag_values(&tags, &values(12)).unwrap();
+        let (code, message) = refused(check_tag_values(&tags, &values(13)));
         assert_eq!(code, Code::TagsTooLong);
-        assert_eq!(message, "Tags length exceeds max length: bytes=16385 bytes_max=16384 tag=b");
-        check_tags([("a", DataType::Varchar(crate::VARCHAR_TAG_BYTES_MAX))], None).unwrap();
+        assert_eq!(message, "Tags length exceeds max length: bytes=65537 bytes_max=65536");
     }
 }

@@ -15,6 +15,17 @@ pub fn unquote_name(token: &str) -> String {
     if token.starts_with('"') { inner.replace("\"\"", "\"") } else { inner.replace("``", "`") }
 }
 
+/// Splits `[database.]name` at its first dot outside backticks. The parts keep their backticks.
+#[must_use]
+pub fn split_qualified(text: &str) -> (Option<&str>, &str) {
+    let mut is_quoted = false;
+    let parts = text.split_once(|c| {
+        is_quoted ^= c == '`';
+        c == '.' && !is_quoted
+    });
+    parts.map_or((None, text), |(database, name)| (Some(database), name))
+}
+
 /// `text` as a string literal of the TDengine dialect, in which a backslash starts an escape.
 #[must_use]
 pub fn quote_text(text: &str) -> String {
@@ -41,6 +52,20 @@ mod tests {
         assert_eq!(quote_name(r#"a`"\b"#), r#"`a``"\b`"#);
         assert_eq!(SqlDialect::Standard.quote_name(r#"a`"\b"#), r#""a`""\b""#);
         assert_eq!(quote_text(r#"a'"\b"#), r#"'a''"\\b'"#);
+    }
+
+    #[test]
+    fn only_the_first_dot_outside_backticks_separates() {
+        for (text, database, name) in [
+            ("t", None, "t"),
+            ("d.a.b", Some("d"), "a.b"),
+            ("`a.b`", None, "`a.b`"),
+            ("`.a`", None, "`.a`"),
+            ("`a``.b`", None, "`a``.b`"),
+            ("`d```.`a.b`", Some("`d```"), "`a.b`"),
+        ] {
+            assert_eq!(split_qualified(text), (database, name));
+        }
     }
 
     #[test]

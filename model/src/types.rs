@@ -72,7 +72,7 @@ pub const NCHAR_CHARS_MAX: u16 = 16_379;
 /// Longest VARCHAR tag in bytes.
 pub const VARCHAR_TAG_BYTES_MAX: u16 = 16_382;
 /// Longest NCHAR tag in characters.
-pub const NCHAR_TAG_CHARS_MAX: u16 = 4_095;
+pub const NCHAR_TAG_CHARS_MAX: u16 = NCHAR_CHARS_MAX;
 
 impl DataType {
     /// DECIMAL(precision, scale), or `None` if either is out of range.
@@ -183,7 +183,7 @@ impl DataType {
     }
 
     /// Bytes of the largest value in a row. Variable-length types add two bytes, and BLOB four; NCHAR takes four per
-    /// character. All types but BLOB count toward the row limit.
+    /// character.
     #[must_use]
     pub const fn row_bytes(self) -> u32 {
         match self {
@@ -193,12 +193,6 @@ impl DataType {
             Self::NChar(n) => n as u32 * 4 + 2,
             fixed => fixed.length() as u32,
         }
-    }
-
-    /// Bytes that count toward the row limit: [`Self::row_bytes`], or none for BLOB.
-    #[must_use]
-    pub const fn limited_bytes(self) -> u32 {
-        if self.is_blob() { 0 } else { self.row_bytes() }
     }
 
     /// VARCHAR or NCHAR.

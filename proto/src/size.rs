@@ -7,6 +7,8 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{Array, ArrayRef, RecordBatch};
 use arrow_schema::DataType;
+use model::limits::{ROW_BYTES_MAX, check_row_bytes};
+use model::{ColumnId, Result, TableSchema};
 
 /// Bytes that `rows` of `array` hold: values and, of text, offsets. A dictionary's values count as often as they stand
 /// there, since a frame spells them out. Bitmaps of NULLs do not count.
@@ -77,11 +79,55 @@ pub fn parts(columns: &[ArrayRef], rows: usize, rows_max: usize, bytes_max: usiz
     parts
 }
 
+/// Checks each row of a write to a table of `schema` against [`ROW_BYTES_MAX`].
+///
+/// # Errors
+/// `RowTooLong`, with the bytes of the longest row.
+pub fn check_rows(schema: &TableSchema, columns: &[(ColumnId, ArrayRef)]) -> Result<()> {
+    // The widest type of fixed length.
+    const FIXED_BYTES_MAX: usize = 16;
+    let bytes_max = |(id, array): &(ColumnId, ArrayRef)| match offsets(array) {
+        Some(_) => match schema.column_by_id(*id) {
+            Some((_, column)) if !column.data_type.is_blob() => {
+                rows_bytes(array, 0..array.len()).min(column.data_type.row_bytes() as usize)
+            }
+            _ => 0,
+        },
+        None => FIXED_BYTES_MAX,
+    };
+    if columns.iter().map(bytes_max).sum::<usize>() <= ROW_BYTES_MAX {
+        return Ok(());
+    }
+    let mut sums = vec![0_usize; columns.first().map_or(0, |(_, array)| array.len())];
+    for (id, array) in columns {
+        let Some((_, column)) = schema.column_by_id(*id).filter(|(_, column)| !column.data_type.is_blob())
+        else {
+            continue;
+        };
+        let (offsets, width) = (offsets(array), usize::from(column.data_type.length()));
+        for (row, sum) in
+            sums.iter_mut().enumerate().take(array.len()).filter(|(row, _)| array.is_valid(*row))
+        {
+            *sum += offsets.map_or(width, |offsets| text_bytes(offsets, row..row + 1) - size_of::<i32>());
+        }
+    }
+    check_row_bytes(sums.into_iter().max().unwrap_or(0))
+}
+
+/// The offsets of text or binary values.
+fn offsets(array: &dyn Array) -> Option<&[i32]> {
+    match array.data_type() {
+        DataType::Utf8 => Some(array.as_string::<i32>().value_offsets()),
+        DataType::Binary => Some(array.as_binary::<i32>().value_offsets()),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use arrow_array::{BooleanArray, DictionaryArray, Int64Array, StringArray};
+    use arrow_array::{BinaryArray, BooleanArray, DictionaryArray, Int64Array, StringArray};
 
     use super::*;
 
@@ -94,6 +140,28 @@ mod tests {
         assert_eq!(rows_bytes(&BooleanArray::from(vec![true; 9]), 0..9), 2);
         let names = DictionaryArray::<Int32Type>::from_iter(["abc", "abc", "d"]);
         assert_eq!(rows_bytes(&names, 0..3), 2 * (3 + 4) + (1 + 4));
+    }
+
+    #[test]
+    fn a_row_counts_its_values_but_no_null_or_blob() {
+        use model::DataType::{BigInt, Blob, Timestamp, Varchar};
+        let texts = (0..17).map(|n| (format!("t{n}"), Varchar(65_000)));
+        let others = [("ts", Timestamp), ("n", BigInt), ("b", Blob)].map(|(name, of)| (name.to_owned(), of));
+        let schema = TableSchema::new(others.into_iter().chain(texts).collect(), Vec::new());
+        let check = |last: usize| {
+            let mut arrays: Vec<ArrayRef> = vec![
+                Arc::new(Int64Array::from(vec![1, 2])),
+                Arc::new(Int64Array::from(vec![Some(1), None])),
+                Arc::new(BinaryArray::from_iter_values([[0; 9], [0; 9]])),
+            ];
+            let text =
+                |length| Arc::new(StringArray::from(vec!["x".to_owned(), "x".repeat(length)])) as ArrayRef;
+            arrays.extend([65_000; 16].into_iter().chain([last]).map(text));
+            check_rows(&schema, &Vec::from_iter(schema.columns.iter().map(|column| column.id).zip(arrays)))
+        };
+        let room = ROW_BYTES_MAX - 8 - 16 * 65_000;
+        check(room).unwrap();
+        assert!(check(room + 1).unwrap_err().message().ends_with("bytes=1048577 bytes_max=1048576"));
     }
 
     #[test]

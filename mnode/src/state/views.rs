@@ -5,7 +5,6 @@ use std::sync::Arc;
 use model::{Code, Error, Result, SqlDialect};
 use serde::{Deserialize, Serialize};
 
-use super::stables::check_table_name;
 use super::{Event, MnodeState};
 
 /// Views in one database.
@@ -58,7 +57,7 @@ pub struct ViewSpec {
 
 impl MnodeState {
     pub(super) fn check_create_view(&self, by: &str, spec: &ViewSpec) -> Result<()> {
-        check_table_name(&spec.name)?;
+        model::limits::check_table_name(&spec.name)?;
         let database = self.writable_database(by, &spec.database)?;
         if database.stables.contains_key(&spec.name) {
             return Err(Error::with(Code::ViewNameConflict, &spec.name));

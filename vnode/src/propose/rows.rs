@@ -1,12 +1,15 @@
 //! Validates the columns and runs of a write against a schema. Input from the network is not trusted.
 
+use std::sync::Arc;
+
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
-use model::{Code, ColumnId, DataType, Error, Precision, Result, TableSchema};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema};
 use proto::keys::RowKeys;
 use proto::write::{TableRun, check_precision};
 
 use super::Context;
+use crate::conversion::{convert, fit, number_type};
 use crate::state::ticks_of;
 
 /// Columns in the order of the schema.
@@ -23,7 +26,7 @@ pub(super) fn bad_request(what: impl std::fmt::Display) -> Error {
 }
 
 /// Checks that the columns exist, match their declared types and lengths, and have equal row counts. Sorts them into
-/// schema order.
+/// schema order, and converts those that have an older type.
 pub(super) fn validate_columns(
     schema: &TableSchema,
     precision: Precision,
@@ -41,10 +44,11 @@ pub(super) fn validate_columns(
         let found = schema.column_by_id(*id);
         let (at, column) = found
             .ok_or_else(|| Error::with(Code::InvalidColumn, super::request::column_name(schema, *id)))?;
-        if *values.data_type() != column.data_type.arrow(precision) {
-            let detail = format!("{} type={} given={}", column.name, column.data_type, values.data_type());
-            return Err(Error::with(Code::WrongValueType, detail));
-        }
+        let values = &if *values.data_type() == column.data_type.arrow(precision) {
+            Arc::clone(values)
+        } else {
+            from_older_type(column, values, precision)?
+        };
         if values.len() != rows {
             return Err(bad_request(format!("columns differ in length: {}", column.name)));
         }
@@ -58,8 +62,26 @@ pub(super) fn validate_columns(
     }
     let keys = keys(schema, &placed)?;
     let complete = placed.len() == schema.columns.len();
-    let columns = placed.into_iter().map(|(_, id, values)| (id, values)).collect();
+    let columns: Vec<_> = placed.into_iter().map(|(_, id, values)| (id, values)).collect();
+    proto::size::check_rows(schema, &columns)?;
     Ok(ValidatedColumns { columns, complete, keys })
+}
+
+/// Converts the values of a write that was built before MODIFY COLUMN. None is rounded.
+fn from_older_type(column: &ColumnDef, values: &ArrayRef, precision: Precision) -> Result<ArrayRef> {
+    let (to, given) = (column.data_type, values.data_type());
+    let detail = || format!("{} type={to} given={given}", column.name);
+    if column.is_key || !number_type(given).is_some_and(|from| from.converts_to(to)) {
+        return Err(Error::with(Code::WrongValueType, detail()));
+    }
+    // The caller checks the length of text.
+    if !to.is_string() && !fit(values, to)? {
+        return Err(Error::with(
+            Code::TypeChanged,
+            format_args!("an integer beyond 2^53 would be rounded: {}", detail()),
+        ));
+    }
+    convert(values, &to.arrow(precision))
 }
 
 /// The values of a composite key. The column must be present and have no NULL.
@@ -129,8 +151,6 @@ pub(crate) fn ticks(values: &ArrayRef) -> Option<&[i64]> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow_array::{BinaryArray, Decimal128Array, TimestampMillisecondArray};
 
     use super::*;

@@ -94,6 +94,7 @@ impl Output {
         }
         let declared = tags.iter().filter_map(|at| plan.schema.tags.get(*at));
         let declared: usize = declared.map(|tag| tag.data_type.row_bytes() as usize).sum();
+        let declared = declared.min(model::limits::TAG_BYTES_MAX);
         let reads_tables = !tags.is_empty() || origins.contains(&Origin::Tbname);
         Self {
             schema: Arc::clone(&plan.output),
