@@ -37,6 +37,24 @@ pub enum Found {
     Table(FoundTable),
 }
 
+/// The super table that `name` stands for if no table has that name: the only one that has dots where `name` has
+/// underscores. Earlier releases stored the measurement `a.b` as `a_b`, and programs still read it by that name.
+fn dotted_stable<'d>(database: &'d mnode::Database, name: &str) -> Option<&'d Arc<StableInfo>> {
+    let mut stables = dotted_stables(database, name);
+    stables.next().filter(|_| stables.next().is_none() && !database.views.contains_key(name))
+}
+
+fn dotted_stables<'d>(
+    database: &'d mnode::Database,
+    name: &str,
+) -> impl Iterator<Item = &'d Arc<StableInfo>> {
+    let folded = |byte| if byte == b'.' { b'_' } else { byte };
+    let stables =
+        name.split_once('_').into_iter().flat_map(|(start, _)| database.stables.starting_with(start));
+    stables
+        .filter(move |stable| stable.name.contains('.') && stable.name.bytes().map(folded).eq(name.bytes()))
+}
+
 /// A vgroup that the catalog listed a moment ago is missing because its database is being dropped, unless it was split.
 fn explain_missing_vgroup(error: Error) -> Error {
     if error.code() == Code::InvalidVgroup { Error::of(Code::DatabaseDropping) } else { error }
@@ -134,7 +152,26 @@ impl Engine {
         })
     }
 
-    /// As [`Self::find`], but a missing table is an error.
+    /// As [`Self::find`], for a statement that only reads. It also finds `a.b` as `a_b`.
+    pub(crate) fn find_to_read<'a>(
+        &'a self,
+        database: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Found>>> {
+        Box::pin(async move {
+            if let Some(found) = self.find(database, name).await? {
+                return Ok(Some(found));
+            }
+            let catalog = self.cache.catalog();
+            let database = catalog.database(database)?;
+            Ok(dotted_stable(database, name).map(|stable| Found::Stable {
+                database: Arc::clone(&database.info),
+                stable: Arc::clone(stable),
+            }))
+        })
+    }
+
+    /// As [`Self::find_to_read`], but a missing table is an error.
     pub(crate) fn require<'a>(
         &'a self,
         cx: &'a StatementContext,
@@ -142,7 +179,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Found>> {
         Box::pin(async move {
             let database = cx.database_of(name)?;
-            match self.find(database, &name.name).await? {
+            match self.find_to_read(database, &name.name).await? {
                 Some(found) => Ok(found),
                 None => Err(self.no_such_table(database, name).await),
             }
@@ -170,8 +207,8 @@ impl Engine {
         self.cache.catalog().database(database).is_ok_and(|database| database.views.contains_key(name))
     }
 
-    /// Adds the position of `name` to a "not found" error, and suggests a table or view whose name differs only in case.
-    /// If `name` is a view, the error says that instead.
+    /// Adds the position of `name` to a "not found" error, and suggests a table or view whose name differs only in case
+    /// or in dots. If `name` is a view, the error says that instead.
     pub(crate) fn suggest_table<'a>(
         &'a self,
         database: &'a str,
@@ -182,9 +219,20 @@ impl Engine {
             if self.is_view(database, &name.name) {
                 return Error::with(Code::NotATable, &name.name).or_at(name.at.0);
             }
+            if let Some(hint) = self.dotted_names_hint(database, &name.name) {
+                return error.or_at(name.at.0).hint(hint);
+            }
             let similar = self.similar_table_name(database, &name.name).await;
             error.or_at(name.at.0).hint_case(&name.name, similar.as_deref())
         })
+    }
+
+    fn dotted_names_hint(&self, database: &str, name: &str) -> Option<String> {
+        const NAMES_MAX: usize = 2;
+        let catalog = self.cache.catalog();
+        let stables = dotted_stables(catalog.database(database).ok()?, name).take(NAMES_MAX);
+        let names = Vec::from_iter(stables.map(|stable| model::quote_name(&stable.name)));
+        (!names.is_empty()).then(|| format!("did you mean {}?", names.join(" or ")))
     }
 
     async fn similar_table_name(&self, database: &str, name: &str) -> Option<String> {

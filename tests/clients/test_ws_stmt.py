@@ -137,11 +137,12 @@ def test_c144_bound_table_names_are_identifiers(connect):
     def insert(*names):
         client.insert("INSERT INTO ? USING st TAGS (1) VALUES (?, 1)", *((n, None, [times([MS])]) for n in names))
 
-    insert("Receiver1", "`Receiver1`", "`表一`", "order", "x" * 192)
-    for name in ["`a.b`", "x" * 193]:
+    insert("Receiver1", "`Receiver1`", "`表一`", "order", "`a.b`", "x" * 512)
+    for name in ["``", "x" * 513]:
         with pytest.raises(taosws.Error, match="0x2617"):
             insert("valid", name)
-    assert {name for (name,) in client.rows("SHOW TABLES")} == {"receiver1", "Receiver1", "表一", "order", "x" * 192}
+    names = {name for (name,) in client.rows("SHOW TABLES")}
+    assert names == {"receiver1", "Receiver1", "表一", "order", "a.b", "x" * 512}
 
 
 def test_c145_unordered_rows_are_all_stored(connect):

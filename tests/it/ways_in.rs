@@ -317,8 +317,8 @@ async fn a_prepared_insert_takes_columns_and_goes_on() {
     assert_eq!(insert.bind_columns(&columns[1..]).expect_err("one is missing").code(), Code::ColumnCount);
     let row = |name: Value| [name, Value::Int(9), Value::Int(5), Value::Timestamp(FIRST_MS + 2)];
     assert_eq!(insert.bind(&row(Value::Null)).expect_err("whose?").code(), Code::InvalidOperation);
-    insert.bind(&row(Value::Text("no.name".into()))).expect("the server says");
-    assert_eq!(insert.execute().await.expect_err("a name with a dot").code(), Code::InvalidIdentifier);
+    insert.bind(&row(Value::Text("n".repeat(513)))).expect("the server says");
+    assert_eq!(insert.execute().await.expect_err("too long").code(), Code::TableNameTooLong);
     insert.bind(&row(Value::Text("y".into()))).expect("bound");
     assert_eq!(insert.execute().await.expect("written"), 1);
     assert_eq!(

@@ -2,7 +2,6 @@
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType as Arrow;
-use model::limits::{ROW_BYTES_MAX, TAG_BYTES_MAX};
 use model::{Code, DataType, Error, Result, TableSchema};
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, first_schema};
 use query::binding::value_lengths;
@@ -10,7 +9,7 @@ use query::collisions::Identifier;
 
 use super::overwrites::Overwrites;
 
-/// The length of a string or binary column, unless its values are longer or the row has no room.
+/// The length of a string or binary column, unless its values are longer.
 const LENGTH_DEFAULT: u16 = 1_024;
 
 #[derive(Debug)]
@@ -72,8 +71,9 @@ impl Definition {
         let time =
             time.ok_or_else(|| Error::of(Code::FirstColumn).hint("add a column of an Arrow timestamp type"))?;
         columns.sort_by_key(|column| (column.source != time, !column.spec.is_key));
-        add_headroom(&mut columns, ROW_BYTES_MAX);
-        add_headroom(&mut tags, TAG_BYTES_MAX);
+        for Column { spec, .. } in columns.iter_mut().chain(&mut tags) {
+            lengthen(spec, LENGTH_DEFAULT);
+        }
         Ok(Self { name, columns, tags })
     }
 
@@ -144,15 +144,5 @@ fn lengthen(spec: &mut ColumnSpec, length: u16) -> bool {
             true
         }
         _ => false,
-    }
-}
-
-/// Gives the variable-length columns at most half of the free bytes of a row. The rest is left for ALTER TABLE.
-fn add_headroom(columns: &mut [Column], bytes_max: u32) {
-    let used: u32 = columns.iter().map(|column| column.spec.data_type.row_bytes()).sum();
-    let variable: u32 = columns.iter().map(|column| u32::from(column.spec.data_type.has_length())).sum();
-    let share = u16::try_from(bytes_max.saturating_sub(used) / 2 / variable.max(1)).unwrap_or(u16::MAX);
-    for Column { spec, .. } in columns {
-        lengthen(spec, spec.data_type.length().saturating_add(share).min(LENGTH_DEFAULT));
     }
 }

@@ -90,6 +90,8 @@ impl Engine {
                 database.check_no_view(&child.name.name)?;
                 let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
                 let tags = child_tags(stable, child.tag_names.as_deref(), &child.values, &literals)?;
+                model::limits::check_tag_values(&stable.schema.tags, &tags)
+                    .map_err(|error| error.about(format_args!("table={}", child.name.name)))?;
                 let table = CreateTable {
                     name: child.name.name,
                     if_not_exists: child.if_not_exists,

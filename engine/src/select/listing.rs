@@ -2,7 +2,9 @@
 
 use futures::future::BoxFuture;
 use model::{Result, Value};
-use query::ast::{At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, TableRef};
+use query::ast::{
+    At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, ShownTag, TableRef,
+};
 use query::plan::Relations;
 use query::source::Relation;
 
@@ -26,9 +28,18 @@ impl Listing {
         Self::new(ObjectName::new(Some(system::database_of(table)), table))
     }
 
-    /// A row for each child of a super table, with these tags under their aliases.
-    pub(crate) fn tags(stable: ObjectName, tags: Vec<(String, Option<String>)>) -> Self {
-        let items = tags.into_iter().map(|(tag, alias)| item(&tag, alias)).collect();
+    /// A row for each child of a super table, with `tags`, or else with its name and all its tags.
+    pub(crate) fn tags(stable: ObjectName, mut tags: Vec<ShownTag>) -> Self {
+        if tags.is_empty() {
+            let pseudo = |name: &str| ShownTag { name: name.to_owned(), is_pseudo: true, alias: None };
+            tags.extend(["tbname", "_tags"].map(pseudo));
+        }
+        let select = |ShownTag { name, is_pseudo, alias }| {
+            let expr =
+                Expr::Column { qualifier: None, name: name.clone(), quoted: !is_pseudo, at: At::default() };
+            SelectItem::Expr { expr, alias, text: name }
+        };
+        let items = tags.into_iter().map(select).collect();
         Self { tags_only: true, items, ..Self::new(stable) }
     }
 
@@ -44,7 +55,7 @@ impl Listing {
     }
 
     pub(crate) fn columns(self, names: &[&str]) -> Self {
-        Self { items: names.iter().map(|name| item(name, None)).collect(), ..self }
+        Self { items: names.iter().map(|name| item(name)).collect(), ..self }
     }
 
     /// Only this column, sorted.
@@ -117,11 +128,11 @@ impl Engine {
 }
 
 fn column(name: &str) -> Expr {
-    Expr::Column { qualifier: None, name: name.to_owned(), quoted: name != "tbname", at: At::default() }
+    Expr::Column { qualifier: None, name: name.to_owned(), quoted: true, at: At::default() }
 }
 
-fn item(name: &str, alias: Option<String>) -> SelectItem {
-    SelectItem::Expr { expr: column(name), alias, text: name.to_owned() }
+fn item(name: &str) -> SelectItem {
+    SelectItem::Expr { expr: column(name), alias: None, text: name.to_owned() }
 }
 
 fn binary(left: Expr, op: BinaryOp, right: Expr) -> Expr {

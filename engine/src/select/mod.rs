@@ -286,7 +286,11 @@ impl Engine {
             _ => error.or_at(name.at.0),
         })?;
         loop {
-            let Some(found) = self.find(database, &name.name).await? else { return Ok(None) };
+            let found = match purpose {
+                Purpose::Read | Purpose::Topic => self.find_to_read(database, &name.name),
+                Purpose::Delete => self.find(database, &name.name),
+            };
+            let Some(found) = found.await? else { return Ok(None) };
             let (relation, vgroups) = self.relation_of(found)?;
             if purpose != Purpose::Read {
                 return Ok(Some(relation));
@@ -299,7 +303,7 @@ impl Engine {
     }
 
     /// The relation without its vnodes, and the vgroups that hold its rows.
-    fn relation_of(&self, found: Found) -> Result<(Relation, Vec<VgroupId>)> {
+    pub(crate) fn relation_of(&self, found: Found) -> Result<(Relation, Vec<VgroupId>)> {
         let (kind, vgroups, database) = match found {
             Found::Stable { database, stable } => {
                 (RelationKind::Stable(stable), database.vgroups.clone(), database)

@@ -3,7 +3,7 @@
 //! A super table then looks like one table with the additional tag `tbname`. The mode applies to the query that a client
 //! sends, and not to the definitions of views, topics and streams or to INSERT .. SELECT.
 
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, StableInfo};
+use model::{Code, ColumnDef, ColumnId, Error, Result, StableInfo};
 use query::ast::{
     At, ColumnSpec, Expr, JoinKind, ObjectName, Rewriter, Select, SelectItem, Statement, TableRef, any,
 };
@@ -15,7 +15,7 @@ const TBNAME: &str = "tbname";
 
 /// The row that DESCRIBE adds for a super table. Its id is not shown.
 pub(super) fn table_name_tag() -> ColumnDef {
-    ColumnDef::tag(ColumnId::TIMESTAMP, TBNAME, DataType::Varchar(192))
+    ColumnDef::tag(ColumnId::TIMESTAMP, TBNAME, model::limits::NAME_TYPE)
 }
 
 impl Engine {

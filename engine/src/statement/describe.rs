@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, StringArray};
 use futures::future::BoxFuture;
+use model::limits::NAME_TYPE;
 use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text, quote_name, quote_text};
 use query::ast::ObjectName;
 use query::plan::OutputColumn;
@@ -57,7 +58,7 @@ impl Engine {
             let types = StringArray::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_name()));
             let word = DataType::Varchar(64);
             Outcome::rows([
-                ("field", word, text(|c| &c.name)),
+                ("field", NAME_TYPE, text(|c| &c.name)),
                 ("type", word, Arc::new(types)),
                 ("length", DataType::Int, Arc::new(lengths)),
                 ("note", word, Arc::new(StringArray::from_iter_values(rows.iter().map(|(_, note)| *note)))),
@@ -134,17 +135,20 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             self.require_read(session, cx.database_of(name)?)?;
-            let sql = match self.require(cx, name).await? {
-                Found::Stable { stable, .. } => format!(
-                    "CREATE STABLE {} ({}) TAGS ({}){}",
-                    quote_name(&stable.name),
-                    definitions(&stable.schema.columns),
-                    definitions(&stable.schema.tags),
-                    comment(stable.comment.as_deref()),
-                ),
-                Found::Table(found) => self.create_table_text(&found)?,
+            let (name, sql) = match self.require(cx, name).await? {
+                Found::Stable { stable, .. } => {
+                    let sql = format!(
+                        "CREATE STABLE {} ({}) TAGS ({}){}",
+                        quote_name(&stable.name),
+                        definitions(&stable.schema.columns),
+                        definitions(&stable.schema.tags),
+                        comment(stable.comment.as_deref()),
+                    );
+                    (stable.name.clone(), sql)
+                }
+                Found::Table(found) => (found.table.name.clone(), self.create_table_text(&found)?),
             };
-            Outcome::text([("Table", vec![name.name.clone()]), ("Create Table", vec![sql])])
+            Outcome::text([("Table", vec![name]), ("Create Table", vec![sql])])
         })
     }
 
@@ -185,7 +189,7 @@ fn describe_columns(columns: &[OutputColumn], note: &str) -> Result<Outcome> {
     );
     let word = DataType::Varchar(64);
     Outcome::rows([
-        ("field", word, Arc::new(names)),
+        ("field", NAME_TYPE, Arc::new(names)),
         ("type", word, Arc::new(types)),
         ("length", DataType::Int, Arc::new(lengths)),
         ("note", word, Arc::new(StringArray::from(vec![note; columns.len()]))),

@@ -29,7 +29,8 @@ impl Engine {
                     .or_at(name.at.0));
             };
             if stable.schema.tag(tag).is_none() {
-                let hint = format!("an index is on a tag; DESCRIBE {} lists them", stable.name);
+                let hint =
+                    format!("an index is on a tag; DESCRIBE {} lists them", model::quote_name(&stable.name));
                 return Err(Error::with(Code::InvalidTag, tag).hint(hint));
             }
             Ok(Outcome::Noted(AUTOMATIC.to_owned()))

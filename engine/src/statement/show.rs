@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
-use query::ast::{ObjectName, Show, ShowTableKind};
+use query::ast::{ObjectName, Show, ShowTableKind, ShownTag};
 
 use super::index::AUTOMATIC;
 use crate::engine::Engine;
@@ -114,6 +114,7 @@ impl Engine {
                 Show::Mqtt(show) => return service(ServiceStatement::ShowMqtt(show)).await,
                 Show::Integration(show) => return service(ServiceStatement::ShowIntegration(show)).await,
                 Show::Rules(show) => return service(ServiceStatement::ShowRules(show)).await,
+                Show::Rejected(show) => return service(ServiceStatement::ShowRejected(*show)).await,
                 Show::ClusterAlive => return self.show_cluster_alive(),
                 Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
                 Show::DiskInfo { database } => {
@@ -157,7 +158,7 @@ impl Engine {
     async fn tags(&self, session: &Session, cx: &StatementContext, name: &ObjectName) -> Result<Listing> {
         let database = cx.database_of(name)?;
         self.require_read(session, database)?;
-        if self.find(database, &name.name).await?.is_none() {
+        if self.find_to_read(database, &name.name).await?.is_none() {
             return Err(self.no_such_table(database, name).await);
         }
         Ok(Listing::of("ins_tags").where_text("db_name", database).where_text("table_name", &name.name))
@@ -167,26 +168,14 @@ impl Engine {
         &self,
         session: &Session,
         cx: &StatementContext,
-        named: Vec<(String, Option<String>)>,
+        tags: Vec<ShownTag>,
         name: ObjectName,
     ) -> Result<Listing> {
         let database = cx.database_of(&name)?;
         self.require_read(session, database)?;
-        let Some(Found::Stable { stable, .. }) = self.find(database, &name.name).await? else {
+        let Some(Found::Stable { .. }) = self.find_to_read(database, &name.name).await? else {
             return Err(self.no_such_table(database, &name).await);
         };
-        let all = || stable.schema.tags.iter().map(|tag| (tag.name.clone(), None));
-        let mut tags = Vec::new();
-        if named.is_empty() {
-            tags.extend([("tbname".to_owned(), None)].into_iter().chain(all()));
-        }
-        for tag in named {
-            if tag.0 == "_tags" && !all().any(|(name, _)| name == tag.0) {
-                tags.extend(all())
-            } else {
-                tags.push(tag)
-            }
-        }
         Ok(Listing::tags(name, tags))
     }
 }

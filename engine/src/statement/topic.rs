@@ -1,14 +1,12 @@
 //! CREATE TOPIC and RELOAD TOPIC. The definition is compiled here, and the mnode stores it and sends it to the
 //! vnodes.
 
-use std::fmt::Write as _;
-
 use futures::future::BoxFuture;
 use mnode::{ReloadSpec, TopicKind, TopicSpec};
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{self, CreateTopic, ObjectName, Query, ReloadTopic, Statement, TopicSource};
 use query::parser::{ParseOptions, SQL_BYTES_MAX_LIMIT, parse_with};
-use query::plan::{OutputColumn, relations_named};
+use query::plan::relations_named;
 use query::source::RelationKind;
 use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
 use routing::MetadataChange;
@@ -17,6 +15,7 @@ use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::select::Purpose;
 use crate::session::{Session, StatementContext};
+use crate::topic_status::schema_json;
 
 impl Engine {
     pub(super) fn create_topic<'a>(
@@ -52,7 +51,8 @@ impl Engine {
                         &self.plan_session(session, cx),
                     )?;
                     let definition = to_text(compiled.definition())?;
-                    (relation.database.name.clone(), TopicKind::Stable(name.name.clone()), None, definition)
+                    let kind = TopicKind::Stable(relation.name().to_owned());
+                    (relation.database.name.clone(), kind, None, definition)
                 }
                 TopicSource::Query(query) => {
                     let of = self.compile_query(session, cx, query, &topic.sql).await?;
@@ -117,7 +117,9 @@ impl Engine {
         Ok(QueryTopic {
             database: relation.database.name.clone(),
             of_stable: matches!(relation.kind, RelationKind::Stable(_)),
-            schema_json: schema_json(compiled.columns()),
+            schema_json: schema_json(
+                compiled.columns().iter().map(|column| (column.name.as_str(), column.data_type)),
+            ),
             definition: to_text(compiled.definition())?,
         })
     }
@@ -179,18 +181,4 @@ fn topic_meta(meta: ast::TopicMeta) -> mnode::TopicMeta {
 
 fn to_text(definition: &TopicDefinition) -> Result<String> {
     serde_json::to_string(definition).map_err(Error::internal)
-}
-
-/// `[{"name":"ts","type":"TIMESTAMP","length":8},...]`
-fn schema_json(columns: &[OutputColumn]) -> String {
-    let mut text = String::from("[");
-    for (at, column) in columns.iter().enumerate() {
-        let comma = if at == 0 { "" } else { "," };
-        let name = serde_json::Value::from(column.name.as_str());
-        let (data_type, length) = (column.data_type.described_name(), column.data_type.described_length());
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{comma}{{\"name\":{name},\"type\":\"{data_type}\",\"length\":{length}}}");
-    }
-    text.push(']');
-    text
 }

@@ -11,7 +11,7 @@ use crate::Session;
 
 const HANG_DEADLINE: Duration = Duration::from_secs(120);
 
-fn consumer(db: &Fixture, session: &Session) -> Consumer {
+pub(super) fn consumer(db: &Fixture, session: &Session) -> Consumer {
     let mut config = ConsumerConfig::default();
     for (key, value) in
         [("group.id", "g"), ("auto.offset.reset", "earliest"), ("enable.auto.commit", "false")]
@@ -21,7 +21,7 @@ fn consumer(db: &Fixture, session: &Session) -> Consumer {
     Consumer::with_service(Arc::new(db.engine.subscriptions(session.clone(), None)), config).unwrap()
 }
 
-async fn receive(consumer: &Consumer, rows: usize) -> Vec<i32> {
+pub(super) async fn receive(consumer: &Consumer, rows: usize) -> Vec<i32> {
     let mut values = Vec::new();
     while values.len() < rows {
         let message = consumer.poll(HANG_DEADLINE).await.unwrap().unwrap();

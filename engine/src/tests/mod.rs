@@ -2,8 +2,10 @@
 
 mod bi_mode;
 mod consumer;
+mod extend;
 mod health;
 mod insert_file;
+mod names;
 mod recording;
 mod remote_vnodes;
 mod schemaless;
@@ -19,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::util::display::array_value_to_string;
-use model::{Origin, Result, Zone};
+use model::{Origin, Result, SqlDialect, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -88,7 +90,17 @@ impl Fixture {
     }
 
     async fn column(&self, session: &Session, sql: &str, index: usize) -> Result<Vec<String>> {
-        let cx = self.engine.context(Some("d".into()), Zone::UTC);
+        self.column_in(SqlDialect::Tdengine, session, sql, index).await
+    }
+
+    async fn column_in(
+        &self,
+        dialect: SqlDialect,
+        session: &Session,
+        sql: &str,
+        index: usize,
+    ) -> Result<Vec<String>> {
+        let cx = self.engine.context(Some("d".into()), Zone::UTC).with_dialect(dialect);
         let mut values = Vec::new();
         if let Outcome::Rows(rows) = self.engine.execute(session, &cx, sql).await? {
             for batch in rows.query.collect().await? {

@@ -8,6 +8,7 @@ mod expr;
 mod integration;
 mod mqtt;
 mod query;
+mod rejected;
 mod rewrite;
 mod rules;
 mod show;
@@ -35,9 +36,10 @@ pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
 };
 pub use query::{JoinKind, Limit, OrderBy, PartitionBy, Query, Select, SelectItem, SetExpr, TableRef};
+pub use rejected::{REJECTED_TEXT_COLUMNS, RejectedCondition, ShowRejected};
 pub use rewrite::Rewriter;
 pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
-pub use show::{Show, ShowTableKind};
+pub use show::{Show, ShowTableKind, ShownTag};
 pub use standard::StandardQuery;
 pub use standard::span_place;
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};

@@ -1,12 +1,13 @@
 //! The select list: wildcards, and functions that stand for several columns.
 
+use model::limits::NAME_BYTES_MAX;
 use model::{Code, Error, Result};
-use sql::ast::{At, Expr, SelectItem};
+use sql::ast::{At, Expr, SelectItem, any};
 
 use crate::binder::scope::{Role, Scope, ScopeColumn, ScopeTable, SourceKind};
 
-/// Longest column name of a result, in bytes.
-const NAME_BYTES_MAX: usize = 64;
+/// Where TDengine cuts the name of an expression without an alias, in bytes.
+const DEFAULT_NAME_BYTES_MAX: usize = 64;
 
 /// An item of the select list, wildcards expanded.
 #[derive(Clone, Debug)]
@@ -125,7 +126,7 @@ fn expression(
     let (name, nameless) = match (alias, expr) {
         (Some(alias), _) => (alias.to_owned(), false),
         (None, Expr::Column { name, .. }) => (name.clone(), false),
-        (None, _) => (clip(text), true),
+        (None, _) => (default_name(expr, text), true),
     };
     into.push(Item {
         name,
@@ -173,7 +174,7 @@ fn calls_of_star(function: &str, qualifier: Option<&str>, scope: &Scope, into: &
 fn call_of(function: &str, arg: Expr, text: &str) -> Item {
     let expr = Expr::Function { name: function.to_owned(), args: vec![arg], at: At::default() };
     Item {
-        name: clip(&format!("{function}({text})")),
+        name: default_name(&expr, &format!("{function}({text})")),
         alias: None,
         nameless: true,
         source: ItemSource::Expr(expr),
@@ -190,10 +191,10 @@ fn argument_text(arg: &Expr) -> String {
     }
 }
 
-fn clip(text: &str) -> String {
-    let mut end = text.len().min(NAME_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text.get(..end).unwrap_or(text).to_owned()
+/// The start of `text`. It is cut later if `expr` has a long name, because such names often differ only at their end.
+fn default_name(expr: &Expr, text: &str) -> String {
+    let is_long =
+        |part: &Expr| matches!(part, Expr::Column { name, .. } if name.len() > DEFAULT_NAME_BYTES_MAX);
+    let bytes_max = if any(expr, is_long) { NAME_BYTES_MAX } else { DEFAULT_NAME_BYTES_MAX };
+    text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text).to_owned()
 }

@@ -10,8 +10,8 @@ use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, Precision, Result};
 use sql::ast;
 
-/// How `tbname` is declared: a name has at most 192 bytes, TDengine's clients are told 270.
-pub(crate) const TBNAME: DataType = DataType::Varchar(270);
+/// How `tbname` is declared.
+pub(crate) const TBNAME: DataType = model::limits::NAME_TYPE;
 
 /// The role of a column in its relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -156,7 +156,8 @@ impl Maker {
 
     fn push(&mut self, name: &str, ty: Ty, arrow: Arrow, nullable: bool, role: Role, scan: ScanColumn) {
         let unique = match role {
-            Role::Tbname => format!("#tbname#{}", self.number),
+            // Without a `#`, it differs from every column's.
+            Role::Tbname => format!("tbname:{}", self.number),
             _ => format!("{name}#{}", self.number),
         };
         self.fields.push(Field::new(unique.clone(), arrow, nullable));

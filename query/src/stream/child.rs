@@ -5,12 +5,14 @@
 use std::ops::Range;
 
 use arrow::record_batch::RecordBatch;
+use model::limits::{check_tag_bytes, value_bytes};
 use model::{Code, Error, Result, Value};
 use sha2::{Digest as _, Sha256};
 
 use super::value::cell;
 use super::{FittedPlan, Partitioning, TagSource};
 
+/// Where a name from SUBTABLE is cut.
 const NAME_BYTES_MAX: usize = 192;
 /// How much of the target's name goes into the suffix after a SUBTABLE value.
 const TARGET_BYTES_MAX: usize = 96;
@@ -48,7 +50,7 @@ impl FittedPlan {
     /// The child that `row` belongs to.
     ///
     /// # Errors
-    /// `ValueTooLong` if a value does not fit its tag.
+    /// `ValueTooLong` if a value does not fit its tag, and `TagsTooLong`.
     pub fn child(&self, batch: &RecordBatch, row: usize) -> Result<Child> {
         let (start, hash) = (self.identity_start(batch)?, self.hash(batch, row)?);
         let mut tags = Vec::with_capacity(self.tags.len());
@@ -69,6 +71,8 @@ impl FittedPlan {
             }
             tags.push(value);
         }
+        let sizes = self.tags.iter().zip(&tags).map(|((def, _), value)| value_bytes(def.data_type, value));
+        check_tag_bytes(sizes.sum())?;
         Ok(Child { name: self.name(batch, row, &hash)?, tags })
     }
 

@@ -3,16 +3,13 @@
 //! They follow `group_id`, and never make a statement fail: a key that cannot be a tag is left out.
 
 use arrow::record_batch::RecordBatch;
-use model::limits::check_tags;
-use model::{ColumnDef, DataType, Value};
+use model::limits::{NAME_BYTES_MAX, check_tags};
+use model::{ColumnDef, DataType, NCHAR_TAG_CHARS_MAX, VARCHAR_TAG_BYTES_MAX, Value};
 
 use super::outputs::Output;
 use super::target::{is_group_id, storable};
 use super::value::cell;
 use super::{FittedPlan, StreamPlan, TagSource};
-
-/// The limit of a tag's name.
-const NAME_BYTES_MAX: usize = 64;
 
 impl StreamPlan {
     /// Each key that has a name, with that of its tag in a target with `columns`.
@@ -35,7 +32,7 @@ impl StreamPlan {
     /// Appends the key tags to those of a new target, as far as the limits of a super table allow.
     pub(super) fn add_key_tags(&self, columns: &[(String, DataType)], tags: &mut Vec<(String, DataType)>) {
         let columns = Vec::from_iter(columns.iter().map(|(name, _)| name.as_str()));
-        for (name, key) in self.key_tags(&columns) {
+        for (name, key) in self.key_tags(&columns).into_iter().filter(|(_, key)| fits_tag(key.data_type)) {
             tags.push((name, storable(key.data_type)));
             if check_tags(tags.iter().map(|(name, data_type)| (name.as_str(), *data_type)), None).is_err() {
                 tags.pop();
@@ -52,8 +49,8 @@ impl FittedPlan {
         keys.map(|(def, _)| def.name.clone()).collect()
     }
 
-    /// A key tag that is too short for the partition of `row`, and a type that is long enough. `None` also if the
-    /// target's tags would then be too large.
+    /// A key tag that is too short for the partition of `row`, and a type that is long enough. `None` also if no tag
+    /// can be that long.
     #[must_use]
     pub fn wider_key_tag(&self, batch: &RecordBatch, row: usize) -> Option<(String, DataType)> {
         let start = batch.num_columns().checked_sub(self.identity.len())?;
@@ -68,17 +65,18 @@ impl FittedPlan {
             let mut types = [length.next_power_of_two(), length]
                 .into_iter()
                 .filter_map(|length| with_length(def, length));
-            types.find(|wider| self.allows(def, *wider)).map(|wider| (def.name.clone(), wider))
+            types.find(|wider| fits_tag(*wider)).map(|wider| (def.name.clone(), wider))
         })
     }
+}
 
-    fn allows(&self, tag: &ColumnDef, wider: DataType) -> bool {
-        let tags = self
-            .tags
-            .iter()
-            .map(|(def, _)| (def.name.as_str(), if def.id == tag.id { wider } else { def.data_type }));
-        check_tags(tags, None).is_ok()
-    }
+/// Whether a tag may be as long as `data_type`.
+fn fits_tag(data_type: DataType) -> bool {
+    let length_max = match data_type {
+        DataType::NChar(_) => NCHAR_TAG_CHARS_MAX,
+        _ => VARCHAR_TAG_BYTES_MAX,
+    };
+    data_type.length() <= length_max
 }
 
 fn with_length(tag: &ColumnDef, length: usize) -> Option<DataType> {

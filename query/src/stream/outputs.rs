@@ -57,7 +57,8 @@ impl Outputs {
             };
             let key = keys.iter().find(is_key).and_then(|key| key.key);
             let data_type = if result.data_type == DataType::Json { JSON_TEXT } else { result.data_type };
-            Output { name: item.name.replace('`', ""), expr, data_type, key }
+            let name = if item.nameless { item.name.replace('`', "") } else { item.name };
+            Output { name, expr, data_type, key }
         };
         let mut list: Vec<Output> =
             expand(&select.items, &source.scope)?.into_iter().zip(columns).map(output).collect();

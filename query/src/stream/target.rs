@@ -131,7 +131,11 @@ impl StreamPlan {
     }
 
     /// The result for each column of the target.
-    fn column_sources(&self, target: &TableSchema, is_running: bool) -> Result<Vec<Option<&Output>>> {
+    pub(super) fn column_sources(
+        &self,
+        target: &TableSchema,
+        is_running: bool,
+    ) -> Result<Vec<Option<&Output>>> {
         let (outputs, columns) = (&self.outputs.list, &target.columns);
         if !self.column_names.is_empty() {
             self.check_name_count()?;
@@ -152,7 +156,12 @@ impl StreamPlan {
         let has_equal_count = outputs.len() == columns.len();
         // The positions that a wildcard gives change when a column is added to the source.
         if self.outputs.has_wildcard && (has_equal_count || is_running) {
-            let named = |def: &ColumnDef| outputs.iter().find(|output| output.name == def.name);
+            // A target of an earlier release has its names without backticks.
+            let named = |def: &ColumnDef| {
+                let is_stripped = |name: &str| name.chars().filter(|c| *c != '`').eq(def.name.chars());
+                let exact = outputs.iter().find(|output| output.name == def.name);
+                exact.or_else(|| outputs.iter().find(|output| is_stripped(&output.name)))
+            };
             let sources: Vec<_> = columns.iter().map(named).collect();
             if sources.iter().flatten().count() == outputs.len().min(columns.len()) {
                 return Ok(sources);

@@ -131,6 +131,8 @@ fn partition_keys_become_tags_after_the_group_id() {
         ("site, MAX(v) g", "site, s.g", vec!["tag_site", "tag_g"]),
         ("MAX(v) m", "g AS group_id", vec!["tag_group_id"]),
         ("MAX(v) m", "CAST(v AS DECIMAL(9, 2)) AS amount, g", vec!["g"]),
+        ("MAX(v) m", "CAST(v AS VARCHAR(16383)) AS long_key, g", vec!["g"]),
+        ("MAX(v) `a``.b`", "g AS `a``.b`", vec!["tag_a`.b"]),
     ] {
         let sql = format!("INTO out AS SELECT {select} FROM s PARTITION BY {keys} INTERVAL(1s)");
         let schema = analyzed(&store, &sql).unwrap().target_schema().unwrap();

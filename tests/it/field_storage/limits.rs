@@ -1,10 +1,10 @@
 //! Limits, and what stands just before and just behind them.
 
-use client::{Code, Connection, FromValue, TimeUnit};
+use client::{Code, Connection, FromValue, Value};
 use model::limits::{COLUMNS_MAX, ROW_BYTES_MAX};
 
 use super::{PASSAGES, Passage, column, consumed, refused};
-use crate::support::{Server, connect, number, query};
+use crate::support::{Server, connect, query};
 
 /// Names, types and lengths, as DESCRIBE has them.
 async fn described(connection: &Connection, table: &str) -> Vec<(String, String, i64)> {
@@ -33,7 +33,7 @@ async fn c155_no_length_is_taken_modulo() {
         ("NCHAR", "column", 16_379),
         ("VARCHAR", "tag", 16_382),
         ("VARBINARY", "tag", 16_382),
-        ("NCHAR", "tag", 4_095),
+        ("NCHAR", "tag", 16_379),
     ] {
         let (create, add, modify) = match place {
             "column" => ("CREATE TABLE d.x (ts TIMESTAMP, c @)", "ADD COLUMN c @", "MODIFY COLUMN c @"),
@@ -176,81 +176,37 @@ async fn c157_large_numbers_are_summed_up_or_refused() {
     }
 }
 
-/// C159: a column that makes the row too long is refused with what it came to, the limit and its name; the table, and
-/// the topic on it, are as before. A byte less fits.
+/// C159: a row that is too long is refused with what it came to and the limit, also from the columnar writer, whose rows
+/// only the vnode checks. A byte less fits, survives a restart and reaches a topic.
 #[tokio::test(flavor = "multi_thread")]
 async fn c159_a_row_is_filled_to_its_last_byte() {
     let mut server = Server::start();
     let mut connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;
-    query(&connection, "CREATE STABLE d.s (ts TIMESTAMP, a VARCHAR(20000)) TAGS (g INT)").await;
-    query(&connection, "CREATE TABLE d.n (ts TIMESTAMP, a VARCHAR(20000))").await;
-    query(&connection, "INSERT INTO d.c USING d.s TAGS (1) VALUES (1700000000000, 'a')").await;
-    query(&connection, "INSERT INTO d.n VALUES (1700000000000, 'a')").await;
-    for table in ["s", "n"] {
-        query(&connection, &format!("CREATE TOPIC t{table} AS SELECT ts, a FROM d.{table}")).await;
-        for name in ["b", "w"] {
-            query(&connection, &format!("ALTER TABLE d.{table} ADD COLUMN {name} VARCHAR(20000)")).await;
-        }
-        // Three texts with their lengths, and the instant.
-        let room = ROW_BYTES_MAX - 3 * 20_002 - 8;
-        let before = described(&connection, table).await;
-        let told = async |change: String, bytes: u32, name: &str| {
-            let error = refused(&connection, &format!("ALTER TABLE d.{table} {change}")).await;
-            assert_eq!(error.code(), Code::RowTooLong, "{change}: {error}");
-            let detail = format!("bytes={bytes} bytes_max={ROW_BYTES_MAX} column={name}");
-            assert!(error.to_string().contains(&detail), "{table}, {change}: {error}");
-        };
-        told(format!("ADD COLUMN x VARCHAR({})", room - 1), ROW_BYTES_MAX + 1, "x").await;
-        told("ADD COLUMN x VARCHAR(65517)".into(), ROW_BYTES_MAX - room + 65_519, "x").await;
-        told(format!("MODIFY COLUMN a VARCHAR({})", 20_000 + room + 1), ROW_BYTES_MAX + 1, "a").await;
-        assert_eq!(described(&connection, table).await, before);
-        query(&connection, &format!("ALTER TABLE d.{table} ADD COLUMN x VARCHAR({})", room - 2)).await;
-        told("ADD COLUMN y BOOL".into(), ROW_BYTES_MAX + 1, "y").await;
-    }
-    let error = refused(&connection, "CREATE TABLE d.m (ts TIMESTAMP, a VARCHAR(65517), b INT, c INT)").await;
-    assert!(error.to_string().contains("bytes=65535 bytes_max=65531 column=c"), "{error}");
-    let error =
-        refused(&connection, "CREATE STABLE d.m (ts TIMESTAMP, v INT) TAGS (a VARCHAR(16382), b BOOL)").await;
-    assert!(error.to_string().contains("bytes=16385 bytes_max=16384 tag=b"), "{error}");
-    // A line that brings a column is told the same, and writes nothing.
-    query(&connection, "USE d").await;
-    query(&connection, "CREATE STABLE line (_ts TIMESTAMP, a VARCHAR(65517)) TAGS (g NCHAR(8))").await;
-    let lines = "line,g=x a=\"fits\" 1700000000000\nline,g=x b=\"does not\" 1700000000001";
-    let error = connection.write_lines(lines, TimeUnit::Millisecond).await.expect_err("no room");
+    let columns: String = (0..17).map(|n| format!(", c{n} VARCHAR(65517)")).collect();
+    query(&connection, &format!("CREATE STABLE d.s (ts TIMESTAMP{columns}) TAGS (g INT)")).await;
+    query(&connection, "CREATE TOPIC t AS SELECT * FROM d.s").await;
+    let room = ROW_BYTES_MAX - 8 - 16 * 65_000;
+    let write = async |last: usize| {
+        let writer = connection.writer("d", "s").await?;
+        let texts = [65_000; 16].into_iter().chain([last]).map(|bytes| Value::Text("v".repeat(bytes)));
+        let mut batch = writer.batch()?;
+        let table = batch.child("c", &[Value::Int(1)])?;
+        batch.push(table, &Vec::from_iter([Value::Timestamp(1_700_000_000_000)].into_iter().chain(texts)))?;
+        writer.write(batch).await?;
+        writer.flush().await
+    };
+    let error = write(room + 1).await.expect_err("too long");
     assert_eq!(error.code(), Code::RowTooLong, "{error}");
-    assert!(error.to_string().contains("column=b"), "{error}");
-    assert_eq!(number(&connection, "SELECT COUNT(*) FROM d.line").await, 0);
+    assert!(error.to_string().contains("bytes=1048577 bytes_max=1048576"), "{error}");
+    assert_eq!(write(room).await.expect("it fits"), 1);
 
-    let schemas = [described(&connection, "s").await, described(&connection, "n").await];
     for passage in [Passage::Flushed, Passage::Killed] {
         connection = passage.take(&mut server, &connection, "d").await;
-        assert_eq!(
-            [described(&connection, "s").await, described(&connection, "n").await],
-            schemas,
-            "{passage:?}"
-        );
+        let lengths = numbers::<i64>(&connection, "SELECT LENGTH(c0), LENGTH(c16) FROM d.s").await;
+        assert_eq!(lengths, [65_000, room as i64], "{passage:?}");
     }
-    // A row of the longest values, as long as rows get.
-    let values: Vec<String> = [20_000, 20_000, 20_000].map(|n| format!("'{}'", "v".repeat(n))).into();
-    for (into, table) in [("c", "s"), ("n", "n")] {
-        query(
-            &connection,
-            &format!("INSERT INTO d.{into} (ts, a, b, w) VALUES (1700000000001, {})", values.join(",")),
-        )
-        .await;
-        let lengths =
-            format!("SELECT LENGTH(a), LENGTH(b), LENGTH(w) FROM d.{table} ORDER BY ts DESC LIMIT 1");
-        assert_eq!(numbers::<i64>(&connection, &lengths).await, [20_000; 3]);
-        assert_eq!(
-            consumed(&connection, &format!("t{table}"), "g")
-                .await
-                .iter()
-                .flat_map(client::Message::rows)
-                .count(),
-            2
-        );
-    }
+    assert_eq!(consumed(&connection, "t", "g").await.iter().flat_map(client::Message::rows).count(), 1);
 }
 
 /// C159: the 4,096th column is the last. Column after column is scaled down to those around the limit.

@@ -16,13 +16,13 @@ fn quoted(name: &str) -> String {
 /// SHOW TABLES prints drops its table, in backticks.
 #[tokio::test(flavor = "multi_thread")]
 async fn c144_one_rule_for_names_on_every_way_in() {
-    let longest = "n".repeat(192);
+    let longest = "n".repeat(512);
     let server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 2").await;
     query(&connection, "CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (n INT)").await;
     query(&connection, "CREATE TABLE d.Receiver1 USING d.s TAGS (0)").await;
-    let names = ["receiver1", "Receiver1", "表一", "order", "a`b", longest.as_str()];
+    let names = ["receiver1", "Receiver1", "表一", "order", "a`b", "d.b", longest.as_str()];
     for (name, tag) in names.into_iter().zip(0..).skip(1) {
         query(&connection, &format!("CREATE TABLE d.{} USING d.s TAGS ({tag})", quoted(name))).await;
     }
@@ -62,8 +62,8 @@ async fn c144_one_rule_for_names_on_every_way_in() {
     }
 
     // What is no name on one way is none on another.
-    let too_long = "n".repeat(193);
-    for (name, code) in [("a.b", Code::InvalidIdentifier), (too_long.as_str(), Code::InvalidIdentifier)] {
+    let too_long = "n".repeat(513);
+    for (name, code) in [("", Code::InvalidIdentifier), (too_long.as_str(), Code::InvalidIdentifier)] {
         for sql in [
             format!("CREATE TABLE d.{} USING d.s TAGS (1)", quoted(name)),
             format!("INSERT INTO d.{} USING d.s TAGS (1) VALUES (1700000000000, 1)", quoted(name)),
@@ -99,10 +99,10 @@ async fn c144_one_rule_for_names_on_every_way_in() {
     assert_eq!(query(&connection, "SHOW d.TABLES").await.len(), 0);
 }
 
-/// C144 on the line protocol: a measurement is the name of a super table, as it stands but for `.`.
+/// C144 on the line protocol: a measurement is the name of a super table, as it stands.
 #[tokio::test(flavor = "multi_thread")]
 async fn c144_measurements_are_names_as_they_stand() {
-    let longest = "n".repeat(192);
+    let longest = "n".repeat(512);
     let server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d KEEP 36500").await;
@@ -113,12 +113,12 @@ async fn c144_measurements_are_names_as_they_stand() {
         let written = connection.write_lines(&line, TimeUnit::Millisecond).await;
         assert_eq!(written.unwrap_or_else(|e| panic!("{name}: {e}")), 1);
     }
-    let named = measured.map(|name| name.replace('.', "_"));
+    let named = measured.map(str::to_owned);
     for (name, v) in named.iter().zip(0_i64..) {
         let values = column::<i64>(&connection, &format!("SELECT v FROM {}", quoted(name))).await;
         assert_eq!(values, [v], "{name}");
     }
-    let line = format!("{},g=x v=1i64 1700000000000", "n".repeat(193));
+    let line = format!("{},g=x v=1i64 1700000000000", "n".repeat(513));
     let error = connection.write_lines(&line, TimeUnit::Millisecond).await.expect_err("too long");
     assert!(matches!(error.code(), Code::InvalidIdentifier | Code::TableNameTooLong), "{error}");
     let shown: BTreeSet<String> = column(&connection, "SHOW d.STABLES").await.into_iter().collect();

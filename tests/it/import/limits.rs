@@ -9,11 +9,11 @@ fn a_long_line_is_refused_before_it_is_read() {
     let f = Fixture::new();
     for start in ["ts,v\n2026-01-25,", "{\"ts\":1}\n{\"v\":\""] {
         let mut rest = repeat(b'x').take(64 << 20);
-        f.pipe("-", start.as_bytes().chain(&mut rest)).is_refused(&["line=2", "bytes_max=1048576"]);
-        assert!(rest.limit() > 60 << 20, "the pipe was read far past the limit");
+        f.pipe("-", start.as_bytes().chain(&mut rest)).is_refused(&["line=2", "bytes_max=4194304"]);
+        assert!(rest.limit() > 54 << 20, "the pipe was read far past the limit");
     }
-    let open = format!("ts,v\n2026-01-25,\"{}", ("x".repeat(999) + "\n").repeat(1_100));
-    f.load(open, &[]).is_refused(&["line=2", "quote", "1048576"]);
+    let open = format!("ts,v\n2026-01-25,\"{}", ("x".repeat(999) + "\n").repeat(4_300));
+    f.load(open, &[]).is_refused(&["line=2", "quote", "4194304"]);
 }
 
 #[test]
@@ -25,9 +25,9 @@ fn the_widest_table_loads_and_more_columns_are_refused() {
     };
     f.load(file(4_096), &[]).has("c4095", &["a"]);
     f.load(file(4_097), &[]).is_refused(&["columns_max=4096"]);
-    f.load(file(50_000), &[]).is_refused(&["line=1 columns_max=4225"]);
-    f.load((0..5_000).map(|n| format!("{{\"k{n}\":1}}\n")).collect::<String>(), &[])
-        .is_refused(&["columns_max=4225"]);
+    f.load(file(50_000), &[]).is_refused(&["line=1 columns_max=5121"]);
+    f.load((0..6_000).map(|n| format!("{{\"k{n}\":1}}\n")).collect::<String>(), &[])
+        .is_refused(&["columns_max=5121"]);
 }
 
 #[test]

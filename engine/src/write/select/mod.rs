@@ -126,7 +126,10 @@ impl Engine {
                 return Ok(true);
             }
             if cx.database_of(&name)? == database
-                && self.find(database, &name.name).await?.is_some_and(|source| share_rows(&source, &target))
+                && self
+                    .find_to_read(database, &name.name)
+                    .await?
+                    .is_some_and(|source| share_rows(&source, &target))
             {
                 return Ok(true);
             }

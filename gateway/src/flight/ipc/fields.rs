@@ -8,9 +8,6 @@ use query::binding::PARAMETERS_MAX;
 use crate::flight::call::malformed;
 use crate::flight::schema::TAG_KEY;
 
-/// Fields can share one name in a message, but not after decoding.
-const NAME_BYTES_MAX: usize = 256;
-
 pub(super) struct Column {
     name: String,
     is_tag: bool,
@@ -47,7 +44,8 @@ pub(super) fn columns(schema: ipc::Schema<'_>) -> Result<Vec<Column>> {
 
 fn column(field: ipc::Field<'_>) -> Result<Column> {
     let name = field.name().unwrap_or_default();
-    if name.len() > NAME_BYTES_MAX {
+    // Fields can share one name in a message, but not after decoding.
+    if name.len() > model::limits::NAME_BYTES_MAX {
         return Err(Error::with(Code::InvalidIdentifier, name).hint("shorten the column's name"));
     }
     let unsupported = || {

@@ -1,6 +1,6 @@
 //! The SHOW statements.
 
-use super::{ObjectName, ShowIntegration, ShowMqtt, ShowRules};
+use super::{ObjectName, ShowIntegration, ShowMqtt, ShowRejected, ShowRules};
 
 /// SHOW.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub enum Show {
     Tags(ObjectName),
     /// Names of tags, or `tbname`, each with its alias; all in order where there are none.
     TableTags {
-        tags: Vec<(String, Option<String>)>,
+        tags: Vec<ShownTag>,
         stable: ObjectName,
     },
     Vgroups {
@@ -36,6 +36,8 @@ pub enum Show {
     Integration(ShowIntegration),
     Mqtt(ShowMqtt),
     Rules(ShowRules),
+    /// REJECTED VALUES
+    Rejected(Box<ShowRejected>),
     Topics,
     Consumers,
     Subscriptions {
@@ -89,4 +91,15 @@ pub enum ShowTableKind {
     Normal,
     Child,
     Virtual,
+}
+
+/// An item of SHOW TABLE TAGS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShownTag {
+    /// The name of a tag or pseudo column.
+    pub name: String,
+    /// Whether it is `tbname` or `_tags` without backticks.
+    pub is_pseudo: bool,
+    /// The name of its column in the result.
+    pub alias: Option<String>,
 }

@@ -63,8 +63,8 @@ impl Gather {
     /// Everything read, as writes.
     ///
     /// # Errors
-    /// [`model::Code::TimestampOutOfRange`]. The vgroups check that themselves; here it is checked before the first of
-    /// them gets anything, so that a statement with one bad time writes nothing.
+    /// `TimestampOutOfRange`, `RowTooLong`. The vgroups check that themselves; here it is checked before the first of
+    /// them gets anything, so that a statement with one bad row writes nothing.
     pub(super) fn finish(self, now_ns: i64) -> Result<InsertPlan> {
         let mut writes = Writes::default();
         for relation in self.relations {
@@ -174,7 +174,8 @@ fn block(
     runs: impl Iterator<Item = (usize, usize)>,
 ) -> Result<WriteBlock> {
     let id = |place: &usize| relation.schema.columns.get(*place).map_or(ColumnId::TIMESTAMP, |c| c.id);
-    let columns = places.iter().map(id).zip(columns).collect();
+    let columns: Vec<_> = places.iter().map(id).zip(columns).collect();
+    proto::size::check_rows(&relation.schema, &columns)?;
     let runs = runs
         .map(|(table, end)| {
             let table = relation.tables.get(table).ok_or_else(|| Error::internal("table out of range"))?;

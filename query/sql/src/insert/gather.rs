@@ -148,6 +148,10 @@ impl Relation {
 
     /// The table `name`. `tags` count the first time only: by the second row it exists.
     pub(super) fn table(&mut self, name: &str, tags: Option<Vec<Value>>) -> Result<usize> {
+        if let Some(values) = &tags {
+            model::limits::check_tag_values(&self.schema.tags, values)
+                .map_err(|error| error.about(format_args!("table={name}")))?;
+        }
         if let Some(index) = self.known_table(name) {
             if let Some(table) = self.tables.get_mut(index)
                 && table.tags.is_none()

@@ -352,9 +352,6 @@ fn child_of(scan: &mut Scan<'_>, known: &HashMap<String, usize>) -> Result<Child
     if name.is_empty() {
         return Err(refused("tbname can not be empty"));
     }
-    if name.contains('.') {
-        return Err(refused("tbname can not contain '.'"));
-    }
     check_name(name, NameKind::Table)?;
     Ok(Child::New(name.to_owned()))
 }

@@ -309,8 +309,7 @@ impl Parser<'_> {
     pub(super) fn column_ref(&mut self) -> Result<Tree> {
         let first = self.peek();
         let at = self.spot(first);
-        let is_qualifier = self.peek_at(1).kind == TokenKind::Dot;
-        let name = self.name(if is_qualifier { NameKind::Table } else { NameKind::Reference })?;
+        let name = self.name(NameKind::Column)?;
         if !self.take(TokenKind::Dot) {
             let quoted = first.kind == TokenKind::Quoted;
             return Ok(Tree::leaf(Expr::Column { qualifier: None, name, quoted, at }));
@@ -321,7 +320,7 @@ impl Parser<'_> {
             return Ok(Tree::leaf(Expr::Column { qualifier, name: "tbname".into(), quoted: false, at }));
         }
         let quoted = self.at(TokenKind::Quoted);
-        let name = self.name(NameKind::Reference)?;
+        let name = self.name(NameKind::Column)?;
         Ok(Tree::leaf(Expr::Column { qualifier, name, quoted, at }))
     }
 

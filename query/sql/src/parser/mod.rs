@@ -20,6 +20,7 @@ mod options;
 mod over;
 mod parameter;
 mod query;
+mod rejected;
 mod rules;
 mod script;
 mod select_list;
@@ -163,9 +164,8 @@ pub(crate) enum NameKind {
     Database,
     Table,
     Topic,
+    /// A column, a tag or an alias.
     Column,
-    /// A column, a tag or an alias in an expression.
-    Reference,
     User,
     Token,
     Integration,
@@ -174,8 +174,9 @@ pub(crate) enum NameKind {
 impl NameKind {
     const fn bytes_max(self) -> usize {
         match self {
-            Self::Database | Self::Column => 64,
-            Self::Table | Self::Topic | Self::Reference => 192,
+            Self::Database => 64,
+            Self::Table | Self::Column => model::limits::NAME_BYTES_MAX,
+            Self::Topic => 192,
             Self::User => 23,
             Self::Token => 31,
             Self::Integration => 255,
@@ -195,20 +196,8 @@ pub(crate) fn check_name(name: &str, kind: NameKind) -> Result<()> {
         return Err(Error::with(Code::InvalidIdentifier, clip(name, NEAR_BYTES_MAX))
             .hint(format!("at most {} bytes", kind.bytes_max())));
     }
-    let what = match kind {
-        NameKind::Database => "database",
-        NameKind::Table => "table",
-        NameKind::Topic
-        | NameKind::Column
-        | NameKind::Reference
-        | NameKind::User
-        | NameKind::Token
-        | NameKind::Integration => {
-            return Ok(());
-        }
-    };
-    if name.contains('.') {
-        return Err(Error::text(Code::InvalidIdentifier, format!("The {what} name cannot contain '.'")));
+    if kind == NameKind::Database && name.contains('.') {
+        return Err(Error::text(Code::InvalidIdentifier, "The database name cannot contain '.'"));
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use model::Result;
 
 use super::{NameKind, Parser};
-use crate::ast::{ObjectName, Show, ShowTableKind, Statement};
+use crate::ast::{ObjectName, Show, ShowTableKind, ShownTag, Statement};
 use crate::lexer::TokenKind;
 
 /// The forms without arguments. A form comes before any that is a prefix of it.
@@ -65,6 +65,9 @@ impl Parser<'_> {
     }
 
     fn show_what(&mut self) -> Result<Show> {
+        if let Some(show) = self.show_rejected()? {
+            return Ok(Show::Rejected(Box::new(show)));
+        }
         if self.peek_at(1).kind == TokenKind::Dot {
             return self.show_in_database();
         }
@@ -201,11 +204,11 @@ impl Parser<'_> {
     fn show_table_tags(&mut self) -> Result<Show> {
         let tag = |p: &mut Self| {
             let pseudo = ["TBNAME", "_TAGS"].into_iter().find(|word| p.take_word(word));
-            let tag = match pseudo {
+            let name = match pseudo {
                 Some(word) => word.to_ascii_lowercase(),
                 None => p.name(NameKind::Column)?,
             };
-            Ok((tag, p.item_alias()?))
+            Ok(ShownTag { name, is_pseudo: pseudo.is_some(), alias: p.item_alias()? })
         };
         let tags = if self.at_word("FROM") { Vec::new() } else { self.comma_separated(tag)? };
         Ok(Show::TableTags { tags, stable: self.table_behind_from()? })

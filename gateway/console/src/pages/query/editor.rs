@@ -26,7 +26,7 @@ pub(super) async fn page(operator: Operator) -> Response {
                     div.actions { button.quiet #reload-schema type="button" { "Reload" } }
                 }
                 form #schema-search role="search" {
-                    input name="search" type="search" maxlength="192" aria-label="Find a table"
+                    input name="search" type="search" maxlength=(model::limits::NAME_BYTES_MAX) aria-label="Find a table"
                         placeholder="Find a table" autocomplete="off";
                 }
                 ul.tree #tree data-source=(schema::PATH) {}

@@ -5,7 +5,7 @@
 
 use model::{Code, Error, Result};
 
-/// Well above the largest valid row. It bounds memory when a quote is never closed.
+/// As long as a statement may be by default. It bounds memory when a quote is never closed.
 const ROW_BYTES_MAX: usize = 1 << 20;
 /// The rows of one statement. It is divided further if the server's limit is lower.
 const CHUNK_BYTES: usize = 256 << 10;

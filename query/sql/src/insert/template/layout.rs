@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use model::limits::NAME_TYPE;
 use model::{Code, ColumnDef, DataType, Error, Result, TableSchema};
 
 use super::syntax::{InsertTemplate, Slot, Table};
@@ -13,7 +14,6 @@ use crate::insert::scan::Names;
 use crate::insert::{InsertCatalog, InsertTarget, TargetKind};
 
 const TBNAME: &str = "tbname";
-const TBNAME_TYPE: DataType = DataType::Varchar(270);
 
 /// Where the values of one row of VALUES go. Each index refers to the schema.
 #[derive(Default)]
@@ -75,13 +75,13 @@ impl InsertTemplate {
             }
         };
         if let Table::Parameter { .. } = self.table {
-            describe(&Slot::Parameter(0), Role::TableName, Some((TBNAME, TBNAME_TYPE)));
+            describe(&Slot::Parameter(0), Role::TableName, Some((TBNAME, NAME_TYPE)));
         }
         let Some(target) = target else { return Ok(parameters) };
         let schema = schema_of(&target);
         for layout in self.layouts(&target)? {
             if let Some(slot) = layout.tbname {
-                describe(slot, Role::TableName, Some((TBNAME, TBNAME_TYPE)));
+                describe(slot, Role::TableName, Some((TBNAME, NAME_TYPE)));
             }
             for (index, slot) in layout.tags {
                 describe(slot, Role::Tag, schema.tags.get(index).map(ColumnDef::named));

@@ -8,7 +8,7 @@ use model::{Code, ColumnDef, ColumnId, Error, Result, Value};
 
 use super::layout::{Layout, bound_target, schema_of};
 use super::syntax::{InsertTemplate, Literal, Slot, Table};
-use super::table_name::parse_table_name;
+use super::table_name::{parse_child_name, parse_table_name};
 use crate::ast::ObjectName;
 use crate::binding::{self, Binding, Reader, Scalar};
 use crate::insert::gather::{Gather, Relation};
@@ -192,7 +192,7 @@ impl<'a> Planner<'a, '_> {
         }
         let name = match (&self.template.table, self.name_slot(layout)) {
             (Table::Parameter { database }, _) => parse_table_name(text, database.as_deref(), true)?,
-            (Table::Named(stable), Some(_)) => parse_table_name(text, stable.database.as_deref(), false)?,
+            (Table::Named(stable), Some(_)) => parse_child_name(text, stable.database.as_deref())?,
             (Table::Named(name), None) => name.clone(),
         };
         let target = self.target(&name)?;
@@ -217,7 +217,7 @@ impl<'a> Planner<'a, '_> {
         if let Some(fixed) = &self.fixed {
             if name.database.as_ref() != Some(&fixed.resolved.database.name) {
                 return Err(Error::with(Code::OtherDatabase, name).hint(
-                    "a child table is in the database of its super table, and has no '.' in its name",
+                    "a child table is in the database of its super table; write a name with a dot in backticks",
                 ));
             }
             return Ok(Rc::clone(fixed));

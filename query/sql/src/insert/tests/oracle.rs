@@ -3,7 +3,7 @@
 use super::*;
 
 /// Lines that are known to differ, with the reason. One may leave this list, none enters it unseen.
-const EXCEPTIONS: &[(&str, &str)] = &[];
+const EXCEPTIONS: &[(&str, &str)] = &[("insert-53de7e0c", "a table name may have a dot")];
 
 /// What the setup needs and Tidemark does not have.
 const UNSUPPORTED_COLUMNS: &[&str] = &[", vb VARBINARY(8), g GEOMETRY(64)"];

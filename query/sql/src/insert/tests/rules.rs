@@ -43,7 +43,7 @@ fn counts_and_names() {
         ),
         ("INSERT INTO nodb.t VALUES (1)", Code::DatabaseNotExist, "Database not exist"),
         ("INSERT INTO information_schema.t VALUES (1)", Code::SystemTable, "System table not allowed"),
-        ("INSERT INTO `a.b` VALUES (1)", Code::InvalidIdentifier, "The table name cannot contain '.'"),
+        ("INSERT INTO `a.b`.t VALUES (1)", Code::InvalidIdentifier, "The database name cannot contain '.'"),
         ("INSERT INTO t (ts,v) VALUES (1,'x", Code::InvalidColumn, "Invalid column name: v"),
     ] {
         assert_eq!(refused(sql), (code, message.into()), "{sql}");
@@ -150,12 +150,11 @@ fn children_must_be_named_well() {
         ("INSERT INTO m (no,ts,i) VALUES (7,1,1)", "tbname column should not be null"),
         ("INSERT INTO m (tbname,ts,i) VALUES (NULL,1,1)", "tbname column should not be null"),
         ("INSERT INTO m (tbname,ts,i) VALUES ('',1,1)", "tbname can not be empty"),
-        ("INSERT INTO m (tbname,ts,i) VALUES ('k.1',1,1)", "tbname can not contain '.'"),
         ("INSERT INTO m (tbname,i) VALUES ('k1',1)", "Primary timestamp column should not be null"),
     ] {
         assert_eq!(refused(sql), (Code::InvalidOperation, message.into()), "{sql}");
     }
-    let long = format!("INSERT INTO m (tbname,ts) VALUES ('{}',1)", "k".repeat(193));
+    let long = format!("INSERT INTO m (tbname,ts) VALUES ('{}',1)", "k".repeat(513));
     assert_eq!(refused(&long).0, Code::InvalidIdentifier);
     assert_eq!(refused("INSERT INTO m (tbname,ts,zz) VALUES ('k',1,1)").0, Code::InvalidColumn);
 }

@@ -53,6 +53,16 @@ fn forms() -> Vec<(&'static str, Vec<ArrayRef>, &'static str)> {
             vec![ints([1, 2]), texts(["null", "');--"]), texts(["A", "a"])],
             "m (no, v, tbname, ts) VALUES (1, 'null', 'A', 1) (2, \"');--\", 'a', 1)",
         ),
+        (
+            "m (tbname, ts) VALUES (?, 1)",
+            vec![texts(["a.b", "g.x", "`g`.`y.z`", "`g.w`"])],
+            "m (tbname, ts) VALUES ('a.b', 1) ('x', 1) ('y.z', 1) ('g.w', 1)",
+        ),
+        (
+            "? USING m (no) TAGS (1) (ts) VALUES (1)",
+            vec![texts(["`a``.b`", "g.C.d"])],
+            "`a``.b` USING m (no) TAGS (1) (ts) VALUES (1) `c.d` USING m (no) TAGS (1) (ts) VALUES (1)",
+        ),
     ]
 }
 
@@ -104,7 +114,8 @@ fn statements_that_do_not_match_their_table_are_refused() {
         ("m (ts) VALUES (?)", ints([1]), Code::InvalidOperation),
         ("? (ts) VALUES (1)", texts(["m"]), Code::InvalidOperation),
         ("? (ts) VALUES (1)", texts(["x"]), Code::TableNotExist),
-        ("? (ts) VALUES (1)", texts(["`a.b`"]), Code::InvalidIdentifier),
+        ("? (ts) VALUES (1)", texts(["`a.b`.c"]), Code::InvalidIdentifier),
+        ("m (tbname, ts) VALUES (?, 1)", texts(["`other`.x"]), Code::OtherDatabase),
         ("? USING t TAGS (1) VALUES (1)", texts(["x"]), Code::StableNotExist),
         ("? USING m TAGS (1) (ts) VALUES (1)", texts(["x"]), Code::TagsNotMatched),
         ("? USING m TAGS (1,1) (ts) VALUES (1)", texts(["t"]), Code::OtherStable),

@@ -148,12 +148,11 @@ fn create_tables() {
 
 #[test]
 fn create_table_rules() {
-    let wide = "CREATE TABLE q (ts TIMESTAMP,v VARCHAR(40000),w VARCHAR(40000))";
     let many = format!(
         "CREATE TABLE q (ts TIMESTAMP{})",
         (0..4_096).map(|i| format!(",c{i} INT")).collect::<String>()
     );
-    let many_tags = (0..129).map(|i| format!("g{i} INT")).collect::<Vec<_>>().join(",");
+    let many_tags = (0..1_025).map(|i| format!("g{i} INT")).collect::<Vec<_>>().join(",");
     let many_tags = format!("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS({many_tags})");
     for (sql, code) in [
         ("CREATE TABLE q1(i INT,ts TIMESTAMP)", Code::FirstColumn),
@@ -166,12 +165,10 @@ fn create_table_rules() {
         ("CREATE TABLE q (ts TIMESTAMP,v VARCHAR(0))", Code::ColumnLength),
         ("CREATE TABLE q (ts TIMESTAMP,v NCHAR(16380))", Code::ColumnLength),
         ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g VARCHAR(16383))", Code::ColumnLength),
-        ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g NCHAR(4096))", Code::ColumnLength),
+        ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g NCHAR(16380))", Code::ColumnLength),
         ("ALTER STABLE m ADD COLUMN y VARCHAR(70000)", Code::ColumnLength),
-        (wide, Code::RowTooLong),
         (many.as_str(), Code::TooManyColumns),
         (many_tags.as_str(), Code::TagCount),
-        ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(a VARCHAR(16000),b VARCHAR(1000))", Code::TagsTooLong),
         ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g INT) TTL 10", Code::InvalidTableOption),
         ("CREATE TABLE q (ts TIMESTAMP,v INT COMPRESS 'foo')", Code::InvalidCompression),
         ("CREATE TABLE q (ts TIMESTAMP,v INT ENCODE 'foo')", Code::InvalidEncoding),
@@ -421,7 +418,10 @@ fn shows() {
         (
             "SHOW TABLE TAGS tbname, g AS x FROM s FROM d",
             Show::TableTags {
-                tags: vec![("tbname".into(), None), ("g".into(), Some("x".into()))],
+                tags: vec![
+                    crate::ast::ShownTag { name: "tbname".into(), is_pseudo: true, alias: None },
+                    crate::ast::ShownTag { name: "g".into(), is_pseudo: false, alias: Some("x".into()) },
+                ],
                 stable: ObjectName::new(Some("d"), "s"),
             },
         ),

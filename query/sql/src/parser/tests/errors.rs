@@ -166,13 +166,9 @@ fn unknown_tokens() {
 #[test]
 fn names_have_limits() {
     let named = |length: usize| format!("CREATE TABLE {} (ts TIMESTAMP, v INT)", "a".repeat(length));
-    assert!(parse(&named(192)).is_ok());
-    assert_eq!(refused(&named(193)).0, Code::InvalidIdentifier);
+    assert!(parse(&named(512)).is_ok());
+    assert_eq!(refused(&named(513)).0, Code::InvalidIdentifier);
     assert_eq!(refused(&format!("USE {}", "d".repeat(65))).0, Code::InvalidIdentifier);
-    assert_eq!(
-        refused("CREATE TABLE `Q.x` (ts TIMESTAMP,v INT)"),
-        (Code::InvalidIdentifier, "The table name cannot contain '.'".into())
-    );
     assert_eq!(
         refused("CREATE DATABASE `a.b`"),
         (Code::InvalidIdentifier, "The database name cannot contain '.'".into())

@@ -144,5 +144,5 @@ fn tags_of_several_tables() {
 fn a_column_in_backticks_may_have_a_dot() {
     parse("SELECT `io.read`, d.`io.read` FROM d WHERE `host.name` = 'a' GROUP BY `host.name`").unwrap();
     parse("CREATE TOPIC p AS SELECT `io.read` FROM d").unwrap();
-    assert_eq!(refused("SELECT `a.b`.c FROM d").0, Code::InvalidIdentifier);
+    parse("SELECT `a.b`.c FROM `a.b`").unwrap();
 }

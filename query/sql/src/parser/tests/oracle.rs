@@ -7,6 +7,9 @@ use super::*;
 /// Lines that are known to differ, with the reason. One may leave this list, none enters it unseen.
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("agg-c741f7dc", "SUM takes DISTINCT on purpose"),
+    ("ddl-05858eda", "declared lengths do not count toward the row size"),
+    ("ddl-2ccd6d7f", "a table name may have a dot"),
+    ("ddl-8af9bab7", "an NCHAR tag may be as long as a column"),
     ("json-c907139c", "that the super table has a JSON tag is in the catalogue"),
 ];
 

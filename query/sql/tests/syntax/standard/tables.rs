@@ -72,7 +72,7 @@ fn a_cte_hides_a_table_only_in_its_scope() {
 #[test]
 fn names_fold_as_in_postgresql() {
     assert_eq!(tables("SELECT * FROM Db.T, \"Db\".\"T \"\"1\"\"\", TIDEMARK.x.y"), "Db.T \"1\" db.t x.y");
-    for name in ["other.db.t", "a.b.c.d", "\"a.b\"", &"t".repeat(193)] {
+    for name in ["other.db.t", "a.b.c.d", "\"a.b\".t", &"t".repeat(513)] {
         assert_eq!(error(&format!("SELECT * FROM {name}")).code(), Code::InvalidIdentifier, "{name}");
     }
 }
