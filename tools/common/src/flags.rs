@@ -38,22 +38,23 @@ pub struct SqlName {
 }
 
 impl SqlName {
-    /// As in SQL, a name is lower case unless it is in backticks.
+    /// As in SQL, a name is lower case unless it is in backticks. A further dot belongs to the table's name.
     pub fn parse(text: &str) -> Result<Self, String> {
         let clean = |name: &str| {
             let name = name.trim();
             match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
-                Some(name) => name.to_owned(),
+                Some(name) => name.replace("``", "`"),
                 None => name.to_lowercase(),
             }
         };
-        let mut parts = text.split('.').map(clean);
-        match (parts.next(), parts.next(), parts.next()) {
-            (Some(database), table, None) if !database.is_empty() && table.as_deref() != Some("") => {
-                Ok(Self { database, table })
-            }
-            _ => Err(format!("`{text}` is not DB.TABLE")),
+        let name = match model::split_qualified(text) {
+            (Some(database), table) => Self { database: clean(database), table: Some(clean(table)) },
+            (None, database) => Self { database: clean(database), table: None },
+        };
+        if name.database.is_empty() || name.table.as_deref() == Some("") {
+            return Err(format!("`{text}` is not DB.TABLE"));
         }
+        Ok(name)
     }
 }
 
@@ -71,6 +72,15 @@ pub fn machine_zone() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_name_may_have_dots_and_backticks() {
+        for (text, table) in [("D.T", "t"), ("d.a.b", "a.b"), ("`d`.`A.``b`", "A.`b")] {
+            let name = SqlName::parse(text).unwrap();
+            assert_eq!((name.database.as_str(), name.table.as_deref()), ("d", Some(table)));
+        }
+        assert!(["", ".t", "d."].iter().all(|text| SqlName::parse(text).is_err()));
+    }
 
     #[test]
     fn durations_read_as_people_write_them() {

@@ -87,7 +87,7 @@ fn candidates(
     let lower = bare.chars().all(|c| !c.is_uppercase());
     let keyword = |word: &str| if lower { word.to_lowercase() } else { word.to_owned() };
     let name = |name: &String| {
-        if word.starts_with('`') || !is_plain(name) { format!("`{name}`") } else { name.clone() }
+        if word.starts_with('`') || !is_plain(name) { model::quote_name(name) } else { name.clone() }
     };
     let of_database = tables.is_some();
     let names = tables.as_deref().unwrap_or(names);

@@ -172,7 +172,7 @@ fn with_table(block: &Block, rows: usize) -> (Vec<Column>, arrow::array::RecordB
     let Some(table) = block.table() else { return (block.columns().to_vec(), batch) };
     let name = Column {
         name: "tbname".into(),
-        data_type: model::DataType::Varchar(192),
+        data_type: model::limits::NAME_TYPE,
         precision: model::Precision::Ms,
     };
     let names: ArrayRef = Arc::new(StringArray::from(vec![table; batch.num_rows()]));

@@ -43,7 +43,7 @@ If a timestamp repeats within a table, the later line wins and `repeats=N` count
 If that would happen to most lines of a new table, the import stops and names the columns for --tags.
 A time with more digits than the database's precision makes its line invalid; it is never truncated.
 
-Limits: 1 MiB per line and 4225 columns. See docs/import.md.
+Limits: 4 MiB per line and 5121 columns. See docs/import.md.
 
 Examples:
 tidemark import sensor.csv --into plant.sensor --dry-run

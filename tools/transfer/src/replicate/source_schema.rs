@@ -1,6 +1,6 @@
 //! Reads a table's current definition from the source, for a table whose CREATE is no longer in the WAL.
 
-use client::Connection;
+use client::{Connection, Row};
 use model::{Code, Result, quote_name, quote_text};
 
 use super::statement::full_name;
@@ -39,7 +39,9 @@ impl SourceSchema {
             Err(error) if error.code() == Code::TableNotExist => return Ok(None),
             result => result?.rows().await?,
         };
-        rows.iter().next().map(|row| row.get(1)).transpose()
+        // For a missing `a_b`, the server shows `a.b`.
+        let is_same = |row: &Row<'_>| row.get::<String>(0).is_ok_and(|name| name == table);
+        rows.iter().find(is_same).map(|row| row.get(1)).transpose()
     }
 
     async fn stable_of(&self, table: &str) -> Result<Option<String>> {

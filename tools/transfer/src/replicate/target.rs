@@ -7,7 +7,7 @@ use arrow::array::{ArrayRef, AsArray as _, BooleanArray};
 use arrow::compute::{cast, filter};
 use arrow::datatypes::{DataType as Arrow, Int64Type};
 use client::{Batch, Block, Connection, Message, Row, Writer};
-use model::{Code, Error, Result, quote_text};
+use model::{Code, DataType, Error, Result, quote_text};
 
 use super::event::{Change, Child, Column, Definition, Delete, Event, TableKind};
 use super::layout::Tables;
@@ -19,6 +19,8 @@ use super::width::without_long_values;
 const WRITERS_MAX: usize = 1_024;
 /// The most table names in one statement.
 const NAMES_MAX: usize = 500;
+/// A statement of this length takes no further child table, and so stays within the default limit.
+const CREATE_BYTES: usize = 512 << 10;
 /// Attempts of a statement while the server is busy or unreachable.
 const ATTEMPTS_MAX: u32 = 5;
 
@@ -42,7 +44,7 @@ pub(super) struct TargetDatabase {
 /// A batch that is being filled, for one writer and one set of columns.
 struct PendingBatch {
     owner: String,
-    columns: Vec<String>,
+    columns: Vec<(String, DataType)>,
     batch: Batch,
 }
 
@@ -157,7 +159,8 @@ impl TargetDatabase {
                 Err(error) if error.code() == Code::TableNotExist && self.source_schema.is_some() => continue,
                 owner => owner?,
             };
-            let columns: Vec<String> = block.columns().iter().map(|column| column.name.clone()).collect();
+            let columns: Vec<_> =
+                block.columns().iter().map(|column| (column.name.clone(), column.data_type)).collect();
             if pending.as_ref().is_some_and(|pending| pending.owner != owner) {
                 self.send(pending.take()).await?;
             }
@@ -180,8 +183,10 @@ impl TargetDatabase {
             let mut current = match pending.take() {
                 Some(pending) => pending,
                 None => {
-                    let names: Vec<&str> = columns.iter().map(String::as_str).collect();
-                    let batch = writer.batch_of(&names).map_err(|e| schema_mismatch(e, table))?;
+                    // The target's own clients may have widened a column.
+                    let types: Vec<_> =
+                        columns.iter().map(|(name, data_type)| (name.as_str(), *data_type)).collect();
+                    let batch = writer.batch_with_types(&types).map_err(|e| schema_mismatch(e, table))?;
                     PendingBatch { owner, columns, batch }
                 }
             };
@@ -210,11 +215,11 @@ impl TargetDatabase {
     async fn has_schema_for(
         &mut self,
         owner: &str,
-        columns: &[String],
+        columns: &[(String, DataType)],
         created: Option<&Child>,
     ) -> Result<bool> {
         let target = self.writer(owner).await?.target();
-        let has_columns = columns.iter().all(|name| target.columns().any(|column| column.name == *name));
+        let has_columns = columns.iter().all(|(name, _)| target.columns().any(|column| column.name == *name));
         Ok(has_columns && created.is_none_or(|child| statement::tag_values(child, target).is_ok()))
     }
 
@@ -293,15 +298,20 @@ impl TargetDatabase {
         if !children.is_empty() {
             self.reset_writers().await?;
         }
-        for chunk in children.chunks(NAMES_MAX) {
-            let mut parts = Vec::with_capacity(chunk.len());
-            for child in chunk {
+        let mut rest = children.as_slice();
+        while !rest.is_empty() {
+            let (mut sql, mut count) = (String::from("CREATE TABLE"), 0);
+            for child in rest.iter().take(NAMES_MAX) {
                 let database = self.database.clone();
                 let writer = self.writer(&child.stable).await?;
-                parts.push(statement::child(&database, child, writer.target())?);
+                sql.extend([" ", statement::child(&database, child, writer.target())?.as_str()]);
+                count += 1;
+                if sql.len() >= CREATE_BYTES {
+                    break;
+                }
             }
-            self.run(&format!("CREATE TABLE {}", parts.join(" "))).await?;
-            for child in chunk {
+            self.run(&sql).await?;
+            for child in rest.split_off(..count).unwrap_or_default() {
                 self.owners.insert(child.name.clone(), Some(Arc::from(child.stable.as_str())));
             }
         }
@@ -314,7 +324,10 @@ impl TargetDatabase {
         self.writers.remove(table);
         let Err(error) = self.run(&sql).await else { return Ok(()) };
         // A repeated ALTER fails, so check whether the table already has the change.
-        match self.describe(table).await? {
+        // For a missing `a_b`, DESCRIBE shows `a.b`.
+        let is_missing = matches!(error.code(), Code::TableNotExist | Code::StableNotExist);
+        let found = if is_missing { None } else { self.describe(table).await? };
+        match found {
             Some(found) if is_applied(change, &found) => Ok(()),
             None if self.create_from_source(table).await? => Ok(()),
             _ => Err(error),
@@ -420,6 +433,14 @@ impl DescribedColumn {
         let (kind, length) = (data_type.described_name(), data_type.described_length().cast_signed());
         Self { name: name.clone(), kind, length, is_tag, is_key: *is_key }
     }
+
+    /// Whether it is that data column, with a type to which its values are converted.
+    fn is_wider_than(&self, column: &Column) -> bool {
+        use DataType::{BigInt, Double, Int, NChar, SmallInt, UBigInt, UInt, USmallInt, Varchar};
+        let types = [SmallInt, Int, BigInt, USmallInt, UInt, UBigInt, Double, Varchar(1), NChar(1)];
+        let is_wider = |to: DataType| to.name() == self.kind && column.data_type.converts_to(to);
+        self.name == column.name && !self.is_tag && !self.is_key && types.into_iter().any(is_wider)
+    }
 }
 
 /// Whether a table with these columns already has `change`.
@@ -429,6 +450,7 @@ fn is_applied(change: &Change, found: &[DescribedColumn]) -> bool {
     match change {
         Change::AddColumn(column) | Change::ModifyColumn(column) => {
             found.contains(&DescribedColumn::of(column, false))
+                || found.iter().any(|found| found.is_wider_than(column))
         }
         Change::AddTag(tag) | Change::ModifyTag(tag) => found.contains(&DescribedColumn::of(tag, true)),
         Change::DropColumn(name) => !named(name, false),
@@ -478,6 +500,7 @@ mod tests {
         for (change, wanted) in [
             (Change::AddColumn(column("c", DataType::Varchar(9))), true),
             (Change::ModifyColumn(column("c", DataType::Varchar(10))), false),
+            (Change::ModifyColumn(column("c", DataType::Double)), true),
             (Change::AddTag(column("c", DataType::Varchar(9))), false),
             (Change::DropColumn("d".into()), true),
             (Change::DropTag("g".into()), false),

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use hashbrown::HashMap;
+use model::limits::{NAME_BYTES_MAX, check_table_name};
 use model::{Error, Result, Value};
 
 use super::job::Job;
@@ -13,7 +14,6 @@ use crate::import::message::{excerpt, list};
 use crate::import::plan::Plan;
 use crate::import::read::block::Block;
 
-const TABLE_NAME_BYTES_MAX: usize = 192;
 /// A cache starts again at this size, because bad lines can have any number of spellings.
 const CACHE_BYTES_MAX: usize = 32 << 20;
 const CACHE_ENTRY_BYTES: usize = 64;
@@ -196,9 +196,11 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
             "use a --name that is unique per device, or ALTER TABLE .. SET TAG if it is the same device",
         ));
     }
-    if child.name.is_empty() || child.name.len() > TABLE_NAME_BYTES_MAX {
+    if check_table_name(&child.name).is_err() {
         let what = format!("produces an invalid table name: \"{}\"", excerpt(&child.name));
-        return Err(job.error(line, first_tag, &what).hint("--name must produce 1 to 192 bytes"));
+        return Err(job
+            .error(line, first_tag, &what)
+            .hint(format!("--name must produce 1 to {NAME_BYTES_MAX} bytes")));
     }
     Ok(())
 }

@@ -13,6 +13,8 @@ use crate::import::table::Table;
 pub struct ChildName {
     parts: Vec<Part>,
     unescapes_formulas: bool,
+    /// Whether the names are those of an export.
+    keeps_dots: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -29,6 +31,7 @@ impl ChildName {
         let is_stored =
             table.tags.is_empty() || table.columns.iter().any(|column| column.name == child_column);
         let tbname = detected.values.iter().find(|column| !is_stored && input.name(**column) == child_column);
+        let keeps_dots = args.name.is_none() && tbname.is_some() && input.exported.is_some();
         let parts = match (&args.name, tbname) {
             (Some(template), _) => parse(template, &input.names)?,
             (None, Some(column)) => vec![Part::Column(*column)],
@@ -37,7 +40,7 @@ impl ChildName {
                 [Part::Text(args.into.table.clone())].into_iter().chain(tags).collect()
             }
         };
-        Ok(Self { parts, unescapes_formulas: input.escapes_formulas() && !args.raw_text })
+        Ok(Self { parts, unescapes_formulas: input.escapes_formulas() && !args.raw_text, keeps_dots })
     }
 
     pub fn uses(&self, column: usize) -> bool {
@@ -51,7 +54,8 @@ impl ChildName {
             .filter_map(|part| if let Part::Column(column) = part { Some(*column) } else { None })
     }
 
-    /// Writes the name to `name`. Dots, which table names cannot have, become `_`.
+    /// Writes the name to `name`. Except in an export, dots become `_`, so that it finds the tables of
+    /// earlier imports.
     pub fn fill(&self, row: Row<'_>, name: &mut String) {
         name.clear();
         for part in &self.parts {
@@ -61,7 +65,7 @@ impl ChildName {
                 Part::Column(column) => row.cell(*column).text,
             });
         }
-        if name.contains('.') {
+        if !self.keeps_dots && name.contains('.') {
             *name = name.replace('.', "_");
         }
     }

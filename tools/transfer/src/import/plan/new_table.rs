@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use client::Column;
-use model::limits::{check_columns, check_tags};
+use model::limits::{NAME_BYTES_MAX, check_columns, check_tags};
 use model::{Code, DataType, Error, Precision, Result, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX};
 
 use super::Plan;
@@ -16,8 +16,6 @@ use crate::import::message::{excerpt, list};
 use crate::import::parse::SECONDS_PER_DAY;
 use crate::import::read::record::Kind;
 use crate::import::table::{Database, Table};
-
-const COLUMN_NAME_BYTES_MAX: usize = 64;
 
 /// A database that keeps the file's oldest row and every digit of its times.
 pub fn database(detected: &Detected, args: &ImportArgs, now_s: i64) -> Result<Database> {
@@ -52,42 +50,23 @@ pub fn table(detected: &Detected, args: &ImportArgs, database: Database, now_s: 
     let key = exported
         .filter(|schema| args.ts == schema.names(Role::Time))
         .and_then(|schema| schema.names(Role::Key).pop());
-    let build = |lengths: Lengths| {
-        let define = |source: &usize| column(&readings, *source, database.precision, lengths);
-        let sources = [&detected.time].into_iter().chain(detected.values.iter().filter(is_stored));
-        let columns = sources.map(define).collect::<Result<_>>()?;
-        let tags = detected.tags.iter().map(define).collect::<Result<_>>()?;
-        let table = Table { columns, tags, key: key.clone(), times: database.times(now_s) };
-        check(&table).map(|()| table)
-    };
-    build(Lengths::Roomy).or_else(|_| build(Lengths::Tight))
+    let define = |source: &usize| column(&readings, *source, database.precision);
+    let sources = [&detected.time].into_iter().chain(detected.values.iter().filter(is_stored));
+    let columns = sources.map(define).collect::<Result<_>>()?;
+    let tags = detected.tags.iter().map(define).collect::<Result<_>>()?;
+    let table = Table { columns, tags, key, times: database.times(now_s) };
+    check(&table).map(|()| table)
 }
 
-/// How the lengths of text and binary columns are chosen.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Lengths {
-    /// As exported, or rounded up to leave room for the next file.
-    Roomy,
-    /// The longest value, because the roomy lengths exceed the row limit.
-    Tight,
-}
-
-fn column(readings: &Readings<'_>, source: usize, precision: Precision, lengths: Lengths) -> Result<Column> {
+fn column(readings: &Readings<'_>, source: usize, precision: Precision) -> Result<Column> {
     let detected = readings.detected;
     let (stats, is_tag) = (detected.profile.column(source)?, detected.tags.contains(&source));
     let max = if is_tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };
-    let width = |bytes: usize| match lengths {
-        Lengths::Roomy => bytes.next_power_of_two().max(16),
-        Lengths::Tight => bytes.max(1),
-    };
-    let length = |bytes| u16::try_from(width(bytes)).unwrap_or(max).min(max);
+    // Rounded up to leave room for the next file.
+    let length = |bytes: usize| u16::try_from(bytes.next_power_of_two().max(16)).unwrap_or(max).min(max);
     let data_type = match detected.input.declared_type(source) {
         _ if source == detected.time => DataType::Timestamp,
-        Some(exact)
-            if detected.input.exported.is_some() && lengths == Lengths::Roomy && exact.length() > 0 =>
-        {
-            exact
-        }
+        Some(exact) if detected.input.exported.is_some() && exact.length() > 0 => exact,
         Some(DataType::Varchar(_)) => DataType::Varchar(length(stats.bytes_max)),
         Some(DataType::NChar(_)) => DataType::NChar(length(stats.bytes_max)),
         Some(DataType::Varbinary(_)) => DataType::Varbinary(length(stats.bytes_max.saturating_sub(2) / 2)),
@@ -151,10 +130,9 @@ fn numeric_type(readings: &Readings<'_>, stats: &ColumnProfile, is_tag: bool) ->
 fn check(table: &Table) -> Result<()> {
     let mut seen = HashSet::new();
     for Column { name, .. } in table.columns.iter().chain(&table.tags) {
-        if name.len() > COLUMN_NAME_BYTES_MAX {
-            return Err(Error::with(Code::InvalidIdentifier, excerpt(name)).hint(format!(
-                "a column name has at most {COLUMN_NAME_BYTES_MAX} bytes; shorten it in the file"
-            )));
+        if name.len() > NAME_BYTES_MAX {
+            return Err(Error::with(Code::InvalidIdentifier, excerpt(name))
+                .hint(format!("a column name has at most {NAME_BYTES_MAX} bytes; shorten it in the file")));
         }
         if !seen.insert(name) {
             return Err(Error::with(Code::DuplicateColumn, excerpt(name)));

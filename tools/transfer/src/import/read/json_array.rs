@@ -95,7 +95,7 @@ impl Splitter<'_> {
     fn push(&mut self, byte: u8) -> Result<()> {
         if self.state.element.len() == LINE_BYTES_MAX {
             return Err(line_too_long(self.file, self.state.elements + 1).hint(
-                "an element of the array is one row, and has at most 1 MiB; check that its braces are closed",
+                "an element of the array is one row, and has at most 4 MiB; check that its braces are closed",
             ));
         }
         self.state.element.push(byte);

@@ -6,7 +6,7 @@ use model::limits::{COLUMNS_MAX, TAGS_MAX};
 use model::{Code, Error};
 
 /// Longest line, or record of several lines, as UTF-8. The widest table row fits even as hexadecimal or JSON.
-pub const LINE_BYTES_MAX: usize = 1 << 20;
+pub const LINE_BYTES_MAX: usize = 4 << 20;
 /// Most cells of a record: all columns and tags of the widest table, and `tbname`.
 pub const CELLS_MAX: usize = COLUMNS_MAX + TAGS_MAX + 1;
 
