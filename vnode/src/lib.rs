@@ -20,7 +20,7 @@
 //! 6. [`propose`]: validates requests and appends them to the WAL.
 //! 7. [`state`], `options`: the deterministic state machine; options for opening a vnode.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. `arrays`, `block`, `blocking`, `flush_trigger`, `status`: basic types and helpers.
+//! 9. `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;
@@ -28,6 +28,7 @@ pub mod block;
 mod blocking;
 pub mod changes;
 mod checkpoint;
+mod conversion;
 mod digest;
 mod flush_trigger;
 mod options;

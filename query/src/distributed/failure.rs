@@ -14,7 +14,7 @@ const ERROR_PREFIX: &str = "tidemark:error:";
 /// Errors travel in HTTP/2 trailers, which are limited to 16 KiB. A character takes up to 8 bytes there.
 const MESSAGE_CHARS_MAX: usize = 1000;
 
-/// Whether a query that failed with `error` may succeed once its vgroups are located again.
+/// Whether a query that failed with `error` may succeed once its tables and vgroups are resolved again.
 #[must_use]
 pub fn is_transient(error: &Error) -> bool {
     matches!(
@@ -25,6 +25,7 @@ pub fn is_transient(error: &Error) -> bool {
             | Code::DnodeOffline
             | Code::Unreachable
             | Code::OutcomeUnknown
+            | Code::TypeChanged
     )
 }
 

@@ -1,9 +1,12 @@
 //! Turns the scan requests of queries into scans of the store.
 
+mod misfits;
 mod parts;
+mod planned_types;
 mod planner;
 mod table_filter;
 
+pub(crate) use misfits::misfits;
 pub(crate) use parts::split;
 pub(crate) use planner::ScanPlanner;
 #[cfg(test)]

@@ -12,6 +12,7 @@ use query::source::{
     ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange,
 };
 
+use super::planned_types::planned_schema;
 use super::table_filter::{Candidates, Directory};
 use crate::background::LastCacheLoader;
 use crate::propose::{DeletePlan, vgroup_split};
@@ -87,6 +88,7 @@ impl ScanPlanner {
         latest: bool,
     ) -> Result<(StoreSnapshot, ScanPlan, Option<LastRows>)> {
         Candidates::prepare(&self.replica.state, request.relation, request.table_filter.as_ref());
+        let precision = self.replica.database().options.precision;
         // Rows and tables are captured under one lock. Tag filters are evaluated after it is released.
         let (snapshot, schema, tables, directory, last) = {
             let state = self.replica.state.read();
@@ -98,12 +100,14 @@ impl ScanPlanner {
                 state.current_schema(request.relation).ok_or_else(|| table_dropped(request.relation))?;
             let directory = Directory::new(&self.replica.state, &state, request.relation);
             let mut tables = select(&state, &request, &directory)?;
-            let last = if latest {
+            let planned = planned_schema(schema, &request, precision);
+            // The last cache has the current types.
+            let last = if latest && planned.is_none() {
                 self.last_rows(&state, request.relation, &directory, &mut tables)?
             } else {
                 None
             };
-            (state.store.snapshot(), Arc::clone(schema), tables, directory, last)
+            (state.store.snapshot(), planned.unwrap_or_else(|| Arc::clone(schema)), tables, directory, last)
         };
         let needs_directory = request.columns.iter().any(|column| !matches!(column, ScanColumn::Column(_)));
         let directory = needs_directory.then(|| Arc::new(directory) as Arc<dyn TableDirectory>);

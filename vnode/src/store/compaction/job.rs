@@ -8,10 +8,12 @@
 use std::fmt;
 use std::sync::Arc;
 
+use arrow_schema::DataType;
 use model::{Code, ColumnId, Result, TableUid, Version};
 
 use super::picker::{BucketKey, Pick};
 use super::progress::CompactionProgress;
+use crate::conversion::convert;
 use crate::store::deletions::Deletions;
 use crate::store::file::{Caching, ColumnReader, DataFile, FileSpec, io_error};
 use crate::store::flush::{BATCH_BYTES, BATCH_ROWS, BucketWriter, SchemaSource, WriteOptions, Written};
@@ -113,14 +115,16 @@ impl CompactionJob {
             sources.extend(source.map(|source| Source::File(Box::new(source))));
         }
         let mut reported = 0;
-        let written = choose_all(&rows.schema, |column| self.sample(column)).and_then(|scalings| {
-            rows.write(sources, &projection, self.spec(owner, bucket), &scalings, |piece| {
-                reported += piece.rows as u64;
-                progress.done(piece.rows as u64);
-                pause(piece.held_bytes);
-                !progress.is_stopped()
-            })
-        });
+        let written = choose_all(&rows.schema, |column, data_type| self.sample(column, data_type)).and_then(
+            |scalings| {
+                rows.write(sources, &projection, self.spec(owner, bucket), &scalings, |piece| {
+                    reported += piece.rows as u64;
+                    progress.done(piece.rows as u64);
+                    pause(piece.held_bytes);
+                    !progress.is_stopped()
+                })
+            },
+        );
         if written.as_ref().is_err_and(|error| error.code() == Code::Damaged) {
             // A file became corrupt after it was opened. Once identified, it blocks only its own bucket.
             files.iter().for_each(|file| file.reverify());
@@ -140,7 +144,7 @@ impl CompactionJob {
     }
 
     /// Values of a column from evenly spaced places in the inputs.
-    fn sample(&self, column: ColumnId) -> Result<Sample> {
+    fn sample(&self, column: ColumnId, data_type: &DataType) -> Result<Sample> {
         let step = (self.rows() / SAMPLE_PLACES as u64).max((SAMPLE_VALUES / SAMPLE_PLACES) as u64);
         let (mut sample, mut row) = (Sample::default(), 0);
         for input in self.pick.files.iter().filter(|input| !self.deletions.cover(&input.meta)) {
@@ -149,7 +153,7 @@ impl CompactionJob {
                 let mut reader = ColumnReader::new(&file, leaf, Caching::Bypass)?;
                 while row < input.meta.rows {
                     let values = reader.read(row..reader.block_end(row).min(row + step))?;
-                    sample.add(&values, SAMPLE_VALUES / SAMPLE_PLACES);
+                    sample.add(&convert(&values, data_type)?, SAMPLE_VALUES / SAMPLE_PLACES);
                     row += step;
                 }
             }

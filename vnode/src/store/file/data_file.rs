@@ -19,6 +19,7 @@ use wal::disk::{Access, Disk};
 
 use super::checksum_reader::ChecksumReader;
 use super::error::{damaged, io_error};
+use crate::conversion::are_related;
 use crate::store::cache::{FileNumber, PageCache};
 use crate::store::format::block_sums_reader::BlockSumsReader;
 use crate::store::format::page_statistics::ColumnStatistics;
@@ -289,6 +290,20 @@ impl OpenFile {
         self.metadata.schema().fields().get(leaf).map(|field| field.data_type())
     }
 
+    /// Whether the values of a leaf must be converted to be read as `wanted`.
+    ///
+    /// # Errors
+    /// `Damaged` if the column cannot have had the leaf's type.
+    pub(crate) fn needs_conversion(&self, leaf: usize, column: ColumnId, wanted: &DataType) -> Result<bool> {
+        match self.data_type(leaf).filter(|stored| *stored != wanted) {
+            Some(stored) if !are_related(stored, wanted) => Err(damaged(
+                &self.path,
+                format!("wrong column type: id={column} type={stored} expected={wanted}"),
+            )),
+            stored => Ok(stored.is_some()),
+        }
+    }
+
     /// How a leaf's integers become floats; `None` unless it is the integer leaf of a scaled column.
     pub(crate) fn scaled(&self, leaf: usize) -> Option<ScaledColumn> {
         *self.scaled.get(leaf)?
@@ -303,11 +318,13 @@ impl OpenFile {
         Ok((group, start.copied().unwrap_or_default()..*end))
     }
 
-    /// The page statistics of a column whose values have `data_type`. The file need not have the column.
+    /// The page statistics of a column that is read as `data_type`. The file need not have the column.
     pub(crate) fn statistics(&self, column: ColumnId, data_type: &DataType) -> ColumnStatistics<'_> {
         let leaf = self.leaf(column);
         let scaled = leaf.and_then(|leaf| self.scaled(leaf));
-        ColumnStatistics::new(self.metadata.metadata(), column, data_type, leaf, scaled)
+        let stored = leaf.and_then(|leaf| self.data_type(leaf)).unwrap_or(data_type);
+        ColumnStatistics::new(self.metadata.metadata(), column, stored, leaf, scaled)
+            .converted(stored, data_type)
     }
 
     /// Leaf number of a column; `None` if the file has no such column.

@@ -3,10 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
+use arrow_schema::DataType;
 use model::{ColumnId, Result, TableSchema, TableUid, Version};
 use query::source::TimeRange;
 
 use super::bucket_writer::{BucketWriter, SchemaSource, WriteOptions, Written};
+use crate::conversion::convert;
 use crate::store::deletions::Deletions;
 use crate::store::file::{FileSpec, io_error};
 use crate::store::format::scaling::{FILE_ROWS_MIN, SAMPLE_VALUES, Sample, Scalings, choose_all};
@@ -69,7 +71,7 @@ impl FlushJob {
             let Some(summary) = self.memtable.summary(owner) else { continue };
             let scalings = match summary.rows {
                 ..FILE_ROWS_MIN => Scalings::new(),
-                _ => choose_all(&schema, |column| Ok(self.sample(owner, column)))?,
+                _ => choose_all(&schema, |column, data_type| self.sample(owner, column, data_type))?,
             };
             let owner = OwnerFlush { job: self, schemas, owner, schema, summary, scalings };
             for bucket in &owner.summary.buckets {
@@ -84,7 +86,7 @@ impl FlushJob {
     }
 
     /// Values of a column from all over an owner's rows.
-    fn sample(&self, owner: TableUid, column: ColumnId) -> Sample {
+    fn sample(&self, owner: TableUid, column: ColumnId, data_type: &DataType) -> Result<Sample> {
         let blocks = self.memtable.spaced_blocks(owner, SAMPLE_BLOCKS);
         let arrays = blocks.iter().filter_map(|block| {
             // The columns of a block are usually in order.
@@ -95,9 +97,9 @@ impl FlushJob {
         let rows: usize = arrays.iter().map(|array| array.len()).sum();
         let mut sample = Sample::default();
         for array in arrays {
-            sample.add(array, SAMPLE_VALUES * array.len() / rows.max(1));
+            sample.add(&convert(array, data_type)?, SAMPLE_VALUES * array.len() / rows.max(1));
         }
-        sample
+        Ok(sample)
     }
 }
 
@@ -145,7 +147,7 @@ impl OwnerFlush<'_> {
         let deletions = Arc::new(self.job.deletions.of(self.owner, time));
         let range =
             SourceRange { owner: self.owner, time, selection: Selection::All(None), projection, deletions };
-        Source::Mem(MemtableSource::new(Arc::clone(&self.job.memtable), u64::MAX, range))
+        Source::Mem(Box::new(MemtableSource::new(Arc::clone(&self.job.memtable), u64::MAX, range)))
     }
 }
 

@@ -15,6 +15,7 @@ use model::{ColumnId, Error, Result, TableUid};
 use query::source::{BlockSum, TimeRange};
 
 use super::schema::column_id;
+use crate::conversion::number_type;
 use crate::store::rows::Run;
 
 /// Key in the footer's metadata.
@@ -111,6 +112,29 @@ impl BlockSumsWriter {
     pub(crate) fn finish(self) -> Blocks {
         self.blocks
     }
+}
+
+/// The sum of the same block after its values are converted from one type to another.
+pub(crate) fn converted(sum: BlockSum, from: &DataType, to: &DataType) -> BlockSum {
+    if from == to || !sum.is_known() {
+        return sum;
+    }
+    let is_wider = number_type(from).zip(number_type(to)).is_some_and(|(from, to)| from.converts_to(to));
+    if !is_wider || !from.is_integer() {
+        return BlockSum::UNKNOWN;
+    }
+    if to.is_integer() {
+        return sum;
+    }
+    let value =
+        |bits: u64| if from.is_signed_integer() { i128::from(bits.cast_signed()) } else { i128::from(bits) };
+    let may_have_wrapped =
+        value(sum.min).abs().max(value(sum.max).abs()).saturating_mul(sum.count.into()) > i64::MAX.into();
+    if may_have_wrapped {
+        return BlockSum::UNKNOWN;
+    }
+    let [_, total, min, max, first, last] = sum.numbers().map(|bits| (value(bits) as f64).to_bits());
+    BlockSum { count: sum.count, sum: total, min, max, first, last }
 }
 
 /// Aggregates the values of an array.

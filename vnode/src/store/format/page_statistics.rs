@@ -11,6 +11,7 @@ use query::float_order;
 
 use super::nan_free::is_nan_free;
 use super::scaled::ScaledColumn;
+use crate::conversion::are_related;
 
 /// A value other than NULL. Values of one column compare as they do in ORDER BY.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +71,17 @@ pub(crate) struct ColumnStatistics<'a> {
     is_unsigned: bool,
     is_decimal: bool,
     is_nan_free: bool,
+    bounds: Bounds,
+}
+
+/// What the stored bounds say about a column whose type may have changed since.
+#[derive(Clone, Copy, Debug)]
+enum Bounds {
+    Valid,
+    /// They are integers, and the values are read as DOUBLE.
+    AsDouble,
+    /// The conversion changes the order or the values.
+    Unknown,
 }
 
 /// A row group's number and rows.
@@ -90,7 +102,19 @@ impl<'a> ColumnStatistics<'a> {
             is_unsigned: data_type.is_unsigned_integer(),
             is_decimal: matches!(data_type, DataType::Decimal128(..)),
             is_nan_free: data_type.is_floating() && is_nan_free(metadata, column),
+            bounds: Bounds::Valid,
         }
+    }
+
+    /// The statistics of the values after a conversion.
+    pub(crate) fn converted(self, from: &DataType, to: &DataType) -> Self {
+        let bounds = match to {
+            _ if from == to || !are_related(from, to) => Bounds::Valid,
+            _ if from.is_integer() && to.is_integer() => Bounds::Valid,
+            DataType::Float64 if from.is_integer() => Bounds::AsDouble,
+            _ => Bounds::Unknown,
+        };
+        Self { bounds, ..self }
     }
 
     /// The parts of the sorted `spans` whose pages pass `test`.
@@ -184,10 +208,20 @@ impl<'a> ColumnStatistics<'a> {
         {
             let next = pages.get(at + 1).map_or(end, |next| row(next.first_row_index)).max(start);
             let bounds = (!index.is_null_page(at))
-                .then(|| self.bounds(index, at).unwrap_or((Key::Least, Key::Greatest)));
+                .then(|| self.converted_bounds(index, at).unwrap_or((Key::Least, Key::Greatest)));
             let nulls_max = index.null_count(at).and_then(|count| u64::try_from(count).ok());
             visit(Page { rows: start..next, bounds, nulls_max: nulls_max.unwrap_or(next - start) });
             at += 1;
+        }
+    }
+
+    fn converted_bounds(&self, index: &'a Index, at: usize) -> Option<(Key<'a>, Key<'a>)> {
+        match (self.bounds, self.bounds(index, at)?) {
+            (Bounds::Valid, stored) => Some(stored),
+            (Bounds::AsDouble, (Key::Integer(min), Key::Integer(max))) => {
+                Some((Key::float(min as f64), Key::float(max as f64)))
+            }
+            _ => None,
         }
     }
 

@@ -6,6 +6,7 @@ use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float32Type, Float64Type};
 use arrow_buffer::{BooleanBuffer, NullBuffer};
+use arrow_schema::DataType as Arrow;
 use model::{ColumnId, DataType, Result, TableSchema};
 
 use super::scaled::{ROUNDER, Rule, Scale, narrow};
@@ -29,12 +30,14 @@ pub(crate) type Scalings = BTreeMap<ColumnId, Scaling>;
 /// tables can differ in their digits.
 pub(crate) fn choose_all(
     schema: &TableSchema,
-    mut sample: impl FnMut(ColumnId) -> Result<Sample>,
+    mut sample: impl FnMut(ColumnId, &Arrow) -> Result<Sample>,
 ) -> Result<Scalings> {
     let mut scalings = Scalings::new();
     for column in schema.columns.iter().filter(|c| matches!(c.data_type, DataType::Float | DataType::Double))
     {
-        let scaling = sample(column.id)?.choose(column.data_type == DataType::Double);
+        let is_double = column.data_type == DataType::Double;
+        let data_type = if is_double { Arrow::Float64 } else { Arrow::Float32 };
+        let scaling = sample(column.id, &data_type)?.choose(is_double);
         scalings.extend(scaling.map(|scaling| (column.id, scaling)));
     }
     Ok(scalings)

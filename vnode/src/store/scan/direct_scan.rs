@@ -19,12 +19,15 @@ use super::row_filter::RowFilters;
 use super::row_ranges::FileRows;
 use super::row_selection::select_rows;
 use super::visibility::{Visibility, span};
+use crate::conversion::convert;
 use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
 use crate::store::rows::{MergedBatch, Run};
 
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
 const SPARSE_BLOCKS_MAX: u64 = 32;
 const SPARSE_ROWS_MAX: u64 = BATCH_ROWS as u64 / SPARSE_BLOCKS_MAX;
+/// The size of a long number as text, with its offset.
+const CONVERTED_BYTES: u64 = 28;
 
 /// A running scan of some row ranges of a file.
 #[derive(Debug)]
@@ -48,6 +51,23 @@ struct Column {
     /// `None` if the file does not have the column.
     reader: Option<ColumnReader>,
     data_type: DataType,
+    /// The file has another type. The cache holds that one, so it stays valid.
+    needs_conversion: bool,
+}
+
+impl Column {
+    /// Reads stored values with `read`, or else returns `rows` NULLs.
+    fn read(
+        &mut self,
+        rows: usize,
+        read: impl FnOnce(&mut ColumnReader) -> Result<ArrayRef>,
+    ) -> Result<ArrayRef> {
+        match &mut self.reader {
+            Some(reader) if self.needs_conversion => convert(&materialize(&read(reader)?)?, &self.data_type),
+            Some(reader) => read(reader),
+            None => Ok(new_null_array(&self.data_type, rows)),
+        }
+    }
 }
 
 impl DirectScan {
@@ -65,20 +85,21 @@ impl DirectScan {
             let deletions = Arc::clone(&range.deletions);
             visibility = Some(Visibility { time: range.time, deletions, version, ticks_at });
         }
-        let column = |data_type: &DataType| Column { reader: None, data_type: data_type.clone() };
+        let column = |data_type: &DataType| Column {
+            reader: None,
+            data_type: data_type.clone(),
+            needs_conversion: false,
+        };
         let mut columns: Vec<Column> =
             projection.columns.iter().map(|read| column(&read.data_type)).collect();
         let admission = Arc::new(ScanAdmission { rows: joined(&ranges), memory: memory.clone() });
         let mut row_bytes = 0u64;
         for (read, column) in projection.columns.iter().zip(&mut columns) {
             let Some(leaf) = file.leaf(read.id) else { continue };
-            if let Some(found) = file.data_type(leaf).filter(|found| **found != read.data_type) {
-                let what =
-                    format!("wrong column type: id={} type={found} expected={}", read.id, read.data_type);
-                return Err(damaged(&file.path, what));
-            }
+            column.needs_conversion = file.needs_conversion(leaf, read.id, &read.data_type)?;
             column.reader = Some(ColumnReader::with_admission(&file, leaf, Arc::clone(&admission) as _)?);
-            row_bytes = row_bytes.saturating_add(file.row_bytes(leaf));
+            let converted_bytes = if column.needs_conversion { CONVERTED_BYTES } else { 0 };
+            row_bytes = row_bytes.saturating_add(file.row_bytes(leaf).max(converted_bytes));
         }
         let rows_max = (BATCH_BYTES as u64 / row_bytes.max(1)).clamp(1, BATCH_ROWS as u64);
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
@@ -167,11 +188,7 @@ impl DirectScan {
             runs.pop_if(|last: &mut Run| last.table == piece.table);
             runs.extend(output.needs_tables().then_some(Run { table: piece.table, end: rows }));
         }
-        let mut column = |at: usize| match self.columns.get_mut(at).and_then(|column| column.reader.as_mut())
-        {
-            Some(reader) => reader.gather(&ranges),
-            None => self.read(at, 0..rows as u64),
-        };
+        let mut column = |at: usize| self.column(at)?.read(rows, |reader| reader.gather(&ranges));
         let mask = filters.mask(rows, None, &mut column)?;
         let read = |at, rows: Range<usize>| column(at).map(|all| all.slice(rows.start, rows.len()));
         Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
@@ -236,11 +253,13 @@ impl DirectScan {
     }
 
     fn read(&mut self, at: usize, rows: Range<u64>) -> Result<ArrayRef> {
-        match self.columns.get_mut(at) {
-            Some(Column { reader: Some(reader), .. }) => reader.read(rows),
-            Some(Column { data_type, .. }) => Ok(new_null_array(data_type, narrow(rows.end - rows.start))),
-            None => Err(model::Error::internal("scan reads a column outside its projection")),
-        }
+        self.column(at)?.read(narrow(rows.end - rows.start), |reader| reader.read(rows))
+    }
+
+    fn column(&mut self, at: usize) -> Result<&mut Column> {
+        self.columns
+            .get_mut(at)
+            .ok_or_else(|| model::Error::internal("scan reads a column outside its projection"))
     }
 }
 

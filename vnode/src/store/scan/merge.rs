@@ -18,7 +18,7 @@ use crate::store::rows::{
 /// One input.
 #[derive(Debug)]
 pub(crate) enum Source {
-    Mem(MemtableSource),
+    Mem(Box<MemtableSource>),
     File(Box<FileSource>),
 }
 
@@ -26,7 +26,7 @@ impl Source {
     /// The next table that may have rows.
     fn peek(&mut self) -> Result<Option<TableUid>> {
         match self {
-            Self::Mem(source) => Ok(source.peek()),
+            Self::Mem(source) => source.peek(),
             Self::File(source) => source.peek(),
         }
     }

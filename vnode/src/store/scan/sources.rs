@@ -86,7 +86,7 @@ impl MergeInputs {
             sources.push(Source::File(Box::new(source)));
         }
         for (memtable, seq_end) in memtables {
-            sources.push(Source::Mem(MemtableSource::new(memtable, seq_end, range.clone())));
+            sources.push(Source::Mem(Box::new(MemtableSource::new(memtable, seq_end, range.clone()))));
         }
         Ok(Merge::new(sources, &range.projection))
     }

@@ -15,6 +15,7 @@ use super::row_ranges::FileRows;
 use super::snapshot::Shared;
 use crate::store::cache::CacheHits;
 use crate::store::file::{OpenFile, RowRange};
+use crate::store::format::block_sums::converted;
 use crate::store::format::block_sums_reader::BlockSumsReader;
 use crate::store::rows::{MergedBatch, Projection, Run};
 
@@ -72,7 +73,7 @@ impl Summing {
         let Ok(held) = held.another(BlockSumsReader::bytes(blocks, columns).saturating_mul(2)) else {
             return Ok(());
         };
-        let mut blocks = self.take_summed(&rows.file, &mut rows.ranges, range.time)?;
+        let mut blocks = self.take_summed(&rows.file, &mut rows.ranges, range)?;
         let count = blocks.tables.len();
         if count == 0 {
             return Ok(());
@@ -99,9 +100,16 @@ impl Summing {
         &self,
         file: &OpenFile,
         selected: &mut Vec<RowRange>,
-        range: TimeRange,
+        source: &SourceRange,
     ) -> Result<AggregatedBlocks> {
-        let (summands, newest) = (self.summands.as_slice(), self.newest);
+        let (summands, newest, range) = (self.summands.as_slice(), self.newest, source.time);
+        // The stored and the wanted type of each summand whose type has changed.
+        let change = |summand: &Summand| {
+            let wanted = source.projection.columns.iter().find(|read| read.id == summand.column)?;
+            let stored = file.data_type(file.leaf(summand.column)?)?;
+            Some((stored, &wanted.data_type)).filter(|(stored, wanted)| stored != wanted)
+        };
+        let changes: Vec<_> = summands.iter().map(change).collect();
         let blocks = file.blocks()?;
         // A column that the file does not have is NULL throughout.
         let places: Vec<Option<Option<usize>>> = summands
@@ -125,7 +133,10 @@ impl Summing {
             if rows.start < selected.start || time.intersect(range) != time {
                 return false;
             }
-            sums.extend(places.iter().map(|place| place.map_or(BlockSum::EMPTY, |at| blocks.sum(block, at))));
+            sums.extend(places.iter().zip(&changes).map(|(place, change)| {
+                let sum = place.map_or(BlockSum::EMPTY, |at| blocks.sum(block, at));
+                change.map_or(sum, |(stored, wanted)| converted(sum, stored, wanted))
+            }));
             let serves = |(sum, summand): (&BlockSum, &Summand)| {
                 sum.is_known() && (sum.count == rows.end - rows.start || !summand.in_every_row)
             };

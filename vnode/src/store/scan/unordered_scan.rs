@@ -52,10 +52,11 @@ impl UnorderedScan {
             let tables = output.numbered_tables(&tables, &plan.tables)?;
             let blocks = blocks.into_iter().map(|block| {
                 let rank = Rank { generation: memtable.generation, seq: block.seq };
-                let set = project(&block, &range.projection);
-                (Segment { start: 0, end: set.len, rows: Arc::new(set), rank }, block)
+                // After a failure the rows are merged, which reports it.
+                let set = project(&block, &range.projection).ok()?;
+                Some((Segment { start: 0, end: set.len, rows: Arc::new(set), rank }, block))
             });
-            Some(Self { blocks: blocks.collect(), tables })
+            Some(Self { blocks: blocks.collect::<Option<_>>()?, tables })
         };
         memtables.iter().map(scan).collect()
     }

@@ -17,10 +17,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Float32Type, Int32Type, TimestampMillisecondType};
+use arrow_array::types::{Float32Type, Float64Type, Int32Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{
-    Array, ArrayRef, BooleanArray, Float32Array, Int32Array, RecordBatch, StringArray,
-    TimestampMillisecondArray, new_null_array,
+    Array, ArrayRef, BooleanArray, Float32Array, Float64Array, Int32Array, Int64Array, RecordBatch,
+    StringArray, TimestampMillisecondArray, new_null_array,
 };
 use arrow_schema::{DataType as Arrow, Field, Schema};
 use model::{ColumnDef, ColumnId, DataType, Precision, SchemaVersion, TableSchema, TableUid, Value, Version};
@@ -43,7 +43,9 @@ pub(super) const DURATION: i64 = 1_000;
 pub(super) enum Cell {
     Null,
     Float(f32),
+    Double(f64),
     Int(i32),
+    Long(i64),
     Text(String),
     Bool(bool),
     Time(i64),
@@ -54,6 +56,7 @@ impl PartialEq for Cell {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Float(own), Self::Float(other)) => own.to_bits() == other.to_bits(),
+            (Self::Double(own), Self::Double(other)) => own.to_bits() == other.to_bits(),
             _ => self.partial_cmp(other).is_some_and(std::cmp::Ordering::is_eq),
         }
     }
@@ -118,6 +121,13 @@ impl Catalogue {
             .iter_mut()
             .filter(|column| column.id == id)
             .for_each(|column| column.name = name.to_owned());
+        schema.version.0 += 1;
+    }
+
+    pub(super) fn modify_column(&mut self, id: ColumnId, to: DataType) {
+        let schema = Arc::make_mut(&mut self.schema);
+        let column = schema.columns.iter_mut().find(|column| column.id == id).unwrap();
+        *column = column.modified(to).unwrap();
         schema.version.0 += 1;
     }
 
@@ -205,7 +215,9 @@ fn array(data_type: &Arrow, cells: &[&Cell]) -> ArrayRef {
     }
     match data_type {
         Arrow::Float32 => build!(Float32Array, Cell::Float),
+        Arrow::Float64 => build!(Float64Array, Cell::Double),
         Arrow::Int32 => build!(Int32Array, Cell::Int),
+        Arrow::Int64 => build!(Int64Array, Cell::Long),
         Arrow::Utf8 => build!(StringArray, Cell::Text),
         Arrow::Boolean => build!(BooleanArray, Cell::Bool),
         Arrow::Timestamp(..) => build!(TimestampMillisecondArray, Cell::Time),
@@ -220,6 +232,8 @@ fn cell(array: &dyn Array, row: usize) -> Cell {
     match array.data_type() {
         Arrow::Float32 => Cell::Float(array.as_primitive::<Float32Type>().value(row)),
         Arrow::Int32 => Cell::Int(array.as_primitive::<Int32Type>().value(row)),
+        Arrow::Float64 => Cell::Double(array.as_primitive::<Float64Type>().value(row)),
+        Arrow::Int64 => Cell::Long(array.as_primitive::<Int64Type>().value(row)),
         Arrow::Utf8 => Cell::Text(array.as_string::<i32>().value(row).to_owned()),
         Arrow::Boolean => Cell::Bool(array.as_boolean().value(row)),
         Arrow::Timestamp(..) => Cell::Time(array.as_primitive::<TimestampMillisecondType>().value(row)),

@@ -1,4 +1,4 @@
-//! Random histories of writes, deletions, drops, schema changes, flushes and restarts; after each step some scan of the
+//! Random histories of writes, deletions, drops, changes of columns and types, flushes and restarts; after each step some scan of the
 //! store equals the same scan of the model, and the last cache says what a scan says. A failure prints its seed; `STORE_SEED=n` runs that one alone.
 
 use std::collections::BTreeMap;
@@ -112,7 +112,7 @@ impl World {
                 84..92 => self.install(),
                 92..95 => self.restart(),
                 95..98 => self.compact(),
-                _ => {}
+                _ => self.change_types(),
             }
             match self.rng.random_range(0..10) {
                 0..2 => self.begin_load(),
@@ -215,9 +215,14 @@ impl World {
             return Cell::Null;
         }
         let number = self.rng.random_range(-1_000..1_000);
-        match schema.column_by_id(id).unwrap().1.data_type {
+        let column = schema.column_by_id(id).unwrap().1;
+        match column.data_type {
+            // Its sums must stay finite.
+            DataType::Double if column.name == "i" => Cell::Double(f64::from(number) / 4.0),
             DataType::Float => float_cell(number),
             DataType::Int => Cell::Int(number),
+            DataType::BigInt => long_cell(number),
+            DataType::Double => converted(&float_cell(number), DataType::Double),
             DataType::Bool => Cell::Bool(number > 0),
             DataType::Timestamp => Cell::Time(i64::from(number)),
             _ => Cell::Text(format!("t{number}")),
@@ -268,6 +273,23 @@ impl World {
         self.fixture.store.set_schema(OWNER, &self.fixture.catalogue.schema);
     }
 
+    /// Converts each of some columns once or twice. The model converts its rows at each step.
+    fn change_types(&mut self) {
+        for id in self.values(&self.fixture.catalogue.schema) {
+            for to in [DataType::BigInt, DataType::Double, DataType::Varchar(24)] {
+                let from = self.fixture.catalogue.schema.column_by_id(id).unwrap().1.data_type;
+                if !from.converts_to(to) || !self.rng.random_bool(if to.is_string() { 0.15 } else { 0.4 }) {
+                    continue;
+                }
+                self.fixture.catalogue.modify_column(id, to);
+                self.fixture.store.set_schema(OWNER, &self.fixture.catalogue.schema);
+                for cell in self.model.rows.values_mut().filter_map(|row| row.get_mut(&id)) {
+                    *cell = converted(cell, to);
+                }
+            }
+        }
+    }
+
     fn freeze(&mut self) {
         self.frozen.extend(self.fixture.store.freeze());
     }
@@ -309,6 +331,7 @@ impl World {
                 4 => self.change_schema(),
                 5 => self.freeze(),
                 6 => self.install(),
+                7 => self.change_types(),
                 _ => {}
             }
             // A restart on the way leaves the result to nobody: its inputs are other files now.
@@ -453,14 +476,19 @@ impl World {
         }
     }
 
+    fn summed_column(&self) -> Option<&ColumnDef> {
+        let (_, column) = self.fixture.catalogue.schema.column("i")?;
+        column.data_type.is_numeric().then_some(column)
+    }
+
     /// What is summed up and what is not come to all rows together, each once.
     fn compare_sums(&self, wanted: &[TableUid], time: TimeRange) {
-        let Some((_, column)) = self.fixture.catalogue.schema.column("i") else { return };
+        let Some(column) = self.summed_column() else { return };
         let mut plan = self.fixture.plan(&[column.id]);
         plan.order = ScanOrder::Any;
         plan.time = time;
         plan.tables = self.fixture.listed(wanted);
-        let mut found: BTreeMap<String, (u64, i64)> = BTreeMap::new();
+        let mut found: BTreeMap<String, (u64, Quarters)> = BTreeMap::new();
         let snapshot = self.fixture.store.snapshot();
         let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
         let blocks = Arc::default();
@@ -473,7 +501,7 @@ impl World {
             for (name, _, cells) in rows(&[batch]) {
                 let sum = found.entry(name).or_default();
                 sum.0 += 1;
-                sum.1 += if let Cell::Int(v) = cells[0] { i64::from(v) } else { 0 };
+                sum.1 += quarters(&cells[0]).unwrap_or(0);
             }
         }
         for some in blocks.lock().iter() {
@@ -481,15 +509,15 @@ impl World {
                 let Cell::Text(name) = cell(some.labels.column(0), at) else { panic!("no name") };
                 let (sum, of) = (found.entry(name).or_default(), some.sums[0][at]);
                 sum.0 += count;
-                sum.1 += if of.count > 0 { of.sum.cast_signed() } else { 0 };
+                sum.1 += if of.count > 0 { quarters_of_bits(of.sum, column) } else { 0 };
             }
         }
-        let mut expected: BTreeMap<String, (u64, i64)> = BTreeMap::new();
+        let mut expected: BTreeMap<String, (u64, Quarters)> = BTreeMap::new();
         for ((table, ts, _), row) in &self.model.rows {
             if wanted.contains(table) && time.contains(*ts) {
                 let sum = expected.entry(name_of(*table)).or_default();
                 sum.0 += 1;
-                sum.1 += if let Some(Cell::Int(v)) = row.get(&column.id) { i64::from(*v) } else { 0 };
+                sum.1 += row.get(&column.id).and_then(quarters).unwrap_or(0);
             }
         }
         assert_eq!(found, expected, "time {time:?}");
@@ -497,9 +525,8 @@ impl World {
 
     /// Where only the newest values are asked for, blocks and rows have them.
     fn compare_newest(&self, wanted: &[TableUid], time: TimeRange) {
-        let column = self.fixture.catalogue.schema.column("i");
         // Of rows of one instant any may be the newest.
-        let Some((_, column)) = column.filter(|_| self.model.key.is_none()) else { return };
+        let Some(column) = self.summed_column().filter(|_| self.model.key.is_none()) else { return };
         let mut plan = self.fixture.plan(&[column.id]);
         plan.order = ScanOrder::Any;
         plan.time = time;
@@ -508,14 +535,14 @@ impl World {
         let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
         let blocks = Arc::default();
         scan.use_block_sums(&[Summand { column: column.id, in_every_row: true }], true, Arc::clone(&blocks));
-        let mut found: BTreeMap<String, (i64, i32)> = BTreeMap::new();
-        let mut see = |name: String, ts: i64, v: i32| {
+        let mut found: BTreeMap<String, (i64, Quarters)> = BTreeMap::new();
+        let mut see = |name: String, ts: i64, v: Quarters| {
             let newest = found.entry(name).or_insert((ts, v));
             *newest = (*newest).max((ts, v));
         };
         while let Some(batch) = scan.next_batch().unwrap() {
             for (name, ts, cells) in rows(&[batch]) {
-                if let Cell::Int(v) = cells[0] {
+                if let Some(v) = quarters(&cells[0]) {
                     see(name, ts, v);
                 }
             }
@@ -523,15 +550,17 @@ impl World {
         for some in blocks.lock().iter() {
             for (at, time) in some.times.iter().enumerate() {
                 let Cell::Text(name) = cell(some.labels.column(0), at) else { panic!("no name") };
-                see(name, time.last_inclusive, i32::try_from(some.sums[0][at].last.cast_signed()).unwrap());
+                see(name, time.last_inclusive, quarters_of_bits(some.sums[0][at].last, column));
             }
         }
         let mut expected = BTreeMap::new();
         for ((table, ts, _), row) in &self.model.rows {
-            if let Some(Cell::Int(v)) =
-                row.get(&column.id).filter(|_| wanted.contains(table) && time.contains(*ts))
+            if let Some(v) = row
+                .get(&column.id)
+                .and_then(quarters)
+                .filter(|_| wanted.contains(table) && time.contains(*ts))
             {
-                expected.insert(name_of(*table), (*ts, *v));
+                expected.insert(name_of(*table), (*ts, v));
             }
         }
         assert_eq!(found, expected, "time {time:?}");
@@ -575,7 +604,11 @@ impl Condition {
         let value = match column.data_type {
             DataType::Float => float_cell(number),
             DataType::Int => Cell::Int(number),
+            DataType::BigInt => long_cell(number),
+            DataType::Double => converted(&float_cell(number), DataType::Double),
             DataType::Bool => Cell::Bool(number > 0),
+            // It was a number.
+            DataType::Varchar(24) => Cell::Text(number.to_string()),
             _ => Cell::Text(format!("t{}", number % 4)),
         };
         let op = [Operator::Lt, Operator::GtEq, Operator::GtEq, Operator::Eq, Operator::NotEq]
@@ -589,6 +622,10 @@ impl Condition {
             Some((op, Cell::Float(value))) => {
                 super::pruning::comparison(column, *op, lit(*value), &Arrow::Float32)
             }
+            Some((op, Cell::Double(value))) => {
+                super::pruning::comparison(column, *op, lit(*value), &Arrow::Float64)
+            }
+            Some((op, Cell::Long(value))) => binary(column, *op, lit(*value)),
             Some((op, Cell::Int(value))) => binary(column, *op, lit(*value)),
             Some((op, Cell::Bool(value))) => binary(column, *op, lit(*value)),
             Some((op, Cell::Text(value))) => binary(column, *op, lit(value.as_str())),
@@ -614,9 +651,53 @@ fn float_cell(number: i32) -> Cell {
     Cell::Float(unusual.get(index).copied().unwrap_or(number as f32 / 4.0))
 }
 
+/// Half of them are too large for an INT.
+fn long_cell(number: i32) -> Cell {
+    Cell::Long(i64::from(number) << (number.rem_euclid(2) * 28))
+}
+
+/// A cell after MODIFY COLUMN. The floats of these tests have few digits.
+fn converted(cell: &Cell, to: DataType) -> Cell {
+    let number = match *cell {
+        Cell::Bool(value) => return Cell::Text(value.to_string()),
+        Cell::Int(value) if to == DataType::BigInt => return Cell::Long(value.into()),
+        Cell::Int(value) => f64::from(value),
+        Cell::Long(value) => value as f64,
+        Cell::Float(value) if value.is_nan() => f64::NAN,
+        Cell::Float(value) => f64::from(value),
+        Cell::Double(value) => value,
+        _ => return cell.clone(),
+    };
+    if to.is_string() {
+        Cell::Text(number.to_string().replace("inf", "Infinity"))
+    } else {
+        Cell::Double(number)
+    }
+}
+
+/// Four times a number, which makes every value of the summed column an integer.
+type Quarters = i64;
+
+#[expect(clippy::cast_possible_truncation, reason = "the values are small multiples of a quarter")]
+fn quarters(cell: &Cell) -> Option<Quarters> {
+    match *cell {
+        Cell::Int(value) => Some(i64::from(value) * 4),
+        Cell::Long(value) => Some(value * 4),
+        Cell::Double(value) => Some((value * 4.0) as i64),
+        _ => None,
+    }
+}
+
+/// A number of a block sum.
+fn quarters_of_bits(bits: u64, column: &ColumnDef) -> Quarters {
+    let is_double = column.data_type == DataType::Double;
+    quarters(&if is_double { Cell::Double(f64::from_bits(bits)) } else { Cell::Long(bits.cast_signed()) })
+        .unwrap()
+}
+
 /// The order of SQL, in which NaN is the greatest float.
 fn order(cell: &Cell, other: &Cell) -> std::cmp::Ordering {
-    let is_nan = |cell: &Cell| matches!(cell, Cell::Float(value) if value.is_nan());
+    let is_nan = |cell: &Cell| cell.partial_cmp(cell).is_none();
     cell.partial_cmp(other).unwrap_or_else(|| is_nan(cell).cmp(&is_nan(other)))
 }
 

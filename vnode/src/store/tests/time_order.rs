@@ -35,7 +35,7 @@ fn source(writes: &[&[(u64, i64)]]) -> MemtableSource {
 }
 
 fn next(source: &mut MemtableSource) -> Option<(u64, Vec<Chain>)> {
-    let table = source.peek()?;
+    let table = source.peek().unwrap()?;
     Some((table.0, source.take()))
 }
 
@@ -49,7 +49,7 @@ fn rows_of_a_table_lie_together_though_each_came_with_others() {
         let [chain] = &chains[..] else { panic!("{chains:?}") };
         assert_eq!((found, chain.len()), (table, 1), "one piece, not one a row");
         assert_eq!((chain[0].ticks(), chain[0].start), (times, end), "behind the table before");
-        let values = chain[0].rows.columns[1].as_ref().unwrap().as_primitive::<Int32Type>();
+        let values = chain[0].rows.columns.get(1).unwrap().as_primitive::<Int32Type>();
         assert!(values.values()[end..chain[0].end].iter().all(|value| u64::try_from(*value) == Ok(table)));
         end = chain[0].end;
     }

@@ -140,11 +140,13 @@ impl LastCache {
         self.owners.insert(owner, rows);
     }
 
-    /// Adapts to added, dropped or renamed columns.
+    /// Adapts to a change of the columns.
     pub(crate) fn set_schema(&mut self, owner: TableUid, schema: &TableSchema) {
         self.loading.take_if(|loading| loading.owner == owner);
-        let layout = self.layout(schema);
-        self.change(owner, |rows| rows.set_layout(layout));
+        if self.owners.contains_key(&owner) {
+            let layout = self.layout(schema);
+            self.change(owner, |rows| rows.set_layout(layout));
+        }
     }
 
     /// Applies a write to the tables that are cached.

@@ -155,13 +155,19 @@ impl LastRows {
         }
     }
 
-    /// Converts the rows to another layout. New columns are NULL.
+    /// Converts the rows to another layout. New columns are NULL. If a column has another type, the rows are dropped.
     pub(super) fn set_layout(&mut self, layout: Arc<Layout>) {
         if layout == self.layout {
             return;
         }
         let old = std::mem::replace(self, Self::new(layout));
-        self.join(old);
+        let keeps_type = |slot: &Slot| {
+            let before = old.layout.column(slot.id).and_then(|at| old.layout.slots.get(at));
+            before.is_none_or(|before| before.data_type == slot.data_type)
+        };
+        if self.layout.slots.iter().all(keeps_type) {
+            self.join(old);
+        }
     }
 
     /// Adds the tables of `other` that are not cached here yet.

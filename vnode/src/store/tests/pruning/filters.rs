@@ -65,3 +65,19 @@ fn pages_are_skipped_for_every_kind_of_condition() {
         assert!(share > 0.0 && share < 0.15, "{condition}: {share}");
     }
 }
+
+#[test]
+fn pages_of_integers_are_skipped_after_a_change_to_a_wider_number() {
+    let mut fixture = rising();
+    for (name, to, least) in
+        [("i", DataType::Double, lit(65.5)), ("u32", DataType::BigInt, lit(165 * 21_000_000_i64))]
+    {
+        let id = fixture.catalogue.id(name);
+        fixture.catalogue.modify_column(id, to);
+        let mut plan = plan(&fixture, &[name]);
+        let condition = comparison(column(0), Operator::Gt, least, &to.arrow(Precision::Ms));
+        plan.filters = vec![row_filter(&plan, condition)];
+        let share = share_decoded(&fixture, &plan, FIRST_NAMED);
+        assert!(share > 0.0 && share < 0.15, "{name}: {share}");
+    }
+}

@@ -7,7 +7,7 @@ mod top_n;
 use std::ops::Range;
 
 use arrow::compute::{cast, filter_record_batch};
-use arrow_array::{BinaryArray, Decimal128Array, Float64Array, Int8Array, UInt32Array, UInt64Array};
+use arrow_array::{BinaryArray, Decimal128Array, Int8Array, UInt32Array, UInt64Array};
 use arrow_select::concat::concat_batches;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
@@ -133,7 +133,7 @@ fn stretches() -> impl FnMut(usize, &mut ChaCha8Rng) -> Option<i32> {
     }
 }
 
-/// Calls `check` on a file, and again as it gains other files, a column, deletes, updates and memtables.
+/// Calls `check` on a file, and again as it gains other files, a column, deletes, updates, memtables and new types.
 fn in_every_layout(rng: &mut ChaCha8Rng, check: impl Fn(&Fixture, &mut ChaCha8Rng)) {
     let mut fixture = fixture();
     write(&mut fixture, 1..4, 0..BUCKET - 10, rng, stretches());
@@ -154,6 +154,22 @@ fn in_every_layout(rng: &mut ChaCha8Rng, check: impl Fn(&Fixture, &mut ChaCha8Rn
     write(&mut fixture, 3..6, 30_000..50_000, rng, stretches());
     fixture.flush();
     write(&mut fixture, 1..9, BUCKET + 2_000..BUCKET + 2_500, rng, stretches());
+    check(&fixture, rng);
+    let (double, text) = (DataType::Double, DataType::Varchar(41));
+    for (name, to) in [
+        ("i", double),
+        ("tiny", DataType::BigInt),
+        ("u32", DataType::BigInt),
+        ("f", double),
+        ("b", text),
+        ("u64", text),
+        ("scaled", text),
+        ("d18", text),
+        ("added", text),
+    ] {
+        let id = fixture.catalogue.id(name);
+        fixture.catalogue.modify_column(id, to);
+    }
     check(&fixture, rng);
 }
 
