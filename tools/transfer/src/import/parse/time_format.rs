@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use chrono::format::{Item, Parsed, StrftimeItems, parse};
 use chrono::{NaiveDate, NaiveTime, TimeDelta};
+use model::TimePattern;
 
 use super::epoch::EpochUnit;
 use super::local_time::WallTime;
@@ -13,7 +13,7 @@ use super::number::{DecimalMark, normalize};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TimeFormat {
     /// A `strftime` pattern.
-    Pattern(Vec<Item<'static>>),
+    Pattern(TimePattern),
     /// Units since 1970.
     Unix(EpochUnit),
     /// A spreadsheet's serial number: local days since 1899-12-30.
@@ -31,12 +31,8 @@ impl FromStr for TimeFormat {
             "unix_ns" => Self::Unix(EpochUnit::Ns),
             "excel" => Self::Excel,
             _ => {
-                // In chrono `.%f` counts nanoseconds, so `.25` would be 25 ns. Python users mean the fraction.
-                let items = StrftimeItems::new(&text.replace(".%f", "%.f")).parse_to_owned();
-                let is_field = |item: &Item<'_>| matches!(item, Item::Numeric(..) | Item::Fixed(_));
-                let items = items.ok().filter(|items| items.iter().any(is_field));
                 let wrong = || format!("`{text}` is not a time format: use one such as %d.%m.%Y %H:%M:%S");
-                Self::Pattern(items.ok_or_else(wrong)?)
+                Self::Pattern(TimePattern::new(text).ok_or_else(wrong)?)
             }
         })
     }
@@ -46,26 +42,11 @@ impl TimeFormat {
     pub(crate) fn parse(&self, text: &str) -> Option<WallTime> {
         let number = || normalize(text, DecimalMark::Point).or_else(|| normalize(text, DecimalMark::Comma));
         match self {
-            Self::Pattern(items) => by_pattern(text, items),
+            Self::Pattern(pattern) => pattern.read(text).map(|(time, offset)| WallTime::of(time, offset)),
             Self::Unix(unit) => WallTime::from_unix_ns(unit.to_ns(&number()?)?),
             Self::Excel => by_serial(number()?.parse().ok()?),
         }
     }
-}
-
-fn by_pattern(text: &str, items: &[Item<'static>]) -> Option<WallTime> {
-    let mut parsed = Parsed::new();
-    parse(&mut parsed, text, items.iter()).ok()?;
-    if let Ok(time) = parsed.to_datetime() {
-        return Some(WallTime::of(time.naive_local(), Some(time.offset().local_minus_utc())));
-    }
-    let time = match (parsed.hour_mod_12(), parsed.minute()) {
-        (None, None) => NaiveTime::MIN,
-        (_, None) => parsed.set_minute(0).and_then(|()| parsed.to_naive_time()).ok()?,
-        _ => parsed.to_naive_time().ok()?,
-    };
-    let date = parsed.to_naive_date().or_else(|_| parsed.set_day(1).and_then(|()| parsed.to_naive_date()));
-    Some(WallTime::of(date.ok()?.and_time(time), parsed.offset()))
 }
 
 fn by_serial(days: f64) -> Option<WallTime> {
