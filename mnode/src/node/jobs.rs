@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use super::Inner;
 use super::cluster::{create_vgroup, replace_vgroup, split_vgroup};
 use super::refusals::Mark;
+use super::type_guards::is_refusal;
 use crate::state::{Command, GroupKey, Intent, IntentKind, Metadata};
 use crate::vnode_control::{StableDdl, TopicDdl, VnodeControl};
 
@@ -24,16 +25,27 @@ impl Inner {
     /// Drives an intent through its vnodes and finishes it. A failing CREATE is taken back; the rest is tried again.
     pub(super) async fn drive_intent(self: &Arc<Self>, id: u64) -> Result<()> {
         let found = self.read(|state| {
-            state.intent(id).map(|intent| (Arc::new(intent.clone()), state.intent_vgroups(intent)))
+            state.intent(id).map(|intent| {
+                (Arc::new(intent.clone()), state.intent_vgroups(intent), state.type_checks(intent))
+            })
         });
-        let Some((intent, vgroups)) = found else { return Ok(()) };
+        let Some((intent, vgroups, checks)) = found else { return Ok(()) };
         let metadata = Arc::clone(&self.machine.read().metadata.borrow());
         let vnodes = &self.vnodes;
-        let failures = on_each(vgroups, |vgroup| {
-            let (vnodes, intent, metadata) = (Arc::clone(vnodes), Arc::clone(&intent), Arc::clone(&metadata));
-            async move { carry_out(&*vnodes, &metadata, &intent, vgroup).await }
-        })
-        .await;
+        let is_guarded = !checks.is_empty();
+        let mut failures = Vec::new();
+        if is_guarded {
+            failures = self.guard_types(vgroups.clone(), if intent.undo { Vec::new() } else { checks }).await;
+        }
+        // A guarded intent is undone only in its first phase, so the guards are all that the vnodes have of it.
+        if failures.is_empty() && !(is_guarded && intent.undo) {
+            failures = on_each(vgroups, |vgroup| {
+                let (vnodes, intent, metadata) =
+                    (Arc::clone(vnodes), Arc::clone(&intent), Arc::clone(&metadata));
+                async move { carry_out(&*vnodes, &metadata, &intent, vgroup).await }
+            })
+            .await;
+        }
         let Some((vgroup, error)) = failures.into_iter().next() else {
             return self.submit(&Command::FinishIntent { id }).await.map(|_| ());
         };
@@ -42,7 +54,7 @@ impl Inner {
             return Err(error);
         }
         self.notices.statement_failed(id, once_logged(&error));
-        if intent.can_undo() {
+        if intent.can_undo() || is_refusal(&error) {
             return self.submit(&Command::UndoIntent { id }).await.map(|_| ());
         }
         Err(error)
@@ -177,7 +189,7 @@ async fn apply_stable(
 
 /// Runs a call for each vnode, some at once, and gathers what failed. All are asked, so that one bad vnode does not
 /// leave the others waiting.
-async fn on_each<F>(vgroups: Vec<VgroupId>, call: impl Fn(VgroupId) -> F) -> Vec<(VgroupId, Error)>
+pub(super) async fn on_each<F>(vgroups: Vec<VgroupId>, call: impl Fn(VgroupId) -> F) -> Vec<(VgroupId, Error)>
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {

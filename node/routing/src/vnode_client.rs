@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use model::{DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
+use model::{
+    ColumnId, DataType, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, TypeCheck, Version,
+};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use serde::{Deserialize, Serialize};
 use vnode::changes::{ChangeBatch, ChangesRequest};
@@ -27,6 +29,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// Creates, alters or drops child and normal tables.
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()>;
+
+    /// The columns of `check` with a stored value that does not fit their new type.
+    async fn misfits(&self, check: &TypeCheck) -> Result<Vec<ColumnId>>;
 
     /// Deletes rows.
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome>;
@@ -176,6 +181,8 @@ pub struct TopicSource {
     pub has_table: bool,
     /// Columns and tags that the topic reads and the table no longer has.
     pub dropped_columns: Vec<String>,
+    /// The columns of a query topic, if a type has changed since it was defined.
+    pub retyped_columns: Option<Vec<(String, DataType)>>,
 }
 
 /// What SHOW VGROUPS reports about a vnode.

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use mnode::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
-use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, Version, VgroupId};
+use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use wal::Watermark;
@@ -192,6 +192,10 @@ impl VnodeControl for ClusterControl {
 
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
         self.order(vgroup, Order::Fenced(Box::new(stable_order(ddl, origin)))).await
+    }
+
+    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
+        self.order(vgroup, Order::Fenced(Box::new(vnode::Order::GuardTypes(checks.to_vec())))).await
     }
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {

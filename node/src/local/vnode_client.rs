@@ -174,8 +174,13 @@ impl VnodeClient for LocalVnode {
         let source = |&topic| TopicSource {
             has_table: vnode.has_table_of(topic),
             dropped_columns: vnode.dropped_columns_of(topic),
+            retyped_columns: vnode.retyped_columns_of(topic),
         };
         Ok(topics.iter().map(source).collect())
+    }
+
+    async fn misfits(&self, check: &model::TypeCheck) -> Result<Vec<model::ColumnId>> {
+        self.current_tables().await?.misfits(check).await
     }
 
     async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {

@@ -75,6 +75,7 @@ impl Loading {
             change_ids,
             generated,
             fences,
+            type_guards,
             stables,
             tables,
             topics,
@@ -86,7 +87,7 @@ impl Loading {
             VnodeState::new(store, applied.unwrap_or_default(), header.received_ns, header.next_table);
         (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
         (state.split, state.producers, state.fences) = (split, producers, fences);
-        (state.change_ids, state.generated) = (change_ids, generated);
+        (state.change_ids, state.generated, state.type_guards) = (change_ids, generated, type_guards);
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }

@@ -1,6 +1,6 @@
 //! Validates changes of topics, owners and offsets, and the seal.
 
-use model::{Code, Error, Result, TopicId, Version};
+use model::{Code, Error, Result, TopicId, TypeCheck, Version};
 use wal::Kind;
 
 use super::{Checked, CommitRequest, Context, OwnerChange, SnapshotCommit, TopicDdl};
@@ -100,6 +100,15 @@ pub(crate) fn fence(state: &VnodeState, context: &Context, fence: Fence) -> Resu
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::Fence(fence).encode()).map(Some)
+}
+
+/// Sets the guards. The caller has checked the stored values.
+pub(crate) fn guard_types(state: &VnodeState, mut checks: Vec<TypeCheck>) -> Result<Option<Checked>> {
+    checks.retain(|check| state.is_pending(check));
+    if checks == state.type_guards.checks {
+        return Ok(None);
+    }
+    Checked::new(Kind::Offset, OffsetRecord::TypeGuards(checks).encode()).map(Some)
 }
 
 /// Makes every replica keep a view for a digest. The replicas of a sealed vnode release their rows at different times.

@@ -1,7 +1,7 @@
 //! Offset: what a consumer group has got to on one topic.
 
 use bytes::Bytes;
-use model::{ConsumerId, Epoch, TopicId, Version};
+use model::{ConsumerId, Epoch, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
 
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
@@ -76,6 +76,9 @@ pub enum OffsetRecord {
         /// The new one.
         to: Version,
     },
+    /// The stored values fit these changes of super tables. Writes must too, until each change is applied or the next such
+    /// record replaces the list.
+    TypeGuards(Vec<TypeCheck>),
 }
 
 /// Timestamps that were generated for a table, or that its only replica may generate without another record.

@@ -227,6 +227,11 @@ impl VnodeClient for ClusterVnode {
         self.report(self.on_leader(|| Ok(Call::TopicSources(topics.to_vec())), local)).await
     }
 
+    async fn misfits(&self, check: &model::TypeCheck) -> Result<Vec<model::ColumnId>> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.misfits(check).await };
+        self.on_leader(|| Ok(Call::Misfits(check.clone())), local).await
+    }
+
     async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.has_topic_table(topic).await };
         self.on_leader(|| Ok(Call::HasTopicTable(topic)), local).await

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use model::{DnodeId, Origin, Result, TableUid, TopicId, Version, VgroupId};
+use model::{DnodeId, Origin, Result, TableUid, TopicId, TypeCheck, Version, VgroupId};
 use query::source::TimeRange;
 use routing::{GroupPosition, Maintenance};
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,7 @@ pub(super) enum Call {
         task: Maintenance,
         log_end: Version,
     },
+    Misfits(TypeCheck),
 }
 
 /// The first message of a stream, sent with its vgroup.

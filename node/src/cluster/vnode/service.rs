@@ -58,6 +58,7 @@ impl PeerHandler for VnodeService {
             Call::Progress(groups) => encode(&vnode.progress(groups).await?),
             Call::TopicSources(topics) => encode(&vnode.topic_sources(&topics).await?),
             Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
+            Call::Misfits(check) => encode(&vnode.misfits(&check).await?),
             Call::LogEnd => encode(&vnode.log_end().await?),
             Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
             Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),

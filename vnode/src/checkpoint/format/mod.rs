@@ -10,7 +10,7 @@ use super::Header;
 use crate::record::TopicDefinition;
 use crate::state::{
     ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Producers, SplitState, StableEntry,
-    TableEntry,
+    TableEntry, TypeGuards,
 };
 
 /// The format that this version writes. All values of a file have the same format.
@@ -65,6 +65,7 @@ entry!(Producers, pb::Producers);
 entry!(ChangeIds, pb::ChangeIds);
 entry!(GeneratedTimes, pb::GeneratedTimes);
 entry!(Fences, pb::Fences);
+entry!(TypeGuards, pb::TypeGuards);
 
 #[cfg(test)]
 mod tests {
@@ -91,6 +92,7 @@ mod tests {
                 "Producers" => check::<Producers>(&golden),
                 "ChangeIds" => check::<ChangeIds>(&golden),
                 "GeneratedTimes" => check::<GeneratedTimes>(&golden),
+                "TypeGuards" => check::<TypeGuards>(&golden),
                 "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),
             }

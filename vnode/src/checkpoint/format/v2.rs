@@ -38,6 +38,7 @@ message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_rel
 message!(state::SealedGroup = pb::SealedGroup { topic, group, is_new, hold_ns });
 message!(state::TimeSpan = pb::TimeSpan { first_ns, last_ns });
 message!(state::Fences = pb::Fences { fences });
+message!(state::TypeGuards = pb::TypeGuards { checks });
 message!(record::Fence = pb::Fence { stream, epoch });
 message!(record::WriteId = pb::WriteId { producer, sequence });
 message!(state::ForgottenIds = pb::ForgottenIds { last } or default);

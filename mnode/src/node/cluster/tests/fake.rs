@@ -118,6 +118,10 @@ impl VnodeControl for FakeVnodes {
         self.change(|world| world.serving(vgroup).map(|found| found.stables = 1)).await
     }
 
+    async fn guard_types(&self, vgroup: VgroupId, _: &[model::TypeCheck]) -> Result<()> {
+        self.ready(vgroup).await
+    }
+
     async fn apply_topic(&self, vgroup: VgroupId, _: &TopicDdl) -> Result<()> {
         self.change(|world| world.serving(vgroup).map(|found| found.topics = 1)).await
     }
