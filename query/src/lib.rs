@@ -22,4 +22,4 @@ pub mod topic;
 pub use compute::calendar::zone_text;
 pub use compute::error::from_datafusion;
 pub use compute::{expr, float_order, function, memory, operator, source};
-pub use sql::{ast, binding, collisions, insert, lexer, literal, opaque, parser, schemaless};
+pub use sql::{ast, binding, collisions, insert, lexer, literal, opaque, parser};

@@ -1,10 +1,10 @@
-//! Reads SQL text and schemaless writes: statements become syntax trees, and INSERT rows and points become columns.
+//! Reads SQL text: statements become syntax trees, and INSERT rows become columns.
 //!
 //! This crate does not resolve names, plan queries or depend on DataFusion, so client programs can use it.
 //!
 //! Each module may import only those named after it. A test checks this list.
 //!
-//! 1. [`insert`], [`schemaless`]: writes
+//! 1. `insert`: writes
 //! 2. [`parser`], [`binding`]: statements and their parameters
 //! 3. [`literal`], [`lexer`]: values and tokens
 //! 4. [`ast`], [`visitor`], [`opaque`]: syntax trees
@@ -18,7 +18,6 @@ pub mod lexer;
 pub mod literal;
 pub mod opaque;
 pub mod parser;
-pub mod schemaless;
 pub mod visitor;
 
 #[cfg(test)]

@@ -149,7 +149,7 @@ impl Misfit {
 }
 
 /// Says which numbers an integer or float type holds.
-pub(crate) fn range_of(data_type: DataType) -> String {
+pub fn range_of(data_type: DataType) -> String {
     let span = || 1_i128 << (8 * data_type.length().min(8));
     let (min, max) = match data_type {
         DataType::Float => (format!("{:e}", f32::MIN), format!("{:e}", f32::MAX)),

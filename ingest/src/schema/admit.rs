@@ -1,0 +1,184 @@
+//! Takes one value: finds its column, converts it, and makes room for it.
+
+use std::borrow::Cow;
+use std::mem::discriminant;
+
+use model::limits::value_bytes;
+use model::{Code, DOUBLE_INTEGER_MAX, DataType, Error, Result, Value};
+
+use super::needed::{Demand, NeededSchema, Place, held_max};
+use crate::convert::{ValueRules, loose, typed};
+use crate::names::{RETENTION_POLICY, Role};
+use crate::value::{Data, Datum, Scalar};
+
+/// What becomes of a loosely typed value that is not rejected.
+#[derive(Debug)]
+pub enum Admitted {
+    /// It is stored.
+    Stored {
+        /// The position of its column or tag.
+        position: usize,
+        /// NULL for a placeholder in a column that is not text.
+        value: Value,
+    },
+    /// A string is stored as a number that is spelled differently. Its spelling belongs in the rejected log.
+    Respelled {
+        /// The position of its column or tag.
+        position: usize,
+        /// The number.
+        value: Value,
+        /// The reason for the log.
+        note: Error,
+    },
+    /// It is a placeholder, and has no column.
+    Placeholder,
+    /// It has no column, and `auto_columns` is off.
+    Dropped,
+}
+
+impl NeededSchema {
+    /// Takes a loosely typed value. `guess` is its likely position.
+    ///
+    /// # Errors
+    /// Why the value is rejected. Nothing has changed then.
+    pub fn admit(
+        &mut self,
+        role: Role,
+        name: &str,
+        datum: &Datum<'_>,
+        guess: usize,
+        rules: &ValueRules<'_>,
+    ) -> Result<Admitted> {
+        let place = self.locate(role, name, guess)?;
+        let column = match place {
+            Place::At(position) => role.of(&self.schema)[position].data_type,
+            Place::Missing(_) if datum.is_placeholder() && !matches!(datum, Datum::Label(_)) => {
+                return Ok(Admitted::Placeholder);
+            }
+            Place::Missing(_) if role == Role::Field && !self.changes_columns() => {
+                return Ok(Admitted::Dropped);
+            }
+            Place::Missing(_) => loose::column_type(datum, rules),
+        };
+        let (data_type, value) = loose::convert(datum, column, rules)
+            .map_err(|misfit| self.subject(role, name, &place, column).misfit(misfit, self.rules.style))?;
+        let is_large_integer = match value {
+            Value::Int(integer) => integer.unsigned_abs() > DOUBLE_INTEGER_MAX.unsigned_abs(),
+            Value::UInt(integer) => integer > DOUBLE_INTEGER_MAX.unsigned_abs(),
+            _ => false,
+        };
+        let bytes = value_bytes(data_type, &value);
+        let demand = Demand { data_type, bytes, is_large_integer, is_null: value.is_null() };
+        let position = self.make_room(role, name, place, &demand)?;
+        Ok(match loose::respelling(datum, data_type, &value) {
+            None => Admitted::Stored { position, value },
+            Some(number) => {
+                let subject = self.subject(role, name, &Place::At(position), data_type);
+                Admitted::Respelled { position, value, note: subject.respelled(&number) }
+            }
+        })
+    }
+
+    /// Takes a typed value, and converts it in place to the type of its column. `guess` is its likely position. Returns
+    /// the position, or `None` for a field that is a placeholder and has no column.
+    ///
+    /// # Errors
+    /// Why the value is rejected. Nothing has changed then.
+    #[inline]
+    pub fn admit_scalar(
+        &mut self,
+        role: Role,
+        name: &str,
+        value: &mut Scalar<'_>,
+        guess: usize,
+    ) -> Result<Option<usize>> {
+        let held = self.held[role as usize] + value.held_bytes();
+        if self
+            .guessed(role, name, guess)
+            .is_some_and(|column| holds_as_is(column.data_type, value.data_type))
+            && held <= held_max(role)
+            && (!value.is_large_integer() || self.has_large_integers(guess))
+        {
+            self.held[role as usize] = held;
+            return Ok(Some(guess));
+        }
+        self.convert_scalar(role, name, value, guess)
+    }
+
+    #[inline(never)]
+    fn convert_scalar(
+        &mut self,
+        role: Role,
+        name: &str,
+        value: &mut Scalar<'_>,
+        guess: usize,
+    ) -> Result<Option<usize>> {
+        let place = self.locate(role, name, guess)?;
+        // A tag names its series, whatever it says.
+        let is_placeholder = role == Role::Field && value.is_placeholder();
+        let is_null = match place {
+            Place::Missing(_) if is_placeholder => return Ok(None),
+            Place::At(position) if is_placeholder => {
+                let column = self.schema.columns[position].data_type;
+                column.is_numeric() || matches!(column, DataType::Bool | DataType::Timestamp)
+            }
+            _ => false,
+        };
+        self.place_scalar(role, name, place, value, is_null).map(Some)
+    }
+
+    fn place_scalar(
+        &mut self,
+        role: Role,
+        name: &str,
+        place: Place<'_>,
+        value: &mut Scalar<'_>,
+        is_null: bool,
+    ) -> Result<usize> {
+        let column = match place {
+            Place::At(position) => role.of(&self.schema)[position].data_type,
+            Place::Missing(_) => value.data_type,
+        };
+        let null = Scalar::NULL_DOUBLE;
+        let (data_type, converted) = typed::convert(if is_null { &null } else { &*value }, column)
+            .map_err(|misfit| self.subject(role, name, &place, column).misfit(misfit, self.rules.style))?;
+        let demand = Demand {
+            data_type,
+            bytes: converted.held_bytes(),
+            is_large_integer: converted.is_large_integer(),
+            is_null: matches!(converted.data, Data::Null),
+        };
+        let position = self.make_room(role, name, place, &demand)?;
+        *value = converted;
+        Ok(position)
+    }
+
+    /// Takes InfluxDB's retention policy as the tag `_rp`, and returns its position. `None` if it is the default policy,
+    /// or if the table [folds names](crate::FoundStable::folds_names) and lacks the tag: its series go on as they were.
+    ///
+    /// # Errors
+    /// If the table cannot hold it.
+    pub fn admit_retention_policy(&mut self, policy: &str, folds_names: bool) -> Result<Option<usize>> {
+        if matches!(policy, "" | "autogen" | "default") {
+            return Ok(None);
+        }
+        let place = match self.find(RETENTION_POLICY) {
+            Some((Role::Tag, position)) => Place::At(position),
+            _ if folds_names => return Ok(None),
+            None => Place::Missing(Cow::Borrowed(RETENTION_POLICY)),
+            Some((Role::Field, _)) => {
+                return Err(Error::with(Code::ColumnExists, RETENTION_POLICY)
+                    .hint("the retention policy needs this name for a tag: write without `rp`"));
+            }
+        };
+        self.place_scalar(Role::Tag, RETENTION_POLICY, place, &mut Scalar::nchar(policy.into()), false)
+            .map(Some)
+    }
+}
+
+/// Whether a value needs neither a conversion nor a greater length.
+#[inline]
+fn holds_as_is(column: DataType, value: DataType) -> bool {
+    discriminant(&column) == discriminant(&value)
+        && (!value.has_length() || value.length() <= column.length())
+}
