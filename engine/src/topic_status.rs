@@ -1,10 +1,11 @@
 //! The state of topics and consumer groups, collected from their vgroups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
 use mnode::{SubscriptionRow, TopicInfo, TopicKind};
-use model::TopicId;
+use model::{DataType, TopicId};
 use routing::{GroupPosition, GroupProgress};
 
 use crate::engine::Engine;
@@ -15,6 +16,8 @@ pub(crate) struct SourceStatus {
     pub vgroups_with_table: usize,
     vgroups_offline: usize,
     pub dropped_columns: BTreeSet<String>,
+    /// The columns of a query topic, if a type has changed since it was defined.
+    pub retyped_columns: Option<Vec<(String, DataType)>>,
 }
 
 impl SourceStatus {
@@ -39,6 +42,20 @@ pub(crate) fn note(topic: &TopicInfo, source: &SourceStatus) -> Option<String> {
     }
     let columns = Vec::from_iter(source.dropped_columns.iter().map(String::as_str)).join(", ");
     (!columns.is_empty()).then(|| format!("dropped columns read as NULL: {columns}; {}", remedy(topic)))
+}
+
+/// `[{"name":"ts","type":"TIMESTAMP","length":8},...]`
+pub(crate) fn schema_json<'a>(columns: impl Iterator<Item = (&'a str, DataType)>) -> String {
+    let mut text = String::from("[");
+    for (at, (name, data_type)) in columns.enumerate() {
+        let comma = if at == 0 { "" } else { "," };
+        let name = serde_json::Value::from(name);
+        let (data_type, length) = (data_type.described_name(), data_type.described_length());
+        // Writing to a string cannot fail.
+        let _ = write!(text, "{comma}{{\"name\":{name},\"type\":\"{data_type}\",\"length\":{length}}}");
+    }
+    text.push(']');
+    text
 }
 
 impl Engine {
@@ -72,6 +89,7 @@ impl Engine {
                     Ok(source) => {
                         status.vgroups_with_table += usize::from(source.has_table);
                         status.dropped_columns.extend(source.dropped_columns);
+                        status.retyped_columns = status.retyped_columns.take().or(source.retyped_columns);
                     }
                     Err(_) => status.vgroups_offline += 1,
                 }

@@ -12,6 +12,7 @@ mod bench;
 mod blob;
 #[cfg(target_os = "linux")]
 mod cluster;
+mod column_types;
 mod command_line;
 mod composite;
 mod console;

@@ -25,7 +25,15 @@ impl Engine {
         Box::pin(async move {
             let database = cx.database_of(name)?;
             self.require_write(session, database)?;
-            match self.find(database, &name.name).await? {
+            let found = self.find(database, &name.name).await?;
+            if let AlterTable::ModifyColumn { name: column, data_type } = &change
+                && (!must_be_stable || matches!(found, Some(Found::Stable { .. })))
+            {
+                let columns = [(column.as_str(), *data_type)];
+                let answers = self.prepare_retypes(session, database, &name.name, &columns).await?;
+                answers.into_iter().collect::<Result<()>>()?;
+            }
+            match found {
                 Some(Found::Stable { .. }) => {
                     let (database, name, change) =
                         (database.to_owned(), name.name.clone(), stable_change(change)?);

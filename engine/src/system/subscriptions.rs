@@ -5,7 +5,7 @@ use model::{Clock as _, Result};
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::topic_status::note;
+use crate::topic_status::{note, schema_json};
 
 impl Engine {
     pub(super) async fn ins_topics(&self, session: &Session) -> SystemTable {
@@ -24,13 +24,19 @@ impl Engine {
         let topics = catalog.topics().map(|topic| topic.id).collect();
         let sources = self.source_statuses(topics).await;
         for topic in metadata.show_topics(&session.user) {
-            let note = catalog.topic(&topic.name).ok().and_then(|topic| note(topic, sources.get(&topic.id)?));
+            let source =
+                catalog.topic(&topic.name).ok().and_then(|topic| Some((topic, sources.get(&topic.id)?)));
+            let note = source.and_then(|(topic, source)| note(topic, source));
+            let retyped = source.and_then(|(_, source)| source.retyped_columns.as_ref());
+            let schema = retyped.map_or(topic.schema, |columns| {
+                schema_json(columns.iter().map(|(name, data_type)| (name.as_str(), *data_type)))
+            });
             table.push([
                 topic.name.into(),
                 topic.database.into(),
                 Cell::Time(topic.create_time_ns),
                 topic.sql.into(),
-                topic.schema.into(),
+                schema.into(),
                 topic.meta.into(),
                 topic.kind.into(),
                 note.into(),

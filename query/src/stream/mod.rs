@@ -14,6 +14,7 @@ mod partition;
 mod queries;
 mod ranges;
 mod refusals;
+mod retype;
 mod selectors;
 mod source;
 mod syntax;

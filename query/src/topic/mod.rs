@@ -2,7 +2,7 @@
 //!
 //! A topic keeps its *definition*: the statement as text, and what each name in it meant when it was made. It is compiled
 //! again from that, by a later process too, whatever was renamed, added or dropped since: a renamed column keeps
-//! delivering, a dropped one gives NULL, a new one is not there until RELOAD.
+//! delivering, a dropped one gives NULL, a new one is not there until RELOAD. Only a change of type is followed.
 
 mod children;
 mod query;

@@ -12,7 +12,7 @@ use compute::source::{RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::physical_expr::PhysicalExpr;
-use model::{Code, Error, Result, SqlDialect};
+use model::{Code, Error, Result, SqlDialect, TableSchema};
 use sql::ast::{Expr, ObjectName, Query, Select, SetExpr, StandardQuery, TableRef};
 
 use crate::binder::clauses::bind_items;
@@ -20,7 +20,7 @@ use crate::binder::items::expand;
 use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
 use crate::plan::{OutputColumn, Relations, Session, no_table, plan};
-use crate::topic::{Parsed, TopicDefinition, parse, required, standard};
+use crate::topic::{Parsed, TopicColumn, TopicDefinition, parse, required, standard};
 
 /// A topic over a SELECT, ready to evaluate.
 #[derive(Clone, Debug)]
@@ -68,6 +68,25 @@ impl CompiledTopic {
             return Err(Error::of(Code::InvalidTopicQuery));
         };
         Self::compiled(definition, &query)
+    }
+
+    /// This topic for the types that MODIFY COLUMN has given its columns in `schema`; `None` if none was converted.
+    ///
+    /// # Errors
+    /// If the query does not work with the new types.
+    pub fn retyped(&self, schema: &TableSchema) -> Result<Option<Self>> {
+        let new_type = |column: &TopicColumn| {
+            let (_, now) = schema.column_by_id(column.id)?;
+            column.data_type.converts_to(now.data_type).then_some(now.data_type)
+        };
+        if self.definition.columns.iter().all(|column| new_type(column).is_none()) {
+            return Ok(None);
+        }
+        let mut definition = self.definition.clone();
+        for column in &mut definition.columns {
+            column.data_type = new_type(column).unwrap_or(column.data_type);
+        }
+        Self::compile(definition).map(Some)
     }
 
     fn compiled(definition: TopicDefinition, query: &Query) -> Result<Self> {

@@ -239,3 +239,32 @@ async fn s15_78_a_database_topic_delivers_stream_results() {
     assert_eq!(Vec::from_iter(rows.map(|row| row.by_name::<i64>("v").unwrap())), [7, 8]);
     reader.close().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn targets_follow_a_change_of_type_in_the_source() {
+    let (_server, root) = prepared().await;
+    let options = "TRIGGER AT_ONCE IGNORE EXPIRED 0";
+    let setup = [
+        ROLLUP,
+        &format!(
+            "CREATE STREAM peak {options} INTO peaks AS SELECT _wstart, MAX(total) AS m FROM sums INTERVAL(1m)"
+        ),
+        "CREATE STABLE whole (ts TIMESTAMP, mean INT) TAGS (group_id BIGINT UNSIGNED)",
+        &format!("CREATE STREAM mean {options} INTO whole AS SELECT _wstart, AVG(v) FROM a INTERVAL(1m)"),
+        &format!(
+            "CREATE STREAM keyed {options} INTO keys AS SELECT _wstart, COUNT(*) FROM s PARTITION BY unused INTERVAL(1s)"
+        ),
+        "INSERT INTO a (ts, v) VALUES (1000, 1)",
+    ];
+    run(&root, &setup).await;
+    assert_eq!(sums(&root).await, ["1000,1"]);
+    run(&root, &["ALTER STABLE s MODIFY COLUMN v DOUBLE", "INSERT INTO a (ts, v) VALUES (1001, 1.5)"]).await;
+    assert_eq!(sums(&root).await, ["1000,2.5"]);
+    caught_up(&root).await;
+    assert_eq!(sorted_rows(&root, "SELECT m FROM peaks").await, ["2.5"]);
+    assert_eq!(number(&root, "SELECT mean FROM whole").await, 1, "its results were cast before");
+
+    let error = fails(&root, "ALTER STABLE s MODIFY COLUMN unused DOUBLE", Code::StreamMustDrop).await;
+    assert!(error.message().contains("keyed"), "{error}");
+    fails(&root, "ALTER STABLE s MODIFY COLUMN v VARCHAR(24)", Code::StreamMustDrop).await;
+}

@@ -34,7 +34,9 @@ pub(crate) fn has_backlog(
             return true;
         }
         // Readers report a topic that does not compile.
-        let Ok(topic) = topics.get(definition) else { return true };
+        let Ok(topic) = topics.get(definition, |owner| state.current_schema(owner).cloned()) else {
+            return true;
+        };
         if !topic.has_table(&state) {
             return false;
         }

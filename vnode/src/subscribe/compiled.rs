@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use model::{Code, Error, Result, TableUid, TopicId};
+use model::{Code, DataType, Error, Result, SchemaVersion, TableSchema, TableUid, TopicId};
 use parking_lot::Mutex;
 use query::source::ScanColumn;
 use query::topic::{ChildFilter, CompiledTopic, TopicColumn, TopicTable};
@@ -17,6 +17,8 @@ use crate::state::VnodeState;
 pub(super) struct Compiled {
     /// Changes with each RELOAD TOPIC.
     pub(super) definition_version: u32,
+    /// The schema whose types a query reads, if they differ from those in its definition.
+    pub(super) retyped_for: Option<SchemaVersion>,
     pub(super) meta: TopicMeta,
     pub(super) source: Source,
 }
@@ -40,6 +42,11 @@ pub(super) struct QueryTopic {
 }
 
 impl QueryTopic {
+    fn source(topic: CompiledTopic) -> Source {
+        let columns = topic.columns().iter().map(|column| (column.name.clone(), column.data_type)).collect();
+        Source::Query(Box::new(Self { topic, schema: Arc::new(BlockSchema { columns, stable: None }) }))
+    }
+
     /// The super table, or the normal table.
     pub(super) fn owner(&self) -> TableUid {
         self.topic.definition().relation
@@ -92,17 +99,10 @@ impl Compiled {
                 };
                 Source::Stable { stable, filter: filter.map(Box::new) }
             }
-            TopicKind::Query => {
-                let topic = CompiledTopic::compile(read(definition)?)?;
-                let columns =
-                    topic.columns().iter().map(|column| (column.name.clone(), column.data_type)).collect();
-                Source::Query(Box::new(QueryTopic {
-                    topic,
-                    schema: Arc::new(BlockSchema { columns, stable: None }),
-                }))
-            }
+            TopicKind::Query => QueryTopic::source(CompiledTopic::compile(read(definition)?)?),
         };
-        Ok(Self { definition_version: definition.definition_version, meta: definition.meta, source })
+        let TopicDefinition { definition_version, meta, .. } = *definition;
+        Ok(Self { definition_version, retyped_for: None, meta, source })
     }
 
     /// Whether the topic's table is on this vnode. A query topic whose table was dropped does not advance, so that it
@@ -123,29 +123,80 @@ fn read(definition: &TopicDefinition) -> Result<query::topic::TopicDefinition> {
 
 /// Compiled topics of a vnode.
 #[derive(Debug, Default)]
-pub(crate) struct TopicCache(Mutex<HashMap<TopicId, (u32, Arc<Compiled>)>>);
+pub(crate) struct TopicCache(Mutex<HashMap<TopicId, CachedTopic>>);
+
+#[derive(Clone, Debug)]
+struct CachedTopic {
+    /// With the types in the definition.
+    declared: Arc<Compiled>,
+    /// With the types of the last schema that a reader has seen.
+    current: Option<(SchemaVersion, Arc<Compiled>)>,
+}
 
 impl TopicCache {
-    /// Returns the compiled topic, and compiles it if this version of the definition is not cached.
-    pub(super) fn get(&self, definition: &TopicDefinition) -> Result<Arc<Compiled>> {
-        if let Some((version, compiled)) = self.0.lock().get(&definition.id)
-            && *version == definition.definition_version
-        {
-            return Ok(Arc::clone(compiled));
+    /// Returns the topic for a reader. A query is compiled for the types that its columns have now, which `schema_of` looks
+    /// up. It can read the records that were applied before that.
+    pub(super) fn get(
+        &self,
+        definition: &TopicDefinition,
+        schema_of: impl FnOnce(TableUid) -> Option<Arc<TableSchema>>,
+    ) -> Result<Arc<Compiled>> {
+        let CachedTopic { declared, current } = self.cached(definition)?;
+        let Source::Query(query) = &declared.source else { return Ok(declared) };
+        let Some(schema) = schema_of(query.owner()) else { return Ok(declared) };
+        if let Some((_, current)) = current.filter(|(version, _)| *version == schema.version) {
+            return Ok(current);
         }
-        let compiled = Arc::new(Compiled::of(definition)?);
-        self.0.lock().insert(definition.id, (definition.definition_version, Arc::clone(&compiled)));
-        Ok(compiled)
+        let retyped = query.topic.retyped(&schema).map_err(|error| {
+            Error::with(
+                Code::TopicQueryInvalid,
+                format_args!("topic={} cause={}", definition.name, error.message()),
+            )
+            .hint("a column has changed its type: use RELOAD TOPIC to update the query")
+        })?;
+        let current = match retyped {
+            Some(topic) => {
+                let (retyped_for, source) = (Some(schema.version), QueryTopic::source(topic));
+                Arc::new(Compiled { retyped_for, source, ..*declared })
+            }
+            None => Arc::clone(&declared),
+        };
+        let cached = CachedTopic { declared, current: Some((schema.version, Arc::clone(&current))) };
+        self.0.lock().insert(definition.id, cached);
+        Ok(current)
+    }
+
+    /// Compiles the topic if this version of the definition is not cached.
+    fn cached(&self, definition: &TopicDefinition) -> Result<CachedTopic> {
+        if let Some(cached) = self.0.lock().get(&definition.id)
+            && cached.declared.definition_version == definition.definition_version
+        {
+            return Ok(cached.clone());
+        }
+        let cached = CachedTopic { declared: Arc::new(Compiled::of(definition)?), current: None };
+        self.0.lock().insert(definition.id, cached.clone());
+        Ok(cached)
+    }
+
+    /// The columns of a query topic, if their types are no longer those in its definition.
+    pub(crate) fn retyped_columns(
+        &self,
+        definition: &TopicDefinition,
+        state: &VnodeState,
+    ) -> Option<Vec<(String, DataType)>> {
+        let topic = self.get(definition, |owner| state.current_schema(owner).cloned()).ok()?;
+        let Source::Query(query) = &topic.source else { return None };
+        topic.retyped_for.map(|_| query.schema.columns.clone())
     }
 
     /// Whether the topic's table is on this vnode. Also true if the topic does not compile, which its readers report.
     pub(crate) fn has_table(&self, definition: &TopicDefinition, state: &VnodeState) -> bool {
-        self.get(definition).map_or(true, |topic| topic.has_table(state))
+        self.cached(definition).map_or(true, |topic| topic.declared.has_table(state))
     }
 
     /// Names of the columns and tags that a topic reads and its table no longer has.
     pub(crate) fn dropped_columns(&self, definition: &TopicDefinition, state: &VnodeState) -> Vec<String> {
-        match self.get(definition).as_deref() {
+        match self.cached(definition).map(|topic| topic.declared).as_deref() {
             Ok(Compiled { source: Source::Query(query), .. }) => {
                 dropped_columns(query.topic.definition(), query.topic.required(), state)
             }

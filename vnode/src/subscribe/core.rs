@@ -178,8 +178,9 @@ impl Core {
     fn fill(&mut self, view: &ReadView, builder: &mut BatchBuilder, deadline_ns: i64) -> Result<bool> {
         while self.position < view.end {
             let EvaluatedRecord { version, output } = match self.next(&view.topic) {
-                Ok(Some(record)) => record,
-                Ok(None) => break,
+                Ok(Some(record)) if record.version < view.end => record,
+                // Retention has moved the position past the end, where columns may have other types than the topic reads.
+                Ok(Some(_) | None) => break,
                 // Deliver the records before the error first. The next read returns the error.
                 Err(_) if !builder.is_empty() => break,
                 Err(e) => return Err(e),
@@ -274,9 +275,15 @@ impl Core {
             };
             let is_evaluated = record.kind == Kind::Data && matches!(topic.source, Source::Query(_));
             let output = if is_evaluated {
-                let definition_version = topic.definition_version;
-                let key =
-                    ResultKey { version, definition_version, exclude_replicated, excluded_mark, by_write };
+                let Compiled { definition_version, retyped_for, .. } = *topic;
+                let key = ResultKey {
+                    version,
+                    definition_version,
+                    retyped_for,
+                    exclude_replicated,
+                    excluded_mark,
+                    by_write,
+                };
                 let first = self.log.wal.first_version();
                 let bytes = record.body.len();
                 results
@@ -345,7 +352,7 @@ impl Core {
             topics.forget(self.request.topic);
             return Err(no_topic(&self.request));
         };
-        let topic = topics.get(&definition)?;
+        let topic = topics.get(&definition, |owner| self.log.state.read().current_schema(owner).cloned())?;
         let has_table = topic.has_table(&self.log.state.read());
         Ok(ReadView { topic, applied, end, has_table })
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::{Result, TopicId, Version};
+use model::{Result, SchemaVersion, TopicId, Version};
 use parking_lot::Mutex;
 
 use super::counters::ReadCounters;
@@ -25,6 +25,8 @@ pub(super) struct ResultKey {
     pub(super) version: Version,
     /// RELOAD TOPIC changes the output.
     pub(super) definition_version: u32,
+    /// So does the change of a column's type.
+    pub(super) retyped_for: Option<SchemaVersion>,
     pub(super) exclude_replicated: bool,
     pub(super) excluded_mark: u32,
     pub(super) by_write: bool,

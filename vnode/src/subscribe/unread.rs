@@ -62,7 +62,7 @@ impl UnreadSearch {
         let wal = group.log();
         let first = tracker.unread_from(key, range.start).max(wal.first_version());
         let Some(definition) = definition else { return Unread { next: first, oldest_ns: None } };
-        let topic = self.topics.get(&definition);
+        let topic = self.topics.get(&definition, |owner| state.read().current_schema(owner).cloned());
         let (mut reader, mut schemas) = (wal.reader(first), BlockSchemas::new());
         let (mut at, mut internal, mut is_late) = (first, 0, false);
         let shown = loop {

@@ -81,7 +81,8 @@ impl SnapshotReader {
             }
         };
         let definition = replica.state.read().topics.get(request.topic).cloned();
-        let topic = shared.topics.get(&*definition.ok_or_else(|| no_topic(request))?)?;
+        let schema_of = |owner| replica.state.read().current_schema(owner).cloned();
+        let topic = shared.topics.get(&*definition.ok_or_else(|| no_topic(request))?, schema_of)?;
         let view = Arc::new(View { shared: shared.clone(), request: request.clone(), topic, version });
         let gap = lost_from.map(|from| (from, retained));
         let count = |range| replica.group.log().count_records(range);

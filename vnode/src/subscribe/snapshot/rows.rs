@@ -3,12 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Result, TableSchema, TableUid};
+use model::{Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
 use query::source::{ScanColumn, TimeRange};
 
 use super::view::{MESSAGE_BYTES_MAX, View, after};
 use crate::block::{BlockRun, RowBlock};
+use crate::conversion::convert_or_null;
 use crate::propose::ticks;
 use crate::record::{RowPosition, SnapshotCursor, TopicMeta};
 use crate::state::VnodeState;
@@ -42,6 +43,8 @@ struct Scan {
     blocks: BlockScan,
     block_schema: Arc<BlockSchema>,
     is_composite: bool,
+    /// Set if columns have changed their type since the snapshot's version. The scan reads the new types.
+    is_retyped: bool,
     /// The current block, and its first row that is not taken yet.
     block: Option<(RowBlock, usize)>,
 }
@@ -74,7 +77,10 @@ impl Rows {
         let is_composite = scan.is_composite;
         let Some((block, start)) = scan.block.take() else {
             match scan.blocks.next_block()? {
-                Some(block) => {
+                Some(mut block) => {
+                    if scan.is_retyped {
+                        restore_types(&mut block, &scan.block_schema, self.store.precision)?;
+                    }
                     let is_new = |row: &usize| position(&block, *row, is_composite) > self.last;
                     scan.block = (0..block.rows()).find(is_new).map(|start| (block, start));
                 }
@@ -139,6 +145,7 @@ impl Rows {
         self.next = (owner, after(*last_table));
         let stable = state.stable_info(owner).map(|stable| stable.name.clone());
         let tables = rows::live_tables_at(&state, view.version, &uids);
+        let retyped = state.current_schema(owner).and_then(|current| with_types_of(&schema, current));
         drop(state);
 
         let shown = uids.into_iter().zip(view.shows(&tables)?);
@@ -158,8 +165,10 @@ impl Rows {
             Source::Query(query) => query.topic.required().contains(&ScanColumn::Column(id)),
             Source::Stable { .. } | Source::Database => true,
         };
-        let blocks = BlockScan::new(&self.store, (owner, &schema), uids, time, is_wanted);
-        self.scan = Some(Scan { blocks, block_schema, is_composite: schema.key().is_some(), block: None });
+        let blocks =
+            BlockScan::new(&self.store, (owner, retyped.as_ref().unwrap_or(&schema)), uids, time, is_wanted);
+        let (is_composite, is_retyped) = (schema.key().is_some(), retyped.is_some());
+        self.scan = Some(Scan { blocks, block_schema, is_composite, is_retyped, block: None });
         Ok(true)
     }
 }
@@ -195,6 +204,28 @@ fn schema_of(view: &View, state: &VnodeState, owner: TableUid) -> Option<Arc<Tab
         Source::Query(_) => state.current_schema(owner).cloned(),
         Source::Stable { .. } | Source::Database => state.schema_in(view.snapshot(state)?, owner),
     }
+}
+
+/// `schema` with the types that its columns have in `current`; `None` if none was converted.
+fn with_types_of(schema: &TableSchema, current: &TableSchema) -> Option<Arc<TableSchema>> {
+    let mut retyped: Option<TableSchema> = None;
+    for (at, column) in schema.columns.iter().enumerate() {
+        if let Some((_, now)) = current.column_by_id(column.id)
+            && column.data_type.converts_to(now.data_type)
+        {
+            retyped.get_or_insert_with(|| schema.clone()).columns.get_mut(at)?.data_type = now.data_type;
+        }
+    }
+    retyped.map(Arc::new)
+}
+
+/// Gives a block with all columns the types of the snapshot's version. A resumed snapshot also has later rows. Their values
+/// are NULL if they do not fit, and the WAL delivers them.
+fn restore_types(block: &mut RowBlock, schema: &BlockSchema, precision: Precision) -> Result<()> {
+    for ((_, values), (_, data_type)) in block.columns.iter_mut().zip(&schema.columns) {
+        *values = convert_or_null(values, &data_type.arrow(precision))?;
+    }
+    Ok(())
 }
 
 /// What the topic shows of a block. Like a WAL reader, it leaves out the tables that are dropped by now.
