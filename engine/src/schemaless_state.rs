@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ingest::SchemaCache;
+use ingest::points::SeriesCache;
 use model::{Error, Result};
-use query::schemaless::SeriesCache;
 use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
 
 const SERIES_CACHE_BYTES_MAX: usize = 256 << 20;
@@ -12,6 +13,7 @@ const SERIES_CACHE_BYTES_MAX: usize = 256 << 20;
 #[derive(Debug)]
 pub(crate) struct SchemalessState {
     pub series: Arc<SeriesCache>,
+    pub schemas: Arc<SchemaCache>,
     /// One permit for each core, so that decoding leaves blocking threads for the WAL and flushes.
     threads: Arc<Semaphore>,
     ddl_queues: parking_lot::Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
@@ -21,6 +23,7 @@ impl SchemalessState {
     pub fn new(query_memory_bytes: usize) -> Self {
         Self {
             series: Arc::new(SeriesCache::new((query_memory_bytes / 8).min(SERIES_CACHE_BYTES_MAX))),
+            schemas: Arc::default(),
             threads: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
             ddl_queues: parking_lot::Mutex::default(),
         }
