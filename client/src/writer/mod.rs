@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Code, Error, Result};
+use model::{Code, DataType, Error, Result};
 use parking_lot::Mutex;
 use proto::v1;
 use tokio::sync::Notify;
@@ -178,6 +178,21 @@ impl Writer {
     /// [`Code::InvalidColumn`], [`Code::DuplicateColumn`], [`Code::FirstColumn`].
     pub fn batch_of(&self, names: &[&str]) -> Result<Batch> {
         Batch::new(Arc::clone(&self.target), self.target.select(names)?, self.known.lend())
+    }
+
+    /// As [`Self::batch_of`], for values that may have a type which their column had before `MODIFY COLUMN`. The server
+    /// converts those. A type that does not [convert](DataType::converts_to) to the column's is ignored.
+    ///
+    /// # Errors
+    /// As [`Self::batch_of`].
+    pub fn batch_with_types(&self, columns: &[(&str, DataType)]) -> Result<Batch> {
+        let mut selected = self.target.select(&Vec::from_iter(columns.iter().map(|(name, _)| *name)))?;
+        for (target, (_, given)) in selected.iter_mut().zip(columns) {
+            if given.converts_to(target.column.data_type) && !target.is_key {
+                Arc::make_mut(&mut target.column).data_type = *given;
+            }
+        }
+        Batch::new(Arc::clone(&self.target), selected, self.known.lend())
     }
 
     /// Queues a batch for sending. Waits only while the in-flight limit is reached; [`Self::flush`] returns the
