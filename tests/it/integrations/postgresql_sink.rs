@@ -90,6 +90,17 @@ async fn values_keep_their_types_and_text_stays_text() {
     ];
     postgres.await_rows("SELECT at, ns, note, doc ->> 'b', d FROM mapped ORDER BY ns", &expected).await;
 
+    // Integer columns follow their source when it is widened.
+    fixture.run("CREATE TABLE n.w (ts TIMESTAMP, i INT, l BIGINT)").await;
+    fixture.run("CREATE TOPIC widened AS SELECT i, l FROM n.w").await;
+    create(&fixture, "widened", "TOPIC widened", port, "'table' = 'widened', 'createTable' = true").await;
+    fixture.run("INSERT INTO n.w VALUES (1700000000000000000, 1, 2)").await;
+    postgres.await_rows("SELECT i, l FROM widened", &["1|2"]).await;
+    fixture.run("ALTER TABLE n.w MODIFY COLUMN i DOUBLE").await;
+    fixture.run("ALTER TABLE n.w MODIFY COLUMN l DOUBLE").await;
+    fixture.run("INSERT INTO n.w VALUES (1700000000000000001, 1.5, 2.5)").await;
+    postgres.await_rows("SELECT i, l FROM widened ORDER BY i", &["1|2", "1.5|2.5"]).await;
+
     // MQTT messages: all default columns, a payload into jsonb and into text, and templates.
     postgres
         .run("CREATE TABLE docs (topic text, payload jsonb); CREATE TABLE texts (topic text, payload text)")

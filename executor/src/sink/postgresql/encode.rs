@@ -8,7 +8,7 @@ use super::connection::failure;
 use super::copy::Run;
 use super::identifier::quote;
 use super::mapping::{Cell, Mapping};
-use super::table::{ColumnType, Columns, MissingColumns};
+use super::table::{ColumnType, Columns, MissingColumns, NarrowColumns};
 use super::{copy_binary, copy_text};
 use crate::item::Item;
 
@@ -22,6 +22,7 @@ pub(super) struct Encoded {
     /// The index and error of each item that cannot be encoded.
     pub(super) failed: Vec<(usize, Error)>,
     pub(super) missing: MissingColumns,
+    pub(super) narrow: NarrowColumns,
 }
 
 /// A run in the making.
@@ -56,6 +57,7 @@ pub(super) fn encode<'a>(
                 let text = OpenRun { is_binary: false, ..OpenRun::new(&cells, columns) };
                 encoded.runs.extend(std::mem::replace(&mut run, text).close(table));
             }
+            encoded.note_narrow(&cells, &run.shape);
             run.push_text(index, &cells, table, &mut line)
         });
         encoded.failed.extend(pushed.err().map(|error| (index, error)));
@@ -70,9 +72,17 @@ impl Encoded {
         self.runs.pop().filter(|_| self.runs.is_empty() && self.failed.is_empty())
     }
 
-    /// Whether the table has every column that the rows may need.
-    pub(super) const fn is_complete(&self) -> bool {
-        self.missing.is_empty()
+    /// Whether the table has every column that the rows may need, and those hold their numbers.
+    pub(super) fn is_complete(&self) -> bool {
+        self.missing.is_empty() && self.narrow.is_empty()
+    }
+
+    fn note_narrow(&mut self, cells: &[Cell<'_>], shape: &[(&str, Option<ColumnType>)]) {
+        for (cell, (_, column)) in cells.iter().zip(shape) {
+            if let Some(wider) = column.and_then(|column| column.wider_for(&cell.value, cell.column_type)) {
+                self.narrow.insert(cell.column.to_owned(), wider);
+            }
+        }
     }
 
     fn note_missing(&mut self, cells: &[Cell<'_>], columns: &Columns) {

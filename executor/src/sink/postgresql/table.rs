@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::Result;
+use model::{Result, Value};
 use tokio_postgres::error::SqlState;
 
 use super::connection::{Connection, describe, failure};
@@ -25,6 +25,29 @@ pub(super) struct ColumnType {
 
 /// The types that columns would get if they were added, in the order of the rows' values.
 pub(super) type MissingColumns = Vec<(String, &'static str)>;
+
+/// The integer columns that cannot hold some value, each with a type that can.
+pub(super) type NarrowColumns = BTreeMap<String, &'static str>;
+
+impl ColumnType {
+    /// If this is an integer type that cannot hold `value`, the type that holds it and every stored value exactly.
+    /// `source` is the type that a new column for the value would get.
+    pub(super) fn wider_for(self, value: &Value, source: &'static str) -> Option<&'static str> {
+        let max = match self.binary? {
+            BinaryType::Int2 => i64::from(i16::MAX),
+            BinaryType::Int4 => i64::from(i32::MAX),
+            BinaryType::Int8 => i64::MAX,
+            _ => return None,
+        };
+        let fits = match *value {
+            Value::Int(value) => (-max - 1..=max).contains(&value),
+            Value::UInt(value) => value <= max.unsigned_abs(),
+            Value::Double(value) => value.fract() == 0.0 && value.abs() < max as f64 + 1.0,
+            _ => true,
+        };
+        (!fits).then_some(if max == i64::MAX { "numeric" } else { source })
+    }
+}
 
 /// Creates `table`, which is quoted. If it exists, the user needs no CREATE privilege.
 pub(super) async fn create(connection: &Connection, table: &str, definition: &str) -> Result<()> {
@@ -73,6 +96,26 @@ pub(super) async fn add_columns(
             && !matches!(error.code(), Some(&SqlState::DUPLICATE_COLUMN | &SqlState::TOO_MANY_COLUMNS))
         {
             return Err(describe(error));
+        }
+    }
+    Ok(())
+}
+
+/// Leaves the columns that cannot be changed, for example because of a view. Only the rows that need them then fail.
+pub(super) async fn widen_columns(
+    connection: &Connection,
+    table: &str,
+    columns: &NarrowColumns,
+) -> Result<()> {
+    for (name, column_type) in columns {
+        let Ok(name) = quote(name) else { continue };
+        let sql = format!("ALTER TABLE {table} ALTER COLUMN {name} TYPE {column_type}");
+        match connection.client.batch_execute(&sql).await {
+            Err(error) if error.as_db_error().is_none() => return Err(describe(error)),
+            Err(error) => {
+                tracing::warn!(table, column = name, error = %describe(error), "cannot widen a column")
+            }
+            Ok(()) => {}
         }
     }
     Ok(())

@@ -196,6 +196,7 @@ impl Writer {
         }
         if self.creates_table {
             table::add_columns(&session.connection, &self.table, &encoded.missing).await?;
+            table::widen_columns(&session.connection, &self.table, &encoded.narrow).await?;
         }
         self.read_columns(session).await?;
         Ok(encode(&session.columns))
