@@ -151,7 +151,7 @@ impl Parser<'_> {
     }
 
     /// `LIMIT n [OFFSET m]` or `LIMIT m, n`.
-    fn limit_clause(&mut self, limit: &str, offset: &str) -> Result<Option<Limit>> {
+    pub(super) fn limit_clause(&mut self, limit: &str, offset: &str) -> Result<Option<Limit>> {
         if !self.take_word(limit) {
             return Ok(None);
         }

@@ -9,6 +9,7 @@ mod mqtt;
 mod newer;
 mod oracle;
 mod queries;
+mod rejected;
 mod rules;
 mod stream;
 
