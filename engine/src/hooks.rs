@@ -3,13 +3,16 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::BoxFuture;
+use ingest::RejectedValue;
 use model::{Code, Error, Result, TableInfo};
 use query::ast::{
-    IntegrationStatement, MqttStatement, RuleStatement, ShowIntegration, ShowMqtt, ShowRules, StreamStatement,
+    IntegrationStatement, MqttStatement, RuleStatement, ShowIntegration, ShowMqtt, ShowRejected, ShowRules,
+    StreamStatement,
 };
 use query::source::Relation;
 
 use crate::execution::outcome::Outcome;
+use crate::rejected::RejectedSource;
 use crate::session::{Session, StatementContext};
 
 /// A statement that a service authorizes and executes.
@@ -26,6 +29,8 @@ pub enum ServiceStatement {
     Rules(Box<RuleStatement>),
     /// Shows queues, rule chains or alarms.
     ShowRules(ShowRules),
+    /// Shows rejected values.
+    ShowRejected(ShowRejected),
     /// Changes a stream.
     Stream(Box<StreamStatement>),
 }
@@ -51,6 +56,9 @@ pub trait ServiceHooks: Send + Sync {
 
     /// Some or all offsets of a consumer group have been dropped.
     fn group_dropped(&self, group: String);
+
+    /// Adds a value to the rejected log, without waiting.
+    fn record_rejected(&self, source: &RejectedSource<'_>, value: &RejectedValue);
 }
 
 /// The registered hooks. The reference is weak, because the services own the engine.

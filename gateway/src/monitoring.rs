@@ -11,7 +11,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use engine::{ClusterStatistics, Engine};
+use engine::{ClusterStatistics, Engine, IngestProtocol};
 use gateway_http::{Authorization, Gateway, Peer, refusal, status_of};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -65,6 +65,9 @@ pub fn install_metrics() -> Result<()> {
     let handle = builder.install_recorder().map_err(Error::internal)?;
     RECORDER.get_or_init(|| handle);
     COUNTERS.iter().for_each(|&name| drop(counter!(name)));
+    for protocol in IngestProtocol::ALL {
+        drop(counter!("tidemark_rejected_values_total", "protocol" => protocol.name()));
+    }
     HISTOGRAMS.iter().for_each(|&name| drop(histogram!(name)));
     Ok(())
 }

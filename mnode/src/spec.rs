@@ -21,8 +21,7 @@ impl DatabaseSpec {
     /// Whether it is one of the server's own databases. Those are created at first use, which cannot wait for an offline
     /// dnode. They start with one replica then, and get the others as after ALTER DATABASE.
     pub(crate) fn may_start_unreplicated(&self) -> bool {
-        let name = self.name.as_str();
-        [model::mqtt::DATABASE, "_executor"].contains(&name) || name.starts_with(model::rules::LOG_PREFIX)
+        model::is_server_database(&self.name)
     }
 }
 

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use engine::service::{ServiceHooks, ServiceStatement};
-use engine::{Outcome, Session, StatementContext};
+use engine::{Outcome, RejectedSource, Session, StatementContext};
 use futures::future::BoxFuture;
+use ingest::RejectedValue;
 use model::{Result, TableInfo};
 use query::source::Relation;
 
@@ -24,6 +25,7 @@ impl ServiceHooks for Services {
             ServiceStatement::ShowMqtt(show) => self.mqtt.show(session, cx, show),
             ServiceStatement::Rules(statement) => self.rules.execute(session, *statement),
             ServiceStatement::ShowRules(show) => self.rules.show(session, cx, show),
+            ServiceStatement::ShowRejected(show) => self.rejected.show(session, cx, show),
             ServiceStatement::Stream(statement) => self.streams.execute(session, cx, *statement),
         }
     }
@@ -42,5 +44,9 @@ impl ServiceHooks for Services {
 
     fn group_dropped(&self, group: String) {
         self.mqtt.forget_group(group);
+    }
+
+    fn record_rejected(&self, source: &RejectedSource<'_>, value: &RejectedValue) {
+        self.rejected.record(source, value);
     }
 }

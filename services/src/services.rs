@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use engine::{Engine, Limits, SqlSettings};
 use futures::future::BoxFuture;
-use ingest::RowWriter;
 use integrations::Integrations;
 use model::rules::ChainCompiler;
 use model::{Clock as _, Result};
 use mqtt_state::{MqttState, MqttStoreSettings};
 use routing::{Components, MNODE_GROUP};
+use row_writer::RowWriter;
 use rule_state::{RuleState, StateLeader};
 use streams::Streams;
-use system_logs::SystemLogs;
+use system_logs::{RejectedLog, SystemLogs};
 use tokio::time::timeout;
 
 const CLEANUP_PERIOD_MIN: Duration = Duration::from_secs(1);
@@ -40,13 +40,16 @@ pub struct Services {
     pub rules: Arc<RuleState>,
     /// Integrations and their executors.
     pub integrations: Arc<Integrations>,
+    /// The values that were not stored as they were sent.
+    pub rejected: RejectedLog,
     pub(crate) streams: Streams,
     pub(crate) logs: Arc<SystemLogs>,
     _state_leader: Arc<StateLeader>,
 }
 
 impl Services {
-    /// Creates the engine and the services. The caller runs [`Self::clean_up`] and a [`crate::StreamSupervisor`].
+    /// Creates the engine and the services. The caller runs [`Self::clean_up`], [`RejectedLog::keep_writing`] and a
+    /// [`crate::StreamSupervisor`].
     ///
     /// # Errors
     /// As [`Engine::new`].
@@ -62,6 +65,7 @@ impl Services {
         let services = Arc::new(Self {
             mqtt: Arc::new(mqtt),
             integrations: Arc::new(integrations),
+            rejected: RejectedLog::new(engine.clone()),
             streams: Streams::new(engine.clone()),
             _state_leader: StateLeader::register(rules.clone()),
             rules,

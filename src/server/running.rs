@@ -115,7 +115,7 @@ impl Server {
         }
         let cleaner = Arc::clone(&services);
         let cleanup = tokio::spawn(async move {
-            tokio::join!(cleaner.clean_up(), allocator::keep_releasing());
+            tokio::join!(cleaner.clean_up(), cleaner.rejected.keep_writing(), allocator::keep_releasing());
         });
         let streams = StreamSupervisor::start(&services.engine);
         let mut server =
@@ -188,6 +188,7 @@ impl Server {
             // Streams that clients hold open do not end by themselves.
             self.serving.abort();
         }
+        self.services.rejected.flush().await;
         self.node.close().await
     }
 

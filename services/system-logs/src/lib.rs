@@ -1,21 +1,25 @@
 //! The logs that the server keeps in databases of its own, and that several services use.
 //!
-//! It creates those databases at first use, and checks that no user has taken their names. It authorizes nothing.
+//! It creates those databases at first use, and checks that no user has taken their names. Only the
+//! rejected log authorizes its readers itself.
 //!
 //! A module imports only those that are listed after it:
 //!
 //! 1. [`mqtt`]: the published and retained messages in `_mqtt`.
 //! 2. `queues`: the log of each queue.
 //! 3. `events`: the events and dead letters of integrations and queues, in `_executor`.
-//! 4. `service`: the shared state.
+//! 4. `rejected`: the values that were not stored as they were sent, in `_ingest`.
+//! 5. `service`: the shared state.
 
 mod events;
 pub mod mqtt;
 mod queues;
+mod rejected;
 mod service;
 
 pub use events::{EventFilter, EventPage, dead_letters_query, events_query};
 pub use queues::{find_queue, latest_queued_time_ns, queue_rows};
+pub use rejected::RejectedLog;
 pub use service::SystemLogs;
 
 #[cfg(test)]

@@ -158,6 +158,7 @@ pub const CASES: &[Case] = &[
     case("DROP QUEUE q", ROOT),
     case("DROP RULE CHAIN c", FOREIGN_CHAIN),
     case("SHOW ALARMS", ALL),
+    case("SHOW REJECTED VALUES", ALL),
     case("SHOW FUNCTIONS", ALL),
     case(
         "CREATE STREAM m_{role} INTO {db}.m_{role} AS SELECT ts, v FROM {db}.t",

@@ -29,7 +29,7 @@ kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, CreateView, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,
     SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
-    TableDistributed, Integration, Mqtt, Rules);
+    TableDistributed, Integration, Mqtt, Rules, Rejected);
 kinds!(RIGHTS, right(Right): Subscribe, Database, CreateIntegration);
 
 fn filled(case: &Case, role: &str, database: &str, topic: &str) -> String {
