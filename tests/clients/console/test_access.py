@@ -6,7 +6,7 @@ import pytest
 import requests
 from playwright.sync_api import expect
 
-PAGES = ["/console/", "/console/query", "/console/topics", "/console/integrations", "/console/rules"]
+PAGES = [f"/console/{page}" for page in ["", "query", "topics", "integrations", "rules", "rejected"]]
 PASSWORD = "Secret-pass-1"
 
 

@@ -129,7 +129,7 @@ impl History {
 
 /// The server's own events and the messages of queues must not look like arriving data.
 pub(super) fn is_internal(database: &str) -> bool {
-    database == "_executor" || database.starts_with(LOG_PREFIX)
+    matches!(database, "_executor" | model::REJECTED_DATABASE) || database.starts_with(LOG_PREFIX)
 }
 
 fn now_ms(engine: &Engine) -> i64 {

@@ -5,6 +5,7 @@ mod login;
 mod not_found;
 mod overview;
 mod query;
+mod rejected;
 mod rules;
 mod topics;
 
@@ -18,5 +19,6 @@ pub(super) fn routes() -> Router<Gateway> {
         .merge(topics::routes())
         .merge(integrations::routes())
         .merge(rules::routes())
+        .merge(rejected::routes())
         .merge(not_found::routes())
 }

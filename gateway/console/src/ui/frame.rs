@@ -10,10 +10,12 @@ pub(crate) enum Section {
     Topics,
     Integrations,
     Rules,
+    Rejected,
 }
 
 impl Section {
-    const ALL: [Self; 5] = [Self::Overview, Self::Query, Self::Topics, Self::Integrations, Self::Rules];
+    const ALL: [Self; 6] =
+        [Self::Overview, Self::Query, Self::Topics, Self::Integrations, Self::Rules, Self::Rejected];
 
     pub const fn path(self) -> &'static str {
         match self {
@@ -22,6 +24,7 @@ impl Section {
             Self::Topics => "/console/topics",
             Self::Integrations => "/console/integrations",
             Self::Rules => "/console/rules",
+            Self::Rejected => "/console/rejected",
         }
     }
 
@@ -32,6 +35,7 @@ impl Section {
             Self::Topics => "Topics",
             Self::Integrations => "Integrations",
             Self::Rules => "Rules and streams",
+            Self::Rejected => "Rejected values",
         }
     }
 
@@ -42,6 +46,7 @@ impl Section {
             Self::Topics => &["chart.css", "chart.js", "topics.css", "topics.js"],
             Self::Integrations => &["chart.css", "chart.js", "integrations.css", "integrations.js"],
             Self::Rules => &["chart.css", "chart.js", "graph.css", "graph.js", "rules.css", "rules.js"],
+            Self::Rejected => &["rejected.css"],
         }
     }
 }

@@ -35,6 +35,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "query-tree.js",
     "query.css",
     "query.js",
+    "rejected.css",
     "request.js",
     "rules.css",
     "rules.js",
