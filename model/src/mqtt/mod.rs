@@ -15,6 +15,9 @@ pub const DATABASE: &str = "_mqtt";
 /// `qos`, `retain`, `client_id`, `node`, `props` and `topic`, in this order.
 pub const MESSAGES_TOPIC: &str = "_mqtt_messages";
 
+/// The options of a mapping: the unit, the zone and the format of the times in its payloads.
+pub const MAPPING_OPTIONS: [&str; 3] = ["timeUnit", "timeZone", "timeFormat"];
+
 /// A published message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {

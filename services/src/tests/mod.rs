@@ -3,7 +3,10 @@
 mod alarms;
 mod ignored_rows;
 mod integrations;
+mod mappings;
 mod mqtt_catalog;
+mod mqtt_store;
+mod rejected_values;
 mod resends;
 mod rule_calls;
 mod streams;

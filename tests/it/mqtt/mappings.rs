@@ -3,9 +3,9 @@
 use mqtt_protocol_core::mqtt::packet::UserProperty;
 
 use super::Version::V5;
-use super::telemetry::{BAD_PAYLOAD, T0, columns, publish_all, rows};
-use super::{Client, LISTEN, Login, Publish, start, start_with, stored_messages};
-use crate::support::{Cluster, ClusterOptions, Server};
+use super::telemetry::{T0, columns, publish_all, rejected, rows};
+use super::{Client, LISTEN, Login, Publish, metric, start, start_with, stored_messages};
+use crate::support::{Cluster, ClusterOptions, Server, wait_for};
 
 fn root(server: &Server) -> Client {
     Client::connect(server, V5, &Login::root())
@@ -25,21 +25,19 @@ fn the_first_matching_mapping_turns_each_format_into_rows() {
     let reading = |t: i64, v: i32| format!(r#"{{"t":{t},"data":{{"values":[0,{v}]}}}}"#);
     let messages = [
         Publish::new("site/1/meter/7", reading(T0, 5)),
-        Publish::new("site/1/meter/7", "{}"),
-        Publish::new("site/a.b/meter/7", reading(T0, 0)),
+        Publish::new("site/a.b/meter/7", reading(T0 + 3, 8)),
         Publish::new("site/north/meter/7", format!("[{},{}]", reading(T0 + 2, 7), reading(T0 + 1, 6))),
         Publish::new("site/1/door", " 21\n"),
         Publish::new("csv", "\u{feff}x,1,\"a,\"\"b\"\"\"\r\n\ny,2,\nx,3,c\n"),
-        Publish::new("csv", "x,4,\"open"),
         Publish::new("csv", "y,5\nx,text"),
     ];
-    assert_eq!(publish_all(&mut client, messages), [0, 0x99, 0x99, 0, 0, 0, 0x99, 0x99]);
+    assert_eq!(publish_all(&mut client, messages), [0; 6]);
     assert_eq!(
         rows(
             &server,
             &format!("SELECT tbname, site, CAST(ts AS BIGINT) - {T0} = v - 5 FROM d.meters ORDER BY ts")
         ),
-        ["m_1_7,1,true", "m_north_7,north,true", "m_north_7,north,true"]
+        ["m_1_7,1,true", "m_north_7,north,true", "m_north_7,north,true", "m_a.b_7,a.b,true"]
     );
     assert_eq!(columns(&server, "d.meters"), ["ts,TIMESTAMP,8", "v,DOUBLE,8", "site,NCHAR,16"]);
     assert_eq!(rows(&server, "SELECT CAST(v AS INT), path FROM d.other"), ["21,site/1/door"]);
@@ -47,7 +45,8 @@ fn the_first_matching_mapping_turns_each_format_into_rows() {
         rows(&server, "SELECT tbname, CAST(v AS INT), note FROM d.lines WHERE note IS NOT NULL ORDER BY v"),
         [r#"l_x,1,"a,""b""""#, "l_x,3,c"]
     );
-    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.lines"), ["3"]);
+    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.lines"), ["4"]);
+    assert_eq!(rejected(&server), ["csv,v,text"]);
     assert!(!server.sql("SHOW DATABASES").contains("_mqtt"));
 
     // The name of a table that the store has already written is taken over.
@@ -55,12 +54,13 @@ fn the_first_matching_mapping_turns_each_format_into_rows() {
     let messages =
         (0..40).map(|n| Publish::new("csv", if n == 20 { "x,9".to_owned() } else { format!("t{n},9") }));
     let codes = publish_all(&mut client, messages);
-    assert_eq!(codes, Vec::from_iter((0..40).map(|n| if n == 20 { 0x99 } else { 0 })));
+    assert_eq!(codes, [0; 40]);
+    assert_eq!(rejected(&server)[1..], [r#"csv,,"x,9""#]);
     assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.lines WHERE v = 9"), ["39"]);
 }
 
 #[test]
-fn csv_keeps_its_lines_and_refuses_misplaced_quotes_and_too_many_rows() {
+fn csv_keeps_its_lines_and_rejects_those_with_misplaced_quotes() {
     let server = start();
     server.sql(
         "CREATE DATABASE d VGROUPS 1; CREATE STABLE d.s (ts TIMESTAMP, cell NCHAR(16), line NCHAR(16)) TAGS (k INT); \
@@ -73,18 +73,13 @@ fn csv_keeps_its_lines_and_refuses_misplaced_quotes_and_too_many_rows() {
         "{}",
         client.reason
     );
-    let too_many = "1\n".repeat(20_000);
-    for (payload, reason) in [
-        (b"1,a\n2,\"open\n".as_slice(), "misplaced quote in CSV: record=2"),
-        (b"1,\"a\"b", "misplaced quote in CSV: record=1"),
-        (b"\"a\"\"", "misplaced quote in CSV: record=1"),
-        (b"1,\xFF", "CSV is not UTF-8"),
-        // The parser stops at the limit.
-        (too_many.as_bytes(), "rows=10001 limit=10000"),
-    ] {
-        assert_eq!(client.publish("csv", payload), BAD_PAYLOAD, "{reason}");
-        assert!(client.reason.contains(reason), "{}", client.reason);
+    for payload in ["2,\"open\n", "1,\"a\"b", "\"a\"\""] {
+        assert_eq!(client.publish("csv", payload), Some(0), "{payload}");
     }
+    assert_eq!(
+        rows(&server, "SHOW REJECTED VALUES WHERE reason LIKE '%misplaced quote in CSV: record=1'").len(),
+        3
+    );
     let printed = |sql| rows(&server, sql).join("\n");
     assert_eq!(printed("SELECT cell FROM d.t WHERE cell IS NOT NULL"), "\"a\"\"b\"\n\"c\nd\"\n东");
     assert_eq!(printed("SELECT line FROM d.t"), "\"1,a\"\"b\"\n\"2,\"\"c\nd\"\",\"\n3\n\"\"\"\"\",东\"");
@@ -97,21 +92,33 @@ fn only_binary_columns_take_any_bytes() {
     server.sql(
         "CREATE DATABASE d; CREATE STABLE d.blobs (ts TIMESTAMP, b VARBINARY(2)) TAGS (id INT); \
          CREATE MQTT MAPPING b FOR 'blob' INTO d.blobs TABLE 'b' COLUMNS (b = '$[*]') FORMAT TEXT; \
-         CREATE MQTT MAPPING t FOR 'text' INTO d.texts TABLE 't_${clientId}' COLUMNS (t = '$[*]') FORMAT TEXT; \
-         CREATE MQTT MAPPING j FOR 'json' INTO d.texts TABLE 't_$[id]' COLUMNS (t = '$[id]')",
+         CREATE MQTT MAPPING t FOR 'text' INTO d.texts TABLE 't_${clientId}' COLUMNS (t = '$[*]') FORMAT TEXT",
     );
     let mut client = Client::connect(&server, V5, &Login::root().with_id("x'; -- 东"));
     assert_eq!(client.publish("blob", b"a\0\xFF"), Some(0));
     assert_eq!(client.publish("text", b"a\0b"), Some(0));
-    assert_eq!(client.publish("text", b"\xFF"), BAD_PAYLOAD);
-    assert!(client.reason.contains("UTF-8"), "{}", client.reason);
-    assert_eq!(client.publish("json", r#"{"id":"a\u0000b"}"#), BAD_PAYLOAD);
+    assert_eq!(client.publish("text", b"\xFF"), Some(0));
     assert_eq!(rows(&server, "SELECT b FROM d.b"), ["\\x6100FF"]);
     assert_eq!(rows(&server, "SELECT tbname, t FROM d.texts"), ["t_x'; -- 东,a\0b"]);
-    for id in ["a.b", "a`b", "a\nb", &"x".repeat(191)] {
+    for id in ["a.b", "a`b", &"x".repeat(510), &"x".repeat(511)] {
         let mut client = Client::connect(&server, V5, &Login::root().with_id(id));
-        assert_eq!(client.publish("text", "v"), BAD_PAYLOAD, "{id}");
+        assert_eq!(client.publish("text", "v"), Some(0), "{id}");
     }
+    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.texts WHERE t = 'v'"), ["3"]);
+    assert_eq!(rejected(&server), [r"text,t,\xff", r#"text,,"{""t"":""v""}""#]);
+}
+
+#[test]
+fn rejected_values_are_counted_and_survive_a_stop() {
+    let mut server = start();
+    server.sql("CREATE DATABASE d VGROUPS 1; CREATE MQTT MAPPING m FOR 'a' INTO d.s TABLE 't' COLUMNS (*)");
+    let payloads = [r#"{"v":1}"#, r#"{"v":"first","w":1}"#, r#"{"v":"last","w":2}"#];
+    assert_eq!(publish_all(&mut root(&server), payloads.map(|payload| Publish::new("a", payload))), [0; 3]);
+    assert_eq!(metric(&server, r#"rejected_values_total{protocol="mqtt"}"#), 2.0);
+    assert!(server.terminate().success());
+    server.start_again();
+    assert_eq!(root(&server).publish("a", r#"{"v":"later","w":3}"#), Some(0));
+    assert_eq!(rejected(&server), ["a,v,first", "a,v,last", "a,v,later"]);
 }
 
 #[test]
@@ -133,8 +140,8 @@ fn unmatched_messages_are_stored_whole_also_after_a_drop() {
         Publish::new(&"t".repeat(16_383), ""),
         Publish { properties: property(4_096), ..Publish::new("big", "") },
     ];
-    assert_eq!(publish_all(&mut client, messages), [0, 0x99, 0, 0x99, 0x99]);
-    assert_eq!(stored_messages(&server), 3);
+    assert_eq!(publish_all(&mut client, messages), [0; 5]);
+    assert_eq!(stored_messages(&server), 4);
 
     for drop in ["DROP STABLE _mqtt.messages", "DROP TOPIC FORCE _mqtt_messages; DROP DATABASE _mqtt"] {
         server.sql(drop);
@@ -163,9 +170,9 @@ fn a_message_is_stored_once_for_all_integrations_and_once_for_its_mapping() {
     let messages = [("a/1", r#"{"v":2}"#), ("a/1", "bad"), ("b", "unmatched"), ("c/1", "forwarded")];
     assert_eq!(
         publish_all(&mut client, messages.map(|(topic, payload)| Publish::new(topic, payload))),
-        [0, 0x99, 0, 0]
+        [0; 4]
     );
-    assert_eq!(rows(&server, "SELECT `topic` FROM _mqtt.messages ORDER BY `topic`"), ["a/1", "c/1"]);
+    assert_eq!(rows(&server, "SELECT `topic` FROM _mqtt.messages ORDER BY `topic`"), ["a/1", "a/1", "c/1"]);
     assert_eq!(rows(&server, "SELECT CAST(v AS INT) FROM d.t"), ["1", "2"]);
 }
 
@@ -197,10 +204,11 @@ async fn nodes_that_write_to_one_table_overwrite_nothing() {
     for node in 1..=3 {
         cluster.node(node).sql(
             "CREATE DATABASE IF NOT EXISTS d VGROUPS 1 REPLICA 3; CREATE MQTT MAPPING IF NOT EXISTS m FOR 'mapped' \
-             INTO d.s TABLE 't' COLUMNS (v = '$[v]', w = '$[w]')",
+             INTO d.s TABLE 't' COLUMNS (v = '$[v]', w = '$[w]'); CREATE MQTT MAPPING IF NOT EXISTS n \
+             FOR 'same/+/+' INTO d.same TABLE '${topic[1]}${topic[2]}' COLUMNS (*)",
         );
     }
-    // All nodes race to create `_mqtt` and `d.s`, and to add and widen `w`.
+    // All nodes race to create `_mqtt` and `d.s`, and to add and widen `w`, for the name `abcd`, and to create `_ingest`.
     std::thread::scope(|scope| {
         for node in 1..=3 {
             let mut client = root(cluster.node(node));
@@ -212,11 +220,18 @@ async fn nodes_that_write_to_one_table_overwrite_nothing() {
                     let messages = (0..200).map(|n| Publish::new(topic, payload(n)));
                     assert_eq!(publish_all(&mut client, messages), [0; 200], "{}", client.reason);
                 }
+                let (first, second) = "abcd".split_at(usize::try_from(node).unwrap());
+                for payload in [r#"{"v":1}"#, r#"{"v":"bad"}"#] {
+                    assert_eq!(client.publish(&format!("same/{first}/{second}"), payload), Some(0));
+                }
             });
         }
     });
     let server = cluster.node(1);
     assert_eq!(rows(server, "SELECT COUNT(*) FROM d.t"), ["600"]);
-    assert_eq!(rows(server, "SELECT COUNT(*) FROM _mqtt.messages GROUP BY `node`"), ["200"; 3]);
+    assert_eq!(rows(server, "SELECT COUNT(*) FROM _mqtt.messages GROUP BY `node`"), ["201"; 3]);
+    assert_eq!(rows(server, "SELECT COUNT(*) FROM d.same GROUP BY tbname"), ["1"; 3]);
+    wait_for("the rejected values of all nodes", async || rows(server, "SHOW REJECTED VALUES").len() == 3)
+        .await;
     assert!(server.sql("SHOW CREATE DATABASE _mqtt").contains("REPLICA 3"));
 }

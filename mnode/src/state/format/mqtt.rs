@@ -10,8 +10,19 @@ use crate::state::{
 
 message!(MqttDevice = pb::MqttDevice { name, token_hash, database, stable, tags, created_ms });
 message!(
-    MqttMapping =
-        pb::MqttMapping { name, filter, database, stable, table, tags, columns, format, created_ms }
+    MqttMapping = pb::MqttMapping {
+        name,
+        filter,
+        database,
+        stable,
+        table,
+        tags,
+        columns,
+        format,
+        created_ms,
+        takes_all_keys,
+        options
+    }
 );
 message!(MqttGrant = pb::MqttGrant { access, filter });
 enumeration!(MqttFormat = pb::MqttFormat { Json, Text, Csv });

@@ -52,6 +52,10 @@ pub struct MqttMapping {
     pub format: MqttFormat,
     /// Milliseconds since the epoch. The mnode sets it.
     pub created_ms: i64,
+    /// Whether each key that no column or tag names becomes a column.
+    pub takes_all_keys: bool,
+    /// Names from [`model::mqtt::MAPPING_OPTIONS`], and their values.
+    pub options: Vec<(String, String)>,
 }
 
 /// The format of a mapped payload.

@@ -28,6 +28,8 @@ fn mapping(n: usize) -> MqttMapping {
         columns: vec![("v".into(), "$[v]".into())],
         format: MqttFormat::Json,
         created_ms: -1,
+        takes_all_keys: true,
+        options: vec![("timeUnit".into(), "s".into())],
     }
 }
 

@@ -56,8 +56,12 @@ pub struct CreateMqttMapping {
     pub tags: Vec<(String, String)>,
     /// COLUMNS, with valid templates.
     pub columns: Vec<(String, String)>,
+    /// Whether COLUMNS has `*`.
+    pub takes_all_keys: bool,
     /// FORMAT
     pub format: PayloadFormat,
+    /// WITH. The names are those of [`model::mqtt::MAPPING_OPTIONS`], and the values are not checked yet.
+    pub options: Vec<(String, String)>,
 }
 
 /// A device's token in plain text. `Debug` hides it.

@@ -1,7 +1,7 @@
 //! Statements on MQTT devices, mappings and grants. Those on devices can hold a token, so errors do not quote them.
 
 use model::limits::{COLUMNS_MAX, TAGS_MAX};
-use model::mqtt::Filter;
+use model::mqtt::{Filter, MAPPING_OPTIONS};
 use model::template::{self, Piece};
 use model::{Code, Error, Place, Result};
 
@@ -18,7 +18,8 @@ const VALUE_BYTES_MAX: usize = 1_024;
 const DEVICE_USAGE: &str =
     "write CREATE MQTT DEVICE 'name' [TOKEN 'token'] INTO db.stable [TAGS (tag = value, ..)]";
 const MAPPING_USAGE: &str = "write CREATE MQTT MAPPING name FOR 'filter' INTO db.stable TABLE 'template' \
-    [TAGS (tag = 'template', ..)] COLUMNS (column = 'template', ..) [FORMAT JSON | TEXT | CSV]";
+    [TAGS (tag = 'template', ..)] COLUMNS ({* | column = 'template'}, ..) [FORMAT JSON | TEXT | CSV] \
+    [WITH ('option' = 'value', ..)]";
 
 impl Parser<'_> {
     /// `None` if the statement is of another kind.
@@ -104,7 +105,7 @@ impl Parser<'_> {
         self.expect_word("INTO")?;
         let stable = self.object_name(NameKind::Table)?;
         let tags = if self.take_word("TAGS") {
-            self.named_values(TAGS_MAX, &[], Self::mqtt_value)?
+            self.named_values(TAGS_MAX, &[], None, Self::mqtt_value)?
         } else {
             Vec::new()
         };
@@ -129,13 +130,58 @@ impl Parser<'_> {
         self.expect_word("TABLE")?;
         let table = self.table_template(&filter)?;
         let template = |parser: &mut Self| parser.mapping_template(&filter);
-        let tags =
-            if self.take_word("TAGS") { self.named_values(TAGS_MAX, &[], template)? } else { Vec::new() };
+        let tags = if self.take_word("TAGS") {
+            self.named_values(TAGS_MAX, &[], None, template)?
+        } else {
+            Vec::new()
+        };
         self.expect_word("COLUMNS")?;
-        let columns = self.named_values(COLUMNS_MAX, &tags, template)?;
+        let mut takes_all_keys = false;
+        let columns = self.named_values(COLUMNS_MAX, &tags, Some(&mut takes_all_keys), template)?;
+        let mut options = self.mapping_options()?;
         let format = if self.take_word("FORMAT") { self.payload_format()? } else { PayloadFormat::Json };
-        let mapping = CreateMqttMapping { if_not_exists, name, filter, stable, table, tags, columns, format };
-        Ok(MqttStatement::CreateMapping(mapping))
+        if options.is_empty() {
+            options = self.mapping_options()?;
+        }
+        Ok(MqttStatement::CreateMapping(CreateMqttMapping {
+            if_not_exists,
+            name,
+            filter,
+            stable,
+            table,
+            tags,
+            columns,
+            takes_all_keys,
+            format,
+            options,
+        }))
+    }
+
+    /// `[WITH ('option' = 'value', ..)]`
+    fn mapping_options(&mut self) -> Result<Vec<(String, String)>> {
+        let mut options: Vec<(String, String)> = Vec::new();
+        if !self.take_word("WITH") {
+            return Ok(options);
+        }
+        self.expect(TokenKind::LeftParen)?;
+        loop {
+            let token = self.peek();
+            let given = self.identifier_or_string()?;
+            let Some(name) = MAPPING_OPTIONS.into_iter().find(|name| name.eq_ignore_ascii_case(&given))
+            else {
+                let error =
+                    self.invalid_at(token, format_args!("unknown option {}", clip(&given, NEAR_BYTES_MAX)));
+                return Err(error.hint(format!("the options are {}", MAPPING_OPTIONS.join(", "))));
+            };
+            if options.iter().any(|(other, _)| other == name) {
+                return Err(self.given_twice(token, name));
+            }
+            self.expect(TokenKind::Eq)?;
+            options.push((name.to_owned(), self.mqtt_value()?));
+            if !self.take(TokenKind::Comma) {
+                return self.expect(TokenKind::RightParen).map(|_| options);
+            }
+        }
     }
 
     fn payload_format(&mut self) -> Result<PayloadFormat> {
@@ -191,7 +237,7 @@ impl Parser<'_> {
         let name = self.identifier_or_string()?;
         if check_name(&name, NameKind::Table).is_err() || name.contains(char::is_control) {
             let bytes_max = NameKind::Table.bytes_max();
-            let hint = format!("use 1 to {bytes_max} bytes without dots or control characters");
+            let hint = format!("use 1 to {bytes_max} bytes without control characters");
             return Err(self.invalid_at(token, "name").hint(hint));
         }
         Ok(name)
@@ -213,30 +259,35 @@ impl Parser<'_> {
         Filter::try_from(self.string()?).map_err(|error| error.at(self.place_of(token)))
     }
 
-    /// `(name = value, ..)`. A name may occur neither twice nor in `taken`.
+    /// `(name = value, ..)`. A name may occur neither twice nor in `taken`. With `star`, an item may be `*`, which sets it.
     fn named_values(
         &mut self,
         count_max: usize,
         taken: &[(String, String)],
+        mut star: Option<&mut bool>,
         value: impl Fn(&mut Self) -> Result<String>,
     ) -> Result<Vec<(String, String)>> {
         self.expect(TokenKind::LeftParen)?;
         let mut pairs: Vec<(String, String)> = Vec::new();
         loop {
             let token = self.peek();
-            let name = self.name(NameKind::Column)?;
-            if pairs.iter().chain(taken).any(|(other, _)| *other == name) {
-                return Err(self
-                    .invalid_at(token, format_args!("{name} is given twice"))
-                    .hint("give each name once"));
+            if let Some(star) = star.as_deref_mut().filter(|_| self.take(TokenKind::Star)) {
+                if std::mem::replace(star, true) {
+                    return Err(self.given_twice(token, "*"));
+                }
+            } else {
+                let name = self.name(NameKind::Column)?;
+                if pairs.iter().chain(taken).any(|(other, _)| *other == name) {
+                    return Err(self.given_twice(token, &name));
+                }
+                if pairs.len() == count_max {
+                    return Err(self
+                        .invalid_at(token, "too many names")
+                        .hint(format!("give at most {count_max}")));
+                }
+                self.expect(TokenKind::Eq)?;
+                pairs.push((name, value(self)?));
             }
-            if pairs.len() == count_max {
-                return Err(self
-                    .invalid_at(token, "too many names")
-                    .hint(format!("give at most {count_max}")));
-            }
-            self.expect(TokenKind::Eq)?;
-            pairs.push((name, value(self)?));
             if !self.take(TokenKind::Comma) {
                 return self.expect(TokenKind::RightParen).map(|_| pairs);
             }
@@ -295,10 +346,14 @@ impl Parser<'_> {
                 Piece::Variable(_) | Piece::Field(_) => "x".to_owned(),
             }));
         if check_name(&sample, NameKind::Table).is_err() {
-            let hint = format!("a table name has 1 to {} bytes and no dots", NameKind::Table.bytes_max());
+            let hint = format!("a table name has 1 to {} bytes", NameKind::Table.bytes_max());
             return Err(self.invalid_at(token, "TABLE cannot give a valid table name").hint(hint));
         }
         Ok(text)
+    }
+
+    fn given_twice(&self, token: Token, name: &str) -> Error {
+        self.invalid_at(token, format_args!("{name} is given twice")).hint("give each name once")
     }
 
     fn invalid_at(&self, token: Token, what: impl std::fmt::Display) -> Error {

@@ -18,9 +18,7 @@ use routing::MetadataChange;
 use super::token_hash;
 use crate::device_api::is_device_api;
 use crate::service::MqttState;
-
-/// The server defines the tables of these databases.
-const SERVER_DATABASES: [&str; 2] = [model::mqtt::DATABASE, "_executor"];
+use crate::store::time_rules;
 
 impl MqttState {
     /// Runs a statement that changes a device, a mapping or a grant.
@@ -116,28 +114,52 @@ impl MqttState {
     }
 
     fn mapping_change(&self, cx: &StatementContext, create: CreateMqttMapping) -> Result<MqttChange> {
-        let CreateMqttMapping { if_not_exists, name, filter, stable, table, tags, columns, format } = create;
+        let CreateMqttMapping {
+            if_not_exists,
+            name,
+            filter,
+            stable,
+            table,
+            tags,
+            columns,
+            takes_all_keys,
+            format,
+            options,
+        } = create;
         if is_device_api(filter.as_str()) || filter.as_str().starts_with('$') {
             return Err(Error::with(Code::MqttDefinition, "the filter matches no free topic")
                 .hint("mappings do not apply to v1/devices/me/#, v2/# or topics that start with $"));
         }
         let database = self.mqtt_target(cx, &stable)?;
         check_roles(&database, &stable.name, &tags, &columns)?;
+        time_rules(&options, self.engine.time_zone())
+            .map_err(|error| Error::with(Code::MqttDefinition, error.message()).hint(error.help()))?;
         let format = match format {
             PayloadFormat::Json => MqttFormat::Json,
             PayloadFormat::Text => MqttFormat::Text,
             PayloadFormat::Csv => MqttFormat::Csv,
         };
         let (database, stable) = (database.info.name.clone(), stable.name);
-        let mapping =
-            MqttMapping { name, filter, database, stable, table, tags, columns, format, created_ms: 0 };
+        let mapping = MqttMapping {
+            name,
+            filter,
+            database,
+            stable,
+            table,
+            tags,
+            columns,
+            format,
+            created_ms: 0,
+            takes_all_keys,
+            options,
+        };
         check_fields(&mapping).map(|()| MqttChange::CreateMapping { mapping, if_not_exists })
     }
 
     /// The database of the super table that a device or mapping writes to.
     fn mqtt_target(&self, cx: &StatementContext, stable: &ObjectName) -> Result<Arc<Database>> {
         let name = cx.database_of(stable)?;
-        if SERVER_DATABASES.contains(&name) || name.starts_with(model::rules::LOG_PREFIX) {
+        if model::is_server_database(name) {
             let error = Error::with(Code::MqttDefinition, format_args!("{name} is a system database"));
             return Err(error.hint("write to a database of your own").or_at(stable.at.0));
         }
@@ -191,8 +213,14 @@ fn check_roles(
 
 /// Refuses a mapping that reads a field which its format never has, or that could store no row.
 fn check_fields(mapping: &MqttMapping) -> Result<()> {
-    if mapping.columns.iter().all(|(name, _)| name == "ts") {
-        return Err(Error::with(Code::MqttDefinition, "COLUMNS has only ts").hint("add a column for a value"));
+    if mapping.takes_all_keys && mapping.format == MqttFormat::Csv {
+        return Err(Error::with(Code::MqttDefinition, "CSV has no keys for COLUMNS (*)")
+            .hint("name each column, as in COLUMNS (v = '$[0]')"));
+    }
+    if !mapping.takes_all_keys && mapping.columns.iter().all(|(name, _)| name == "ts") {
+        return Err(
+            Error::with(Code::MqttDefinition, "COLUMNS has only ts").hint("add * or a column for a value")
+        );
     }
     let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
     for piece in templates.flat_map(|text| template::parse(text).unwrap_or_default()) {

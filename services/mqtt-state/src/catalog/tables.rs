@@ -40,6 +40,8 @@ pub(super) fn mqtt_mappings(catalog: &MqttCatalog) -> Result<Relation> {
         ("columns", Kind::Text),
         ("format", Kind::Text),
         ("create_time", Kind::Time),
+        ("all_keys", Kind::Bool),
+        ("options", Kind::Text),
     ]);
     for mapping in catalog.mappings() {
         let format = match mapping.format {
@@ -57,6 +59,8 @@ pub(super) fn mqtt_mappings(catalog: &MqttCatalog) -> Result<Relation> {
             json_object(&mapping.columns),
             format.into(),
             Cell::TimeMs(mapping.created_ms),
+            Cell::Bool(mapping.takes_all_keys),
+            json_object(&mapping.options),
         ]);
     }
     table.relation(MQTT)

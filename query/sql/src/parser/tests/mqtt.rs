@@ -42,6 +42,20 @@ fn mappings_take_every_clause() {
 }
 
 #[test]
+fn mappings_take_all_keys_and_options() {
+    let with = "with ('TIMEUNIT' = 's', timeZone = '+08:00')";
+    for rest in
+        [format!("(*, ts = '$[Time]') format json {with}"), format!("(ts = '$[Time]', *) {with} format json")]
+    {
+        let sql = format!("create mqtt mapping m for 'a/+' into s table 'a.${{topic[1]}}' columns {rest}");
+        let Parsed::CreateMapping(mapping) = mqtt(&sql) else { panic!() };
+        assert!(mapping.takes_all_keys);
+        assert_eq!(pairs(&mapping.columns), ["ts=$[Time]"]);
+        assert_eq!(pairs(&mapping.options), ["timeUnit=s", "timeZone=+08:00"]);
+    }
+}
+
+#[test]
 fn a_grantee_may_be_called_device() {
     for (grantee, kind, name) in [
         ("device;", None, "device"),
@@ -69,17 +83,20 @@ fn no_word_becomes_reserved() {
 fn invalid_definitions_are_refused_at_their_place() {
     let mapping = |rest: &str| format!("create mqtt mapping m for 'a/+' into s table {rest}");
     for (sql, code, cause) in [
-        ("create mqtt device 'a.b' into s".to_owned(), Code::MqttDefinition, "name"),
-        (format!("create mqtt device '{}' into s", "n".repeat(193)), Code::MqttDefinition, "name"),
+        (format!("create mqtt device '{}' into s", "n".repeat(513)), Code::MqttDefinition, "name"),
         ("create mqtt device d token '' into s".to_owned(), Code::MqttDefinition, "token"),
         ("create mqtt device d into s tags (a = 1, A = 2)".to_owned(), Code::MqttDefinition, "twice"),
         ("grant mqtt publish 'a/#/b' to d".to_owned(), Code::MqttTopic, "last level"),
         ("grant mqtt publish '$SYS/#' to d".to_owned(), Code::MqttTopic, "start with $"),
         (mapping("'${topic[2]}' columns (v = 1)"), Code::MqttDefinition, "${topic[2]}"),
-        (mapping("'a.${topic[1]}' columns (v = 1)"), Code::MqttDefinition, "table name"),
         (mapping("'t' columns (v = '${value}')"), Code::MqttDefinition, "${value}"),
         (mapping("'t' columns (v = '$[value')"), Code::MqttDefinition, "not closed"),
         (mapping("'t' tags (v = 1) columns (v = 1)"), Code::MqttDefinition, "twice"),
+        (mapping("'' columns (v = 1)"), Code::MqttDefinition, "table name"),
+        (mapping("'t' columns (*, *)"), Code::MqttDefinition, "twice"),
+        (mapping("'t' tags (*) columns (*)"), Code::Syntax, "*"),
+        (mapping("'t' columns (*) with ('unit' = 's')"), Code::MqttDefinition, "unknown option unit"),
+        (mapping("'t' columns (*) with ('timeUnit' = 's', 'timeunit' = 's')"), Code::MqttDefinition, "twice"),
         (mapping("'t' columns (v = 1) format xml"), Code::Syntax, "xml"),
     ] {
         let error = error(&sql);

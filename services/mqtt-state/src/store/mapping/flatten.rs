@@ -1,0 +1,111 @@
+//! The columns of `COLUMNS (*)`. A column's name is its path, so different paths have different names.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+
+use ingest::Datum;
+use ingest::messages::{Field, MESSAGE_BYTES_MAX};
+use model::limits::NAME_BYTES_MAX;
+use model::mqtt::Filter;
+use serde_json::Value as Json;
+
+use super::path::{ESCAPE, SEPARATOR};
+
+/// A longer array, such as a waveform, stays JSON text. It would use up the columns of the super table.
+const ARRAY_ITEMS_MAX: usize = 16;
+
+/// Adds a field for each value in the object `document`, except for those within the `taken` ones. It stops once the
+/// fields exceed the limit of a message.
+pub(super) fn add_keys<'a>(
+    document: &'a Json,
+    taken: impl Iterator<Item = &'a Json>,
+    fields: &mut Vec<Field<'a>>,
+) {
+    let mut taken = Vec::from_iter(taken.map(address));
+    taken.sort_unstable();
+    let mut walk = Walk { taken, path: String::new(), fields, bytes: 0 };
+    for (key, value) in document.as_object().into_iter().flatten() {
+        walk.path.clear();
+        push_key(&mut walk.path, key);
+        // Most keys are columns as they are.
+        let name = (walk.path.len() == key.len()).then_some(key.as_str());
+        walk.visit(value, name);
+    }
+}
+
+struct Walk<'a, 'b> {
+    /// Sorted.
+    taken: Vec<usize>,
+    path: String,
+    fields: &'b mut Vec<Field<'a>>,
+    /// Of the fields, without the text of their values. A long key is repeated in the name of each value below it.
+    bytes: usize,
+}
+
+impl<'a> Walk<'a, '_> {
+    /// The parser has limited the depth. `name` equals `self.path`, if the payload has that text.
+    fn visit(&mut self, value: &'a Json, name: Option<&'a str>) {
+        if self.bytes > MESSAGE_BYTES_MAX || self.taken.binary_search(&address(value)).is_ok() {
+            return;
+        }
+        let length = self.path.len();
+        // Below a path that is too long for a column, everything is one value, which is rejected once.
+        let has_room = length <= NAME_BYTES_MAX;
+        match value {
+            Json::Object(members) if has_room => {
+                for (key, member) in members {
+                    self.path.truncate(length);
+                    self.path.push(SEPARATOR);
+                    push_key(&mut self.path, key);
+                    self.visit(member, None);
+                }
+            }
+            Json::Array(items) if has_room && items.len() <= ARRAY_ITEMS_MAX => {
+                for (index, item) in items.iter().enumerate() {
+                    self.path.truncate(length);
+                    let _ = write!(self.path, "{SEPARATOR}{index}");
+                    self.visit(item, None);
+                }
+            }
+            _ => {
+                let name = || name.map_or_else(|| Cow::Owned(self.path.clone()), Cow::Borrowed);
+                let field = Datum::of_json(value).map(|datum| (name(), datum));
+                self.bytes += field.as_ref().map_or(0, |_| length + size_of::<Datum<'_>>());
+                self.fields.extend(field);
+            }
+        }
+    }
+}
+
+/// The column for a plain value: the levels of its topic that `#` matches, or without `#` the last level.
+pub(super) fn topic_key(filter: &Filter, topic: &str) -> Option<String> {
+    let mut levels = topic.split('/').skip(filter.as_str().matches('/').count());
+    let mut name = String::new();
+    push_key(&mut name, levels.next()?);
+    for level in levels {
+        name.push(SEPARATOR);
+        push_key(&mut name, level);
+    }
+    Some(name)
+}
+
+/// The column of a path whose name belongs to a named column. No path is spelled like it.
+pub(super) fn displaced(name: &str) -> String {
+    format!("{ESCAPE}_{name}")
+}
+
+fn push_key(path: &mut String, key: &str) {
+    if !key.contains([SEPARATOR, ESCAPE]) {
+        return path.push_str(key);
+    }
+    for c in key.chars() {
+        if matches!(c, SEPARATOR | ESCAPE) {
+            path.push(ESCAPE);
+        }
+        path.push(c);
+    }
+}
+
+fn address(value: &Json) -> usize {
+    std::ptr::from_ref(value).addr()
+}

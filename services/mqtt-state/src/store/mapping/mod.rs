@@ -1,0 +1,190 @@
+//! Applies a mapping to a message. No payload makes it fail: what cannot become a row is rejected by itself.
+
+mod claims;
+mod flatten;
+mod path;
+mod payload;
+mod template;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ingest::messages::{Field, MESSAGE_BYTES_MAX, Point, Rejections, Series, bad_payload, check_size};
+use ingest::{Datum, MESSAGE_TIME, RejectedValue, TimeRules};
+use mnode::MqttMapping;
+use model::mqtt::{MAPPING_OPTIONS, Message};
+use model::{Error, Result, Zone};
+use row_writer::Destination;
+
+pub(super) use self::claims::Claims;
+use self::claims::SettledNames;
+pub(super) use self::payload::Record;
+use self::template::{Missing, Scope, Template};
+
+/// A mapping with its templates parsed.
+pub(super) struct Mapping {
+    definition: Arc<MqttMapping>,
+    table: Template,
+    tags: Vec<(String, Template)>,
+    columns: Vec<(String, Template)>,
+    /// Whether a template starts at an index, or takes the whole document.
+    reads_arrays: bool,
+    /// The names in `columns`, which `*` must not give to another key.
+    named: BTreeSet<String>,
+    /// It was checked at creation, but this node may lack the time zone.
+    time: Result<TimeRules>,
+    settled: SettledNames,
+}
+
+/// How a mapping reads times. `zone` applies unless it names one.
+pub(crate) fn time_rules(options: &[(String, String)], zone: Zone) -> Result<TimeRules> {
+    let value = |name| options.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str());
+    let [unit, named_zone, format] = MAPPING_OPTIONS.map(value);
+    TimeRules::parse(unit, named_zone, format, zone)
+}
+
+impl Mapping {
+    /// `zone` is the server's.
+    pub fn new(definition: Arc<MqttMapping>, zone: Zone) -> Self {
+        let parse = |all: &[(String, String)]| {
+            Vec::from_iter(all.iter().map(|(name, text)| (name.clone(), Template::new(text))))
+        };
+        let (table, tags, columns) =
+            (Template::new(&definition.table), parse(&definition.tags), parse(&definition.columns));
+        let reads_arrays = table.reads_an_array()
+            || tags.iter().chain(&columns).any(|(_, template)| template.reads_an_array());
+        Self {
+            table,
+            tags,
+            columns,
+            reads_arrays,
+            named: definition.columns.iter().map(|(name, _)| name.clone()).collect(),
+            time: time_rules(&definition.options, zone),
+            settled: SettledNames::default(),
+            definition,
+        }
+    }
+
+    pub fn destination(&self) -> Destination<'_> {
+        Destination {
+            database: &self.definition.database,
+            stable: &self.definition.stable,
+            normal: None,
+            adds_columns: true,
+            time: self.time.as_ref().ok(),
+        }
+    }
+
+    /// The records of a payload. Each can become a row.
+    pub fn parse<'a>(&self, payload: &'a [u8], rejected: &mut Rejections) -> Vec<Record<'a>> {
+        match &self.time {
+            Ok(_) => payload::records(self.definition.format, self.reads_arrays, payload, rejected),
+            Err(error) => {
+                rejected.payload(payload, error.clone());
+                Vec::new()
+            }
+        }
+    }
+
+    /// The rows of the records that have a value. The caller passes `claims` to [`Self::settle_names`].
+    pub fn series<'a>(
+        &'a self,
+        message: &'a Message,
+        records: &'a [Record<'a>],
+        claims: &mut Claims,
+        rejected: &mut Rejections,
+    ) -> Vec<Series<'a>> {
+        let (mut all, mut bytes): (Vec<Series<'a>>, _) = (Vec::new(), 0);
+        for record in records {
+            let mut scope = Scope { message, record, bytes: &mut bytes };
+            let mut fields = self.fields(&self.columns, &mut scope, rejected);
+            if self.definition.takes_all_keys {
+                self.add_other_keys(&mut scope, &mut fields);
+            }
+            let table = match fields.iter().any(|(name, _)| name != MESSAGE_TIME) {
+                true => Some(self.table_name(&mut scope, claims)),
+                false => None,
+            };
+            let is_new =
+                matches!(&table, Some(Ok(name)) if all.last().is_none_or(|last| last.table != **name));
+            let tags = if is_new { self.fields(&self.tags, &mut scope, rejected) } else { Vec::new() };
+            if let Err(error) = check_size("decoded_bytes", bytes, MESSAGE_BYTES_MAX) {
+                rejected.payload(&record.text(), error.about("this row and all behind it"));
+                break;
+            }
+            let point = Point { fields, ..Point::default() };
+            match (table, all.last_mut()) {
+                (None, _) => {}
+                (Some(Err(missing)), _) => rejected.payload(&record.text(), lacks("TABLE", &missing)),
+                (Some(Ok(_)), Some(last)) if !is_new => last.points.push(point),
+                (Some(Ok(table)), _) => {
+                    let tags = tags.into_iter().map(|(name, value)| (name, label(value))).collect();
+                    all.push(Series { table: table.into(), tags, points: vec![point] });
+                }
+            }
+        }
+        all
+    }
+
+    /// A template that lacks all of its values is left out. One that lacks some is rejected.
+    fn fields<'a>(
+        &self,
+        templates: &'a [(String, Template)],
+        scope: &mut Scope<'a, '_>,
+        rejected: &mut Rejections,
+    ) -> Vec<Field<'a>> {
+        let mut fields = Vec::with_capacity(templates.len());
+        for (name, template) in templates {
+            match template.value(scope) {
+                Ok(value) => fields.push((Cow::Borrowed(name.as_str()), value)),
+                Err(missing) if !scope.is_full() && template.joins_a_value_of(scope.record) => {
+                    let value =
+                        RejectedValue::new(name, &scope.record.text(), lacks("the template", &missing));
+                    rejected.push(&self.definition.stable, value);
+                }
+                Err(_) => {}
+            }
+        }
+        fields
+    }
+
+    /// Adds what `*` stands for.
+    fn add_other_keys<'a>(&'a self, scope: &mut Scope<'a, '_>, fields: &mut Vec<Field<'a>>) {
+        let first = fields.len();
+        match scope.record {
+            Record::Json(document) => {
+                let named = self.columns.iter().chain(&self.tags);
+                let taken = named.filter_map(|(_, template)| template.only_field()?.find(document));
+                flatten::add_keys(document, taken, fields);
+            }
+            Record::Text(bytes) => {
+                let name = flatten::topic_key(&self.definition.filter, &scope.message.topic);
+                fields.extend(name.map(|name| (name.into(), payload::untyped(bytes))));
+            }
+            Record::Csv { .. } => {}
+        }
+        for (name, value) in fields.iter_mut().skip(first) {
+            if self.named.contains(&**name) {
+                *name = flatten::displaced(name).into();
+            }
+            *scope.bytes += name.len();
+            scope.count(value);
+        }
+    }
+}
+
+fn lacks(what: &str, missing: &Missing<'_>) -> Error {
+    bad_payload(format_args!("{what} needs a value that is missing or not UTF-8: placeholder={}", missing.0))
+        .hint("send that value in each message, or narrow the mapping's filter")
+}
+
+fn label(value: Datum<'_>) -> Datum<'_> {
+    match value {
+        Datum::Text(text) | Datum::Untyped(text) => Datum::Label(text),
+        Datum::Number(text) => Datum::Label(text.into()),
+        other => other,
+    }
+}
