@@ -8,6 +8,9 @@ use crate::support::{Server, repository, tidemark};
 /// Commands that run at once. A `subscribe` spends most of its time idle.
 const CONCURRENT_COMMANDS: usize = 8;
 
+/// Statements whose answers have gained columns at the end since a fixture was recorded.
+const STATEMENTS_WITH_NEW_COLUMNS: [&str; 1] = ["SHOW MQTT MAPPINGS"];
+
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 pub const ROUNDS: [&str; 2] = ["a", "b"];
 
@@ -71,9 +74,24 @@ fn assert_answer(server: &Server, case: &str) {
     let output = server.run(args[0], &args[1..]);
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     let stdout = String::from_utf8(output.stdout).unwrap();
+    let recorded: Vec<_> = recorded.collect();
     let mut lines: Vec<_> = stdout.lines().collect();
+    if let Some(statement) = args.last()
+        && STATEMENTS_WITH_NEW_COLUMNS.contains(statement)
+    {
+        for line in &mut lines {
+            *line = recorded.iter().copied().find(|old| has_more_columns(line, old)).unwrap_or(*line);
+        }
+    }
     lines.sort_unstable();
-    assert_eq!(lines, recorded.collect::<Vec<_>>(), "{args:?}");
+    assert_eq!(lines, recorded, "{args:?}");
+}
+
+/// Whether the JSON object `new` is `old` with more members at its end.
+fn has_more_columns(new: &str, old: &str) -> bool {
+    old.strip_suffix('}')
+        .and_then(|members| new.strip_prefix(members))
+        .is_some_and(|rest| rest.starts_with(','))
 }
 
 /// Runs `tidemark verify`. The error is its report.
