@@ -54,3 +54,8 @@ fn integrations() {
 fn rules_and_streams() {
     browse("rules");
 }
+
+#[test]
+fn rejected_values() {
+    browse("rejected");
+}

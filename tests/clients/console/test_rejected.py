@@ -4,7 +4,7 @@ import requests
 from playwright.sync_api import expect
 
 
-def test_rejected_values_stay_text_and_can_be_filtered(page, http, new_database, screenshot):
+def test_rejected_values_stay_text_and_can_be_filtered(page, http, new_database):
     database = new_database()
     markup = "<img src=x onerror=alert(1)>"
     lines = ["m v=1", f'm v="{markup}"'] + [f'm v="text{n}"' for n in range(50)]
@@ -18,7 +18,6 @@ def test_rejected_values_stay_text_and_can_be_filtered(page, http, new_database,
     page.wait_for_url("**text=*")
     rows = page.locator("tr.rejected")
     expect(rows).to_have_count(50)
-    screenshot(page, "rejected")
     page.get_by_role("link", name="Older").click()
     expect(rows).to_have_count(1)
     expect(rows.locator("code")).to_contain_text(markup)
