@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use ingest::messages::{Binder, ChildRows, Rejections, Series};
 use ingest::{NeededSchema, SchemaRules, Style, TimeRules, ValueRules};
 use mnode::MqttDevice;
-use model::{Clock as _, Code, DatabaseInfo, Error, Result, StableInfo};
+use model::{Clock as _, Code, DatabaseInfo, Error, ErrorKind, Result, StableInfo};
 
 use super::RowWriter;
 use crate::bound::{Bound, normal_owner};
@@ -115,7 +115,7 @@ impl RowWriter {
             }
             let session = self.engine.executor_session();
             let refusal = self.engine.extend_schemas(&session, to.database, &[&*needed]).await?.pop();
-            refusal.transpose().map_err(|error| as_bad_content(&error))?;
+            refusal.transpose().map_err(as_bad_content)?;
             if normal.is_some() {
                 normal = Some(self.normal_table(to).await?);
             }
@@ -159,9 +159,15 @@ impl RowWriter {
     }
 }
 
-/// For a table that cannot exist or change as a message needs it, however often that is sent.
-pub(super) fn as_bad_content(error: &Error) -> Error {
-    Error::text(Code::MqttPayload, error.message()).hint(error.help())
+/// Blames the message if its table cannot exist or change as it needs. A failure of the server stays what it is, because
+/// bad content is acknowledged.
+pub(super) fn as_bad_content(error: Error) -> Error {
+    match error.code().kind() {
+        ErrorKind::Invalid | ErrorKind::Limit | ErrorKind::Exists | ErrorKind::Busy => {
+            Error::text(Code::MqttPayload, error.message()).hint(error.help())
+        }
+        _ => error,
+    }
 }
 
 fn bind_all(binder: &mut Binder<'_>, series: &[Series<'_>], children: &mut Vec<ChildRows>) -> bool {

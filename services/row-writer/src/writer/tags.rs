@@ -39,7 +39,7 @@ impl RowWriter {
         rejected: &'call mut Rejections,
     ) -> BoxFuture<'call, Result<SavedTags<'a>>> {
         Box::pin(async move {
-            check_table_name(&series.table).map_err(|error| as_bad_content(&error))?;
+            check_table_name(&series.table).map_err(as_bad_content)?;
             let (mut defined, mut given) = (Vec::new(), Vec::new());
             let mut pass = |binder: &mut Binder<'_>| {
                 defined = binder.bind_tags(&series.table, &series.tags);
