@@ -16,14 +16,16 @@ use sql::ast::Query;
 use crate::plan::{OutputColumn, Relations, Session, parameterize};
 
 const PLANS_MAX: usize = 64;
-/// Plans over more columns than this are not cached, because they can take megabytes.
-const COLUMNS_MAX: usize = 512;
+/// The columns and tags of the tables of all cached plans. A plan over thousands of columns takes megabytes.
+const COLUMNS_MAX: usize = 32_768;
 
 /// Everything that a plan depends on, with the scan parameters taken out.
 pub(super) struct PlanCacheKey {
     pub(super) query: Query,
     pub(super) relations: Relations,
     session: Session,
+    /// The number of columns and tags in `relations`.
+    width: usize,
 }
 
 impl PlanCacheKey {
@@ -35,13 +37,13 @@ impl PlanCacheKey {
         relations: &Relations,
         session: &Session,
     ) -> Option<(Self, ScanParameters)> {
-        relations.width().filter(|columns| *columns <= COLUMNS_MAX)?;
+        let width = relations.width().filter(|columns| *columns <= COLUMNS_MAX / 4)?;
         if query.standard().is_some() || query.has_subquery_outside_from() {
             return None;
         }
         let (mut query, mut relations) = (query.clone(), relations.without_vnodes());
         let parameters = parameterize(&mut query, &mut relations, session);
-        Some((Self { query, relations, session: session.clone() }, parameters))
+        Some((Self { query, relations, session: session.clone(), width }, parameters))
     }
 
     fn matches(&self, other: &Self) -> bool {
@@ -78,7 +80,13 @@ impl PlanCache {
         let mut entries = self.entries.lock();
         // A concurrent query may have inserted the same key.
         entries.retain(|(cached, _)| !cached.matches(&key));
-        entries.truncate(PLANS_MAX - 1);
+        let mut width = key.width;
+        let fits = |(cached, _): &&(PlanCacheKey, Prepared)| {
+            width += cached.width;
+            width <= COLUMNS_MAX
+        };
+        let kept = entries.iter().take(PLANS_MAX - 1).take_while(fits).count();
+        entries.truncate(kept);
         entries.push_front((key, prepared.clone()));
     }
 }

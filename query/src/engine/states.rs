@@ -45,7 +45,7 @@ use model::SqlDialect;
 
 use super::EngineSettings;
 use crate::plan::{
-    ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify, without_dependencies,
+    ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify, WidePlanner, without_dependencies,
 };
 
 /// The states for the plans of one SQL mode.
@@ -141,6 +141,8 @@ fn dialect_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
 /// All of DataFusion's rules with our guarded variants, and mark joins after the first, which rewrites ANY and ALL.
 fn standard_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
+    // It drops a key that is a function of other keys, although `f::text` tells 0 from -0 and `f` does not.
+    rules.retain(|rule| rule.name() != "eliminate_group_by_constant");
     let guarded: [Arc<dyn OptimizerRule + Send + Sync>; 3] = [
         Arc::new(Simplify::default()),
         Arc::new(EqualityKeys::default()),
@@ -200,6 +202,7 @@ impl QueryPlanner for Planner {
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
             Arc::new(OperatorPlanner),
             Arc::new(MergeJoinPlanner),
+            Arc::new(WidePlanner),
         ]);
         planner.create_physical_plan(logical_plan, session).await
     }

@@ -22,7 +22,6 @@ use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
 use crate::binder::visit::{aggregate_calls, walk};
 use crate::binder::{Binder, Clause};
-use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::empty_children::add_placeholders;
 use crate::plan::fill::{Input, plan_fill};
@@ -30,6 +29,7 @@ use crate::plan::input::SelectInput;
 use crate::plan::output::{Planned, Tail, finish};
 use crate::plan::over::bind_over_groups;
 use crate::plan::window::{PlannedWindow, check_window_items, plan_window};
+use crate::plan::{build, wide};
 
 /// With more aggregates than this, a [`Barrier`] keeps planning time linear.
 const FEW_AGGREGATES: usize = 16;
@@ -71,9 +71,12 @@ pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Resul
         if order.is_empty() { natural.push(position) } else { order.push(SortKey::ascending(position)) }
     }
 
-    let mut plan = aggregate(input.plan, groups)?;
+    // A condition of HAVING may have to be pushed down, or must not be.
+    let is_final = cx.depth.get() == 1 && select.having.is_none();
+    let mut plan = aggregate(input.plan, groups, is_final)?;
     for condition in window.iter().flat_map(|window| &window.filter).chain(&filters) {
-        plan = cx.filter(plan, condition)?;
+        let filtered = if is_final { wide::filter(&plan, condition)? } else { None };
+        plan = filtered.map_or_else(|| cx.filter(plan, condition), Ok)?;
     }
     plan = over.apply(plan)?;
     if let Some(fill) = select.fill.as_ref().filter(|fill| **fill != Fill::None) {
@@ -183,14 +186,15 @@ fn demote_window_end(items: &mut [BoundItem], end: &DfExpr) {
     }
 }
 
-/// Builds the aggregation node and unnests the rows of its selectors.
-fn aggregate(input: LogicalPlan, groups: Groups) -> Result<LogicalPlan> {
+/// Builds the aggregation node and unnests the rows of its selectors. With `is_final`, nothing is pushed into it.
+fn aggregate(input: LogicalPlan, groups: Groups, is_final: bool) -> Result<LogicalPlan> {
     let (row_list, selected) = (groups.row_list(), groups.selected_rows());
     let (keys, aggregates) = groups.expressions();
     let has_many = keys.is_empty() && aggregates.len() > FEW_AGGREGATES;
     // DataFusion would push a filter on such a key below the aggregation and evaluate the key twice.
     let has_volatile_key = keys.iter().any(DfExpr::is_volatile);
-    let mut plan = build::aggregate(input, keys, aggregates)?;
+    let aggregate = if is_final { wide::aggregate } else { build::aggregate };
+    let mut plan = aggregate(input, keys, aggregates)?;
     // DataFusion would take the keys for unique even after unnesting, and drop sort keys and DISTINCT.
     if has_many || has_volatile_key || row_list.is_some() {
         plan = OperatorNode::plan(plan, Vec::new(), Arc::new(Barrier)).map_err(from_datafusion)?;

@@ -29,6 +29,7 @@ mod standard;
 mod subquery;
 mod union;
 mod view;
+mod wide;
 mod window;
 
 pub use compute::session::Session;
@@ -45,6 +46,7 @@ pub(crate) use standard::{
     EqualityKeys, MarkJoins, RowQuery, finish_standard, plan_row_query, standard_error,
 };
 pub use view::check_view_columns;
+pub(crate) use wide::WidePlanner;
 
 use compute::operator::scan::Reading;
 use datafusion::logical_expr::LogicalPlan;

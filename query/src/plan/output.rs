@@ -13,8 +13,8 @@ use model::{Code, Error, Result};
 use sql::ast::Limit;
 
 use crate::binder::clauses::{BoundItem, SortKey};
-use crate::plan::build;
 use crate::plan::context::Context;
+use crate::plan::{build, wide};
 
 /// A result column while its query is planned.
 #[derive(Clone, Debug)]
@@ -103,7 +103,8 @@ pub(super) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
         (Some(first), Some(timeline)) => first.asc && first.expr == *timeline,
         _ => false,
     };
-    let mut plan = build::project(plan, projection)?;
+    let project = if cx.depth.get() == 1 { wide::project } else { build::project };
+    let mut plan = project(plan, projection)?;
     if distinct {
         plan = LogicalPlan::Distinct(Distinct::All(Arc::new(plan)));
     }
@@ -135,7 +136,7 @@ pub(super) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
     }
     if extra {
         let visible: Vec<DfExpr> = columns.iter().map(|c| DfExpr::Column(c.column.clone())).collect();
-        plan = build::project(plan, visible)?;
+        plan = project(plan, visible)?;
     }
     Ok(Planned { plan, columns, ordered: ordered_by_time })
 }

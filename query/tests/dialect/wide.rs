@@ -37,7 +37,7 @@ fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
     std::thread::Builder::new().stack_size(STACK_BYTES).spawn(test).unwrap().join().unwrap();
 }
 
-/// Checks the second and the last value of the first row. Each query takes seconds to plan, so each is a test of its own.
+/// Checks the second and the last value of the first row.
 fn read_the_widest_table(sql: &'static str, second: usize, last: Option<usize>) {
     on_a_small_stack(move || {
         let row = rows(&fixture(COLUMNS_MAX).query(sql).unwrap()).remove(0);
@@ -81,6 +81,37 @@ fn a_picked_row_costs_one_step_of_the_plan_however_many_values_it_gives() {
         assert_eq!(few.len(), many.len(), "{few:#?} {many:#?}");
         // No expression takes a single value out of a row: planning would compare each with each.
         assert!(!many.iter().any(|line| line.contains("get_field")), "{many:#?}");
+    }
+}
+
+/// Only the outermost query has the nodes for wide plans, so the same query in FROM is planned by DataFusion alone.
+#[test]
+fn wide_results_are_those_of_the_ordinary_plan() {
+    let each = |form: &str| {
+        let items =
+            (1..70).map(|column| format!("{} AS x{column}", form.replace('#', &format!("c{column}"))));
+        items.collect::<Vec<_>>().join(", ")
+    };
+    let store = fixture(80);
+    for (form, rest) in [
+        ("#", "WHERE c79 > 0"),
+        ("# / 4 + 1", "ORDER BY c78 DESC LIMIT 1"),
+        ("CASE WHEN -(# * 0.0) = 0.0 THEN # ELSE 1.5 END", "ORDER BY ts LIMIT 1 OFFSET 1"),
+        ("AVG(#)", ""),
+        ("MAX(# / 3)", "WHERE ts > 5"),
+        ("COUNT(DISTINCT #)", "GROUP BY c1 * 0.0"),
+        ("SUM(#) + COUNT(*)", "INTERVAL(1a)"),
+        ("STDDEV(#)", "WHERE ts >= 1 AND ts <= 3 INTERVAL(1a) FILL(PREV)"),
+        ("LAST(#)", "WHERE c79 > 0"),
+        ("FIRST(#)", "WHERE ts > 5"),
+        ("LAST_ROW(# > 3.0)", "PARTITION BY tbname"),
+        ("COUNT(#)", "GROUP BY c1 HAVING c1 > 1"),
+    ] {
+        let sql = format!("SELECT {} FROM w {rest}", each(form));
+        let answer = |sql: &str| rows(&store.query(sql).unwrap_or_else(|error| panic!("{form}: {error}")));
+        let ordinary = answer(&format!("SELECT * FROM ({sql})"));
+        assert_eq!(answer(&sql), ordinary, "{form} {rest}");
+        assert_eq!(ordinary.is_empty(), rest == "WHERE ts > 5", "{form} {rest}");
     }
 }
 
