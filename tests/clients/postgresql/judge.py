@@ -12,8 +12,6 @@ from postgresql.tree import FINAL_ORDER, TYPES, Node
 
 # No code at all, "Function internal error" and "internal error".
 INTERNAL_CODES = ("", "0x2800", "0x6f05")
-# The classes of SQLSTATE for a value that cannot be computed. Any other error means that the query is invalid.
-DATA_ERRORS = ("21", "22")
 
 
 class Outcome(Enum):
@@ -45,7 +43,7 @@ class Judge:
     def verdict(self, query: Node) -> Verdict:
         sql = query.sql()
         expected = self.postgres.query(sql, self.zone)
-        if isinstance(expected, Failure) and not expected.code.startswith(DATA_ERRORS):
+        if isinstance(expected, Failure) and not is_data_error(expected):
             return Verdict(Outcome.INVALID, expected.message)
         found = self.tidemark.query(sql, self.zone)
         if isinstance(found, Failure):
@@ -71,7 +69,7 @@ class Judge:
 
     def missing_error(self, query: Node, failure: Failure) -> Verdict:
         """SQL leaves open which expressions are evaluated. So the one that fails must fail in Tidemark on its own."""
-        if not failure.code.startswith(DATA_ERRORS):
+        if not is_data_error(failure):
             return Verdict(Outcome.INVALID, failure.message)
         if failure.message in MISSING_ERRORS:
             return Verdict(Outcome.DOCUMENTED, MISSING_ERRORS[failure.message].value)
@@ -85,6 +83,11 @@ class Judge:
                     return Verdict(Outcome.BOTH_FAIL, "in an expression that Tidemark does not need to evaluate")
                 break
         return Verdict(Outcome.NO_ERROR, failure.message)
+
+
+def is_data_error(failure: Failure) -> bool:
+    """Whether PostgreSQL cannot compute a value. Any other error means that the query is invalid."""
+    return failure.code.startswith(("21", "22")) or bool(re.match("cannot convert (NaN|infinity)", failure.message))
 
 
 def generalized(message: str) -> str:

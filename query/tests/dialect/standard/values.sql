@@ -111,3 +111,17 @@ inf|0.0
 SELECT atanh(k) FROM t
 ----
 error ParameterValue: undefined
+
+SELECT coalesce(c, 0) % 1, c % 1.0 FROM t WHERE k - 2 <> 0 AND c % (k - 2) >= 0 ORDER BY k
+----
+0.50|0.50
+0.00|0.00
+
+SELECT z::text, count(*) FROM (SELECT d * 0 * (k - 1.5e0) AS z FROM t WHERE k < 3) s GROUP BY z, z::text ORDER BY 1
+----
+-0|1
+0|1
+
+SELECT avg(mod(c, 3)) FROM t
+----
+1.33000000000000

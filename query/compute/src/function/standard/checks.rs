@@ -1,11 +1,12 @@
 //! Replaces the operators that would wrap or divide by zero silently, once their types are known.
 
+use arrow_schema::DataType::Decimal128;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{merge_schema, split_conjunction};
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, when};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, cast, when};
 use datafusion::optimizer::AnalyzerRule;
 
 use super::arithmetic::{NEGATE, checked};
@@ -48,6 +49,16 @@ fn check(expr: Expr, schema: &DFSchema) -> DfResult<Transformed<Expr>> {
         Expr::Negative(operand) if operand.get_type(schema)?.is_integer() => {
             Transformed::yes(call(NEGATE, vec![*operand]))
         }
+        // DataFusion would simplify `price % 1` to zero.
+        Expr::BinaryExpr(binary)
+            if binary.op == Operator::Modulo
+                && [&binary.left, &binary.right]
+                    .iter()
+                    .all(|side| matches!(side.get_type(schema), Ok(Decimal128(..)))) =>
+        {
+            let result = Expr::BinaryExpr(binary.clone()).get_type(schema)?;
+            Transformed::yes(cast(call("mod", vec![*binary.left, *binary.right]), result))
+        }
         Expr::BinaryExpr(binary) => match checked(binary.op) {
             Some(function) if needs_check(&binary, schema)? => {
                 Transformed::yes(call(function, vec![*binary.left, *binary.right]))
@@ -81,7 +92,7 @@ fn is_division(expr: &Expr) -> bool {
     let operators = [Operator::Divide, Operator::Modulo];
     match expr {
         Expr::ScalarFunction(call) => {
-            operators.iter().any(|operator| checked(*operator) == Some(call.name()))
+            call.name() == "mod" || operators.iter().any(|operator| checked(*operator) == Some(call.name()))
         }
         Expr::BinaryExpr(binary) => operators.contains(&binary.op),
         _ => false,

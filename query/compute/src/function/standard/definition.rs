@@ -164,7 +164,7 @@ impl Returns {
             Self::Bytes => Arrow::Binary,
             Self::Integer => Arrow::Int64,
             Self::Double => Arrow::Float64,
-            Self::Decimal => Arrow::Decimal128(38, greatest_scale(arguments.iter())),
+            Self::Decimal => remainder_type(arguments),
             Self::Date => Arrow::Date32,
             Self::Instant => instant(calendar),
             Self::Interval => INTERVAL,
@@ -181,6 +181,17 @@ pub(super) fn greatest_scale<'a>(types: impl Iterator<Item = &'a Arrow>) -> i8 {
         .map(|data_type| if let Arrow::Decimal128(_, scale) = data_type { *scale } else { 0 })
         .max()
         .unwrap_or(0)
+}
+
+/// A remainder has no more whole digits than either operand. A wider type would leave AVG no room for its own digits.
+fn remainder_type(operands: &[Arrow]) -> Arrow {
+    let whole_digits = |data_type: &Arrow| match data_type {
+        Arrow::Decimal128(precision, scale) => precision.saturating_add_signed(-scale),
+        _ => 20,
+    };
+    let scale = greatest_scale(operands.iter());
+    let digits = operands.iter().map(whole_digits).min().unwrap_or(0).saturating_add_signed(scale);
+    Arrow::Decimal128(digits.clamp(1, 38), scale)
 }
 
 fn is_binary(data_type: &Arrow) -> bool {
