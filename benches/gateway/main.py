@@ -7,11 +7,15 @@ from pathlib import Path
 import consumers
 import ingest
 import point_query
+import schemas
 from servers import TARGET
 
 WORKLOADS = {
     "ingest": ingest.rate,
     "ingest-memory": ingest.memory,
+    "schema-changes": schemas.changes,
+    "sparse": schemas.sparse,
+    "widths": schemas.widths,
     "backlog": consumers.backlog,
     "idle": consumers.idle,
     "point-query": point_query.latency,

@@ -46,6 +46,10 @@ class Server:
         status = Path(f"/proc/{self.pid}/status").read_text()
         return int(status.split(f"{field}:")[1].split()[0]) / 1024
 
+    def cpu_seconds(self) -> float:
+        """Reads the CPU clock of the process, whose id Linux derives from the pid. /proc has steps of 10 ms."""
+        return time.clock_gettime(~self.pid << 3 | 2)
+
     def reset_peak_memory(self) -> None:
         Path(f"/proc/{self.pid}/clear_refs").write_text("5")
 
