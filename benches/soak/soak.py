@@ -46,7 +46,7 @@ def main() -> None:
     parser.add_argument("binary", type=Path)
     parser.add_argument("output", type=Path, help="a directory for samples.csv and the logs of the nodes")
     parser.add_argument("--minutes", type=int, default=120)
-    parser.add_argument("--flush-seconds", type=int, default=0, help="flush this often, for many compactions")
+    parser.add_argument("--flush-seconds", type=int, default=60, help="flush this often, or never with 0")
     arguments = parser.parse_args()
     if arguments.minutes < 1:
         parser.error("--minutes must be at least 1")
