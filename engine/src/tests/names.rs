@@ -71,9 +71,11 @@ impl Names<'_> {
         assert_eq!(self.column(db, "DESCRIBE $S", 0).await, ["ts", "x", column, "y", tag]);
         assert!(db.sql("SHOW STABLES").await.contains(&stable.to_owned()));
         assert!(db.sql("SHOW TABLES").await.contains(&child.to_owned()));
-        let tags = self.column(db, "SHOW TABLE TAGS FROM $S", 2).await;
-        assert!(tags.contains(&"7".to_owned()), "{tags:?}");
-        assert_eq!(self.column(db, "SHOW TABLE TAGS $G FROM $S", 0).await, tags);
+        for (sql, index) in [("SHOW TABLE TAGS FROM $S", 2), ("SHOW TABLE TAGS $G FROM $S", 0)] {
+            let mut tags = self.column(db, sql, index).await;
+            tags.sort();
+            assert_eq!(tags, ["7", "8"], "{sql}");
+        }
 
         self.column(db, "CREATE TOPIC p AS SELECT $C FROM $S WHERE $G = 7", 0).await;
         let reader = consumer(db, &db.root);
