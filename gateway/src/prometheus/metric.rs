@@ -20,13 +20,16 @@ pub(super) struct Metric {
 }
 
 impl Metric {
-    /// `None` unless the super table is a metric, and `name` and the labels that it lacks satisfy the selector.
+    /// `None` unless the super table is a metric, and its name and the labels that it lacks satisfy the selector.
+    ///
+    /// If the selector requires a name, `stable` must be the super table that takes the writes of that name.
     pub fn select(
-        stable: Arc<StableInfo>,
-        name: &str,
+        stable: &Arc<StableInfo>,
         selector: &Arc<Selector>,
         is_late: &dyn Fn() -> bool,
     ) -> Result<Option<Self>> {
+        // A table from before format 10 has `_` for each dot of the name that was written.
+        let name = selector.required_name().unwrap_or(&stable.name);
         for matcher in selector.matchers.iter().filter(|matcher| matcher.label == NAME_LABEL) {
             if !matcher.matches(name, is_late)? {
                 return Ok(None);
@@ -36,7 +39,7 @@ impl Metric {
             return Ok(None);
         }
         let labels: Vec<_> =
-            stable.schema.tags.iter().map(|tag| label(&stable, &tag.name).to_owned()).collect();
+            stable.schema.tags.iter().map(|tag| label(stable, &tag.name).to_owned()).collect();
         let mut tested_tags = Vec::new();
         for matcher in &selector.matchers {
             let is_name = matcher.label == NAME_LABEL;
@@ -46,7 +49,8 @@ impl Metric {
             }
             tested_tags.push(tag);
         }
-        Ok(Some(Self { stable, selector: Arc::clone(selector), name: name.to_owned(), tested_tags, labels }))
+        let (stable, selector) = (Arc::clone(stable), Arc::clone(selector));
+        Ok(Some(Self { stable, selector, name: name.to_owned(), tested_tags, labels }))
     }
 
     /// The matchers that test a tag, each with the position of that tag.

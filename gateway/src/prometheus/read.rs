@@ -25,7 +25,7 @@ use super::wire::{Label, QueryResult, ReadResponse, STALE_NAN, Sample, TimeSerie
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 /// The memory of all regular expressions of a request, and the time that matching them may take.
 const PATTERN_BYTES_MAX: usize = 128 << 20;
-const MATCH_TIME_MAX: Duration = Duration::from_secs(10);
+const MATCH_TIME_MAX: Duration = Duration::from_secs(30);
 /// The response is one compressed block, so it is built in memory.
 const SAMPLES_MAX: usize = 5_000_000;
 /// The memory of a sample in a growing vector and in the encoded response.
@@ -94,12 +94,7 @@ fn metrics(
     selector: &Arc<Selector>,
     is_late: &dyn Fn() -> bool,
 ) -> Result<Vec<Metric>> {
-    let select = |stable: &Arc<StableInfo>| {
-        // A table from before format 10 has `_` for each dot of the name that was written.
-        let name = selector.required_name().unwrap_or(&stable.name);
-        Metric::select(Arc::clone(stable), name, selector, is_late).transpose()
-    };
-    stables.iter().filter_map(select).collect()
+    stables.iter().filter_map(|stable| Metric::select(stable, selector, is_late).transpose()).collect()
 }
 
 struct Reader<'a> {
