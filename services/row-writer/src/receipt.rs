@@ -78,7 +78,7 @@ impl Receipt {
 
     /// For a write that holds the rows of several messages.
     pub fn shared_ticket(self: &Arc<Self>, indexes: Range<usize>) -> Ticket {
-        Ticket { receipt: Arc::clone(self), indexes, is_written: false }
+        Ticket { receipt: Arc::clone(self), indexes, is_finished: false }
     }
 }
 
@@ -95,14 +95,14 @@ impl Drop for Receipt {
 pub struct Ticket {
     receipt: Arc<Receipt>,
     indexes: Range<usize>,
-    is_written: bool,
+    is_finished: bool,
 }
 
 impl Ticket {
     pub(crate) fn finish(&mut self, outcome: Result<()>) {
-        match outcome {
-            Ok(()) => self.is_written = true,
-            Err(error) => self.fail(&error),
+        self.is_finished = true;
+        if let Err(error) = outcome {
+            self.fail(&error);
         }
     }
 
@@ -113,7 +113,7 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        if !self.is_written {
+        if !self.is_finished {
             self.fail(&Error::of(Code::ShuttingDown));
         }
     }
@@ -131,7 +131,7 @@ mod tests {
         for code in [Code::MqttPayload, Code::NoDiskSpace, Code::TypeChanged, Code::NotLeader] {
             receipt.fail(0, Error::of(code));
         }
-        receipt.fail(1, Error::of(Code::MqttPayload));
+        receipt.ticket(1).finish(Err(Error::of(Code::MqttPayload)));
         drop(receipt);
         let codes = stored.now_or_never().unwrap().into_iter().map(|result| result.err().map(|e| e.code()));
         assert_eq!(Vec::from_iter(codes), [Some(Code::NoDiskSpace), Some(Code::MqttPayload), None]);
