@@ -94,11 +94,12 @@ impl MnodeState {
         time_ns: i64,
     ) -> Vec<Event> {
         let Ok(database) = self.catalog.database(database).cloned() else { return Vec::new() };
-        let mut stables = Vec::new();
+        let (mut stables, mut events) = (Vec::new(), Vec::new());
         for (table, step) in database.steps(tables) {
             let (stable, edits) = match step {
                 Step::Create(schema) => {
-                    let Some(uid) = self.issue_stable(database.info.id, true) else { continue };
+                    let Some(uid) = self.issue_stable() else { continue };
+                    events.extend(self.note_exact_stable(database.info.id, uid));
                     let (name, schema) = (table.name.clone(), Arc::new(schema));
                     (StableInfo { uid, name, schema, create_time_ns: time_ns, comment: None }, Vec::new())
                 }
@@ -111,7 +112,9 @@ impl MnodeState {
         if stables.is_empty() {
             return vec![Event::Unchanged];
         }
-        self.log_intent(database.info.id, IntentKind::stable(StableDdl::Define { stables }, origin), time_ns)
+        let kind = IntentKind::stable(StableDdl::Define { stables }, origin);
+        events.extend(self.log_intent(database.info.id, kind, time_ns));
+        events
     }
 }
 

@@ -35,20 +35,18 @@ impl MnodeState {
             .ok_or_else(|| Error::internal("no super table ids are left"))
     }
 
-    /// The uid of a new super table. See [`Database::folds_names`](super::Database::folds_names) for `has_exact_names`.
-    pub(super) fn issue_stable(&mut self, database: DatabaseId, has_exact_names: bool) -> Option<TableUid> {
+    /// The uid of a new super table.
+    pub(super) fn issue_stable(&mut self) -> Option<TableUid> {
         let uid = TableUid::issued(ISSUER, self.counters.stable)?;
         self.counters.stable += 1;
-        if has_exact_names {
-            self.note_exact_stable(database, uid);
-        }
         Some(uid)
     }
 
-    pub(super) fn note_exact_stable(&mut self, database: DatabaseId, uid: TableUid) {
-        if self.catalog.database_by_id(database).is_some_and(|d| d.first_exact_stable.is_none()) {
-            self.catalog_mut().edit_database(database, |d| d.first_exact_stable = Some(uid));
-        }
+    /// Notes a new super table that does not [fold names](super::Database::folds_names).
+    pub(super) fn note_exact_stable(&mut self, database: DatabaseId, uid: TableUid) -> Option<Event> {
+        self.catalog.database_by_id(database).filter(|d| d.first_exact_stable.is_none())?;
+        self.catalog_mut().edit_database(database, |d| d.first_exact_stable = Some(uid));
+        Some(Event::Catalog)
     }
 
     pub(super) fn apply_create_stable(
@@ -63,7 +61,7 @@ impl MnodeState {
             return vec![Event::Unchanged];
         }
         let Ok(schema) = new_schema(&spec.columns, &spec.tags) else { return Vec::new() };
-        let Some(uid) = self.issue_stable(database.info.id, has_exact_names) else { return Vec::new() };
+        let Some(uid) = self.issue_stable() else { return Vec::new() };
         let stable = Arc::new(StableInfo {
             uid,
             name: spec.name.clone(),
@@ -72,7 +70,11 @@ impl MnodeState {
             comment: spec.comment.clone(),
         });
         let kind = IntentKind::stable(StableDdl::Create(stable), origin);
-        self.log_intent(database.info.id, kind, time_ns)
+        let mut events = self.log_intent(database.info.id, kind, time_ns);
+        if has_exact_names {
+            events.extend(self.note_exact_stable(database.info.id, uid));
+        }
+        events
     }
 
     pub(super) fn check_alter_stable(

@@ -9,13 +9,21 @@ use crate::state::{ROOT, Snapshot};
 fn apply(state: &mut MnodeState, command: &Command) -> Vec<Event> {
     assert_eq!(&Command::decode(&command.encode()).unwrap(), command);
     state.check(command).unwrap();
-    state.apply(state.applied().next(), command, 5)
+    let before = Arc::clone(state.catalog());
+    let events = state.apply(state.applied().next(), command, 5);
+    assert!(*state.catalog() == before || state.metadata_version() == state.applied(), "unpublished");
+    events
+}
+
+fn finish(state: &mut MnodeState) {
+    for id in Vec::from_iter(state.intents().map(|intent| intent.id)) {
+        apply(state, &Command::FinishIntent { id });
+    }
 }
 
 fn run(state: &mut MnodeState, command: &Command) {
-    if let [Event::Intent(id)] = apply(state, command)[..] {
-        apply(state, &Command::FinishIntent { id });
-    }
+    apply(state, command);
+    finish(state);
 }
 
 fn with_database(spec: DatabaseSpec) -> MnodeState {
@@ -69,12 +77,12 @@ fn one_command_changes_many_tables_and_a_refused_one_costs_only_itself() {
 fn a_command_that_was_planned_twice_is_applied_once() {
     let mut state = with_database(database_spec("d", 1, 1));
     let command = state.plan_extension(ROOT, "d", &[new_table("a")]).unwrap().unwrap();
-    let [Event::Intent(id)] = apply(&mut state, &command)[..] else { panic!() };
+    apply(&mut state, &command);
     assert_eq!(state.check(&command).unwrap_err().code(), Code::Conflict);
     let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state };
     let mut state = Snapshot::decode(&snapshot.encode()).unwrap().state;
     assert_eq!(state, snapshot.state);
-    apply(&mut state, &Command::FinishIntent { id });
+    finish(&mut state);
     assert!(matches!(apply(&mut state, &command)[..], [Event::Unchanged]));
 }
 
