@@ -52,19 +52,20 @@ fn found(vnode: &Vnode, filter: TableFilter) -> BTreeMap<String, Vec<Value>> {
     tables.iter().map(|table| (table.name.to_string(), table.tags.to_vec())).collect()
 }
 
-/// The super table with one tag more or less, in front of the others.
-fn with_or_without_grid(stable: &StableInfo) -> (StableInfo, SchemaChange) {
-    let mut altered = stable.clone();
-    let schema = Arc::make_mut(&mut altered.schema);
+/// Drops the tag if the super table has it, and adds it otherwise.
+async fn toggle_tag(vnode: &Vnode, name: &str, data_type: DataType) {
+    let mut stable = StableInfo::clone(&vnode.stable(METER).unwrap());
+    let schema = Arc::make_mut(&mut stable.schema);
     schema.version = SchemaVersion(schema.version.0 + 1);
-    if schema.tag("grid").is_some() {
-        schema.tags.remove(0);
-        return (altered, SchemaChange::DropTag { name: "grid".into() });
-    }
-    let tag = ColumnDef::tag(schema.next_column_id, "grid", DataType::Int);
-    schema.next_column_id = ColumnId(tag.id.0 + 1);
-    schema.tags.insert(0, tag.clone());
-    (altered, SchemaChange::AddTag { tag })
+    let change = if schema.tag(name).is_some() {
+        schema.tags.retain(|tag| tag.name != name);
+        SchemaChange::DropTag { name: name.into() }
+    } else {
+        let tag = ColumnDef::tag(schema.next_column_id, name, data_type);
+        schema.append(tag.clone(), true);
+        SchemaChange::AddTag { tag }
+    };
+    vnode.apply_stable(StableDdl::Alter { stable, change }, Origin::Client).await.unwrap();
 }
 
 async fn run(seed: u64) {
@@ -113,9 +114,12 @@ async fn run(seed: u64) {
             7 => {
                 vnode.drop_tables(vec![DropTable { name, if_exists: true }]).await.unwrap();
             }
+            8 if chance.random_ratio(2, 3) => toggle_tag(&vnode, "grid", DataType::Int).await,
+            // The first tag is created again as the last, so the others move.
             8 => {
-                let (stable, change) = with_or_without_grid(&stable);
-                vnode.apply_stable(StableDdl::Alter { stable, change }, Origin::Client).await.unwrap();
+                let first = &stable.schema.tags[0];
+                toggle_tag(&vnode, &first.name, first.data_type).await;
+                toggle_tag(&vnode, &first.name, first.data_type).await;
             }
             9 => vnode.flush().await.unwrap(),
             10 => {
