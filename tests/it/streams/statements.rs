@@ -259,12 +259,37 @@ async fn targets_follow_a_change_of_type_in_the_source() {
     run(&root, &setup).await;
     assert_eq!(sums(&root).await, ["1000,1"]);
     run(&root, &["ALTER STABLE s MODIFY COLUMN v DOUBLE", "INSERT INTO a (ts, v) VALUES (1001, 1.5)"]).await;
-    assert_eq!(sums(&root).await, ["1000,2.5"]);
+    assert_eq!(sums(&root).await, ["1000,2.500000000"]);
     caught_up(&root).await;
-    assert_eq!(sorted_rows(&root, "SELECT m FROM peaks").await, ["2.5"]);
+    assert_eq!(sorted_rows(&root, "SELECT m FROM peaks").await, ["2.500000000"]);
     assert_eq!(number(&root, "SELECT mean FROM whole").await, 1, "its results were cast before");
 
     let error = fails(&root, "ALTER STABLE s MODIFY COLUMN unused DOUBLE", Code::StreamMustDrop).await;
     assert!(error.message().contains("keyed"), "{error}");
     fails(&root, "ALTER STABLE s MODIFY COLUMN v VARCHAR(24)", Code::StreamMustDrop).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_float_widens_a_column_under_its_stream_and_consumer() {
+    let (_server, root) = prepared().await;
+    let write = async |line| root.write_lines(line, client::TimeUnit::Millisecond).await.unwrap();
+    write("m,h=a v=1i 1700000000000").await;
+    let setup = [
+        "CREATE TOPIC readings AS SELECT v FROM m",
+        "CREATE STREAM totals TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1 INTO total AS \
+         SELECT _wstart, SUM(v) AS v FROM m INTERVAL(1m)",
+    ];
+    run(&root, &setup).await;
+    let reader = consumer(&root, "g", &[("auto.offset.reset", "earliest")]);
+    reader.subscribe(["readings"]).await.unwrap();
+    let read = async || {
+        let messages = read_to_the_end(&reader).await.unwrap();
+        Vec::from_iter(messages.iter().flat_map(|message| message.rows()).flat_map(|row| row.values()))
+    };
+    assert_eq!(read().await, [client::Value::Int(1)]);
+    write("m,h=a v=1.5 1700000000001").await;
+    assert_eq!(read().await, [client::Value::Double(1.5)]);
+    caught_up(&root).await;
+    assert_eq!(sorted_rows(&root, "SELECT v FROM total").await, ["2.500000000"]);
+    reader.close().await.unwrap();
 }
