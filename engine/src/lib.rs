@@ -15,7 +15,7 @@
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `request_memory`, `config`: its parts.
+//!    `schemaless_state`, `request_memory`, `rejected`, `config`: its parts.
 
 mod auth;
 pub mod backup;
@@ -30,6 +30,7 @@ mod hooks;
 mod managed_groups;
 mod prepared;
 mod privileges;
+mod rejected;
 mod request_memory;
 mod resolve;
 mod running_backups;
@@ -51,6 +52,7 @@ pub use auth::Credentials;
 pub use bulk_load::{IfExists, Ingest, IngestRequest};
 pub use config::{IntegrationLimits, Limits, SqlSettings};
 pub use connections::ClientInfo;
+pub use ddl::find_stable;
 pub use engine::Engine;
 pub use execution::outcome::{Outcome, ResultStream};
 pub use execution::query_text::calls_secret_function;
@@ -60,6 +62,7 @@ pub use execution::runtime::STACK_BYTES;
 pub use managed_groups::Backlog;
 pub use mnode::{ConsumerRow, ConsumerState, TopicKind, TopicMeta};
 pub use prepared::PreparedStatement;
+pub use rejected::{IngestProtocol, RejectedSource};
 pub use request_memory::RequestMemory;
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
@@ -75,8 +78,8 @@ pub use system::{
 pub use system::{TableDescription, TablePage, TableSearch, TableSet, TableType};
 pub use vnode::subscribe::{Batch as TopicBatch, Block as TopicBlock, Read as TopicRead};
 pub use write::{
-    LoadProgress, PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, StartedWrite,
-    WriteTarget,
+    LoadProgress, PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite,
+    StartedWrite, WriteTarget,
 };
 
 #[cfg(test)]

@@ -1,11 +1,15 @@
 //! DDL. Child and normal tables are defined in their vgroups, and everything else in the mnode.
 
 mod alter;
+mod extend;
+mod retype;
+mod retype_readers;
 mod stables;
 mod tables;
 mod tokens;
 
 pub(crate) use alter::{find_tag, no_tags};
+pub use extend::find_stable;
 
 use futures::future::BoxFuture;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
