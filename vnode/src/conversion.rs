@@ -198,7 +198,7 @@ mod tests {
                 fit(&values, DataType::Varchar(number_type(from).unwrap().text_length().unwrap())).unwrap()
             );
             assert_eq!(&convert(&as_double, from).unwrap(), &values);
-            assert_eq!(&convert(&array(StringArray::from(direct)), from).unwrap(), &values);
+            assert_eq!(&convert(&convert(&values, &Arrow::Utf8).unwrap(), from).unwrap(), &values);
         }
     }
 

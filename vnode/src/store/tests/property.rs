@@ -1,5 +1,6 @@
-//! Random histories of writes, deletions, drops, changes of columns and types, flushes and restarts; after each step some scan of the
-//! store equals the same scan of the model, and the last cache says what a scan says. A failure prints its seed; `STORE_SEED=n` runs that one alone.
+//! Random histories of writes, deletions, drops, changes of columns and types, flushes and restarts; after each step some
+//! scan of the store equals the same scan of the model, and the last cache says what a scan says. A failure prints its seed;
+//! `STORE_SEED=n` runs that one alone.
 
 use std::collections::BTreeMap;
 
