@@ -110,6 +110,7 @@ forward! {
     since(time_ns: [i64]) -> vnode::subscribe::Since;
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
     topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
+    misfits(check: [&model::TypeCheck]) -> Vec<model::ColumnId>;
     has_topic_table(topic: [TopicId]) -> bool;
     locate() -> Location;
     log_end() -> Version;
