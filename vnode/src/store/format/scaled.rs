@@ -127,10 +127,12 @@ impl ScaledColumn {
             .map(|info| info.has_id().then(|| info.id()))
             .collect();
         let mut columns = vec![None; leaves.len()];
+        let by_id: std::collections::HashMap<_, _> =
+            ids.iter().enumerate().rev().map(|(leaf, id)| (*id, leaf)).collect();
         for (exceptions_leaf, (exceptions, id)) in leaves.iter().zip(&ids).enumerate() {
             let Some(id) = id.filter(|id| is_exceptions_field(*id)) else { continue };
             let rule = Rule::ALL.into_iter().find(|rule| id / FIELD_STEP == *rule as i32)?;
-            let leaf = ids.iter().position(|other| *other == Some(id % FIELD_STEP))?;
+            let leaf = *by_id.get(&Some(id % FIELD_STEP))?;
             let integers = leaves.get(leaf)?;
             let is_double = match (integers.physical_type(), exceptions.physical_type()) {
                 (Type::INT32 | Type::INT64, Type::DOUBLE) => true,

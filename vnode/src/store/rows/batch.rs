@@ -257,8 +257,7 @@ impl BatchBuilder {
     }
 
     fn column(&self, at: usize, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
-        let sources: Vec<Option<&ArrayRef>> =
-            self.sets.iter().map(|set| set.columns.get(at).and_then(Option::as_ref)).collect();
+        let sources: Vec<Option<&ArrayRef>> = self.sets.iter().map(|set| set.columns.get(at)).collect();
         if let [Piece::Rows { set, start, len }] = self.pieces.as_slice() {
             return Ok(match sources.get(*set as usize).copied().flatten() {
                 Some(array) => array.slice(*start, *len),

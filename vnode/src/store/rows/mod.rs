@@ -15,6 +15,8 @@ pub use found_tables::FoundTables;
 pub(crate) use found_tables::FoundTag;
 pub(crate) use key::{RowKey, TextKey};
 pub(crate) use projection::{KeyKind, Projection, ReadColumn};
-pub(crate) use row_set::{ColumnMask, Presence, Rank, RowSet, Segment, Widths, borrow_ticks, ticks_of};
+pub(crate) use row_set::{
+    ColumnMask, Columns, Presence, Rank, RowSet, Segment, Widths, borrow_ticks, ticks_of,
+};
 pub use selection::{Selection, TableDirectory};
 pub(crate) use value_ref::ValueRef;

@@ -46,29 +46,38 @@ pub(crate) struct Projection {
     pub(crate) columns: Vec<ReadColumn>,
     /// The key to merge by, whether or not its column is projected.
     pub(crate) key: KeyKind,
+    /// The position of each column, by ascending id.
+    positions: Vec<(ColumnId, usize)>,
 }
 
 impl Projection {
     /// An empty projection.
     pub(crate) fn none(schema: &TableSchema) -> Self {
-        Self { columns: Vec::new(), key: KeyKind::of(schema) }
+        Self { columns: Vec::new(), key: KeyKind::of(schema), positions: Vec::new() }
     }
 
     /// All columns of a schema in its order.
     pub(crate) fn all(schema: &TableSchema, precision: Precision) -> Self {
-        let columns = schema
-            .columns
-            .iter()
-            .map(|c| ReadColumn { id: c.id, data_type: c.data_type.arrow(precision) })
-            .collect();
-        Self { columns, key: KeyKind::of(schema) }
+        let mut all = Self::none(schema);
+        for column in &schema.columns {
+            all.add(column.id, column.data_type.arrow(precision));
+        }
+        all
+    }
+
+    /// The position of a column, if it is read.
+    pub(crate) fn position(&self, id: ColumnId) -> Option<usize> {
+        let found = self.positions.binary_search_by_key(&id, |(known, _)| *known).ok()?;
+        self.positions.get(found).map(|(_, at)| *at)
     }
 
     /// The position of a column, which is added if it is not there yet.
     pub(crate) fn add(&mut self, id: ColumnId, data_type: Arrow) -> usize {
-        if let Some(at) = self.columns.iter().position(|c| c.id == id) {
+        if let Some(at) = self.position(id) {
             return at;
         }
+        let place = self.positions.partition_point(|(known, _)| *known < id);
+        self.positions.insert(place, (id, self.columns.len()));
         self.columns.push(ReadColumn { id, data_type });
         self.columns.len() - 1
     }

@@ -58,10 +58,28 @@ pub(crate) struct RowSet {
     pub(crate) ticks: ScalarBuffer<i64>,
     /// The second part of a composite key, if the scan needs to compare it.
     pub(crate) keys: RowKeys,
-    /// Columns in projection order; `None` for an all-NULL column.
-    pub(crate) columns: Vec<Option<ArrayRef>>,
+    pub(crate) columns: Columns,
     pub(crate) presence: Presence,
     pub(crate) widths: Widths,
+}
+
+/// The arrays of a [`RowSet`], by their position in the projection. A column without one is all NULL.
+#[derive(Debug)]
+pub(crate) enum Columns {
+    Dense(Vec<Option<ArrayRef>>),
+    /// By ascending position, for a block that has few of many columns.
+    Sparse(Vec<(usize, ArrayRef)>),
+}
+
+impl Columns {
+    pub(crate) fn get(&self, at: usize) -> Option<&ArrayRef> {
+        match self {
+            Self::Dense(arrays) => arrays.get(at)?.as_ref(),
+            Self::Sparse(arrays) => {
+                arrays.get(arrays.binary_search_by_key(&at, |(own, _)| *own).ok()?).map(|(_, array)| array)
+            }
+        }
+    }
 }
 
 /// Computes the size in bytes of row ranges in a [`RowSet`].
@@ -87,6 +105,12 @@ impl Widths {
             }
         }
         widths
+    }
+
+    /// Also counts `columns` that have no array, because a batch gives each of them one.
+    pub(crate) const fn with_nulls(mut self, columns: usize) -> Self {
+        self.fixed += columns * size_of::<u64>();
+        self
     }
 
     pub(crate) fn bytes(&self, rows: Range<usize>) -> usize {

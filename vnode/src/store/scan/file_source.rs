@@ -12,10 +12,13 @@ use query::memory::QueryMemory;
 use super::admission::{caching, joined};
 use super::plan::SourceRange;
 use super::row_ranges::FileRows;
+use crate::conversion::convert;
 use crate::store::file::{
     Caching, DataFile, Decoded, OpenFile, ReadOptions, RowRange, RowReader, damaged, trim_to_time,
 };
-use crate::store::rows::{ColumnMask, Presence, Projection, Rank, RowSet, Segment, Widths, ticks_of};
+use crate::store::rows::{
+    ColumnMask, Columns, Presence, Projection, Rank, ReadColumn, RowSet, Segment, Widths, ticks_of,
+};
 
 /// Walks the selected tables of one file in uid order.
 #[derive(Debug)]
@@ -157,17 +160,16 @@ impl FileSource {
             let at = self.leaves.all.binary_search(&leaf).ok()?;
             read.get(at).cloned()
         };
-        let mut columns = Vec::with_capacity(self.range.projection.columns.len());
-        for projected in &self.range.projection.columns {
-            let array = self.file.leaf(projected.id).and_then(column);
-            if let Some(array) = array.as_ref().filter(|array| *array.data_type() != projected.data_type) {
-                let what = format!(
-                    "wrong column type: id={} type={} expected={}",
-                    projected.id,
-                    array.data_type(),
-                    projected.data_type
-                );
-                return Err(damaged(&self.file.path, what));
+        let (mut columns, mut converted) =
+            (Vec::with_capacity(self.range.projection.columns.len()), Vec::new());
+        for ReadColumn { id, data_type } in &self.range.projection.columns {
+            let leaf = self.file.leaf(*id);
+            let mut array = leaf.and_then(column);
+            if let Some((leaf, array)) = leaf.zip(array.as_mut())
+                && self.file.needs_conversion(leaf, *id, data_type)?
+            {
+                *array = convert(array, data_type)?;
+                converted.push(Arc::clone(array));
             }
             columns.push(array);
         }
@@ -184,8 +186,8 @@ impl FileSource {
             None => Presence::Complete,
             Some(array) => self.presence(&array),
         };
-        let widths = Widths::of(read.iter(), true);
-        Ok(RowSet { len, ticks, keys, columns, presence, widths })
+        let widths = Widths::of(read.iter().chain(&converted), true);
+        Ok(RowSet { len, ticks, keys, columns: Columns::Dense(columns), presence, widths })
     }
 
     fn presence(&self, array: &dyn Array) -> Presence {
@@ -210,14 +212,15 @@ impl FileSource {
 
     /// Converts a `_set` value to a mask over the projected columns.
     fn pattern(&self, bytes: &[u8]) -> ColumnMask {
-        let columns = &self.range.projection.columns;
-        columns
-            .iter()
-            .map(|projected| {
-                let bit = self.file.column_ids.iter().position(|id| *id == projected.id);
-                bit.is_some_and(|bit| bytes.get(bit / 8).is_some_and(|byte| byte >> (bit % 8) & 1 == 1))
-            })
-            .collect()
+        let projection = &self.range.projection;
+        let mut mask = vec![false; projection.columns.len()];
+        for (ids, byte) in self.file.column_ids.chunks(8).zip(bytes).filter(|(_, byte)| **byte != 0) {
+            let supplied = ids.iter().enumerate().filter(|(bit, _)| (*byte >> *bit) & 1 == 1);
+            for at in supplied.filter_map(|(_, id)| projection.position(*id)) {
+                mask.get_mut(at).into_iter().for_each(|has| *has = true);
+            }
+        }
+        mask.into()
     }
 }
 

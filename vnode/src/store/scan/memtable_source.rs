@@ -1,19 +1,21 @@
 //! A memtable as one input of a merge.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use model::TableUid;
+use model::{Error, Result, TableUid};
 use proto::keys::RowKeys;
 use query::source::TimeRange;
 
 use super::plan::SourceRange;
+use crate::conversion::convert;
 use crate::store::deletions::OwnerDeletions;
 use crate::store::memtable::{BlockSlice, MemBlock, Memtable, TableSlices};
 use crate::store::rows::{
-    BatchBuilder, KeyKind, MergedBatch, Presence, Projection, Rank, RowKey, RowSet, Run, Segment, Selection,
-    TextKey, Widths,
+    BatchBuilder, ColumnMask, Columns, KeyKind, MergedBatch, Presence, Projection, Rank, RowKey, RowSet, Run,
+    Segment, Selection, TextKey, Widths,
 };
 
 /// Index entries read per acquisition of the memtable's lock.
@@ -36,6 +38,10 @@ pub(crate) struct MemtableSource {
     from: Option<TableUid>,
     ready: VecDeque<(TableUid, Vec<Chain>)>,
     sets: HashMap<u64, Arc<RowSet>>,
+    /// The masks of sparse blocks, which would otherwise take more memory than the blocks.
+    masks: HashSet<ColumnMask>,
+    /// Why a block could not be projected.
+    failure: Option<Error>,
 }
 
 impl MemtableSource {
@@ -52,13 +58,15 @@ impl MemtableSource {
             from: Some(TableUid(0)),
             ready: VecDeque::new(),
             sets: HashMap::new(),
+            masks: HashSet::new(),
+            failure: None,
         }
     }
 
     /// The next table with rows.
-    pub(crate) fn peek(&mut self) -> Option<TableUid> {
+    pub(crate) fn peek(&mut self) -> Result<Option<TableUid>> {
         while self.ready.is_empty() {
-            let from = self.from?;
+            let Some(from) = self.from else { return Ok(None) };
             let (found, next) = self.read_index(from);
             self.from = next;
             let mut coalesced = self.coalesce(&found).into_iter().peekable();
@@ -76,8 +84,11 @@ impl MemtableSource {
                     self.ready.push_back((table.table, chains));
                 }
             }
+            if let Some(error) = self.failure.take() {
+                return Err(error);
+            }
         }
-        self.ready.front().map(|(table, _)| *table)
+        Ok(self.ready.front().map(|(table, _)| *table))
     }
 
     /// Takes the rows of the table that [`peek`](Self::peek) returned.
@@ -137,15 +148,29 @@ impl MemtableSource {
         if *ticks.first()? > self.time.last_inclusive || *ticks.last()? < self.time.first {
             return None;
         }
-        let rows = self.rows_of(block);
+        let rows = self.rows_of(block)?;
         let rank = Rank { generation: self.memtable.generation, seq: block.seq };
         Segment { rows, start: slice.start, end: slice.end, rank }
             .clip(self.time.first, self.time.last_inclusive)
     }
 
-    fn rows_of(&mut self, block: &MemBlock) -> Arc<RowSet> {
-        let rows = self.sets.entry(block.seq).or_insert_with(|| Arc::new(project(block, &self.projection)));
-        Arc::clone(rows)
+    /// `None` after a failure, which [`peek`](Self::peek) reports.
+    fn rows_of(&mut self, block: &MemBlock) -> Option<Arc<RowSet>> {
+        let rows = match self.sets.entry(block.seq) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(slot) => {
+                let mut rows =
+                    project(block, &self.projection).map_err(|error| self.failure = Some(error)).ok()?;
+                if let (Columns::Sparse(_), Presence::Uniform(mask)) = (&rows.columns, &mut rows.presence) {
+                    match self.masks.get(&**mask) {
+                        Some(known) => *mask = Arc::clone(known),
+                        None => self.masks.extend([Arc::clone(mask)]),
+                    }
+                }
+                slot.insert(Arc::new(rows))
+            }
+        };
+        Some(Arc::clone(rows))
     }
 }
 
@@ -171,7 +196,8 @@ impl MemtableSource {
                     numbers.resize(number + 1, None);
                 }
                 let Some(known) = numbers.get_mut(*number) else { continue };
-                let set = *known.get_or_insert_with(|| output.add(self.rows_of(block)));
+                *known = known.or_else(|| Some(output.add(self.rows_of(block)?)));
+                let Some(set) = *known else { return Vec::new() };
                 output.push_from(table.table, set, *start..*end);
                 ticks.extend_from_slice(block.ticks.get(*start..*end).unwrap_or_default());
             }
@@ -184,7 +210,8 @@ impl MemtableSource {
             return Vec::new();
         };
         let widths = Widths::of(columns.iter(), true);
-        let (columns, presence) = (columns.into_iter().map(Some).collect(), Presence::Complete);
+        let (columns, presence) =
+            (Columns::Dense(columns.into_iter().map(Some).collect()), Presence::Complete);
         let rows =
             Arc::new(RowSet { len, ticks: ticks.into(), keys: RowKeys::None, columns, presence, widths });
         let rank = Rank { generation: self.memtable.generation, seq: 0 };
@@ -219,28 +246,42 @@ impl MemtableSource {
             let follows = last.replace(*end).is_none_or(|last| last < *first);
             follows && block.complete && self.time.contains(*first) && self.time.contains(*end)
         }) && measured.all(|BlockSlice { block, start, end, .. }| {
-            self.rows_of(block).widths.bytes(*start..*end) <= COPIED_ROW_BYTES_MAX * (end - start)
+            let bytes_max = COPIED_ROW_BYTES_MAX * (end - start);
+            self.rows_of(block).is_some_and(|rows| rows.widths.bytes(*start..*end) <= bytes_max)
         })
     }
 }
 
-/// Applies a projection to a block.
-pub(crate) fn project(block: &MemBlock, projection: &Projection) -> RowSet {
-    let columns: Vec<_> = projection
-        .columns
-        .iter()
-        .map(|requested| {
-            let found = block.columns.iter().find(|(id, _)| *id == requested.id);
-            found.map(|(_, array)| Arc::clone(array))
-        })
-        .collect();
+/// A block that lacks so many projected columns lists only those that it has.
+const SPARSE_ABSENT_MIN: usize = 32;
+
+/// Applies a projection to a block, and converts the columns whose type has changed.
+pub(crate) fn project(block: &MemBlock, projection: &Projection) -> Result<RowSet> {
+    let (count, mut arrays) = (projection.columns.len(), Vec::new());
+    for (id, array) in block.columns.iter() {
+        if let Some((at, column)) =
+            projection.position(*id).and_then(|at| Some((at, projection.columns.get(at)?)))
+        {
+            arrays.push((at, convert(array, &column.data_type)?));
+        }
+    }
+    arrays.sort_unstable_by_key(|(at, _)| *at);
     let presence = if block.complete {
         Presence::Complete
     } else {
-        Presence::Uniform(columns.iter().map(Option::is_some).collect())
+        let mut given = arrays.iter().map(|(at, _)| *at).peekable();
+        Presence::Uniform((0..count).map(|at| given.next_if_eq(&at).is_some()).collect())
     };
-    let widths = Widths::of(columns.iter().flatten(), false);
+    let (widths, absent) =
+        (Widths::of(arrays.iter().map(|(_, array)| array), false), count.saturating_sub(arrays.len()));
+    let (columns, widths) = if absent >= SPARSE_ABSENT_MIN {
+        (Columns::Sparse(arrays), widths.with_nulls(absent))
+    } else {
+        let mut given = arrays.into_iter().peekable();
+        let dense = (0..count).map(|at| given.next_if(|(own, _)| *own == at).map(|(_, array)| array));
+        (Columns::Dense(dense.collect()), widths)
+    };
     let key = projection.key.column().and_then(|key| block.columns.iter().find(|(id, _)| *id == key));
     let keys = key.and_then(|(_, array)| RowKeys::of(array)).unwrap_or_default();
-    RowSet { len: block.ticks.len(), ticks: block.ticks.clone(), keys, columns, presence, widths }
+    Ok(RowSet { len: block.ticks.len(), ticks: block.ticks.clone(), keys, columns, presence, widths })
 }
