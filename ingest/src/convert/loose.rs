@@ -56,8 +56,13 @@ pub(crate) fn column_type(datum: &Datum<'_>, rules: &ValueRules<'_>) -> DataType
 
 /// Whether unquoted text is a number in JSON syntax. `12e3` is more likely a hexadecimal id: programs print `1.2e+04`.
 fn is_bare_number(text: &str) -> bool {
-    let is_id = text.contains(['e', 'E']) && !text.contains(['.', '+', '-']);
-    !is_id && text.parse::<serde_json::Number>().is_ok()
+    !is_id(text) && text.parse::<serde_json::Number>().is_ok()
+}
+
+/// Whether text that reads as a number is more likely an identifier, such as `007` or `12e3`.
+fn is_id(text: &str) -> bool {
+    let is_padded = text.len() > 1 && text.starts_with('0');
+    !text.contains(['.', '+', '-']) && (is_padded || text.contains(['e', 'E']))
 }
 
 /// Whether `text` is a number that prints as `text` again.
@@ -166,18 +171,19 @@ fn literal(column: DataType, raw: Raw<'_>) -> Option<Value> {
     parse_value(column, raw, &LiteralContext::new(Precision::Ms, Zone::UTC, 0)).ok()
 }
 
-/// The number that a JSON string was stored as, if that does not give the string back.
+/// The number that text was stored as, if that does not give the text back. Without quotes, `21.50` is a number.
 #[inline]
 pub(crate) fn respelling(datum: &Datum<'_>, column: DataType, value: &Value) -> Option<String> {
-    let Datum::Text(text) = datum else { return None };
-    if !column.is_numeric() || is_canonical(text) {
-        return None;
-    }
+    let text = match datum {
+        Datum::Text(text) if column.is_numeric() && !is_canonical(text) => text.as_ref(),
+        Datum::Untyped(text) if column.is_numeric() && is_id(text.trim()) => text.trim(),
+        _ => return None,
+    };
     let stored = match value {
         Value::Null => return None,
         Value::Float(float) => float.to_string(),
         Value::Double(float) => float.to_string(),
         _ => value.to_string(),
     };
-    (stored != *text).then_some(stored)
+    (stored != text).then_some(stored)
 }

@@ -62,6 +62,8 @@ fn a_stored_column_converts_widens_or_rejects() {
         (Double, "\"1.10\"", Double, "stored as 1.1"),
         (Int, "\"12e3\"", Int, "stored as 12000"),
         (Double, "~+007", Double, "7"),
+        (Double, "~007", Double, "stored as 7"),
+        (Double, "~12e3", Double, "stored as 12000"),
         (Double, "\"error\"", Double, "rejected"),
         (Double, "~inf", Double, "rejected"),
         (Double, "true", Double, "rejected"),
