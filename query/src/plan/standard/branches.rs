@@ -11,10 +11,10 @@ use compute::tree::Tree as _;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::type_coercion::other::get_coerce_type_for_case_expression;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, Union, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan, Projection, Union, cast};
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
-use super::floats::{align_union, widest_float};
+use super::floats::{align_join, align_union, widest_float};
 use super::literals;
 use super::types::{TimeTypes, is_text};
 
@@ -59,7 +59,7 @@ fn type_first(results: Vec<&mut Expr>, schema: &DFSchema, times: TimeTypes) {
     }
 }
 
-/// `plan` with the final types in its unions, and in the operators above them.
+/// `plan` with the final types in its set operations, and in the operators above them.
 pub(super) fn with_typed_unions(plan: LogicalPlan) -> DfResult<LogicalPlan> {
     let mut is_changed = false;
     let typed = plan.rewrite_up(&mut |node| match &node {
@@ -69,6 +69,12 @@ pub(super) fn with_typed_unions(plan: LogicalPlan) -> DfResult<LogicalPlan> {
                 LogicalPlan::Union(union) => TypeCoercionRewriter::coerce_union(union).map(Transformed::yes),
                 other => Ok(Transformed::yes(other)),
             }
+        }
+        LogicalPlan::Join(join) if matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti) => {
+            let before = Arc::clone(&join.schema);
+            let node = align_join(if is_changed { node.recompute_schema()? } else { node })?;
+            is_changed |= *node.schema() != before;
+            Ok(Transformed::yes(node))
         }
         _ if is_changed => node.recompute_schema().map(Transformed::yes),
         _ => Ok(Transformed::no(node)),

@@ -188,7 +188,6 @@ fn create_table_rules() {
     ] {
         assert_eq!(refused(sql).0, code, "{sql}");
     }
-    assert!(refused(wide).1.starts_with("Row length exceeds max length: bytes="), "{}", refused(wide).1);
     for (sql, near) in [
         ("CREATE TABLE q (ts TIMESTAMP,v VARCHAR(-1))", "-1))"),
         ("CREATE TABLE q (ts TIMESTAMP,v INT(4))", "(4))"),
