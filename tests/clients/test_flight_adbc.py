@@ -128,7 +128,7 @@ def test_refused_replace_keeps_the_table(cursor):
         ({"ts": times(1), "v": [[2]]}, "column v has the Arrow type List"),
         ({"ts": [T0 + timedelta(microseconds=1)], "v": [2]}, "round timestamps to ms"),
         ({"ts": [T0, None], "v": [2, 3]}, "ts row=2"),
-        ({"ts": times(1), "v" * 65: [2]}, "at most 64 bytes"),
+        ({"ts": times(1), "v" * 513: [2]}, "0x2617"),
         ({"ts": times(1), "v": [2], "tbname": ["a"]}, "no tags"),
     ]:
         with pytest.raises(dbapi.Error, match=message):

@@ -80,9 +80,13 @@ fn assert_differences_are_listed(cases: &[&Json], differences: &BTreeMap<&str, S
 
 /// Groups the cases that can share one run of their setup: those that only read, or are refused.
 fn groups(cases: &[Json]) -> Vec<Vec<&Json>> {
+    let differences = std::fs::read_to_string(DIFFERENCES).expect("the list of differences");
     let mut groups: BTreeMap<_, Vec<&Json>> = BTreeMap::new();
     for case in cases {
-        let writer = case.get("affected").map(|_| text(case, "id"));
+        let id = text(case, "id");
+        // A statement that only TDengine refuses changes the tables too.
+        let may_be_accepted = case.get("error").is_some() && differences.contains(id);
+        let writer = (case.get("affected").is_some() || may_be_accepted).then_some(id);
         groups.entry((text(case, "zone"), case["setup"].to_string(), writer)).or_default().push(case);
     }
     groups.into_values().collect()

@@ -194,7 +194,8 @@ mod tests {
     fn into_names_a_database_and_a_table() {
         let into = parse_into("`Power`.Meters").unwrap();
         assert_eq!((into.database.as_str(), into.table.as_str()), ("Power", "meters"));
-        for bad in [".t", "db.", "a.b.c", ""] {
+        assert_eq!(parse_into("a.b.c").unwrap().table, "b.c");
+        for bad in [".t", "db.", ""] {
             assert!(parse_into(bad).is_err(), "{bad}");
         }
     }
