@@ -129,6 +129,7 @@ def test_conflicts_and_expired_times_reject_only_their_lines(write, sql, db):
     assert sql(f"SELECT * FROM {db}.m ORDER BY _ts")[1][1:] == [4, None]
     message = write(*["bad"] * 20_000, "m v=5 5", status=400)
     assert len(places(message)) == 10 and message.endswith("written=1 dropped=20000")
+    assert sql(f"SHOW REJECTED VALUES FROM {db} LIMIT 1")[0][11] == "more values are rejected: count=19000"
 
 
 def test_rejected_points_and_placeholders_are_logged(write, sql, db):

@@ -1,63 +1,86 @@
 //! Reports the rejected points of a request to its client and to the rejected log.
 
+use std::sync::Arc;
+
 use ingest::RejectedValue;
 use ingest::points::{Decoder, PointError, Rejections};
+use model::{Code, Error};
 
 use super::request::RejectedPoint;
 use crate::engine::Engine;
 use crate::rejected::{IngestProtocol, RejectedSource};
 
-/// About half a millisecond of logging.
-const ENTRIES_PER_TURN: usize = 128;
+/// The most entries of one request. It can hold a bad point in every few bytes.
+const ENTRIES_MAX: usize = 1_000;
 /// The log cuts a longer point, maybe before the value that is at fault. It then gets only that value.
 const LONG_POINT_BYTES: usize = 1_000;
 
 /// The rejected log, for the points of one request.
 pub(super) struct PointLog<'a> {
-    pub engine: &'a Engine,
-    pub decoder: &'a dyn Decoder,
-    pub database: &'a str,
-    pub user: &'a str,
+    engine: &'a Engine,
+    decoder: Arc<dyn Decoder>,
+    database: String,
+    user: &'a str,
+    /// With those that are left out.
+    entries: usize,
 }
 
-impl PointLog<'_> {
+impl<'a> PointLog<'a> {
+    pub fn new(engine: &'a Engine, decoder: Arc<dyn Decoder>, database: String, user: &'a str) -> Self {
+        Self { engine, decoder, database, user, entries: 0 }
+    }
+
     /// Logs rejected points with their text. The samples of a Prometheus series get one entry for each reason.
-    pub async fn points(&self, errors: &[PointError]) {
-        for (number, alike) in errors.chunk_by(is_alike).enumerate() {
-            let [error, ..] = alike else { continue };
+    pub fn points(&mut self, errors: &[PointError]) {
+        for error in errors.chunk_by(is_alike).filter_map(<[_]>::first) {
+            if !self.count_entry() {
+                continue;
+            }
             let (value, point) = (error.value(), self.decoder.excerpt(error.offset()));
             if value.key.is_empty() || point.len() < LONG_POINT_BYTES {
-                self.record(error, &RejectedValue::new(&value.key, point.as_bytes(), value.reason.clone()));
+                self.record(
+                    error.table(),
+                    &RejectedValue::new(&value.key, point.as_bytes(), value.reason.clone()),
+                );
             } else {
-                self.record(error, value);
+                self.record(error.table(), value);
             }
-            take_turns(number).await;
         }
     }
 
     /// Logs single values of accepted points.
-    pub async fn values(&self, notes: &[PointError]) {
-        for (number, note) in notes.iter().enumerate() {
-            self.record(note, note.value());
-            take_turns(number).await;
+    pub fn values(&mut self, notes: &[PointError]) {
+        for note in notes {
+            if self.count_entry() {
+                self.record(note.table(), note.value());
+            }
         }
     }
 
-    fn record(&self, error: &PointError, value: &RejectedValue) {
+    /// Logs how many entries were left out.
+    pub fn finish(&self) {
+        if self.entries > ENTRIES_MAX {
+            let text = format!("more values are rejected: count={}", self.entries - ENTRIES_MAX);
+            let reason = Error::text(Code::LineFormat, text).hint("see the entries before this one");
+            self.record("", &RejectedValue::new("", &[], reason));
+        }
+    }
+
+    /// Returns whether the entry is logged.
+    const fn count_entry(&mut self) -> bool {
+        self.entries += 1;
+        self.entries <= ENTRIES_MAX
+    }
+
+    fn record(&self, table: &str, value: &RejectedValue) {
         let protocol = match self.decoder.protocol() {
             "line" => IngestProtocol::Line,
             "telnet" | "json" => IngestProtocol::OpenTsdb,
             _ => IngestProtocol::Prometheus,
         };
-        let source = RejectedSource::new(protocol, self.database);
-        self.engine
-            .record_rejected(&RejectedSource { table: error.table(), user: self.user, ..source }, value);
-    }
-}
-
-async fn take_turns(entry: usize) {
-    if entry % ENTRIES_PER_TURN == ENTRIES_PER_TURN - 1 {
-        tokio::task::yield_now().await;
+        let source =
+            RejectedSource { table, user: self.user, ..RejectedSource::new(protocol, &self.database) };
+        self.engine.record_rejected(&source, value);
     }
 }
 

@@ -42,6 +42,7 @@ pub(super) struct Writer<'a> {
     outcomes: VgroupOutcomes,
     accepted: u64,
     rejections: Rejections,
+    log: PointLog<'a>,
     is_server_timed: bool,
     /// The points before it have been read ahead.
     read_to: Cursor,
@@ -56,6 +57,7 @@ impl<'a> Writer<'a> {
         decoder: Arc<dyn Decoder>,
     ) -> Self {
         Self {
+            log: PointLog::new(engine, Arc::clone(&decoder), options.database.clone(), &session.user),
             engine,
             session,
             options,
@@ -71,7 +73,9 @@ impl<'a> Writer<'a> {
     }
 
     pub async fn run(mut self) -> Result<SchemalessOutcome> {
-        self.write_chunks().await.map_err(|error| match self.accepted {
+        let ended = self.write_chunks().await;
+        self.log.finish();
+        ended.map_err(|error| match self.accepted {
             0 => error,
             points => error.after_partial_write().about(format_args!("(points_written={points})")),
         })?;
@@ -161,7 +165,7 @@ impl<'a> Writer<'a> {
     }
 
     async fn write_with_retries(&mut self, mut chunk: Chunk, from: Cursor) -> Result<()> {
-        self.log().values(&chunk.take_notes()).await;
+        self.log.values(&chunk.take_notes());
         self.is_server_timed |= chunk.is_server_timed();
         for retry in 0..RETRIES_MAX {
             let unwritten = self.write_chunk(chunk).await?;
@@ -271,18 +275,13 @@ impl<'a> Writer<'a> {
         if rejections.count() == 0 {
             return Ok(());
         }
-        self.log().points(rejections.errors()).await;
+        self.log.points(rejections.errors());
         if self.options.partial {
             self.rejections.merge(rejections, self.options.errors_max.max(1));
             return Ok(());
         }
         self.rejections.merge(rejections, 1);
         self.take_errors().await?.into_iter().next().map_or(Ok(()), |point| Err(point.error))
-    }
-
-    fn log(&self) -> PointLog<'_> {
-        let (database, user) = (self.options.database.as_str(), &*self.session.user);
-        PointLog { engine: self.engine, decoder: &*self.decoder, database, user }
     }
 
     async fn take_errors(&mut self) -> Result<Vec<RejectedPoint>> {

@@ -20,8 +20,9 @@ fn a_row_has_cells_only_for_its_fields() {
 
 #[test]
 fn fields_past_the_limit_are_rejected_and_fill_the_chunk() {
-    let mut database = Database { bytes_max: 1 << 20, ..Database::new() };
+    let mut database = Database::new();
     database.write(one_field_each(4_095));
+    database.bytes_max = 1 << 20;
     let written = database.write("m other=1\n".repeat(5_000));
     assert!(written.errors.iter().all(|error| error.message().contains("columns_max=4096")));
     assert_eq!((written.errors.len(), written.chunks > 1), (5_000, true));
