@@ -43,7 +43,7 @@ fn mappings_take_every_clause() {
 
 #[test]
 fn mappings_take_all_keys_and_options() {
-    let with = "with ('TIMEUNIT' = 's', timeZone = '+08:00')";
+    let with = "with (TIMEUNIT = 's', 'timeZone' = '+08:00')";
     for rest in
         [format!("(*, ts = '$[Time]') format json {with}"), format!("(ts = '$[Time]', *) {with} format json")]
     {
