@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use ingest::RejectedValue;
 use model::{Clock as _, Error, Origin, Result, SqlDialect, Zone};
 use query::parser::ParseOptions;
 use routing::{
@@ -20,6 +21,7 @@ use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue}
 use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
 use crate::hooks::Hooks;
+use crate::rejected::RejectedSource;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::running_backups::Backups;
 use crate::schemaless_state::SchemalessState;
@@ -191,6 +193,14 @@ impl Engine {
     #[inline(never)]
     pub fn reserve_request(&self, bytes: usize) -> BoxFuture<'_, Result<RequestMemory>> {
         Box::pin(async move { self.requests.reserve(bytes).await })
+    }
+
+    /// Counts a value and adds it to the rejected log. It neither waits nor fails, and any thread may call it. The
+    /// caller has checked that the sender may write to the database.
+    pub fn record_rejected(&self, source: &RejectedSource<'_>, value: &RejectedValue) {
+        if let Ok(hooks) = self.hooks.get() {
+            hooks.record_rejected(source, value);
+        }
     }
 
     /// Which nodes are online and which lead.
