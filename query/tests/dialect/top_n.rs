@@ -16,10 +16,10 @@ fn store() -> Store {
 fn tops(store: &Store, sql: &str) -> Vec<String> {
     let plan = store.explain(sql).join("\n");
     let tops = plan.lines().filter_map(|line| Some(line.split_once("top=")?.1));
-    // The dialect appends the number of the table to a column's name, as in `v#0`.
+    // The dialect appends the number of the table to a column's name, as in `v#0` or `tbname:0`.
     tops.map(|top| {
         top.split_whitespace()
-            .filter_map(|word| word.split('#').find(|part| !part.is_empty()))
+            .filter_map(|word| word.split(['#', ':']).find(|part| !part.is_empty()))
             .collect::<Vec<_>>()
             .join(" ")
     })
