@@ -55,7 +55,7 @@ fn the_first_matching_mapping_turns_each_format_into_rows() {
         (0..40).map(|n| Publish::new("csv", if n == 20 { "x,9".to_owned() } else { format!("t{n},9") }));
     let codes = publish_all(&mut client, messages);
     assert_eq!(codes, [0; 40]);
-    assert_eq!(rejected(&server)[1..], [r#"csv,,"x,9""#]);
+    assert_eq!(rejected(&server)[1..], [r#"csv,"","x,9""#]);
     assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.lines WHERE v = 9"), ["39"]);
 }
 
