@@ -28,8 +28,10 @@ fn the_catalog_is_listed_survives_restarts_and_goes_with_its_database() {
          GRANT MQTT PUBLISH 'a/+' TO 'Pump 2'; GRANT MQTT SUBSCRIBE 'a/#' TO USER ann",
     );
     let assert_catalog = |server: &Server| {
-        let [devices, mappings] = ["SHOW MQTT DEVICES LIKE 'P%'", "SHOW MQTT MAPPINGS"].map(|sql| {
-            let without_time = |row: &String| row.rsplit_once(',').unwrap().0.replace('"', "");
+        // Each with the number of columns from its time of creation on.
+        let listings = [("SHOW MQTT DEVICES LIKE 'P%'", 1), ("SHOW MQTT MAPPINGS", 3)];
+        let [devices, mappings] = listings.map(|(sql, last)| {
+            let without_time = |row: &String| row.rsplitn(last + 1, ',').last().unwrap().replace('"', "");
             Vec::from_iter(rows(server, sql).iter().map(without_time))
         });
         assert_eq!(devices, ["Pump 2,plant,pumps,{floor:2}"]);

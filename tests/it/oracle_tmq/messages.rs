@@ -117,7 +117,9 @@ impl SeenBlock {
     fn of_capture(json: &Json) -> Self {
         let column = |column: &Json| {
             let name = column[0].as_str().unwrap_or_default().to_owned();
-            (name, column[1].as_str().unwrap_or_default().to_owned(), column[2].as_u64().unwrap_or_default())
+            // TDengine declares a table's name with 270 bytes, and ours may be longer.
+            let length = column[2].as_u64().map_or(0, |length| if length == 270 { 512 } else { length });
+            (name, column[1].as_str().unwrap_or_default().to_owned(), length)
         };
         let row = |row: &Json| row.as_array().into_iter().flatten().map(Cell::of_json).collect::<Vec<_>>();
         let rows: Vec<_> = match json["nrows"].is_null() {
