@@ -41,6 +41,7 @@ impl NeededSchema {
     ///
     /// # Errors
     /// Why the value is rejected. Nothing has changed then.
+    #[inline(always)]
     pub fn admit(
         &mut self,
         role: Role,
@@ -84,7 +85,7 @@ impl NeededSchema {
     ///
     /// # Errors
     /// Why the value is rejected. Nothing has changed then.
-    #[inline]
+    #[inline(always)]
     pub fn admit_scalar(
         &mut self,
         role: Role,

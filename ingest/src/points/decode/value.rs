@@ -25,13 +25,19 @@ const SUFFIXES: [(&str, DataType); 13] = [
 ];
 
 impl<'a> Reader<'a> {
-    #[inline]
+    #[inline(always)]
     pub fn value(&mut self) -> PointResult<Scalar<'a>> {
         let rest = self.rest();
         if let Some((value, length)) = common_number(rest) {
             self.at += length;
             return Ok(value.spelled(&rest[..length]));
         }
+        self.other_value()
+    }
+
+    #[inline(never)]
+    fn other_value(&mut self) -> PointResult<Scalar<'a>> {
+        let rest = self.rest();
         match rest {
             [b'"', ..] => self.string(None),
             [prefix @ (b'L' | b'l' | b'B' | b'b' | b'G' | b'g'), b'"', ..] => {
