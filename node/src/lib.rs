@@ -15,6 +15,8 @@ pub mod local;
 pub mod recover;
 pub mod restore;
 
+pub use vnode::set_memory_release;
+
 #[cfg(test)]
 mod tests {
     #[test]

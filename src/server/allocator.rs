@@ -15,6 +15,7 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 /// With a small budget, returns freed memory to the system at once, which costs page faults. It must be called before
 /// the process starts a second thread.
 pub(super) fn configure(query_memory_bytes: usize) {
+    node::set_memory_release(release_freed);
     if query_memory_bytes <= SMALL_BUDGET_BYTES {
         // SAFETY: the call only stores a number, and there is no other thread that could read it.
         // As a default, it leaves `MIMALLOC_PURGE_DELAY` in force.
@@ -22,14 +23,15 @@ pub(super) fn configure(query_memory_bytes: usize) {
     }
 }
 
-/// Returns large freed buffers now. mimalloc does that only during later allocations, so an idle server would keep them.
+/// Returns large freed buffers now, and all that this thread has freed. mimalloc does that only during later allocations,
+/// so an idle server would keep them.
 pub(super) fn release_freed() {
     // SAFETY: it is thread-safe and has no preconditions.
     unsafe { libmimalloc_sys::mi_collect(true) };
 }
 
-/// Never returns. A thread that has flushed or compacted ends when it is idle. mimalloc keeps what that thread has freed
-/// until another one needs as much, so each such thread would add to the process.
+/// Never returns. A blocking thread ends when it is idle. mimalloc keeps what that thread has freed until another one
+/// needs as much, so each such thread would add to the process.
 pub(super) async fn keep_releasing() {
     loop {
         tokio::time::sleep(RELEASE_INTERVAL).await;

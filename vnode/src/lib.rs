@@ -47,6 +47,7 @@ mod verify;
 mod vnode;
 mod wire;
 
+pub use blocking::set_memory_release;
 pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
 pub use options::{OptionsSource, VnodeOptions};

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::task::{Task, next_wakeup};
-use crate::blocking::blocking;
+use crate::blocking::blocking_and_release;
 use crate::replica::Replica;
 
 /// Loads the last cache of one vnode.
@@ -55,7 +55,7 @@ impl LastCacheLoader {
         };
         let Some(load) = load else { return Ok(()) };
         let closing = self.replica.closing.subscribe();
-        let loaded = blocking(move || load.run(|| !*closing.borrow())).await;
+        let loaded = blocking_and_release(move || load.run(|| !*closing.borrow())).await;
         let (loaded, failure) = loaded.map_or_else(|error| (None, Err(error)), |loaded| (loaded, Ok(())));
         self.replica.state.write().store.finish_cache_load(loaded);
         failure

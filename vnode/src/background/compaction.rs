@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::task::{Task, next_wakeup};
-use crate::blocking::blocking;
+use crate::blocking::blocking_and_release;
 use crate::checkpoint::Checkpoints;
 use crate::replica::Replica;
 use crate::store::{
@@ -123,9 +123,11 @@ impl Compactor {
         let (files, rows) = (job.files(), job.rows());
         let (schemas, progress) = (replica.schemas(), Arc::clone(progress));
         let started = tokio::time::Instant::now();
-        let outcome = blocking(move || job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes)))
-            .await
-            .inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1))?;
+        let outcome = blocking_and_release(move || {
+            job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes))
+        })
+        .await
+        .inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1))?;
         let Some(outcome) = outcome else { return Ok(Some(Compacted { bucket_key, merged: false })) };
         let merged = self.checkpoints.install_compaction(replica, outcome).await?;
         if merged {

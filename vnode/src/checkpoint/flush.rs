@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{Code, Error, Result};
 
 use super::{Checkpoints, Header, Snapshot};
-use crate::blocking::blocking;
+use crate::blocking::{blocking, blocking_and_release};
 use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
 use crate::store::{CompactionOutcome, FlushJob, FlushOutcome};
@@ -58,7 +58,7 @@ impl Checkpoints {
         snapshot: Snapshot,
     ) -> Result<()> {
         let schemas = replica.schemas();
-        let (unwritten, outcomes) = blocking({
+        let (unwritten, outcomes) = blocking_and_release({
             // A copy: if a panic lost the jobs, the next checkpoint would cover rows that are in no file.
             let mut jobs = jobs.clone();
             move || Ok(run(&mut jobs, &schemas)).map(|outcomes| (jobs, outcomes))

@@ -9,7 +9,7 @@ use tokio::sync::MutexGuard;
 
 use super::grace::Grace;
 use super::{CheckpointFile, Header, Snapshot};
-use crate::blocking::blocking;
+use crate::blocking::blocking_and_release;
 use crate::store::FlushJob;
 
 /// Writes checkpoints, one at a time.
@@ -64,7 +64,7 @@ impl Checkpoints {
     /// Writes a checkpoint. `snapshot` must be complete if there is no base. The caller holds the lock.
     pub(super) async fn save(&self, header: Header, snapshot: Snapshot) -> Result<Arc<Header>> {
         let (file, base) = (self.file.clone(), self.base());
-        let saved = blocking(move || {
+        let saved = blocking_and_release(move || {
             match base {
                 Some(base) => file.update(&base, &header, &snapshot)?,
                 None => file.replace(&header, &snapshot)?,
