@@ -7,24 +7,27 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use metrics::{counter, gauge};
-use model::Result;
-use model::mqtt::{Message, Properties};
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep};
 
 use super::hub::{Registration, Successor};
-use super::packet::{Reason, Will};
+use super::packet::{Reason, Version, Will};
+use super::persistent::Persistent;
 use super::session::{Effects, End, Now, Request, Session};
 use super::socket::Socket;
 use super::state::{Peer, State};
+use super::subscribe::Change;
 use super::subscriptions::Subscriptions;
+use super::will::Departure;
 use super::writes::Writes;
-use super::{device_api, presence, will};
+use super::{device_requests, presence, will};
 
 pub(super) struct Connection {
     pub state: Arc<State>,
     pub peer: Peer,
     pub socket: Socket,
     pub session: Session,
+    /// `None` if the session ends with the connection.
+    pub persistent: Option<Box<Persistent>>,
     pub registration: Registration,
     pub subscriptions: Subscriptions,
     pub writes: Writes,
@@ -58,16 +61,18 @@ impl Connection {
     ) -> Poll<Result<Request, End>> {
         loop {
             let (now, mut effects) = (self.state.now(), Effects::default());
+            let output_position = self.session.output.bytes.len();
+            // Read first, so that a client's last acknowledgements and DISCONNECT count if it connects again at once.
+            let mut has_progressed = self.read(cx, now, &mut effects);
             if let Some(refusal) = self.registration.mailbox.watch(cx.waker()) {
                 self.session.close(End::Closed(refusal));
             }
-            let mut has_progressed = self.read(cx, now, &mut effects);
             let stored = |results| self.session.stored(results);
             has_progressed |= self.writes.poll(cx, &self.state, &self.peer.publisher, now.instant, stored);
             let request = self.session.advance(now.instant, &mut effects);
-            self.apply(effects);
+            self.apply(effects, output_position);
             self.deliver(cx, now);
-            has_progressed |= self.socket.write(cx, &mut self.session.output.bytes);
+            has_progressed |= self.write(cx);
             if let Some(request) = request {
                 return Poll::Ready(Ok(request));
             }
@@ -97,7 +102,9 @@ impl Connection {
         if !self.parse(now, effects) && self.session.wants_input(now.instant) {
             match self.socket.poll_read(cx) {
                 Poll::Pending => return false,
-                Poll::Ready(false) => self.session.close(End::Lost),
+                Poll::Ready(false) => {
+                    self.session.close(self.socket.take_violation().map_or(End::Lost, End::Closed))
+                }
                 Poll::Ready(true) => _ = self.parse(now, effects),
             }
         }
@@ -106,6 +113,7 @@ impl Connection {
                 &self.state,
                 &self.peer.publisher,
                 std::mem::take(&mut effects.to_store),
+                self.session.output.version == Version::V5,
                 now.instant,
             );
         }
@@ -130,11 +138,26 @@ impl Connection {
         used > 0
     }
 
-    fn apply(&mut self, effects: Effects) {
-        if !effects.to_forward.is_empty() {
-            self.state.forward(&effects.to_forward, Some(&self.registration.mailbox));
+    /// The packets that had these effects are answered from `output_position` on.
+    fn apply(&mut self, effects: Effects, output_position: usize) {
+        let (state, peer) = (&self.state, &self.peer);
+        if let Some(persistent) = &mut self.persistent {
+            persistent.apply(&effects, output_position);
         }
-        effects.refused.iter().for_each(|(topic, refusal)| self.state.refused(&self.peer, topic, refusal));
+        if !effects.to_forward.is_empty() {
+            state.forward(&peer.publisher, &effects.to_forward, Some(&self.registration.mailbox));
+        }
+        if effects.ignored > 0 {
+            counter!("tidemark_mqtt_ignored_messages_total").increment(effects.ignored);
+        }
+        effects.refused.iter().for_each(|(topic, refusal)| state.refused(peer, topic, refusal));
+        effects
+            .denied
+            .iter()
+            .for_each(|message| state.mqtt.record_denied(&peer.client, &peer.publisher, message));
+        for (message, error) in effects.oversized {
+            state.store.reject(&peer.publisher, &message, error);
+        }
         effects.acknowledged.into_iter().for_each(|id| self.subscriptions.acknowledge(id));
     }
 
@@ -143,7 +166,8 @@ impl Connection {
             return;
         }
         let before = self.session.output.bytes.len();
-        match self.subscriptions.deliver(cx, &mut self.session, now.ns) {
+        let queue = self.persistent.as_deref_mut();
+        match self.subscriptions.deliver(cx, &self.peer.client, &mut self.session, queue, now.ns) {
             Ok(count) => self.state.delivered.increment(count),
             Err(refusal) => self.session.close(End::Closed(refusal)),
         }
@@ -151,94 +175,84 @@ impl Connection {
         if self.session.output.bytes.len() > before
             && let Err(refusal) = self.subscriptions.authorize(&self.peer.client)
         {
-            self.session.output.bytes.truncate(before);
+            self.session.output.truncate(before);
             self.session.close(End::Closed(refusal));
         }
     }
 
+    /// Writes the output that does not wait for the persistent session. Returns whether anything has changed.
+    fn write(&mut self, cx: &mut Context<'_>) -> bool {
+        let has_changed = self.persistent.as_mut().is_some_and(|it| it.poll(cx, &mut self.session));
+        let writable = self.persistent.as_ref().map_or(usize::MAX, |it| it.writable());
+        let written = self.session.output.write(writable, |bytes, max| self.socket.write(cx, bytes, max));
+        self.persistent.iter_mut().for_each(|it| it.written(written.bytes));
+        has_changed || written.has_progressed
+    }
+
     async fn execute(&mut self, request: Request) {
+        let session_id = self.persistent.as_ref().map(|persistent| persistent.id());
+        let change = Change::new(&self.state, &self.peer, &mut self.subscriptions, session_id);
         match request {
-            Request::Subscribe { id, filters } => {
-                let (client, client_id) = (&self.peer.client, &self.registration.key.id);
-                let deadline = Instant::now() + self.state.settings.timeout();
-                let mut results = Vec::new();
-                for filter in filters {
-                    results.push(self.subscriptions.add(client, client_id, filter, deadline).await);
-                }
-                for refusal in results.iter().filter_map(|result| result.as_ref().err()) {
-                    counter!("tidemark_mqtt_refused_subscriptions_total").increment(1);
-                    if self.state.may_log(&self.peer) {
-                        tracing::warn!(
-                            client = self.peer.name,
-                            reason = refusal.details(),
-                            "MQTT subscription refused"
-                        );
-                    }
-                }
-                self.session.output.suback(id, &results);
-            }
-            Request::Unsubscribe { id, filters } => {
-                // Queued messages are still sent, so the grants that cover them have to hold.
-                if let Err(refusal) = self.subscriptions.authorize(&self.peer.client) {
-                    return self.session.abort(refusal);
-                }
-                let remove =
-                    |text: String| text.try_into().is_ok_and(|filter| self.subscriptions.remove(&filter));
-                let existed: Vec<bool> = filters.into_iter().map(remove).collect();
-                self.session.output.unsuback(id, &existed);
-            }
-            Request::Attributes { ack, message } => {
-                let result = self.attributes(&message).await;
-                let result =
-                    result.map(|reply| reply.into_iter().for_each(|reply| self.subscriptions.reply(reply)));
-                let mut effects = Effects::default();
+            Request::Subscribe { id, filters } => match change.subscribe(filters).await {
+                Ok(results) => self.session.output.suback(id, &results),
+                Err(refusal) => self.session.abort(refusal),
+            },
+            Request::Unsubscribe { id, filters } => match change.unsubscribe(filters).await {
+                Ok(existed) => self.session.output.unsuback(id, &existed),
+                Err(refusal) => self.session.abort(refusal),
+            },
+            Request::Device { ack, message } => {
+                let result = device_requests::answer(&self.state, &self.peer, &message).await;
+                let (mut effects, output_position) = (Effects::default(), self.session.output.bytes.len());
                 self.session.answer(ack, &message.topic, &result, &mut effects);
-                self.apply(effects);
+                self.apply(effects, output_position);
             }
         }
         self.session.resume(Instant::now());
     }
 
-    fn attributes<'a>(
-        &self,
-        request: &'a Message,
-    ) -> impl Future<Output = Result<Option<Message>>> + use<'a> {
-        let (state, publisher) = (Arc::clone(&self.state), Arc::clone(&self.peer.publisher));
-        async move {
-            let read = timeout(state.settings.timeout(), state.store.attributes(&publisher, request));
-            let Some(payload) = read.await.map_err(|_| state.timed_out())?? else { return Ok(None) };
-            let correlation_data = request.properties.correlation_data.clone();
-            let properties = Properties { correlation_data, ..Properties::default() };
-            let topic = device_api::attribute_response_topic(&request.topic);
-            Ok(Some(Message { topic, payload, properties, ..Message::default() }))
-        }
-    }
-
+    /// A newer connection of the client on this node waits until the registration is dropped.
     async fn finish(self: Box<Self>, end: End) {
-        let Self { state, peer, socket, mut session, mut registration, subscriptions, will, .. } = *self;
+        let Self {
+            state, peer, socket, mut session, persistent, mut registration, subscriptions, will, ..
+        } = *self;
         drop(subscriptions);
         // Frees the messages that were never sent.
         registration.mailbox.close(Reason::Failed.because(""));
+        let departure =
+            Departure { at: Instant::now(), session: persistent.as_ref().and_then(|it| it.kept(&session)) };
+        log_end(&state, &peer, &end);
+        if let Some(persistent) = persistent
+            && let Err(error) = persistent.close(&mut session).await
+            && state.may_log(&peer)
+        {
+            tracing::warn!(client = peer.name, %error, "cannot store the progress of an MQTT session");
+        }
         if let End::Closed(refusal) = &end {
             session.output.disconnect(refusal);
-            counter!("tidemark_mqtt_closed_connections_total", "reason" => refusal.reason.label())
-                .increment(1);
-            let is_routine = matches!(refusal.reason, Reason::ShuttingDown | Reason::KeepAliveTimeout);
-            if !is_routine && state.may_log(&peer) {
-                let (client, reason) = (&peer.name, refusal.details());
-                tracing::warn!(client, peer = %peer.address, reason, "MQTT connection closed");
-            }
         }
         let will = async move {
-            // Another node has already reported the newer connection.
-            if registration.successor() != Some(Successor::Elsewhere) {
-                presence::report(&state, &peer, false).await;
+            // The session's owner may tell of a connection on another node before the relay does.
+            let is_taken_over = matches!(&end, End::Closed(refusal) if refusal.reason == Reason::TakenOver);
+            // That node reports the newer connection, and does not wait for this one.
+            if registration.successor().map_or(is_taken_over, |successor| successor == Successor::Elsewhere) {
+                return;
             }
+            presence::report(&state, &peer, false).await;
             if let Some(will) = will.filter(|_| end != End::Disconnected) {
-                will::publish(&state, &peer, &mut registration, *will).await;
+                will::publish(&state, &peer, &mut registration, *will, departure).await;
             }
-            drop(registration);
         };
-        tokio::join!(will, socket.close(session.output.bytes));
+        tokio::join!(will, socket.close(session.output));
+    }
+}
+
+fn log_end(state: &State, peer: &Peer, end: &End) {
+    let End::Closed(refusal) = end else { return };
+    counter!("tidemark_mqtt_closed_connections_total", "reason" => refusal.reason.label()).increment(1);
+    let is_routine = matches!(refusal.reason, Reason::ShuttingDown | Reason::KeepAliveTimeout);
+    if !is_routine && state.may_log(peer) {
+        let (client, reason) = (&peer.name, refusal.details());
+        tracing::warn!(client, peer = %peer.address, reason, "MQTT connection closed");
     }
 }

@@ -1,123 +1,60 @@
-//! Takes a new socket through TLS, CONNECT and the login.
+//! Takes a client that has sent CONNECT through the login, and opens its session.
 
-use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::mqtt::{Message, Properties};
-use model::{Code, Error, ErrorKind};
+use model::{Code, ErrorKind, Result};
 use rand::Rng as _;
 use routing::relay::Relayed;
-use services::{MqttClient, MqttLogin};
-use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
+use services::{MqttClient, MqttLogin, OpenSession, SessionTerms};
 use tokio::time::{Instant, timeout};
-use tokio_rustls::TlsAcceptor;
 
 use super::connection::Connection;
+use super::greeting::{Greeting, refuse};
 use super::hub::{ClientKey, Registration};
 use super::mailbox::Mailbox;
-use super::packet::{Connect, Frame, Grant, Output, Reason, Refusal, Version, connect_version};
-use super::session::{Session, Terms};
-use super::socket::{Socket, Transport};
+use super::packet::{Connect, Grant, Output, Reason, Refusal, Version};
+use super::persistent::Persistent;
+use super::refusals::Refused;
+use super::session::{Resumed, Session, Terms};
+use super::socket::Socket;
 use super::state::{Peer, State};
+use super::subscribe::Change;
 use super::subscriptions::Subscriptions;
 use super::writes::Writes;
-use super::{certificate, presence, will};
+use super::{presence, will};
 
-/// The time for CONNECT on a connection that is going to be refused.
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A socket that has just been accepted.
-pub(super) struct Accepted {
-    pub stream: TcpStream,
-    pub address: SocketAddr,
-    pub tls: Option<TlsAcceptor>,
-    pub slot: OwnedSemaphorePermit,
-    /// Whether `max_connections` is reached.
-    pub is_over_limit: bool,
+/// A client that has its id, its session and the session's subscriptions.
+struct Attached {
+    peer: Peer,
+    subscriptions: Subscriptions,
+    session: Option<OpenSession>,
+    registration: Registration,
+    /// The most unacknowledged deliveries.
+    window: u16,
 }
 
-/// A client that has sent its first packet.
-struct Greeting {
-    socket: Socket,
-    output: Output,
-    certificate_cn: Option<String>,
-    connect: Result<Connect, Refusal>,
-}
-
-/// Returns `None` if the client has left or was refused.
-pub(super) async fn handshake(state: Arc<State>, accepted: Accepted) -> Option<Box<Connection>> {
-    let (address, is_over_limit) = (accepted.address, accepted.is_over_limit);
-    let limit = Duration::from_millis(state.settings.connect_timeout_ms.into());
-    let limit = if is_over_limit { limit.min(REFUSAL_TIMEOUT) } else { limit };
-    let greeting = timeout(limit, greeting(accepted, state.settings.max_packet_bytes)).await;
-    let Greeting { socket, mut output, certificate_cn, connect } = greeting.ok()??;
-    let admitted = match connect {
-        Ok(_) if is_over_limit => {
-            let text = format!("max_connections={}", state.settings.max_connections);
-            Err(Reason::QuotaExceeded.of(&Error::with(Code::MqttLimit, text)))
-        }
-        Ok(connect) => {
-            output.limit(&connect);
-            let peer = admit(&state, address, &connect, output.version, certificate_cn.as_deref()).await;
-            peer.map(|peer| (peer, connect))
-        }
+/// Returns `None` if the client was refused.
+pub(super) async fn handshake(state: Arc<State>, greeting: Greeting) -> Option<Box<Connection>> {
+    let Greeting { socket, mut output, address, certificate_cn, foreign_origin, connect } = greeting;
+    output.limit(&connect);
+    let (cn, origin) = (certificate_cn.as_deref(), foreign_origin.as_deref());
+    let attached = match admit(&state, address, &connect, output.version, cn, origin).await {
+        Ok(peer) => attach(&state, peer, &connect).await,
         Err(refusal) => Err(refusal),
     };
-    match admitted {
-        Ok((peer, connect)) => Some(open(state, peer, connect, socket, output, certificate_cn).await),
+    match attached {
+        Ok(attached) => {
+            presence::report(&state, &attached.peer, true).await;
+            Some(accept(state, attached, connect, socket, output, certificate_cn))
+        }
         Err(refusal) => {
-            let reason = refusal.reason.label();
-            metrics::counter!("tidemark_mqtt_refused_connections_total", "reason" => reason).increment(1);
-            if refusal.reason == Reason::Unavailable && state.may_log_about(&address.ip().to_string()) {
-                tracing::warn!(peer = %address, reason = refusal.details(), "MQTT login failed");
-            } else {
-                tracing::debug!(peer = %address, reason = refusal.details(), "MQTT connection refused");
-            }
-            output.refuse(&refusal);
-            socket.close(output.bytes).await;
+            let client = Refused { address, client_id: Some(&connect.client_id), foreign_origin: origin };
+            refuse(&state, client, &refusal, socket, output).await;
             None
         }
     }
-}
-
-async fn greeting(accepted: Accepted, packet_bytes_max: u32) -> Option<Greeting> {
-    let Accepted { stream, address, tls, slot, .. } = accepted;
-    let (transport, certificate_cn): (Box<dyn Transport>, _) = match tls {
-        None => (Box::new(stream), None),
-        Some(tls) => {
-            let failed = |error: &_| tracing::debug!(peer = %address, %error, "MQTT TLS handshake failed");
-            let stream = Box::pin(tls.accept(stream)).await.inspect_err(failed).ok()?;
-            let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-            let name = certificate.and_then(certificate::common_name);
-            (Box::new(stream), name)
-        }
-    };
-    let (mut socket, mut output) = (Socket::new(transport, slot), Output::new(Version::V311));
-    loop {
-        if let Some(connect) = take_connect(&mut socket, &mut output, packet_bytes_max).transpose() {
-            return Some(Greeting { socket, output, certificate_cn, connect });
-        }
-        if !poll_fn(|cx| socket.poll_read(cx)).await {
-            return None;
-        }
-    }
-}
-
-/// Parses CONNECT once it is complete, and sets the version of `output` as soon as that is known.
-fn take_connect(
-    socket: &mut Socket,
-    output: &mut Output,
-    bytes_max: u32,
-) -> Result<Option<Connect>, Refusal> {
-    let Some(version) = connect_version(socket.input())? else { return Ok(None) };
-    output.version = version;
-    let Some(frame) = Frame::first(socket.input(), bytes_max)? else { return Ok(None) };
-    let (connect, bytes) = (frame.connect(version)?, frame.bytes);
-    socket.consume(bytes);
-    Ok(Some(connect))
 }
 
 async fn admit(
@@ -126,20 +63,21 @@ async fn admit(
     connect: &Connect,
     version: Version,
     certificate_cn: Option<&str>,
+    foreign_origin: Option<&str>,
 ) -> Result<Peer, Refusal> {
     let (id, max) = (&connect.client_id, state.settings.max_client_id_bytes);
     if id.len() > max || id.contains('\0') {
         let text = format!("the client id contains NUL or is too long: max_client_id_bytes={max}");
         return Err(Reason::InvalidClientId.because(text));
     }
-    if id.is_empty() && !connect.is_clean && version == Version::V311 {
+    if id.is_empty() && !connect.is_clean && version != Version::V5 {
         return Err(Reason::InvalidClientId.because("an empty client id needs a clean session"));
     }
     let login = MqttLogin {
         certificate_cn,
         user: connect.user.as_deref(),
         password: connect.password.as_deref(),
-        allow_anonymous: state.settings.anonymous,
+        allow_anonymous: state.settings.anonymous && foreign_origin.is_none(),
         peer: Some(address),
     };
     let client = log_in(state, address, login).await?;
@@ -187,8 +125,8 @@ fn owner(client: &MqttClient) -> String {
 }
 
 /// Takes the client id over. The older connection finishes first, so that its messages and will keep their order.
-async fn register(state: &State, client: &MqttClient, id: &str) -> Registration {
-    let (owner, at_ns) = (owner(client), state.now().ns);
+async fn register(state: &State, client: &MqttClient, connect: &Connect) -> Registration {
+    let (id, owner, at_ns) = (connect.client_id.as_str(), owner(client), state.now().ns);
     let key = if id.is_empty() {
         ClientKey { owner, id: format!("tm{:020x}", rand::rng().random::<u128>() >> 48).into() }
     } else {
@@ -198,28 +136,74 @@ async fn register(state: &State, client: &MqttClient, id: &str) -> Registration 
         let (client_id, owner) = (Arc::clone(&key.id), key.owner.clone());
         state.mqtt.relay().send(Relayed::Connected { client_id, owner, at_ns });
     }
-    let (registration, previous) = state.hub.register(key, Arc::new(Mailbox::new(&state.settings)), at_ns);
+    let mailbox = Arc::new(Mailbox::new(&state.settings));
+    let (registration, previous) = state.hub.register(key, mailbox, at_ns, !connect.is_clean);
     if let Some(finished) = previous {
         let _ = timeout(state.settings.timeout(), finished).await;
     }
     registration
 }
 
-async fn open(
+async fn attach(state: &Arc<State>, peer: Peer, connect: &Connect) -> Result<Attached, Refusal> {
+    let registration = register(state, &peer.client, connect).await;
+    let (mailbox, client_id) = (&registration.mailbox, &registration.key.id);
+    let window = connect.receive_maximum.min(state.settings.receive_maximum);
+    let mut subscriptions =
+        Subscriptions::new(Arc::clone(state), Arc::clone(mailbox), Arc::clone(client_id), window);
+    let terms = SessionTerms { is_clean: connect.is_clean, expiry_sec: connect.session_expiry_sec, window };
+    let resume = async {
+        let Some(open) = open_session(state, &peer, client_id, terms).await? else { return Ok(None) };
+        mailbox.set_session(open.session.id.0);
+        Change::new(state, &peer, &mut subscriptions, Some(open.session.id)).restore(&open.session).await?;
+        Result::<_>::Ok(Some(open))
+    };
+    let session = resume.await.map_err(|error| match error.code() {
+        Code::MqttLimit => Reason::QuotaExceeded.of(&error),
+        Code::MqttDenied => Reason::NotAuthorized.of(&error),
+        _ => Reason::Unavailable.of(&error),
+    })?;
+    Ok(Attached { peer, subscriptions, session, registration, window })
+}
+
+/// Returns `None` if the client gets no persistent session.
+async fn open_session(
+    state: &State,
+    peer: &Peer,
+    client_id: &Arc<str>,
+    terms: SessionTerms,
+) -> Result<Option<OpenSession>> {
+    if matches!(peer.client, MqttClient::Anonymous) && !state.settings.anonymous_sessions {
+        if terms.expiry_sec > 0 && state.may_log_about("anonymous sessions") {
+            tracing::warn!(
+                client = peer.name,
+                peer = %peer.address,
+                "an anonymous MQTT client gets no persistent session: log in, or set anonymous_sessions"
+            );
+        }
+        return Ok(None);
+    }
+    let open = state.mqtt.sessions().open(peer.client.session_key(Arc::clone(client_id)), terms);
+    timeout(state.settings.timeout(), open).await.map_err(|_| state.timed_out())?
+}
+
+/// Writes CONNACK to `output`.
+fn accept(
     state: Arc<State>,
-    peer: Peer,
+    attached: Attached,
     connect: Connect,
     socket: Socket,
     mut output: Output,
     client_cert_cn: Option<String>,
 ) -> Box<Connection> {
-    let registration = register(&state, &peer.client, &connect.client_id).await;
-    presence::report(&state, &peer, true).await;
+    let Attached { peer, subscriptions, session, registration, window } = attached;
     let (settings, client_id) = (&state.settings, &registration.key.id);
-    let is_keep_alive_kept = output.version == Version::V311
-        || (1..=settings.max_keep_alive_sec).contains(&connect.keep_alive_sec);
+    let is_keep_alive_kept =
+        output.version != Version::V5 || (1..=settings.max_keep_alive_sec).contains(&connect.keep_alive_sec);
     let keep_alive_sec = (!is_keep_alive_kept).then_some(settings.max_keep_alive_sec);
+    let expiry_sec = session.as_ref().map_or(0, |open| open.expiry_sec);
     output.accept(&Grant {
+        is_session_present: session.as_ref().is_some_and(|open| open.is_present),
+        session_expiry_sec: (expiry_sec != connect.session_expiry_sec).then_some(expiry_sec),
         assigned_client_id: connect.client_id.is_empty().then_some(&**client_id),
         keep_alive_sec,
         receive_maximum: settings.receive_maximum,
@@ -235,16 +219,25 @@ async fn open(
     let terms = Terms {
         blank: Message { client_id: Arc::clone(client_id), properties, ..Message::default() },
         keep_alive_sec: keep_alive_sec.unwrap_or(connect.keep_alive_sec),
-        window: connect.receive_maximum.min(settings.receive_maximum),
+        window,
+        is_bridge: connect.is_bridge,
+        is_gateway: peer.publisher.is_gateway(),
+        session_expiry_sec: connect.session_expiry_sec,
+        resumed: session.as_ref().map(|open| Resumed {
+            received: open.progress.received.clone(),
+            released: open.progress.released.clone(),
+            first_id: rand::rng().random(),
+        }),
     };
     Box::new(Connection {
         session: Session::new(Arc::clone(settings), terms, output, Instant::now()),
-        subscriptions: Subscriptions::new(Arc::clone(&state), Arc::clone(&registration.mailbox)),
+        persistent: session.map(|open| Box::new(Persistent::new(Arc::clone(&state), open, window))),
         writes: Writes::default(),
         state,
         peer,
         socket,
         registration,
+        subscriptions,
         will,
     })
 }

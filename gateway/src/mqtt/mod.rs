@@ -4,33 +4,45 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `server`: accepts sockets. `handshake` turns one into a `connection`, the task that drives a session.
-//! 2. `subscriptions`, `will`, `presence`, `writes`, `socket`: the parts of a connection that do I/O.
-//! 3. `state`, `hub`, `shared`, `attributes`, `devices`: what connections share.
+//! 1. `server`: accepts sockets. `greeting` reads CONNECT, and `handshake` starts a `connection`, the task that drives a
+//!    session.
+//! 2. `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`, `writes`, `socket`, `websocket`: the parts of a connection that do I/O.
+//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
 //! 5. `packet`, `mailbox`, `settings` and the limits.
 
 mod attributes;
+mod balancer;
 mod certificate;
 mod connection;
 mod device_api;
+mod device_link;
+mod device_requests;
 mod devices;
+mod greeting;
 mod handshake;
 mod hub;
 mod mailbox;
+mod memberships;
 mod packet;
+mod persistent;
 mod presence;
 mod rate;
+mod refusals;
 mod server;
 mod session;
 mod settings;
 mod shared;
 mod socket;
 mod state;
+mod subscribe;
+mod subscribers;
 mod subscriptions;
 mod throttle;
+mod websocket;
 mod will;
 mod writes;
 
+pub use greeting::MqttTransport;
 pub use server::MqttServer;
 pub use settings::{MqttIngest, MqttNumbers, MqttSettings};

@@ -8,16 +8,15 @@ use metrics::{Counter, counter};
 use model::mqtt::Message;
 use model::{Clock as _, Code, Error};
 use parking_lot::Mutex;
-use routing::relay::Relayed;
-use services::{MqttClient, MqttState, MqttStore, Publisher, Services, is_device_api};
+use services::{MqttClient, MqttState, MqttStore, Publisher, Services};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::attributes::Watcher;
 use super::devices::Devices;
 use super::hub::Hub;
 use super::mailbox::Mailbox;
 use super::packet::Refusal;
+use super::refusals::RefusalLog;
 use super::session::Now;
 use super::settings::MqttSettings;
 use super::throttle::{FailedLogins, LogLimit};
@@ -28,9 +27,9 @@ pub(super) struct State {
     pub settings: Arc<MqttSettings>,
     pub store: MqttStore,
     pub hub: Arc<Hub>,
-    pub attributes: Watcher,
     pub devices: Arc<Devices>,
     pub failed_logins: Mutex<FailedLogins>,
+    pub refusals: RefusalLog,
     /// One permit for each will that may wait for its delay.
     pub delayed_wills: Semaphore,
     pub accepted: Counter,
@@ -51,18 +50,16 @@ impl State {
     pub fn new(services: &Services, settings: MqttSettings) -> Self {
         let mqtt = Arc::clone(&services.mqtt);
         let store = mqtt.store().clone();
-        let hub = Arc::new(Hub::new(Arc::clone(mqtt.groups())));
-        mqtt.relay().attach(Arc::clone(&hub) as _);
-        let devices = Arc::new(Devices::default());
-        mqtt.relay().attach_devices(Arc::clone(&devices) as _);
+        let hub = Hub::new(Arc::clone(mqtt.groups()), mqtt.relay(), &settings);
+        let devices = Devices::start(&mqtt);
         Self {
             engine: Arc::clone(&services.engine),
             mqtt,
             devices,
-            attributes: Watcher::new(store.clone()),
             store,
             hub,
             failed_logins: Mutex::default(),
+            refusals: RefusalLog::default(),
             delayed_wills: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
             settings: Arc::new(settings),
             accepted: counter!("tidemark_mqtt_accepted_messages_total"),
@@ -76,12 +73,10 @@ impl State {
     }
 
     /// Passes stored messages to the subscribers of all nodes. Those of the device API are private.
-    pub fn forward(&self, messages: &[Arc<Message>], from: Option<&Arc<Mailbox>>) {
+    pub fn forward(&self, publisher: &Publisher, messages: &[Arc<Message>], from: Option<&Arc<Mailbox>>) {
         self.accepted.increment(messages.len() as u64);
-        let public = messages.iter().filter(|message| !is_device_api(&message.topic));
-        self.hub.publish(public.clone(), from);
-        let relay = self.mqtt.relay();
-        public.for_each(|message| relay.send(Relayed::Publish(Arc::clone(message))));
+        let public = messages.iter().filter(|message| !self.store.is_private(publisher, &message.topic));
+        self.hub.forward(self.mqtt.relay(), public, from);
     }
 
     /// Counts and logs a message that was not stored.

@@ -2,184 +2,184 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Context;
 
-use model::mqtt::{Filter, Message};
+use model::mqtt::Filter;
 use model::{Code, Error, ErrorKind, Result, Version};
-use services::{MqttClient, is_device_api};
+use services::MqttClient;
 use tokio::time::{Instant, timeout_at};
 
-use super::attributes::WatchGuard;
-use super::device_api;
-use super::devices::DeviceGuard;
+use super::devices::DeviceSubscription;
 use super::mailbox::{Delivery, Mailbox};
+use super::memberships::{Memberships, is_shared};
 use super::packet::{Options, Reason, Refusal, SendRetained};
+use super::persistent::{Dequeued, Persistent};
 use super::session::{Sent, Session};
-use super::shared::{Member, Ticket};
-use super::state::State;
+use super::state::{Peer, State};
 
-const SHARE_PREFIX: &str = "$share/";
-
-/// Dropping it unsubscribes.
+/// Dropping it unsubscribes the connection. It leaves the catalog of persistent sessions alone.
 pub(super) struct Subscriptions {
     state: Arc<State>,
     mailbox: Arc<Mailbox>,
+    client_id: Arc<str>,
     live: BTreeMap<Filter, Live>,
-    groups: VecDeque<Group>,
-    /// Retained messages. They are sent before the mailbox, whose messages may be newer.
-    backlog: VecDeque<Delivery>,
-    backlog_bytes: usize,
+    memberships: Memberships,
+    /// The length of the filters in `live` and `memberships`.
+    filter_bytes: usize,
+    /// They are sent before the mailbox and the session's queue, whose messages may be newer.
+    retained: VecDeque<Delivery>,
+    retained_bytes: usize,
     /// The metadata with which all of `live` was last authorized.
     authorized_at: Option<Version>,
 }
 
 struct Live {
     options: Options,
-    _attributes: Option<WatchGuard>,
-    _rpc: Option<DeviceGuard>,
-}
-
-/// A membership in a consumer group.
-struct Group {
-    filter: Filter,
-    qos: u8,
-    member: Member,
-    /// By packet id.
-    tickets: BTreeMap<u16, Ticket>,
+    /// Whether the filter is for the device API. It then needs no grant, and the hub does not know it.
+    is_private: bool,
+    _device: Option<DeviceSubscription>,
 }
 
 impl Subscriptions {
-    pub fn new(state: Arc<State>, mailbox: Arc<Mailbox>) -> Self {
-        let (live, groups, backlog) = (BTreeMap::new(), VecDeque::new(), VecDeque::new());
-        Self { state, mailbox, live, groups, backlog, backlog_bytes: 0, authorized_at: None }
+    /// `window` is the most messages that the client takes without acknowledging.
+    pub fn new(state: Arc<State>, mailbox: Arc<Mailbox>, client_id: Arc<str>, window: u16) -> Self {
+        Self {
+            memberships: Memberships::new(Arc::clone(&state), Arc::clone(&mailbox), window),
+            state,
+            mailbox,
+            client_id,
+            live: BTreeMap::new(),
+            filter_bytes: 0,
+            retained: VecDeque::new(),
+            retained_bytes: 0,
+            authorized_at: None,
+        }
     }
 
-    /// Adds or replaces a subscription, and returns its QoS.
-    pub async fn add(
-        &mut self,
-        client: &MqttClient,
-        client_id: &str,
-        (filter, options): (String, Options),
-        deadline: Instant,
-    ) -> Result<u8, Refusal> {
-        let filter = self.admit(filter).map_err(|error| refusal_of(&error))?;
-        let subscribe = async {
-            if filter.as_str().starts_with(SHARE_PREFIX) {
-                self.join(client, client_id, &filter, options.qos).await
-            } else {
-                self.listen(client, &filter, options).await
-            }
-        };
-        let result = timeout_at(deadline, subscribe).await.unwrap_or_else(|_| Err(self.state.timed_out()));
-        result.map(|()| options.qos).map_err(|error| {
-            self.remove(&filter);
-            refusal_of(&error)
-        })
-    }
-
-    fn admit(&self, filter: String) -> Result<Filter> {
+    /// Checks a filter from SUBSCRIBE against the limits.
+    pub fn admit(&self, filter: String) -> Result<Filter> {
         let (settings, filter) = (&self.state.settings, Filter::try_from(filter)?);
         settings.check_levels(filter.as_str())?;
-        if filter.as_str() == "#" && !settings.allow_root_wildcard {
-            return Err(
-                Error::with(Code::MqttDenied, "allow_root_wildcard=false").hint("use a narrower filter")
-            );
+        if !self.contains(&filter) {
+            let max = settings.subscriptions_per_client;
+            if self.live.len() + self.memberships.len() >= max {
+                return Err(Error::with(Code::MqttLimit, format_args!("subscriptions_per_client={max}")));
+            }
+            let max = settings.subscription_bytes_per_client;
+            if self.filter_bytes + filter.as_str().len() > max {
+                return Err(Error::with(
+                    Code::MqttLimit,
+                    format_args!("subscription_bytes_per_client={max}"),
+                ));
+            }
         }
-        let is_new =
-            !self.live.contains_key(&filter) && !self.groups.iter().any(|group| group.filter == filter);
-        let max = settings.subscriptions_per_client;
-        if is_new && self.live.len() + self.groups.len() >= max {
-            return Err(Error::with(Code::MqttLimit, format_args!("subscriptions_per_client={max}")));
-        }
-        if self.backlog_bytes >= settings.outbound_bytes() {
+        if self.retained_bytes >= settings.outbound_bytes() {
             return Err(Error::with(Code::MqttLimit, "too many retained messages wait for this client")
                 .hint("receive them before subscribing again"));
         }
         Ok(filter)
     }
 
-    async fn join(&mut self, client: &MqttClient, client_id: &str, filter: &Filter, qos: u8) -> Result<()> {
-        if !self.groups.iter().any(|group| group.filter == *filter && group.qos == qos) {
-            self.remove(filter);
-            let member =
-                Member::join(&self.state.engine, &self.state.mqtt, client, client_id, filter.as_str(), qos)
-                    .await?;
-            self.groups.push_back(Group { filter: filter.clone(), qos, member, tickets: BTreeMap::new() });
+    /// Adds or replaces a subscription, and returns its QoS. After an error, there is none with this filter.
+    pub async fn add(
+        &mut self,
+        peer: &Peer,
+        filter: &Filter,
+        options: Options,
+        deadline: Instant,
+    ) -> Result<u8> {
+        if !self.contains(filter) {
+            self.filter_bytes += filter.as_str().len();
         }
-        Ok(())
+        let result = if is_shared(filter.as_str()) {
+            let joined = self.memberships.add(&peer.client, &self.client_id, filter, options, deadline).await;
+            joined.map(|()| self.memberships.granted_qos(filter).unwrap_or_default())
+        } else {
+            let listening = timeout_at(deadline, self.listen(peer, filter, options)).await;
+            listening.unwrap_or_else(|_| Err(self.state.timed_out()))
+        };
+        result.map_err(|error| {
+            self.forget(filter);
+            self.state.engine.retry_if_stale(error)
+        })
     }
 
-    async fn listen(&mut self, client: &MqttClient, filter: &Filter, options: Options) -> Result<()> {
-        self.state.mqtt.may_subscribe(client, filter)?;
-        let _attributes = self.watch_attributes(client, filter, options.qos).await;
-        let _rpc = match client {
-            MqttClient::Device(device) if is_device_api(filter.as_str()) => {
-                Some(self.state.devices.subscribe(
-                    &device.name,
-                    Arc::clone(&self.mailbox),
-                    filter.clone(),
-                    options.qos,
-                ))
+    async fn listen(&mut self, peer: &Peer, filter: &Filter, mut options: Options) -> Result<u8> {
+        if filter.as_str() == "#" && !self.state.settings.allow_root_wildcard {
+            return Err(
+                Error::with(Code::MqttDenied, "allow_root_wildcard=false").hint("use a narrower filter")
+            );
+        }
+        let is_private = self.state.mqtt.is_private_filter(&peer.client, filter)?;
+        if is_private {
+            options.qos = options.qos.min(1);
+        }
+        let _device = self.state.devices.subscribe(&peer.publisher, &self.mailbox, filter, options).await;
+        let old = self.live.insert(filter.clone(), Live { options, is_private, _device });
+        let old = old.filter(|old| !old.is_private).map(|old| old.options);
+        let new = (!is_private).then_some(options);
+        if old != new {
+            // Subscribed first, so that a message is either retained by now or still to be forwarded.
+            self.state.hub.change(&self.mailbox, filter, old, new);
+        }
+        let sends_retained = match options.send_retained {
+            SendRetained::Always => true,
+            SendRetained::IfNew => old.is_none(),
+            SendRetained::Never => false,
+        };
+        if sends_retained && !is_private {
+            for message in self.state.store.retained(filter).await? {
+                let qos = options.qos.min(message.qos);
+                let delivery = Delivery { message, qos, retain: true, ids: options.id.into() };
+                self.retained_bytes += delivery.bytes();
+                self.retained.push_back(delivery);
             }
-            _ => None,
-        };
-        let old =
-            self.live.insert(filter.clone(), Live { options, _attributes, _rpc }).map(|old| old.options);
-        self.authorized_at = None;
-        if is_device_api(filter.as_str()) {
-            return Ok(());
         }
-        // Subscribed first, so that a message is either retained by now or still to be forwarded.
-        self.state.hub.change(&self.mailbox, filter, old, Some(options));
-        match options.send_retained {
-            SendRetained::Never => return Ok(()),
-            SendRetained::IfNew if old.is_some() => return Ok(()),
-            SendRetained::Always | SendRetained::IfNew => {}
-        }
-        for message in self.state.store.retained(filter).await? {
-            let delivery = Delivery { qos: options.qos.min(message.qos), retain: true, message };
-            self.backlog_bytes += delivery.bytes();
-            self.backlog.push_back(delivery);
-        }
-        Ok(())
+        Ok(options.qos)
     }
 
-    async fn watch_attributes(&self, client: &MqttClient, filter: &Filter, qos: u8) -> Option<WatchGuard> {
-        let MqttClient::Device(device) = client else { return None };
-        if !filter.matches(device_api::ATTRIBUTES) {
-            return None;
-        }
-        let mailbox = Arc::clone(&self.mailbox);
-        let notify = move |payload| {
-            let message =
-                Arc::new(Message { topic: device_api::ATTRIBUTES.into(), payload, ..Message::default() });
-            mailbox.push(Delivery { message, qos, retain: false }, Instant::now());
-        };
-        Some(self.state.attributes.watch(Arc::clone(device), Box::new(notify)).await)
+    pub fn contains(&self, filter: &Filter) -> bool {
+        self.live.contains_key(filter) || self.memberships.contains(filter)
+    }
+
+    /// Whether a persistent session would queue the messages of this subscription.
+    pub fn is_queued(&self, filter: &Filter) -> bool {
+        self.live.get(filter).is_some_and(|live| !live.is_private)
     }
 
     /// Returns whether the subscription existed.
     pub fn remove(&mut self, filter: &Filter) -> bool {
-        if let Some(live) = self.live.remove(filter) {
-            self.unlisten(filter, &live);
-            return true;
+        let exists = self.contains(filter);
+        if exists {
+            self.forget(filter);
         }
-        let position = self.groups.iter().position(|group| group.filter == *filter);
-        position.and_then(|position| self.groups.remove(position)).is_some()
+        exists
+    }
+
+    /// Removes a filter that `filter_bytes` includes.
+    fn forget(&mut self, filter: &Filter) {
+        self.filter_bytes = self.filter_bytes.saturating_sub(filter.as_str().len());
+        match self.live.remove(filter) {
+            Some(live) => self.unlisten(filter, &live),
+            None => _ = self.memberships.remove(filter),
+        }
     }
 
     fn unlisten(&self, filter: &Filter, live: &Live) {
-        if !is_device_api(filter.as_str()) {
+        if !live.is_private {
             self.state.hub.change(&self.mailbox, filter, Some(live.options), None);
         }
     }
 
-    /// Queues a message for this client alone, if it has subscribed to the topic.
-    pub fn reply(&self, message: Message) {
-        let matching = self.live.iter().filter(|(filter, _)| filter.matches(&message.topic));
-        if let Some(qos) = matching.map(|(_, live)| live.options.qos).max() {
-            self.mailbox.push(Delivery { message: Arc::new(message), qos, retain: false }, Instant::now());
-        }
+    /// How many retained messages wait to be sent.
+    pub fn retained_count(&self) -> usize {
+        self.retained.len()
+    }
+
+    /// Discards the retained messages after the first `count`.
+    pub fn truncate_retained(&mut self, count: usize) {
+        self.retained.truncate(count);
+        self.retained_bytes = self.retained.iter().map(Delivery::bytes).sum();
     }
 
     /// Checks that the client's credentials and grants still hold.
@@ -187,89 +187,80 @@ impl Subscriptions {
         let (engine, mqtt) = (&self.state.engine, &self.state.mqtt);
         let denied = |error| Reason::NotAuthorized.of(&error);
         mqtt.check_client(client).map_err(denied)?;
+        self.memberships.authorize(client).map_err(denied)?;
         if self.live.is_empty() {
             return Ok(());
         }
+        // A filter that was added since then has passed its check with this metadata, or the version differs.
         let version = Some(engine.metadata().version());
         if self.authorized_at != version {
-            self.live.keys().try_for_each(|filter| mqtt.may_subscribe(client, filter)).map_err(denied)?;
+            let mut granted = self.live.iter().filter(|(_, live)| !live.is_private);
+            granted.try_for_each(|(filter, _)| mqtt.may_subscribe(client, filter)).map_err(denied)?;
             self.authorized_at = version;
         }
         Ok(())
     }
 
+    /// Whether a grant covers a queued message, which may stem from a subscription that no longer exists.
+    fn may_receive(&mut self, client: &MqttClient, topic: &str) -> Result<bool, Refusal> {
+        let Err(error) =
+            topic.parse::<Filter>().and_then(|topic| self.state.mqtt.may_subscribe(client, &topic))
+        else {
+            return Ok(true);
+        };
+        // The message stays in the queue if the login has ended, or if this node may not know the grant yet.
+        self.authorize(client)?;
+        let error = self.state.engine.retry_if_stale(error);
+        if error.may_retry() { Err(Reason::Failed.of(&error)) } else { Ok(false) }
+    }
+
     /// The client has acknowledged the delivery with this packet id.
     pub fn acknowledge(&mut self, id: u16) {
-        for group in &mut self.groups {
-            if let Some(ticket) = group.tickets.remove(&id) {
-                group.member.acknowledge(ticket);
-            }
-        }
+        self.memberships.acknowledge(id);
     }
 
     /// Sends messages while the session has room, from each source in turn. Returns how many it has sent.
     pub fn deliver(
         &mut self,
         cx: &mut Context<'_>,
+        client: &MqttClient,
         session: &mut Session,
+        mut queue: Option<&mut Persistent>,
         now_ns: i64,
     ) -> Result<u64, Refusal> {
         let mut count = 0;
         loop {
-            let has_row = self.deliver_row(cx, session, now_ns)?;
-            count += u64::from(has_row);
-            let reason = match self.next(session).map(|delivery| session.deliver(&delivery, now_ns)) {
-                None if has_row => continue,
-                None => return Ok(count),
-                Some(Sent::Yes(_)) => {
-                    count += 1;
-                    continue;
+            let mut has_progressed = tally(self.memberships.deliver(cx, session, now_ns)?, &mut count);
+            // A retained message is no older than what was queued for its topic before this connection.
+            let has_backlog = queue.as_ref().is_some_and(|queue| queue.has_backlog());
+            let own = if has_backlog && !self.retained.is_empty() { None } else { self.next(session) };
+            // With QoS 1 or 2, these were published before the session had their subscription.
+            let is_queues_turn = own.as_ref().is_none_or(|own| own.qos == 0) && self.retained.is_empty();
+            has_progressed |= tally(own.map(|delivery| session.deliver(&delivery, now_ns)), &mut count);
+            if let Some(queue) = queue.as_deref_mut().filter(|_| has_backlog || is_queues_turn) {
+                match queue.deliver(cx, session, now_ns, &mut |topic| self.may_receive(client, topic))? {
+                    Some(Dequeued::Delivered(sent)) => has_progressed |= tally(Some(sent), &mut count),
+                    Some(Dequeued::Denied) => {
+                        count_dropped("denied");
+                        has_progressed = true;
+                    }
+                    None => has_progressed |= has_backlog != queue.has_backlog(),
                 }
-                Some(Sent::Expired) => "expired",
-                Some(Sent::TooLarge) => "too_large",
-            };
-            metrics::counter!("tidemark_mqtt_dropped_total", "reason" => reason).increment(1);
+            }
+            if !has_progressed {
+                return Ok(count);
+            }
         }
     }
 
     fn next(&mut self, session: &Session) -> Option<Delivery> {
-        if self.backlog.is_empty() {
-            self.backlog.shrink_to_fit();
+        if self.retained.is_empty() {
+            self.retained.shrink_to_fit();
             return self.mailbox.pop(|qos| session.has_room(qos));
         }
-        let delivery = self.backlog.pop_front_if(|delivery| session.has_room(delivery.qos))?;
-        self.backlog_bytes -= delivery.bytes();
+        let delivery = self.retained.pop_front_if(|delivery| session.has_room(delivery.qos))?;
+        self.retained_bytes -= delivery.bytes();
         Some(delivery)
-    }
-
-    /// Sends one row of the first group that has one, and moves that group to the back.
-    fn deliver_row(
-        &mut self,
-        cx: &mut Context<'_>,
-        session: &mut Session,
-        now_ns: i64,
-    ) -> Result<bool, Refusal> {
-        for (index, group) in self.groups.iter_mut().enumerate() {
-            if !session.has_room(group.qos) {
-                continue;
-            }
-            let Poll::Ready(next) = group.member.poll_next(cx) else { continue };
-            let (ticket, message) = next.map_err(|error| match refusal_of(&error) {
-                refusal if refusal.reason == Reason::NotAuthorized => refusal,
-                _ => Reason::Failed.of(&error),
-            })?;
-            // Skipping the row would lose it for the whole group.
-            let Sent::Yes(id) = session.deliver(&Delivery { message, qos: group.qos, retain: false }, now_ns)
-            else {
-                return Err(
-                    Reason::PacketTooLarge.because("a row is larger than the client's Maximum Packet Size")
-                );
-            };
-            group.tickets.extend(id.map(|id| (id, ticket)));
-            self.groups.rotate_left(index + 1);
-            return Ok(true);
-        }
-        Ok(false)
     }
 }
 
@@ -279,8 +270,23 @@ impl Drop for Subscriptions {
     }
 }
 
+/// Counts the outcome of a delivery. Returns whether there was one.
+fn tally(sent: Option<Sent>, count: &mut u64) -> bool {
+    match sent {
+        None => return false,
+        Some(Sent::Yes(_)) => *count += 1,
+        Some(Sent::Expired) => count_dropped("expired"),
+        Some(Sent::TooLarge) => count_dropped("too_large"),
+    }
+    true
+}
+
+fn count_dropped(reason: &'static str) {
+    metrics::counter!("tidemark_mqtt_dropped_total", "reason" => reason).increment(1);
+}
+
 /// How a client is told that its subscription has failed.
-fn refusal_of(error: &Error) -> Refusal {
+pub(super) fn refusal_of(error: &Error) -> Refusal {
     match error.code().kind() {
         ErrorKind::Denied => Reason::NotAuthorized.of(error),
         ErrorKind::Invalid | ErrorKind::NotFound => Reason::InvalidFilter.of(error),

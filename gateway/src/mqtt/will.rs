@@ -3,39 +3,73 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::mqtt::{Message, check_topic};
-use tokio::time::{sleep, timeout};
+use model::mqtt::{Message, check_client_topic, is_system_topic};
+use services::MqttSessionId;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::device_api;
 use super::hub::{Registration, Successor};
+use super::mailbox::message_bytes;
 use super::packet::{Reason, Refusal, Will};
+use super::persistent::Kept;
 use super::session::refusal_of;
 use super::state::{Peer, State};
 
-const DELAY_SEC_MAX: u32 = 600;
+/// A delayed will takes one permit for each started part of this size.
+const PERMIT_BYTES: usize = 64 << 10;
+/// How often a delayed will looks at the sessions while they change.
+const SESSION_CHECK_PAUSE: Duration = Duration::from_secs(1);
+
+/// How a connection has ended.
+#[derive(Clone, Copy)]
+pub(super) struct Departure {
+    pub at: Instant,
+    pub session: Option<Kept>,
+}
 
 /// Checks a will when the client connects, and again when it is published.
 pub(super) fn check(state: &State, peer: &Peer, message: &Message) -> Result<(), Refusal> {
-    let valid = check_topic(&message.topic).and_then(|()| state.settings.check_levels(&message.topic));
+    let valid = check_client_topic(&message.topic).and_then(|()| state.settings.check_levels(&message.topic));
     valid.map_err(|error| Reason::InvalidTopic.of(&error))?;
     state.mqtt.may_publish(&peer.client, &message.topic).map_err(|error| Reason::NotAuthorized.of(&error))
 }
 
-/// Waits for the will's delay, and publishes it unless the client is back by then.
-pub(super) async fn publish(state: &State, peer: &Peer, registration: &mut Registration, will: Will) {
-    if will.delay_sec > 0
-        && let Ok(_permit) = state.delayed_wills.try_acquire()
-    {
-        tokio::select! {
-            () = sleep(Duration::from_secs(will.delay_sec.min(DELAY_SEC_MAX).into())) => {}
-            () = registration.taken_over() => {}
-            () = state.engine.shutting_down() => {}
+/// Publishes the will when its delay or its session ends, unless the client has resumed the session by then.
+pub(super) async fn publish(
+    state: &State,
+    peer: &Peer,
+    registration: &mut Registration,
+    will: Will,
+    departure: Departure,
+) {
+    if is_system_topic(&will.message.topic) {
+        metrics::counter!("tidemark_mqtt_ignored_messages_total").increment(1);
+        return;
+    }
+    let session = departure.session.filter(|_| will.delay_sec > 0);
+    if let Some(Kept { id, expiry_sec }) = session {
+        let due = departure.at + Duration::from_secs(will.delay_sec.min(expiry_sec).into());
+        let permits = u32::try_from(message_bytes(&will.message).div_ceil(PERMIT_BYTES)).unwrap_or(u32::MAX);
+        if let Ok(_permits) = state.delayed_wills.try_acquire_many(permits) {
+            tokio::select! {
+                () = sleep_until(due) => {}
+                () = registration.taken_over() => {}
+                () = session_ended(state, id) => {}
+                () = state.engine.shutting_down() => {}
+            }
+        } else if state.may_log_about("delayed wills") {
+            let max_connections = state.settings.max_connections;
+            tracing::warn!(
+                client = peer.name,
+                max_connections,
+                "too many MQTT wills wait, so this one is not delayed"
+            );
         }
     }
     match registration.successor() {
         // Another node does not wait, so the will could overwrite what the client has published since.
         Some(Successor::Elsewhere) => return,
-        Some(Successor::Waiting) if will.delay_sec > 0 => return,
+        Some(Successor::Waiting { resumes: true }) if session.is_some() => return,
         _ => {}
     }
     let mut message = Message { received_ns: state.now().ns, ..will.message };
@@ -47,8 +81,21 @@ pub(super) async fn publish(state: &State, peer: &Peer, registration: &mut Regis
     }
     // Nobody sends a will again, so subscribers get it even if the store is down.
     if result.err().is_none_or(|refusal| refusal.reason == Reason::Failed) {
-        state.forward(&[message], None);
+        state.forward(&peer.publisher, &[message], None);
     }
+}
+
+/// The pause also lets this node hear first of a connection elsewhere that has ended the session.
+async fn session_ended(state: &State, id: MqttSessionId) {
+    let mut sessions = state.engine.cache().watch_mqtt_sessions();
+    sessions.mark_changed();
+    while sessions.changed().await.is_ok() {
+        sleep(SESSION_CHECK_PAUSE).await;
+        if sessions.borrow_and_update().has_ended(id) {
+            return;
+        }
+    }
+    std::future::pending().await
 }
 
 async fn store(state: &State, peer: &Peer, message: &Arc<Message>) -> Result<(), Refusal> {

@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use model::Result;
 use model::mqtt::Message;
-use services::{Outcomes, Publisher};
+use services::{MqttStore, Outcomes, Publisher};
 use tokio::time::Instant;
 
 use super::state::State;
@@ -34,16 +34,18 @@ impl Writes {
         self.waiting.is_some()
     }
 
-    /// Call it only while no batch is waiting.
+    /// Call it only while no batch is waiting. `has_reason_codes` says whether the client can be told of a refusal.
     pub fn submit(
         &mut self,
         state: &State,
         publisher: &Arc<Publisher>,
         messages: Vec<Arc<Message>>,
+        has_reason_codes: bool,
         now: Instant,
     ) {
         let batch = Batch { messages: messages.len(), deadline: now + state.settings.timeout() };
-        self.waiting = Some((state.store.submit(publisher, messages), batch));
+        let submit = if has_reason_codes { MqttStore::submit_refusable } else { MqttStore::submit };
+        self.waiting = Some((submit(&state.store, publisher, messages), batch));
     }
 
     /// Passes the results of finished batches to `stored`, in order. Returns whether anything has changed.

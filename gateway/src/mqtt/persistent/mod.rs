@@ -1,0 +1,217 @@
+//! A connection's hold on its persistent session: delivers the queue, and stores the client's progress.
+
+mod cursor;
+mod gate;
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Fuse};
+use model::{Code, Error, Result};
+use services::{MqttSessionId, OpenSession, QueuedMessage, SessionLink, SessionProgress};
+use tokio::time::timeout;
+
+use self::cursor::Cursor;
+use self::gate::Gate;
+use super::mailbox::Delivery;
+use super::packet::{Reason, Refusal};
+use super::session::{Effects, End, Sent, Session, queued_id};
+use super::state::State;
+
+/// A read takes a window of messages, and at least this many. What was read is no longer subject to the queue's limit.
+const READ_MESSAGES_MIN: usize = 32;
+const READ_BYTES_MAX: usize = 256 << 10;
+
+pub(super) struct Persistent {
+    state: Arc<State>,
+    link: SessionLink,
+    expiry_sec: u32,
+    read_messages_max: usize,
+    cursor: Cursor,
+    gate: Gate,
+    reading: Option<BoxFuture<'static, Result<Vec<QueuedMessage>>>>,
+    saving: Option<BoxFuture<'static, Result<()>>>,
+    closed: Fuse<BoxFuture<'static, Error>>,
+    /// Whether messages were finished since the session's owner was last told.
+    has_news: bool,
+    has_ended: bool,
+}
+
+/// What became of the next message of the queue.
+pub(super) enum Dequeued {
+    Delivered(Sent),
+    /// No grant covers it any more.
+    Denied,
+}
+
+/// A session that outlives its connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Kept {
+    pub id: MqttSessionId,
+    pub expiry_sec: u32,
+}
+
+impl Persistent {
+    /// `window` is the most messages that the client takes without acknowledging.
+    pub fn new(state: Arc<State>, open: OpenSession, window: u16) -> Self {
+        Self {
+            state,
+            expiry_sec: open.expiry_sec,
+            read_messages_max: usize::from(window).max(READ_MESSAGES_MIN),
+            cursor: Cursor::new(&open.progress, open.backlog_end),
+            gate: Gate::default(),
+            reading: None,
+            saving: None,
+            closed: open.link.closed().fuse(),
+            link: open.link,
+            has_news: false,
+            has_ended: false,
+        }
+    }
+
+    pub fn id(&self) -> MqttSessionId {
+        self.link.id()
+    }
+
+    /// Whether messages from before this connection are still to be sent.
+    pub fn has_backlog(&self) -> bool {
+        self.cursor.has_backlog()
+    }
+
+    /// Takes the effects of the packets whose answers start at `output_position`.
+    pub fn apply(&mut self, effects: &Effects, output_position: usize) {
+        for &id in &effects.acknowledged {
+            self.has_news |= self.cursor.acknowledge(id);
+        }
+        if effects.must_save {
+            self.gate.hold(output_position);
+        }
+    }
+
+    /// Sends the next message if there is one, and room for it. `may_receive` checks its topic against the grants.
+    pub fn deliver(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: &mut Session,
+        now_ns: i64,
+        may_receive: &mut dyn FnMut(&str) -> Result<bool, Refusal>,
+    ) -> Result<Option<Dequeued>, Refusal> {
+        if !session.has_room(1) {
+            return Ok(None);
+        }
+        self.read(cx)?;
+        let Some((next, is_dup)) = self.cursor.next() else { return Ok(None) };
+        let id = queued_id(next.sequence);
+        if session.is_in_flight(id) {
+            return Ok(None);
+        }
+        let dequeued = if may_receive(&next.message.topic)? {
+            let (message, ids) = (Arc::clone(&next.message), next.subscription_ids.iter().copied().collect());
+            let delivery = Delivery { message, qos: next.qos, retain: next.retain, ids };
+            Dequeued::Delivered(session.deliver_queued(&delivery, id, is_dup, now_ns))
+        } else {
+            Dequeued::Denied
+        };
+        if matches!(dequeued, Dequeued::Delivered(Sent::Yes(_))) {
+            self.cursor.send();
+        } else {
+            self.cursor.skip();
+            self.has_news = true;
+        }
+        Ok(Some(dequeued))
+    }
+
+    /// Reads until a message is waiting or the read has to wait.
+    fn read(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
+        while let Some(from) = self.cursor.read_from() {
+            let start = || self.link.read(from, self.read_messages_max, READ_BYTES_MAX);
+            let Poll::Ready(read) = self.reading.get_or_insert_with(start).poll_unpin(cx) else { break };
+            self.reading = None;
+            let messages = read.map_err(|error| self.failed(&error))?;
+            self.cursor.extend(messages);
+        }
+        Ok(())
+    }
+
+    /// Reports the progress, drives the saves that output waits for, and closes `session` if it is taken over or has ended.
+    /// Returns whether anything has changed.
+    pub fn poll(&mut self, cx: &mut Context<'_>, session: &mut Session) -> bool {
+        if let Poll::Ready(error) = self.closed.poll_unpin(cx) {
+            session.close(End::Closed(self.failed(&error)));
+            return true;
+        }
+        if self.gate.start_save(session.output.bytes.len()) {
+            self.has_news = false;
+            self.saving = Some(self.limited(self.link.save(&self.progress(session))));
+        } else if std::mem::take(&mut self.has_news) {
+            self.link.note(&self.progress(session));
+        }
+        let Some(Poll::Ready(saved)) = self.saving.as_mut().map(|saving| saving.poll_unpin(cx)) else {
+            return false;
+        };
+        self.saving = None;
+        match saved {
+            Ok(()) => self.gate.saved(),
+            Err(error) => session.close(End::Closed(self.failed(&error))),
+        }
+        true
+    }
+
+    /// How many bytes of the output may be written.
+    pub fn writable(&self) -> usize {
+        self.gate.writable()
+    }
+
+    /// This many bytes have left the output.
+    pub fn written(&mut self, bytes: usize) {
+        self.gate.written(bytes);
+    }
+
+    /// What is left of the session once `session` has finished.
+    pub fn kept(&self, session: &Session) -> Option<Kept> {
+        let max = self.state.settings.session_expiry_max_sec;
+        let expiry_sec = session.disconnect_expiry_sec().map_or(self.expiry_sec, |asked| asked.min(max));
+        (expiry_sec > 0 && !self.has_ended).then(|| Kept { id: self.id(), expiry_sec })
+    }
+
+    /// Stores the last progress and starts the expiry. If that fails, the output that waited for it is removed.
+    pub async fn close(self, session: &mut Session) -> Result<()> {
+        let (progress, writable) = (self.progress(session), self.gate.writable());
+        let Self { state, link, .. } = self;
+        let closed =
+            timeout(state.settings.timeout(), link.close(&progress, session.disconnect_expiry_sec()));
+        let Err(error) = closed.await.unwrap_or_else(|_| Err(state.timed_out())) else { return Ok(()) };
+        session.output.truncate(writable);
+        if matches!(error.code(), Code::MqttTakenOver | Code::MqttNotExist) { Ok(()) } else { Err(error) }
+    }
+
+    fn progress(&self, session: &Session) -> SessionProgress {
+        SessionProgress {
+            released: session.released_ids(),
+            received: session.received_ids(),
+            ..self.cursor.progress()
+        }
+    }
+
+    fn limited(&self, save: BoxFuture<'static, Result<()>>) -> BoxFuture<'static, Result<()>> {
+        let state = Arc::clone(&self.state);
+        Box::pin(
+            timeout(state.settings.timeout(), save).map(move |saved| saved.map_err(|_| state.timed_out())?),
+        )
+    }
+
+    fn failed(&mut self, error: &Error) -> Refusal {
+        self.has_ended |= error.code() == Code::MqttNotExist;
+        session_refusal(error)
+    }
+}
+
+/// How a connected client is told about an error of its session.
+pub(super) fn session_refusal(error: &Error) -> Refusal {
+    match error.code() {
+        Code::MqttTakenOver => Reason::TakenOver.because("another connection uses this client id"),
+        Code::MqttNotExist => Reason::SessionEnded.of(error),
+        _ => Reason::Failed.of(error),
+    }
+}
