@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::RelayReceiver;
 use super::outbox::Batch;
+use super::shares::Parcel;
 
 pub(super) struct Inbox {
     receiver: Arc<dyn RelayReceiver>,
@@ -27,7 +28,8 @@ impl Inbox {
         Self { receiver, attached: now, senders: BTreeMap::new() }
     }
 
-    pub fn accept(&mut self, from: DnodeId, batch: Batch, now: Instant) {
+    /// Returns the messages for shared subscriptions. They are due however old they are, since no other node has them.
+    pub fn accept(&mut self, from: DnodeId, batch: Batch, now: Instant) -> Vec<Parcel> {
         let known = self.senders.get(&from).filter(|known| known.process == batch.process);
         let expected = known.map_or(0, |known| known.next);
         self.senders.insert(from, Position { process: batch.process, next: expected.max(batch.next()) });
@@ -37,10 +39,14 @@ impl Inbox {
             self.receiver.gap();
         }
         let repeated = usize::try_from(expected.saturating_sub(batch.first)).unwrap_or(usize::MAX);
-        let new = batch.items.into_iter().skip(repeated).filter(|(age, _)| *age <= uptime);
-        let items: Vec<_> = new.map(|(_, item)| item).collect();
+        let (mut items, mut parcels) = (Vec::new(), Vec::new());
+        for (age, mut item) in batch.items.into_iter().skip(repeated) {
+            item.take_parcels(|_| true, &mut parcels);
+            items.extend(item.into_relayed().filter(|_| age <= uptime));
+        }
         if !items.is_empty() {
             self.receiver.receive(items);
         }
+        parcels
     }
 }

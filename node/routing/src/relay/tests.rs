@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use model::{Code, Error};
@@ -26,6 +27,23 @@ impl RelayReceiver for Seen {
     }
 }
 
+/// The node has no shared subscriptions.
+impl ShareHost for Seen {
+    fn members(&self) -> Vec<ShareMembers> {
+        Vec::new()
+    }
+
+    fn set_members(&self, _: DnodeId, _: Vec<ShareMembers>) {}
+
+    fn served_without(&self, _: DnodeId) -> BTreeSet<Arc<str>> {
+        BTreeSet::new()
+    }
+
+    fn take(&self, _: DnodeId, _: Vec<Parcel>) {}
+
+    fn take_back(&self, _: DnodeId, _: Vec<Parcel>) {}
+}
+
 fn message(number: i64, bytes: usize) -> Relayed {
     Relayed::Publish(Arc::new(Message { received_ns: number, payload: vec![0; bytes], ..Message::default() }))
 }
@@ -47,7 +65,7 @@ impl Pair {
     }
 
     fn send(&mut self, number: i64, bytes: usize) {
-        self.outbox.push(message(number, bytes), self.now);
+        self.outbox.push(message(number, bytes).into(), self.now);
     }
 
     fn restart_peer(&mut self) {
@@ -86,9 +104,40 @@ fn lost_replies_neither_repeat_nor_lose_items() {
 #[test]
 fn an_overflow_is_one_gap_before_the_newest_items() {
     let mut pair = Pair::new();
-    (0..10).for_each(|number| pair.send(number, QUEUE_BYTES_MAX / 4));
+    (0..20).for_each(|number| pair.send(number, QUEUE_BYTES_MAX / 10));
     pair.call();
-    assert_eq!(pair.drain(), [GAP, 7, 8, 9]);
+    assert_eq!(pair.drain(), Vec::from_iter([GAP].into_iter().chain(11..20)));
+}
+
+#[test]
+fn a_few_of_the_largest_messages_are_no_overflow() {
+    let mut pair = Pair::new();
+    (0..8).for_each(|number| pair.send(number, 16 << 20));
+    assert_eq!(pair.drain(), Vec::from_iter(0..8));
+}
+
+#[test]
+fn parcels_displace_no_message_and_come_back_unless_confirmed() {
+    let mut pair = Pair::new();
+    pair.send(0, 1);
+    let message = Arc::new(Message { payload: vec![0; 1 << 20], ..Message::default() });
+    let parcel = Parcel { share: "$share/g/a".into(), message, hops: 1 };
+    (0..100).for_each(|_| pair.outbox.push(Item::Parcel(Some(parcel.clone())), pair.now));
+    let next = pair.call().unwrap();
+    pair.outbox.confirm(next);
+    assert_eq!((next, pair.outbox.returned.len()), (2, 0));
+    pair.now += AGE_MAX * 2;
+    assert_eq!(pair.drain(), [0, GAP]);
+    assert_eq!(pair.outbox.returned.len(), 99);
+}
+
+#[test]
+fn a_message_arrives_with_the_sessions_that_have_it_queued() {
+    let message = Arc::new(Message::default());
+    message.queued_for.set(Arc::from([3, 4])).unwrap();
+    let json = serde_json::to_string(&Item::publish(&message, Vec::new())).unwrap();
+    let arrived = serde_json::from_str::<Item>(&json).unwrap().into_relayed();
+    assert!(matches!(arrived, Some(Relayed::Publish(arrived)) if arrived == message));
 }
 
 #[test]
@@ -170,7 +219,7 @@ impl RelayTransport for Link {
 #[tokio::test]
 async fn a_flush_waits_for_retries() {
     let (link, seen) = (Arc::new(Link::default()), Arc::new(Seen::default()));
-    link.peer.attach(Arc::<Seen>::clone(&seen));
+    link.peer.attach(Arc::<Seen>::clone(&seen), Arc::<Seen>::clone(&seen));
     let relay = MqttRelay::in_cluster(link, "db1:6030", 1);
     (0..9).for_each(|number| relay.send(message(number, 400_000)));
     relay.flush().await;
