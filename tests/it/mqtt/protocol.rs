@@ -1,8 +1,8 @@
-//! Connections, acknowledgements and live subscribers, in both protocol versions.
+//! Connections, acknowledgements and live subscribers, in all protocol versions.
 
 use mqtt_protocol_core::mqtt::packet::{
     ContentType, CorrelationData, MaximumPacketSize, Property, ReceiveMaximum, ResponseTopic,
-    ServerKeepAlive, TopicAlias, UserProperty,
+    ServerKeepAlive, SubscriptionIdentifier, TopicAlias, UserProperty,
 };
 
 use super::{
@@ -10,6 +10,7 @@ use super::{
 };
 
 const VERSIONS: [Version; 2] = [Version::V311, Version::V5];
+const ALL_VERSIONS: [Version; 3] = [Version::V31, Version::V311, Version::V5];
 const NO_LOCAL: u8 = 4;
 
 /// Reads until the server closes the connection. Only MQTT 5 is told `code`.
@@ -25,15 +26,13 @@ fn assert_closed(client: &mut Client, version: Version, code: u8) {
 #[test]
 fn acknowledged_messages_survive_a_kill() {
     let mut server = start();
-    for version in ["311", "5"] {
+    for version in ["31", "311", "5"] {
         for qos in ["1", "2"] {
             let args = ["-V", version, "-q", qos, "-u", "root", "-P", "taosdata", "-t", "a/b", "-m", "m"];
             let output = mosquitto_pub(&server, &args);
             assert!(output.status.success(), "{output:?}");
         }
     }
-    let old = mosquitto_pub(&server, &["-V", "31", "-t", "a", "-m", "m"]);
-    assert!(String::from_utf8_lossy(&old.stderr).contains("unacceptable protocol version"), "{old:?}");
 
     // Many packets in one write are acknowledged in order.
     let mut client = Client::connect(&server, Version::V311, &Login::root());
@@ -42,7 +41,7 @@ fn acknowledged_messages_survive_a_kill() {
     (1..=2_500).for_each(|id| assert_eq!(client.next(), Reply::Puback { id, code: 0 }));
     server.kill();
     server.start_again();
-    assert_eq!(stored_messages(&server), 2_504);
+    assert_eq!(stored_messages(&server), 2_506);
 }
 
 #[test]
@@ -76,7 +75,7 @@ fn subscribers_get_exactly_the_matching_messages() {
     ];
     let mut subscribers = table.map(|(filter, _)| {
         let mut client = Client::connect(&server, VERSIONS[filter.len() % 2], &Login::root());
-        assert_eq!(client.subscribe(filter, 2), 1, "QoS 2 is granted as QoS 1");
+        assert_eq!(client.subscribe(filter, 2), 2);
         client.subscribe("end", 0);
         client
     });
@@ -137,6 +136,77 @@ fn mqtt_5_properties_aliases_and_client_limits() {
     assert_closed(&mut publisher, Version::V5, 0x94);
 }
 
+#[test]
+fn each_version_gets_qos_2_and_a_bridge_gets_none_of_its_own_messages() {
+    let server = start();
+    server.sql("CREATE DATABASE d VGROUPS 1; CREATE MQTT DEVICE 'd1' TOKEN 'token-of-d1' INTO d.s");
+    server.sql("GRANT MQTT PUBLISH 'a/#' TO DEVICE 'd1'; GRANT MQTT SUBSCRIBE 'a/#' TO DEVICE 'd1'");
+    let mut other = Client::connect(&server, Version::V5, &Login::root());
+    other.subscribe("$SYS/#", 1);
+    for (round, version) in (1..).zip(ALL_VERSIONS) {
+        let state = Publish { retain: true, ..Publish::new("$SYS/broker/connection/edge/state", "1") };
+        let login = Login { is_bridge: true, will: Some(state.clone()), ..Login::token("token-of-d1") };
+        let mut bridge = Client::connect(&server, version, &login.with_id("edge"));
+        assert_eq!(bridge.publish_with(&state), Some(0));
+        let topic = format!("a/{round}");
+        assert_eq!(bridge.subscribe(&topic, 2), 2);
+        assert_eq!(bridge.publish(&topic, "own"), Some(0));
+
+        let id = other.send_publish(&Publish { qos: 2, retain: true, ..Publish::new(&topic, "foreign") });
+        assert_eq!(other.next(), Reply::Pubrec { id, code: 0 });
+        let received = bridge.receive();
+        assert_eq!((received.text(), received.qos, received.retain), ("foreign", 2, true));
+        bridge.ping();
+    }
+    // Each new connection has waited for the will of the one before.
+    assert!(metric(&server, "mqtt_ignored_messages_total") >= 5.0);
+    other.subscribe("$SYS/broker/#", 1);
+    other.ping();
+    assert_eq!(stored_messages(&server), 6);
+}
+
+#[test]
+fn a_message_has_the_identifiers_of_all_matching_subscriptions() {
+    let server = start();
+    let ids = |ids: &[u32]| {
+        Vec::from_iter(ids.iter().map(|&id| Property::from(SubscriptionIdentifier::new(id).unwrap())))
+    };
+    let [mut publisher, mut subscriber] =
+        [(); 2].map(|()| Client::connect(&server, Version::V5, &Login::root()));
+    subscriber.subscribe_with("a/#", 0, ids(&[268_435_455]));
+    subscriber.subscribe_with("a/+", 1, ids(&[2]));
+    subscriber.subscribe("#", 0);
+    publisher.publish_with(&Publish { retain: true, ..Publish::new("a/b", "m") });
+    let received = subscriber.receive();
+    assert_eq!((received.qos, received.properties), (1, ids(&[2, 268_435_455])));
+
+    // A new subscription replaces the identifier, and its retained messages have only that one.
+    subscriber.subscribe_with("a/+", 1, ids(&[3]));
+    assert_eq!(subscriber.receive().properties, ids(&[3]));
+    publisher.publish("a/c", "m");
+    assert_eq!(subscriber.receive().properties, ids(&[3, 268_435_455]));
+}
+
+#[test]
+fn an_oversized_message_is_acknowledged_logged_and_dropped() {
+    let server = start();
+    let mut subscriber = Client::connect(&server, Version::V5, &Login::root());
+    subscriber.subscribe("a", 1);
+    for version in ALL_VERSIONS {
+        let mut client = Client::connect(&server, version, &Login::root().with_id("large"));
+        let code = if version == Version::V5 { 0x97 } else { 0 };
+        assert_eq!(client.publish("a", vec![b'x'; 3 << 20]), Some(code));
+        assert_eq!(client.reason.contains("max_packet_bytes=1048576"), version == Version::V5);
+        assert_eq!(client.publish("a", "next"), Some(0));
+        assert_eq!(subscriber.receive().text(), "next");
+    }
+    assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="limit"}"#), 3.0);
+    assert!(server.log().contains("max_packet_bytes=1048576"), "{}", server.log());
+    let rejected = server.sql("SHOW REJECTED VALUES WHERE topic = 'a' AND client = 'large'");
+    assert_eq!(rejected.matches("bytes=31457").count(), 3, "{rejected}");
+    assert_eq!(stored_messages(&server), 3);
+}
+
 /// M4
 #[test]
 fn bad_input_gets_its_code_and_affects_nobody_else() {
@@ -165,11 +235,12 @@ fn bad_input_gets_its_code_and_affects_nobody_else() {
             client.publish_with(&Publish { retain: true, ..Publish::new(telemetry, r#"{"v":1}"#) }),
             Some(0)
         );
-        client.send_publish(&Publish::new(telemetry, vec![b' '; 5 << 20]));
+        // The start of a SUBSCRIBE of 4 MiB.
+        client.send(&[0x82, 0x80, 0x80, 0x80, 2]);
         assert_closed(&mut client, version, 0x95);
 
         for (topic, payload, code) in
-            [("a/+", "{}", 0x90), ("$SYS/x", "{}", 0x90), (&"a/".repeat(128), "{}", 0x90)]
+            [("a/+", "{}", 0x90), ("$other/x", "{}", 0x90), (&"a/".repeat(128), "{}", 0x90)]
         {
             assert_eq!(connect().publish(topic, payload), by_version(None, Some(code)), "{topic} {payload}");
             let mut client = connect();

@@ -7,10 +7,12 @@ use mqtt_protocol_core::mqtt::packet::{
     Properties, Qos, SubEntry, SubOpts, VariableByteInteger, v3_1_1 as v3, v5_0 as v5,
 };
 
+use super::frames::WebSocket;
 use crate::support::{PATIENCE, Server};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
+    V31,
     V311,
     V5,
 }
@@ -23,6 +25,10 @@ pub struct Login {
     pub user: Option<String>,
     pub password: Option<String>,
     pub keep_alive_sec: u16,
+    /// Clears Clean Session or Clean Start.
+    pub is_persistent: bool,
+    /// Sets the bit by which a Mosquitto bridge identifies itself.
+    pub is_bridge: bool,
     pub properties: Properties,
     pub will: Option<Publish>,
 }
@@ -68,6 +74,8 @@ impl Publish {
 pub struct Received {
     /// `None` for QoS 0.
     pub id: Option<u16>,
+    pub qos: u8,
+    pub is_dup: bool,
     pub topic: String,
     pub payload: Vec<u8>,
     pub retain: bool,
@@ -87,12 +95,21 @@ pub enum Reply {
     Publish(Received),
     Puback { id: u16, code: u8 },
     Pubrec { id: u16, code: u8 },
+    Pubrel { id: u16, code: u8 },
     Pubcomp { id: u16, code: u8 },
     Suback(Vec<u8>),
     Unsuback,
     Pingresp,
     Disconnect(u8),
     Closed,
+}
+
+/// Opens a socket whose reads cannot hang.
+pub fn dial(address: &str) -> TcpStream {
+    let socket = TcpStream::connect(address).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_nodelay(true).unwrap();
+    socket
 }
 
 pub trait Stream: Read + Write + Send {}
@@ -106,6 +123,8 @@ pub struct Client {
     last_id: u16,
     /// The properties of CONNACK.
     pub granted: Properties,
+    /// The flag in CONNACK.
+    pub is_session_present: bool,
     /// The reason string of the last PUBACK or DISCONNECT.
     pub reason: String,
 }
@@ -113,6 +132,7 @@ pub struct Client {
 macro_rules! connect_packet {
     ($builder:expr, $login:expr) => {{
         let mut builder = $builder.client_id(&$login.client_id).unwrap().keep_alive($login.keep_alive_sec);
+        builder = builder.clean_start(!$login.is_persistent);
         if let Some(user) = &$login.user {
             builder = builder.user_name(user).unwrap();
         }
@@ -128,10 +148,14 @@ macro_rules! connect_packet {
 }
 
 impl Client {
-    /// Connects to the server's listener, which must accept the login.
+    /// Connects to the server's listener, which must accept the login. It prefers the one for WebSocket, so that
+    /// `TIDEMARK_MQTT_WS=127.0.0.1:0` runs the tests over that.
     pub fn connect(server: &Server, version: Version, login: &Login) -> Self {
-        Self::try_connect(server.mqtt_address(), version, login)
-            .unwrap_or_else(|code| panic!("CONNACK {code:#04x}\n{}", server.log()))
+        let client = match server.listener("mqtt-ws") {
+            Some(address) => Self::over(WebSocket::open(dial(address), ""), version),
+            None => Self::open(server.mqtt_address(), version),
+        };
+        client.log_in(login).unwrap_or_else(|code| panic!("CONNACK {code:#04x}\n{}", server.log()))
     }
 
     /// `Err` is the code in CONNACK.
@@ -141,22 +165,26 @@ impl Client {
 
     /// Opens a socket and sends nothing.
     pub fn open(address: &str, version: Version) -> Self {
-        let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        socket.set_nodelay(true).unwrap();
-        Self::over(socket, version)
+        Self::over(dial(address), version)
     }
 
     /// Uses any stream, such as a TLS one, and sends nothing.
     pub fn over(stream: impl Stream + 'static, version: Version) -> Self {
         let stream = BufReader::new(Box::new(stream) as Box<dyn Stream>);
-        Self { stream, version, last_id: 0, granted: Properties::new(), reason: String::new() }
+        Self {
+            stream,
+            version,
+            last_id: 0,
+            granted: Properties::new(),
+            is_session_present: false,
+            reason: String::new(),
+        }
     }
 
     /// Sends CONNECT. `Err` is the code in CONNACK.
     pub fn log_in(mut self, login: &Login) -> Result<Self, u8> {
-        self.send(&match self.version {
-            Version::V311 => connect_packet!(v3::Connect::builder(), login),
+        let packet = match self.version {
+            Version::V31 | Version::V311 => connect_packet!(v3::Connect::builder(), login),
             Version::V5 => {
                 let mut builder = v5::Connect::builder().props(login.properties.clone());
                 if let Some(will) = &login.will {
@@ -164,7 +192,16 @@ impl Client {
                 }
                 connect_packet!(builder, login)
             }
-        });
+        };
+        // The library has only the names and levels of MQTT 3.1.1 and 5.
+        let level_at = packet.windows(4).position(|name| name == b"MQTT").unwrap() + 4;
+        let (name, level): (&[u8], _) = if self.version == Version::V31 {
+            (b"\0\x06MQIsdp", 3)
+        } else {
+            (b"\0\x04MQTT", packet[level_at])
+        };
+        let body = [name, &[level | u8::from(login.is_bridge) << 7], &packet[level_at + 1..]].concat();
+        self.send(&[vec![0x10], with_length(&body)].concat());
         match self.next() {
             Reply::Connack { code: 0, properties } => Ok(Self { granted: properties, ..self }),
             Reply::Connack { code, .. } => Err(code),
@@ -212,16 +249,22 @@ impl Client {
 
     /// Subscribes and returns the code in SUBACK. `options` is the QoS, plus the option bits of MQTT 5.
     pub fn subscribe(&mut self, filter: &str, options: u8) -> u8 {
+        self.subscribe_with(filter, options, Properties::new())
+    }
+
+    /// Like [`Self::subscribe`], with the properties of MQTT 5.
+    pub fn subscribe_with(&mut self, filter: &str, options: u8, properties: Properties) -> u8 {
         let (id, entries) =
             (self.next_id(), vec![SubEntry::new(filter, SubOpts::from_u8(options).unwrap()).unwrap()]);
         self.send(&match self.version {
-            Version::V311 => v3::Subscribe::builder()
+            Version::V31 | Version::V311 => v3::Subscribe::builder()
                 .packet_id(id)
                 .entries(entries)
                 .build()
                 .unwrap()
                 .to_continuous_buffer(),
             Version::V5 => v5::Subscribe::builder()
+                .props(properties)
                 .packet_id(id)
                 .entries(entries)
                 .build()
@@ -256,10 +299,21 @@ impl Client {
         }
     }
 
+    /// With QoS 2, PUBREL must be the server's next packet.
     pub fn acknowledge(&mut self, received: &Received) {
-        if let Some([high, low]) = received.id.map(u16::to_be_bytes) {
-            self.send(&[0x40, 2, high, low]);
+        let Some(id) = received.id else { return };
+        if received.qos == 1 {
+            return self.send_ack(0x40, id);
         }
+        self.send_ack(0x50, id);
+        assert_eq!(self.next(), Reply::Pubrel { id, code: 0 });
+        self.send_ack(0x70, id);
+    }
+
+    /// Sends PUBACK (`0x40`), PUBREC (`0x50`), PUBREL (`0x62`) or PUBCOMP (`0x70`).
+    pub fn send_ack(&mut self, header: u8, id: u16) {
+        let [high, low] = id.to_be_bytes();
+        self.send(&[header, 2, high, low]);
     }
 
     /// Asserts that the connection is open and that PINGRESP is the next packet.
@@ -271,6 +325,12 @@ impl Client {
     /// Sends DISCONNECT and waits until the server closes the connection.
     pub fn disconnect(mut self) {
         self.send(&[0xE0, 0]);
+        while self.next() != Reply::Closed {}
+    }
+
+    /// Like [`Self::disconnect`], with a new session expiry interval.
+    pub fn disconnect_with_expiry(mut self, seconds: u32) {
+        self.send(&[&[0xE0, 7, 0, 5, 0x11][..], &seconds.to_be_bytes()].concat());
         while self.next() != Reply::Closed {}
     }
 
@@ -289,6 +349,9 @@ impl Client {
             }
             Err(_) => return Reply::Closed,
         };
+        if header == 0x20 {
+            self.is_session_present = body[0] == 1;
+        }
         let is_v5 = self.version == Version::V5;
         let id = || u16::from_be_bytes([body[0], body[1]]);
         let code = body.get(2).copied().unwrap_or(0);
@@ -304,6 +367,7 @@ impl Client {
             }
             4 => Reply::Puback { id: id(), code },
             5 => Reply::Pubrec { id: id(), code },
+            6 => Reply::Pubrel { id: id(), code },
             7 => Reply::Pubcomp { id: id(), code },
             9 if is_v5 => {
                 let codes = v5::Suback::parse(&body).unwrap().0.reason_codes();
@@ -328,7 +392,8 @@ impl Client {
             let p = v3::Publish::parse(flags, body.into()).unwrap().0;
             (p.packet_id(), p.topic_name().to_owned(), p.payload().as_slice().to_vec(), Properties::new())
         };
-        Received { id, topic, payload, retain: flags & 1 == 1, properties }
+        let (qos, is_dup, retain) = (flags >> 1 & 3, flags & 8 != 0, flags & 1 == 1);
+        Received { id, qos, is_dup, topic, payload, retain, properties }
     }
 
     fn keep_reason(&mut self, properties: Option<Properties>) {

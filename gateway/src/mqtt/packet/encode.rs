@@ -1,26 +1,36 @@
 //! Appends the server's packets to one buffer, so that many leave in one write.
 
-use model::mqtt::Message;
-use mqtt_protocol_core::mqtt::packet::{self as wire, Property, VariableByteInteger};
+use std::sync::Arc;
+
+use model::mqtt::{Message, Properties};
+use mqtt_protocol_core::mqtt::packet::{self as wire, Property, PropertyId};
 use mqtt_protocol_core::mqtt::result_code::MqttError;
 
+use super::drain::{LargePayload, PIECE_BYTES};
 use super::{Ack, Connect, Reason, Refusal, Version};
 
 const REASON_BYTES_MAX: usize = 1_024;
 const NO_SUBSCRIPTION_EXISTED: u8 = 0x11;
 const PACKET_ID_NOT_FOUND: u8 = 0x92;
+/// The largest variable byte integer.
+const VARIABLE_MAX: usize = (1 << 28) - 1;
 
 /// The bytes that wait to be written to one client.
 #[derive(Debug)]
 pub(in crate::mqtt) struct Output {
+    /// All but `large`.
     pub bytes: Vec<u8>,
     pub version: Version,
+    pub(super) large: Option<Box<LargePayload>>,
     packet_bytes_max: usize,
     wants_reasons: bool,
 }
 
-/// What CONNACK tells an MQTT 5 client.
+/// What CONNACK tells a client, as far as its version has a place for it.
 pub(in crate::mqtt) struct Grant<'a> {
+    pub is_session_present: bool,
+    /// Set if it differs from the client's.
+    pub session_expiry_sec: Option<u32>,
     pub assigned_client_id: Option<&'a str>,
     /// Set if it differs from the client's.
     pub keep_alive_sec: Option<u16>,
@@ -29,9 +39,21 @@ pub(in crate::mqtt) struct Grant<'a> {
     pub topic_alias_max: u16,
 }
 
+/// What a PUBLISH has besides its message.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::mqtt) struct Envelope<'a> {
+    /// Gives the QoS and the packet id.
+    pub ack: Ack,
+    pub retain: bool,
+    pub is_dup: bool,
+    /// How long the message has waited. It is deducted from its expiry interval.
+    pub age_sec: u32,
+    pub subscription_ids: &'a [u32],
+}
+
 impl Output {
     pub const fn new(version: Version) -> Self {
-        Self { bytes: Vec::new(), version, packet_bytes_max: usize::MAX, wants_reasons: true }
+        Self { bytes: Vec::new(), version, large: None, packet_bytes_max: usize::MAX, wants_reasons: true }
     }
 
     /// Applies the client's limits to the following packets.
@@ -40,20 +62,24 @@ impl Output {
         self.wants_reasons = connect.wants_reasons;
     }
 
+    /// A CONNACK that accepts. QoS 2, retained messages, wildcards, subscription identifiers and shared subscriptions are
+    /// available if it does not mention them.
     pub fn accept(&mut self, grant: &Grant<'_>) {
         let mut properties = Vec::new();
-        add(&mut properties, wire::SessionExpiryInterval::new(0));
+        if let Some(seconds) = grant.session_expiry_sec {
+            add(&mut properties, wire::SessionExpiryInterval::new(seconds));
+        }
         add(&mut properties, wire::ReceiveMaximum::new(grant.receive_maximum));
         add(&mut properties, wire::MaximumPacketSize::new(grant.packet_bytes_max));
         add(&mut properties, wire::TopicAliasMaximum::new(grant.topic_alias_max));
-        add(&mut properties, wire::SubscriptionIdentifierAvailable::new(0));
         if let Some(seconds) = grant.keep_alive_sec {
             add(&mut properties, wire::ServerKeepAlive::new(seconds));
         }
         if let Some(id) = grant.assigned_client_id {
             add(&mut properties, wire::AssignedClientIdentifier::new(id));
         }
-        self.packet(0x20, &[&[0, 0]], &properties, &[]);
+        let flags = u8::from(grant.is_session_present && self.version != Version::V31);
+        self.packet(0x20, &[flags, 0], &properties, &[]);
     }
 
     /// A CONNACK that refuses, if the version has a code for the reason.
@@ -70,7 +96,7 @@ impl Output {
         self.explained(0x20, &[0, code], Some(refusal), &[]);
     }
 
-    /// PUBACK or PUBREC. MQTT 3.1.1 cannot tell a refusal from success.
+    /// PUBACK or PUBREC. Only MQTT 5 can tell a refusal from success.
     pub fn acknowledge(&mut self, ack: Ack, refusal: Option<&Refusal>) {
         let (header, [high, low]) = match ack {
             Ack::None => return,
@@ -81,21 +107,34 @@ impl Output {
             None => self.bytes.extend([header, 2, high, low]),
             Some(refusal) => {
                 let why = Some(refusal).filter(|_| self.wants_reasons);
-                self.explained(header, &[high, low, refusal.reason as u8], why, &[]);
+                // Clients treat a code that the standard does not list for the packet as a protocol error.
+                let reason = match refusal.reason {
+                    Reason::PacketTooLarge => Reason::QuotaExceeded,
+                    reason => reason,
+                };
+                self.explained(header, &[high, low, reason as u8], why, &[]);
             }
         }
     }
 
+    pub fn pubrel(&mut self, id: u16, is_known: bool) {
+        self.release(0x62, id, is_known);
+    }
+
     pub fn pubcomp(&mut self, id: u16, is_known: bool) {
+        self.release(0x70, id, is_known);
+    }
+
+    fn release(&mut self, header: u8, id: u16, is_known: bool) {
         let [high, low] = id.to_be_bytes();
-        if is_known || self.version == Version::V311 {
-            self.bytes.extend([0x70, 2, high, low]);
+        if is_known || self.version != Version::V5 {
+            self.bytes.extend([header, 2, high, low]);
         } else {
-            self.bytes.extend([0x70, 3, high, low, PACKET_ID_NOT_FOUND]);
+            self.bytes.extend([header, 3, high, low, PACKET_ID_NOT_FOUND]);
         }
     }
 
-    /// `results` has the granted QoS of each filter.
+    /// `results` has the granted QoS of each filter. MQTT 3.1 has no code for a failure, and ignores the high bits.
     pub fn suback(&mut self, id: u16, results: &[Result<u8, Refusal>]) {
         let code = |result: &Result<u8, Refusal>| match result {
             Ok(qos) => *qos,
@@ -110,7 +149,7 @@ impl Output {
     pub fn unsuback(&mut self, id: u16, existed: &[bool]) {
         let codes = existed.iter().map(|&existed| if existed { 0 } else { NO_SUBSCRIPTION_EXISTED });
         let codes: Vec<u8> = codes.filter(|_| self.version == Version::V5).collect();
-        self.packet(0xB0, &[&id.to_be_bytes()], &[], &codes);
+        self.packet(0xB0, &id.to_be_bytes(), &[], &codes);
     }
 
     pub fn pingresp(&mut self) {
@@ -124,15 +163,52 @@ impl Output {
         }
     }
 
-    /// With QoS 1 if it has an `id`. Returns false if the packet is larger than the client accepts.
-    pub fn publish(&mut self, message: &Message, id: Option<u16>, retain: bool, age_sec: u32) -> bool {
+    /// Like [`Self::publish`], but one large payload at a time is not copied.
+    pub fn deliver(&mut self, message: &Arc<Message>, envelope: &Envelope<'_>) -> bool {
+        if message.payload.len() <= PIECE_BYTES || self.large.is_some() {
+            return self.publish(message, envelope);
+        }
+        let fits = self.publish_with(message, envelope, &[]);
+        self.large = fits.then(|| Box::new(LargePayload::new(self.bytes.len(), Arc::clone(message))));
+        fits
+    }
+
+    /// Returns false if the packet is larger than the client accepts.
+    pub fn publish(&mut self, message: &Message, envelope: &Envelope<'_>) -> bool {
+        self.publish_with(message, envelope, &message.payload)
+    }
+
+    /// Appends only `payload`, the start of the message's. It runs for each subscriber of each message, and writes straight
+    /// into the buffer.
+    fn publish_with(&mut self, message: &Message, envelope: &Envelope<'_>, payload: &[u8]) -> bool {
         let Ok(topic_bytes) = u16::try_from(message.topic.len()) else { return false };
-        let header = 0x30 | u8::from(id.is_some()) << 1 | u8::from(retain);
-        let id = id.map(u16::to_be_bytes);
-        let id: &[u8] = id.as_ref().map_or(&[], |id| id);
-        let properties = if self.version == Version::V5 { properties(message, age_sec) } else { Vec::new() };
-        let head: [&[u8]; 3] = [&topic_bytes.to_be_bytes(), message.topic.as_bytes(), id];
-        self.packet(header, &head, &properties, &message.payload)
+        let (qos, id): (u8, _) = match envelope.ack {
+            Ack::None => (0, None),
+            Ack::Puback(id) => (1, Some(id)),
+            Ack::Pubrec(id) => (2, Some(id)),
+        };
+        let mut body_bytes = 2 + message.topic.len() + id.map_or(0, |_| 2) + message.payload.len();
+        let (is_v5, mut properties_bytes) = (self.version == Version::V5, 0);
+        if is_v5 {
+            put_properties(&message.properties, envelope, |part| properties_bytes += part.len());
+            body_bytes += Variable::new(properties_bytes).as_bytes().len() + properties_bytes;
+        }
+        let header = 0x30 | u8::from(envelope.is_dup) << 3 | qos << 1 | u8::from(envelope.retain);
+        if !self.start(header, body_bytes, message.payload.len() - payload.len()) {
+            return false;
+        }
+        let bytes = &mut self.bytes;
+        bytes.extend_from_slice(&topic_bytes.to_be_bytes());
+        bytes.extend_from_slice(message.topic.as_bytes());
+        if let Some(id) = id {
+            bytes.extend_from_slice(&id.to_be_bytes());
+        }
+        if is_v5 {
+            bytes.extend_from_slice(Variable::new(properties_bytes).as_bytes());
+            put_properties(&message.properties, envelope, |part| bytes.extend_from_slice(part));
+        }
+        bytes.extend_from_slice(payload);
+        true
     }
 
     /// A packet with a reason string, or without if the string would make it too large.
@@ -143,54 +219,103 @@ impl Output {
             // Some clients treat a control character as a malformed packet.
             add(&mut properties, wire::ReasonString::new(text.replace(char::is_control, " ")));
         }
-        if !self.packet(header, &[head], &properties, tail) {
-            self.packet(header, &[head], &[], tail);
+        if !self.packet(header, head, &properties, tail) {
+            self.packet(header, head, &[], tail);
         }
     }
 
     /// Appends `head`, `properties` for MQTT 5, and `tail`. Returns false if that is too large.
-    fn packet(&mut self, header: u8, head: &[&[u8]], properties: &[u8], tail: &[u8]) -> bool {
-        let length = |bytes: usize| VariableByteInteger::from_u32(bytes.try_into().ok()?);
-        let Some(properties_length) = length(properties.len()) else { return false };
-        let rest: &[&[u8]] = match self.version {
-            Version::V311 => &[tail],
-            Version::V5 => &[properties_length.as_bytes(), properties, tail],
+    fn packet(&mut self, header: u8, head: &[u8], properties: &[u8], tail: &[u8]) -> bool {
+        let properties_length = Variable::new(properties.len());
+        let parts: &[&[u8]] = match self.version {
+            Version::V31 | Version::V311 => &[head, tail],
+            Version::V5 => &[head, properties_length.as_bytes(), properties, tail],
         };
-        let body_bytes = head.iter().chain(rest).map(|part| part.len()).sum();
-        let Some(body_length) = length(body_bytes) else { return false };
-        let bytes = 1 + body_length.size() + body_bytes;
-        if bytes > self.packet_bytes_max {
+        let fits = self.start(header, parts.iter().map(|part| part.len()).sum(), 0);
+        if fits {
+            parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        }
+        fits
+    }
+
+    /// Appends the fixed header and makes room for all but `omitted_bytes` of the body, unless the packet is too large.
+    fn start(&mut self, header: u8, body_bytes: usize, omitted_bytes: usize) -> bool {
+        let length = Variable::new(body_bytes);
+        let bytes = 1 + length.as_bytes().len() + body_bytes;
+        if body_bytes > VARIABLE_MAX || bytes > self.packet_bytes_max {
             return false;
         }
-        self.bytes.reserve(bytes);
+        self.bytes.reserve(bytes - omitted_bytes);
         self.bytes.push(header);
-        self.bytes.extend_from_slice(body_length.as_bytes());
-        head.iter().chain(rest).for_each(|part| self.bytes.extend_from_slice(part));
+        self.bytes.extend_from_slice(length.as_bytes());
         true
     }
 }
 
-fn properties(message: &Message, age_sec: u32) -> Vec<u8> {
-    let (from, mut bytes) = (&message.properties, Vec::new());
+/// An encoded variable byte integer.
+struct Variable {
+    digits: [u8; 4],
+    bytes: usize,
+}
+
+impl Variable {
+    /// The bits above [`VARIABLE_MAX`] are lost.
+    fn new(mut value: usize) -> Self {
+        let (mut digits, mut bytes) = ([0; 4], 0);
+        for digit in &mut digits {
+            let [low, ..] = value.to_le_bytes();
+            value >>= 7;
+            *digit = low & 0x7F | u8::from(value > 0) << 7;
+            bytes += 1;
+            if value == 0 {
+                break;
+            }
+        }
+        Self { digits, bytes }
+    }
+
+    fn as_bytes(&self) -> &[u8] {
+        self.digits.get(..self.bytes).unwrap_or_default()
+    }
+}
+
+/// Passes the encoded properties of a PUBLISH to `put`, piece by piece.
+fn put_properties(from: &Properties, envelope: &Envelope<'_>, mut put: impl FnMut(&[u8])) {
     if from.is_utf8 {
-        add(&mut bytes, wire::PayloadFormatIndicator::new(wire::PayloadFormat::String));
+        put(&[PropertyId::PayloadFormatIndicator as u8, 1]);
     }
     if let Some(seconds) = from.expiry_sec {
-        add(&mut bytes, wire::MessageExpiryInterval::new(seconds.saturating_sub(age_sec)));
+        put(&[PropertyId::MessageExpiryInterval as u8]);
+        put(&seconds.saturating_sub(envelope.age_sec).to_be_bytes());
     }
     if let Some(text) = &from.content_type {
-        add(&mut bytes, wire::ContentType::new(text));
+        put_strings(PropertyId::ContentType, &[text.as_bytes()], &mut put);
     }
     if let Some(topic) = &from.response_topic {
-        add(&mut bytes, wire::ResponseTopic::new(topic));
+        put_strings(PropertyId::ResponseTopic, &[topic.as_bytes()], &mut put);
     }
     if let Some(data) = &from.correlation_data {
-        add(&mut bytes, wire::CorrelationData::new(data));
+        put_strings(PropertyId::CorrelationData, &[data.as_slice()], &mut put);
     }
     for (name, value) in &from.user {
-        add(&mut bytes, wire::UserProperty::new(name, value));
+        put_strings(PropertyId::UserProperty, &[name.as_bytes(), value.as_bytes()], &mut put);
     }
-    bytes
+    for &id in envelope.subscription_ids {
+        put(&[PropertyId::SubscriptionIdentifier as u8]);
+        put(Variable::new(id as usize).as_bytes());
+    }
+}
+
+/// Leaves out a property that is longer than any packet could have brought in.
+fn put_strings(id: PropertyId, strings: &[&[u8]], put: &mut impl FnMut(&[u8])) {
+    if strings.iter().any(|string| u16::try_from(string.len()).is_err()) {
+        return;
+    }
+    put(&[id as u8]);
+    for string in strings {
+        put(&u16::try_from(string.len()).unwrap_or_default().to_be_bytes());
+        put(string);
+    }
 }
 
 /// The constructors fail only on values that neither a packet nor the checked settings can hold.

@@ -1,16 +1,28 @@
-//! Packets of MQTT 3.1.1 and 5 in one form. Only this module uses `mqtt-protocol-core`.
+//! Packets of MQTT 3.1, 3.1.1 and 5 in one form. Only this module uses `mqtt-protocol-core`.
 
+mod connect;
 mod decode;
+mod drain;
 mod encode;
+#[cfg(test)]
+pub(super) mod fuzz;
+mod subscription_ids;
+#[cfg(test)]
+mod tests;
+
+use std::num::NonZeroU32;
 
 use model::mqtt::Message;
 use model::{Error, ErrorKind};
 
-pub(super) use self::decode::{Frame, connect_version};
-pub(super) use self::encode::{Grant, Output};
+pub(super) use self::connect::connect_version;
+pub(super) use self::decode::Frame;
+pub(super) use self::encode::{Envelope, Grant, Output};
+pub(super) use self::subscription_ids::SubscriptionIds;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Version {
+    V31,
     V311,
     V5,
 }
@@ -19,6 +31,10 @@ pub(super) enum Version {
 pub(super) struct Connect {
     pub client_id: String,
     pub is_clean: bool,
+    /// How long the session outlasts the connection. Before MQTT 5 it is 0 or `u32::MAX`.
+    pub session_expiry_sec: u32,
+    /// Whether the protocol level has the bit by which a Mosquitto bridge identifies itself.
+    pub is_bridge: bool,
     pub user: Option<String>,
     pub password: Option<Vec<u8>>,
     pub keep_alive_sec: u16,
@@ -39,15 +55,17 @@ pub(super) struct Will {
 
 /// A packet that a client may send after CONNECT.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each message")]
 pub(super) enum Packet {
-    /// The topic is unchecked, and empty if `alias` names it.
-    Publish {
-        ack: Ack,
-        alias: Option<u16>,
-        message: Message,
-    },
+    Publish(Publish),
     Puback(u16),
+    Pubrec {
+        id: u16,
+        /// The client does not take the message, and expects no PUBREL.
+        is_refused: bool,
+    },
     Pubrel(u16),
+    Pubcomp(u16),
     Subscribe {
         id: u16,
         filters: Vec<(String, Options)>,
@@ -59,7 +77,27 @@ pub(super) enum Packet {
     Pingreq,
     Disconnect {
         keeps_will: bool,
+        session_expiry_sec: Option<u32>,
     },
+}
+
+#[derive(Debug)]
+pub(super) struct Publish {
+    pub ack: Ack,
+    pub alias: Alias,
+    /// The topic is unchecked, and empty if `alias` names it.
+    pub message: Message,
+    /// The length of a packet over the limit. The message then has only the start of its payload.
+    pub oversized_bytes: Option<usize>,
+}
+
+/// The topic alias of a PUBLISH.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Alias {
+    None,
+    Some(u16),
+    /// The properties of an oversized packet were too long to be read.
+    Unknown,
 }
 
 /// The answer that a PUBLISH expects, with its packet id.
@@ -73,11 +111,13 @@ pub(super) enum Ack {
 /// The options of a subscription.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Options {
-    /// The granted QoS: 0 or 1.
+    /// 0, 1 or 2.
     pub qos: u8,
     pub no_local: bool,
     pub retain_as_published: bool,
     pub send_retained: SendRetained,
+    /// The subscription identifier, which each delivery repeats.
+    pub id: Option<NonZeroU32>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -111,7 +151,8 @@ pub(super) enum Reason {
     InvalidAlias = 0x94,
     PacketTooLarge = 0x95,
     QuotaExceeded = 0x97,
-    SubscriptionIdsUnsupported = 0xA1,
+    /// The standard calls it "administrative action".
+    SessionEnded = 0x98,
 }
 
 impl Reason {
@@ -142,13 +183,13 @@ impl Reason {
             | Self::InvalidClientId
             | Self::BadAuthenticationMethod
             | Self::ReceiveMaximumExceeded
-            | Self::InvalidAlias
-            | Self::SubscriptionIdsUnsupported => "protocol",
+            | Self::InvalidAlias => "protocol",
             Self::Failed | Self::Unavailable => "unavailable",
             Self::BadCredentials | Self::NotAuthorized | Self::Banned => "denied",
             Self::ShuttingDown => "shutdown",
             Self::KeepAliveTimeout => "keep_alive",
             Self::TakenOver => "takeover",
+            Self::SessionEnded => "session_ended",
             Self::InvalidFilter | Self::InvalidTopic => "topic",
             Self::PacketTooLarge | Self::QuotaExceeded => "limit",
         }

@@ -1,7 +1,12 @@
 //! The protocol state of one connection: bytes and results in, bytes and effects out. It does no I/O.
 //!
 //! Every packet that needs an answer becomes a step in one queue, so answers leave in the order of their packets.
+//! `input` splits the bytes into packets, `inbound` handles the client's messages, and `window` those for the client.
 
+#[cfg(test)]
+mod fuzz;
+mod inbound;
+mod input;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -10,22 +15,24 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::mqtt::{Message, check_topic};
+use model::mqtt::Message;
 use model::{Code, Error, Result};
 use tokio::time::Instant;
 
-pub(super) use self::window::Sent;
-use self::window::Window;
-use super::device_api;
+use self::input::Reader;
+use self::window::{Awaited, Window};
+pub(super) use self::window::{Sent, queued_id};
 use super::mailbox::Delivery;
-use super::packet::{Ack, Frame, Options, Output, Packet, Reason, Refusal, Version};
+use super::packet::{Ack, Options, Output, Packet, Reason, Refusal, Version};
 use super::rate::Rate;
 use super::settings::MqttSettings;
 
 /// Deliveries wait while this much output is unwritten.
 const DELIVERY_BYTES_MAX: usize = 64 << 10;
-/// Input waits while this much output is unwritten. It is larger, so that deliveries alone rarely pause the input.
+/// Input waits while this much output is unwritten, besides the last delivery. Deliveries alone never pause the input.
 const OUTPUT_BYTES_MAX: usize = 256 << 10;
+/// Input waits while the unanswered packets have this many bytes.
+const UNANSWERED_BYTES_MAX: usize = 16 << 20;
 /// The capacity that an empty queue keeps.
 const IDLE_CAPACITY: usize = 8;
 
@@ -45,6 +52,26 @@ pub(super) struct Terms {
     pub keep_alive_sec: u16,
     /// The most unacknowledged deliveries.
     pub window: u16,
+    /// Whether the client is a bridge that cannot name subscription options.
+    pub is_bridge: bool,
+    /// Whether the client is a device that speaks for others.
+    pub is_gateway: bool,
+    /// The interval in CONNECT.
+    pub session_expiry_sec: u32,
+    /// Set if the session is persistent, also if it is new.
+    pub resumed: Option<Resumed>,
+}
+
+/// The QoS 2 exchanges that an earlier connection has left open.
+#[derive(Debug, Default)]
+pub(super) struct Resumed {
+    /// From [`Session::received_ids`].
+    pub received: Vec<u16>,
+    /// From [`Session::released_ids`]. PUBREL is sent again for each.
+    pub released: Vec<u16>,
+    /// Where the ids of deliveries from outside the queue start. It should be random: the client may still hold an id that
+    /// an earlier connection has used for one, and would take a QoS 2 message with that id for a duplicate.
+    pub first_id: u16,
 }
 
 /// What the caller has to do.
@@ -56,8 +83,16 @@ pub(super) struct Effects {
     pub to_forward: Vec<Arc<Message>>,
     /// Refused messages, by topic.
     pub refused: Vec<(String, Refusal)>,
-    /// The packet ids of deliveries that the client has acknowledged.
+    /// The refused messages that are over `max_packet_bytes`, each with the start of its payload. For the rejected log.
+    pub oversized: Vec<(Message, Error)>,
+    /// The refused messages of ThingsBoard's API that lack a grant. For the rejected log.
+    pub denied: Vec<Message>,
+    /// How many messages under `$SYS` were acknowledged and dropped.
+    pub ignored: u64,
+    /// The packet ids of deliveries that the client has answered with PUBACK or PUBREC.
     pub acknowledged: Vec<u16>,
+    /// The QoS 2 ids of a persistent session have changed. They have to be durable before the new output is written.
+    pub must_save: bool,
 }
 
 impl Effects {
@@ -74,7 +109,7 @@ impl Effects {
 pub(super) enum Request {
     Subscribe { id: u16, filters: Vec<(String, Options)> },
     Unsubscribe { id: u16, filters: Vec<String> },
-    Attributes { ack: Ack, message: Arc<Message> },
+    Device { ack: Ack, message: Arc<Message> },
 }
 
 /// Why the session takes no more input.
@@ -101,17 +136,39 @@ enum Step {
     Request(Request),
 }
 
+impl Step {
+    const fn changes_subscriptions(&self) -> bool {
+        matches!(self, Self::Request(Request::Subscribe { .. } | Request::Unsubscribe { .. }))
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Session {
     pub output: Output,
     settings: Arc<MqttSettings>,
     blank: Message,
-    steps: VecDeque<Step>,
+    reader: Reader,
+    /// Each with the length of its packet.
+    steps: VecDeque<(Step, usize)>,
+    unanswered_bytes: usize,
     results: VecDeque<Result<()>>,
     aliases: BTreeMap<u16, String>,
     /// The ids of QoS 2 messages whose PUBREL has not arrived.
     unreleased: BTreeSet<u16>,
+    /// The same ids as the answers see them: from the result of the store until PUBCOMP. Empty unless `is_persistent`.
+    received: BTreeSet<u16>,
     window: Window,
+    last_delivery_bytes: usize,
+    is_persistent: bool,
+    /// The steps that change the subscriptions of a persistent session. A later PUBLISH is queued by their result.
+    changes: usize,
+    /// Whether the next packet is a PUBLISH that waits for `changes`.
+    is_publish_paused: bool,
+    is_bridge: bool,
+    is_gateway: bool,
+    /// Whether CONNECT had a session expiry interval above 0.
+    has_expiry: bool,
+    disconnect_expiry_sec: Option<u32>,
     rate: Rate,
     idle_max: Option<Duration>,
     active_at: Instant,
@@ -121,18 +178,37 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub fn new(settings: Arc<MqttSettings>, terms: Terms, output: Output, now: Instant) -> Self {
+    /// `output` already has the CONNACK.
+    pub fn new(settings: Arc<MqttSettings>, terms: Terms, mut output: Output, now: Instant) -> Self {
         let idle_ms = u64::from(terms.keep_alive_sec) * 1_500;
+        let (window, received) = match &terms.resumed {
+            None => (Window::new(terms.window), BTreeSet::new()),
+            Some(Resumed { received, released, first_id }) => {
+                (Window::resume(terms.window, *first_id, released), received.iter().copied().collect())
+            }
+        };
+        window.released().into_iter().for_each(|id| output.pubrel(id, true));
         Self {
+            reader: Reader::new(output.version, settings.max_packet_bytes),
             output,
             rate: Rate::parse(&settings.client_rate).unwrap_or_default(),
             settings,
             blank: terms.blank,
             steps: VecDeque::new(),
+            unanswered_bytes: 0,
             results: VecDeque::new(),
             aliases: BTreeMap::new(),
-            unreleased: BTreeSet::new(),
-            window: Window::new(terms.window),
+            unreleased: received.clone(),
+            received,
+            window,
+            last_delivery_bytes: 0,
+            is_persistent: terms.resumed.is_some(),
+            changes: 0,
+            is_publish_paused: false,
+            is_bridge: terms.is_bridge,
+            is_gateway: terms.is_gateway,
+            has_expiry: terms.session_expiry_sec > 0,
+            disconnect_expiry_sec: None,
             idle_max: (idle_ms > 0).then(|| Duration::from_millis(idle_ms)),
             active_at: now,
             end: None,
@@ -145,11 +221,13 @@ impl Session {
         self.end.is_none()
             // One more than the client may have in flight, so that its other packets are still read.
             && self.steps.len() <= self.settings.receive_maximum.into()
-            && self.output.bytes.len() < OUTPUT_BYTES_MAX
+            && self.unanswered_bytes < UNANSWERED_BYTES_MAX
+            && self.output.bytes.len() < OUTPUT_BYTES_MAX + self.last_delivery_bytes
             && self.paused_until(now).is_none()
+            && !self.is_publish_paused
     }
 
-    /// Takes complete packets from `input` while there is room, and returns how many bytes they had.
+    /// Takes packets from `input` while there is room. Returns how many bytes the caller has to remove.
     pub fn receive(
         &mut self,
         input: &[u8],
@@ -158,134 +236,102 @@ impl Session {
         effects: &mut Effects,
     ) -> usize {
         self.blank.received_ns = now.ns;
-        let mut used = 0;
+        let mut rest = input;
         while self.wants_input(now.instant) {
-            let packet =
-                match Frame::first(input.get(used..).unwrap_or_default(), self.settings.max_packet_bytes) {
-                    Ok(None) => break,
-                    Ok(Some(frame)) => {
-                        used += frame.bytes;
-                        frame.packet(self.output.version, &self.blank)
-                    }
-                    Err(refusal) => Err(refusal),
-                };
+            if self.changes > 0 && matches!(rest.first(), Some(0x30..=0x3F)) {
+                self.is_publish_paused = true;
+                break;
+            }
+            let bytes_before = rest.len();
+            let Some(packet) = self.reader.next(&mut rest, &self.blank).transpose() else {
+                // On a slow link, one packet can take longer than the keep alive.
+                if self.reader.has_progressed(rest) {
+                    self.active_at = now.instant;
+                }
+                break;
+            };
             self.active_at = now.instant;
-            if let Err(refusal) = packet.and_then(|packet| self.take(packet, now, &may_publish, effects)) {
-                self.close(End::Closed(refusal));
+            match packet.and_then(|packet| self.take(packet, now, &may_publish, effects)) {
+                Ok(None) => {}
+                Ok(Some(step)) => {
+                    let bytes = bytes_before - rest.len();
+                    self.unanswered_bytes += bytes;
+                    self.changes += usize::from(self.is_persistent && step.changes_subscriptions());
+                    self.steps.push_back((step, bytes));
+                }
+                Err(refusal) => self.close(End::Closed(refusal)),
             }
         }
-        used
+        input.len() - rest.len()
     }
 
+    /// Returns the step that answers the packet, if it needs one.
     fn take(
         &mut self,
         packet: Packet,
         now: Now,
-        may_publish: impl Fn(&str) -> Result<()>,
+        may_publish: &dyn Fn(&str) -> Result<()>,
         effects: &mut Effects,
-    ) -> Result<(), Refusal> {
-        let step = match packet {
-            Packet::Publish { ack, alias, mut message } => {
-                self.resolve_alias(alias, &mut message.topic)?;
-                match self.publish(ack, message, now, may_publish, effects)? {
-                    Step::Answer(Ack::None, _) => return Ok(()),
-                    step => step,
-                }
+    ) -> Result<Option<Step>, Refusal> {
+        match packet {
+            Packet::Publish(publish) => {
+                let step = self.publish(publish, now, may_publish, effects)?;
+                return Ok(Some(step).filter(|step| !matches!(step, Step::Answer(Ack::None, _))));
             }
+            Packet::Pubrel(id) => {
+                return Ok(Some(Step::Pubcomp { id, is_known: self.unreleased.remove(&id) }));
+            }
+            Packet::Subscribe { id, mut filters } => {
+                filters.iter_mut().for_each(|(filter, options)| self.adjust(filter, options));
+                return Ok(Some(Step::Request(Request::Subscribe { id, filters })));
+            }
+            Packet::Unsubscribe { id, filters } => {
+                return Ok(Some(Step::Request(Request::Unsubscribe { id, filters })));
+            }
+            Packet::Pingreq => return Ok(Some(Step::Pingresp)),
             Packet::Puback(id) => {
-                effects.acknowledged.extend(self.window.acknowledge(id).then_some(id));
-                return Ok(());
+                effects.acknowledged.extend(self.window.take(id, Awaited::Puback)?.map(|_| id))
             }
-            Packet::Pubrel(id) => Step::Pubcomp { id, is_known: self.unreleased.remove(&id) },
-            Packet::Subscribe { id, filters } => Step::Request(Request::Subscribe { id, filters }),
-            Packet::Unsubscribe { id, filters } => Step::Request(Request::Unsubscribe { id, filters }),
-            Packet::Pingreq => Step::Pingresp,
-            Packet::Disconnect { keeps_will } => {
+            Packet::Pubrec { id, is_refused } => self.pubrec(id, is_refused, effects)?,
+            Packet::Pubcomp(id) => _ = self.window.take(id, Awaited::Pubcomp)?,
+            Packet::Disconnect { keeps_will, session_expiry_sec } => {
+                if !self.has_expiry && session_expiry_sec.is_some_and(|seconds| seconds > 0) {
+                    return Err(
+                        Reason::ProtocolError.because("DISCONNECT cannot raise a session expiry of 0")
+                    );
+                }
+                self.disconnect_expiry_sec = session_expiry_sec;
                 self.close(if keeps_will { End::Lost } else { End::Disconnected });
-                return Ok(());
             }
-        };
-        self.steps.push_back(step);
-        Ok(())
+        }
+        Ok(None)
     }
 
-    fn resolve_alias(&mut self, alias: Option<u16>, topic: &mut String) -> Result<(), Refusal> {
-        let (Some(alias), max) = (alias, self.settings.topic_alias_max) else { return Ok(()) };
-        if !(1..=max).contains(&alias) {
-            return Err(Reason::InvalidAlias.because(format!("topic alias {alias}: topic_alias_max={max}")));
-        }
-        if topic.is_empty() {
-            let unknown = || Reason::ProtocolError.because(format!("topic alias {alias} is not set"));
-            topic.clone_from(self.aliases.get(&alias).ok_or_else(unknown)?);
-        } else {
-            self.aliases.insert(alias, topic.clone());
-        }
-        Ok(())
+    /// A bridge gets what an MQTT 5 bridge asks for: none of its own messages, which would loop, and their retain flags.
+    /// No Local has no meaning for a shared subscription.
+    fn adjust(&self, filter: &str, options: &mut Options) {
+        options.retain_as_published |= self.is_bridge;
+        options.no_local = (options.no_local || self.is_bridge) && !filter.starts_with("$share/");
     }
 
-    fn publish(
-        &mut self,
-        ack: Ack,
-        mut message: Message,
-        now: Now,
-        may_publish: impl Fn(&str) -> Result<()>,
-        effects: &mut Effects,
-    ) -> Result<Step, Refusal> {
-        if matches!(ack, Ack::Pubrec(id) if self.unreleased.contains(&id)) {
-            return Ok(Step::Answer(ack, None));
+    fn pubrec(&mut self, id: u16, is_refused: bool, effects: &mut Effects) -> Result<(), Refusal> {
+        let awaited = self.window.take(id, Awaited::Pubrec)?;
+        if awaited == Some(Awaited::Pubrec) {
+            effects.acknowledged.push(id);
+            effects.must_save |= self.is_persistent && !is_refused;
         }
-        if let Err(refusal) = self.admit(&message.topic, now, may_publish) {
-            effects.refuse(&message.topic, &refusal);
-            return if self.closes(ack, &refusal) {
-                Err(refusal)
-            } else {
-                Ok(Step::Answer(ack, Some(refusal)))
-            };
-        }
-        if let Ack::Pubrec(id) = ack {
-            let max = self.settings.receive_maximum;
-            if self.output.version == Version::V5 && self.unreleased.len() >= max.into() {
-                let text = format!("too many messages without PUBREL: receive_maximum={max}");
-                return Err(Reason::ReceiveMaximumExceeded.because(text));
+        match awaited {
+            _ if is_refused => {}
+            Some(_) => {
+                self.window.set(id, Awaited::Pubcomp);
+                self.output.pubrel(id, true);
             }
-            self.unreleased.insert(id);
+            // A client that reconnects may repeat PUBREC before its message is sent again. After a PUBREL it would take
+            // that for a new one.
+            None if self.window.is_queued(id) => {}
+            None => self.output.pubrel(id, false),
         }
-        device_api::keep_private(&mut message);
-        let message = Arc::new(message);
-        if device_api::attribute_request_id(&message.topic).is_some() {
-            return Ok(Step::Request(Request::Attributes { ack, message }));
-        }
-        effects.to_store.push(Arc::clone(&message));
-        Ok(Step::Store(ack, message))
-    }
-
-    fn admit(
-        &mut self,
-        topic: &str,
-        now: Now,
-        may_publish: impl Fn(&str) -> Result<()>,
-    ) -> Result<(), Refusal> {
-        if self.rate.blocked_until(now.instant).is_some() {
-            let text = format!("publishing too fast: client_rate={}", self.settings.client_rate);
-            return Err(Reason::QuotaExceeded.of(&Error::with(Code::MqttLimit, text)));
-        }
-        self.rate.take(now.instant);
-        let valid = check_topic(topic).and_then(|()| self.settings.check_levels(topic));
-        valid.map_err(|error| Reason::InvalidTopic.of(&error))?;
-        may_publish(topic).map_err(|error| {
-            if error.may_retry() { Reason::Failed } else { Reason::NotAuthorized }.of(&error)
-        })
-    }
-
-    /// Whether a refused message closes the connection: no acknowledgement can report the refusal, or the client should
-    /// send the message again. MQTT 5 clients discard a message after any acknowledgement, whatever its reason code.
-    fn closes(&self, ack: Ack, refusal: &Refusal) -> bool {
-        match refusal.reason {
-            _ if self.output.version == Version::V5 && ack != Ack::None => refusal.is_transient,
-            Reason::NotAuthorized => false,
-            Reason::InvalidTopic => true,
-            _ => ack != Ack::None,
-        }
+        Ok(())
     }
 
     /// Takes the next results for [`Effects::to_store`].
@@ -296,49 +342,43 @@ impl Session {
     /// Answers all steps up to the first that waits for the store or needs the caller.
     pub fn advance(&mut self, now: Instant, effects: &mut Effects) -> Option<Request> {
         loop {
-            if matches!(self.steps.front()?, Step::Store(..)) && self.results.is_empty() {
+            if matches!(self.steps.front()?, (Step::Store(..), _)) && self.results.is_empty() {
                 return None;
             }
             // Time spent waiting for the server does not count against the keep alive.
             self.active_at = now;
-            match self.steps.pop_front()? {
+            let (step, bytes) = self.steps.pop_front()?;
+            self.unanswered_bytes -= bytes;
+            self.changes -= usize::from(self.is_persistent && step.changes_subscriptions());
+            self.is_publish_paused &= self.changes > 0;
+            match step {
                 Step::Store(ack, message) => {
                     let result = self.results.pop_front()?;
                     self.answer(ack, &message.topic, &result, effects);
                     effects.to_forward.extend(result.is_ok().then_some(message));
                 }
+                Step::Pubcomp { id, is_known } => {
+                    effects.must_save |= self.received.remove(&id);
+                    if !self.is_silent {
+                        self.output.pubcomp(id, is_known);
+                    }
+                }
                 _ if self.is_silent => {}
                 Step::Answer(ack, refusal) => self.output.acknowledge(ack, refusal.as_ref()),
-                Step::Pubcomp { id, is_known } => self.output.pubcomp(id, is_known),
                 Step::Pingresp => self.output.pingresp(),
-                Step::Request(_) if self.end.is_some() => self.is_silent = true,
-                Step::Request(request) => return Some(request),
+                Step::Request(request) if self.executes(&request) => return Some(request),
+                Step::Request(_) => self.is_silent = true,
             }
         }
     }
 
-    /// Answers a PUBLISH with the result of storing or executing it.
-    pub fn answer(&mut self, ack: Ack, topic: &str, result: &Result<()>, effects: &mut Effects) {
-        let refusal = result.as_ref().err().map(refusal_of);
-        if let Some(refusal) = &refusal {
-            effects.refuse(topic, refusal);
-            self.forget(ack, refusal);
-            if self.closes(ack, refusal) {
-                self.abort(refusal.clone());
-            }
-        }
-        if !self.is_silent {
-            self.output.acknowledge(ack, refusal.as_ref());
-        }
-    }
-
-    /// A failed QoS 2 message may be sent again, and its queued duplicates must not be confirmed.
-    fn forget(&mut self, ack: Ack, refusal: &Refusal) {
-        let Ack::Pubrec(id) = ack else { return };
-        self.unreleased.remove(&id);
-        for step in &mut self.steps {
-            if matches!(step, Step::Answer(other, None) if *other == ack) {
-                *step = Step::Answer(ack, Some(refusal.clone()));
+    /// A client may leave without waiting for the answer. Its request still counts if the effect outlasts the connection.
+    const fn executes(&self, request: &Request) -> bool {
+        match self.end {
+            None => true,
+            Some(End::Closed(_)) => false,
+            Some(End::Disconnected | End::Lost) => {
+                self.is_persistent || matches!(request, Request::Device { .. })
             }
         }
     }
@@ -347,12 +387,45 @@ impl Session {
     pub fn has_room(&self, qos: u8) -> bool {
         self.end.is_none()
             && self.output.bytes.len() < DELIVERY_BYTES_MAX
+            && !self.output.has_large_payload()
             && (qos == 0 || self.window.has_room())
     }
 
     /// Sends a message for which there is room.
     pub fn deliver(&mut self, delivery: &Delivery, now_ns: i64) -> Sent {
-        self.window.send(delivery, now_ns, &mut self.output)
+        let bytes_before = self.output.bytes.len();
+        let sent = self.window.send(delivery, now_ns, &mut self.output);
+        self.last_delivery_bytes = self.output.bytes.len() - bytes_before;
+        sent
+    }
+
+    /// Like [`Self::deliver`], for a message from the queue of a persistent session. Its [`queued_id`] must not be in
+    /// flight. A duplicate does not expire.
+    pub fn deliver_queued(&mut self, delivery: &Delivery, id: u16, is_dup: bool, now_ns: i64) -> Sent {
+        let bytes_before = self.output.bytes.len();
+        let sent = self.window.send_as(delivery, Some(id), is_dup, now_ns, &mut self.output);
+        self.last_delivery_bytes = self.output.bytes.len() - bytes_before;
+        sent
+    }
+
+    /// Whether a delivery with this packet id awaits PUBACK, PUBREC or PUBCOMP.
+    pub fn is_in_flight(&self, id: u16) -> bool {
+        self.window.contains(id)
+    }
+
+    /// The ids of the client's QoS 2 messages that are stored and not released. Only a persistent session has any.
+    pub fn received_ids(&self) -> Vec<u16> {
+        self.received.iter().copied().collect()
+    }
+
+    /// The ids of the QoS 2 deliveries that await PUBCOMP.
+    pub fn released_ids(&self) -> Vec<u16> {
+        self.window.released()
+    }
+
+    /// The session expiry interval that DISCONNECT has set.
+    pub const fn disconnect_expiry_sec(&self) -> Option<u32> {
+        self.disconnect_expiry_sec
     }
 
     /// Takes no more input. Messages that were taken are still answered. The first cause stays.
@@ -392,13 +465,14 @@ impl Session {
         self.active_at = now;
     }
 
-    /// MQTT 3.1.1 cannot refuse a message, so its input pauses at the rate limit.
+    /// Only MQTT 5 can refuse a message, so the input of other versions pauses at the rate limit.
     fn paused_until(&self, now: Instant) -> Option<Instant> {
-        self.rate.blocked_until(now).filter(|_| self.output.version == Version::V311)
+        self.rate.blocked_until(now).filter(|_| self.output.version != Version::V5)
     }
 
     /// Frees what a burst has left behind.
     pub fn shrink(&mut self) {
+        self.window.shrink();
         if self.steps.is_empty() {
             self.steps.shrink_to(IDLE_CAPACITY);
             self.results.shrink_to(IDLE_CAPACITY);
