@@ -2,16 +2,19 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::task::Waker;
 
 use model::mqtt::{Filter, Message};
 use parking_lot::{Mutex, RwLock};
-use routing::relay::{RelayReceiver, Relayed};
-use services::{FilterTrie, MqttGroups};
+use routing::relay::{MqttRelay, RelayReceiver, Relayed};
+use services::MqttGroups;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
-use super::mailbox::{Delivery, Mailbox};
+use super::balancer::Balancer;
+use super::mailbox::Mailbox;
 use super::packet::{Options, Reason, Refusal};
+use super::settings::MqttSettings;
+use super::subscribers::Subscribers;
 
 /// Identifies a client. The id is scoped by the owner, so that nobody can disconnect another's client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -21,23 +24,12 @@ pub(super) struct ClientKey {
     pub id: Arc<str>,
 }
 
-#[derive(Default)]
 pub(super) struct Hub {
-    subscriptions: RwLock<Subscriptions>,
+    /// Shared subscriptions to ordinary filters.
+    pub balancer: Arc<Balancer>,
+    subscribers: RwLock<Subscribers>,
     clients: Mutex<Clients>,
     groups: Arc<MqttGroups>,
-}
-
-#[derive(Default)]
-struct Subscriptions {
-    trie: FilterTrie<Subscriber>,
-    /// The connections with QoS 1 subscriptions, by the address of their mailbox, and how many each has.
-    reliable: HashMap<usize, (Arc<Mailbox>, usize)>,
-}
-
-struct Subscriber {
-    mailbox: Arc<Mailbox>,
-    options: Options,
 }
 
 #[derive(Default)]
@@ -49,6 +41,7 @@ struct Clients {
 struct Client {
     mailbox: Arc<Mailbox>,
     connected_ns: i64,
+    resumes: bool,
     /// Closes when its [`Registration`] is dropped.
     finished: oneshot::Receiver<()>,
     /// Dropped when it is taken over.
@@ -68,14 +61,22 @@ pub(super) struct Registration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Successor {
     /// On this node. It waits until the older connection has finished.
-    Waiting,
+    Waiting {
+        /// Whether it asks for the older connection's session.
+        resumes: bool,
+    },
     /// On another node.
     Elsewhere,
 }
 
 impl Hub {
-    pub fn new(groups: Arc<MqttGroups>) -> Self {
-        Self { groups, ..Self::default() }
+    /// A hub that gets what the other nodes send through `relay`.
+    pub fn new(groups: Arc<MqttGroups>, relay: &Arc<MqttRelay>, settings: &MqttSettings) -> Arc<Self> {
+        let balancer = Arc::new(Balancer::new(relay, settings));
+        let hub =
+            Arc::new(Self { balancer, subscribers: RwLock::default(), clients: Mutex::default(), groups });
+        relay.attach(Arc::clone(&hub) as _, Arc::clone(&hub.balancer) as _);
+        hub
     }
 
     /// Registers a connection and closes the one that had its key. The channel closes once that one has finished.
@@ -84,13 +85,14 @@ impl Hub {
         key: ClientKey,
         mailbox: Arc<Mailbox>,
         connected_ns: i64,
+        resumes: bool,
     ) -> (Registration, Option<oneshot::Receiver<()>>) {
         let ((_finished, finished), (_current, current)) = (oneshot::channel(), oneshot::channel());
         let mut clients = self.clients.lock();
         if clients.is_stopping {
             mailbox.close(shutting_down());
         }
-        let client = Client { mailbox: Arc::clone(&mailbox), connected_ns, finished, _current };
+        let client = Client { mailbox: Arc::clone(&mailbox), connected_ns, resumes, finished, _current };
         let previous = clients.by_key.insert(key.clone(), client).map(|previous| {
             previous.mailbox.close(taken_over());
             previous.finished
@@ -113,43 +115,24 @@ impl Hub {
         old: Option<Options>,
         new: Option<Options>,
     ) {
-        let Subscriptions { trie, reliable } = &mut *self.subscriptions.write();
-        if old.is_some() {
-            trie.remove(filter, |subscriber| Arc::ptr_eq(&subscriber.mailbox, mailbox));
-        }
-        if let Some(options) = new {
-            trie.insert(filter, Subscriber { mailbox: Arc::clone(mailbox), options });
-        }
-        let qos = |options: Option<Options>| options.map_or(0, |options| usize::from(options.qos));
-        let address = Arc::as_ptr(mailbox).addr();
-        let count = reliable.remove(&address).map_or(0, |(_, count)| count);
-        if let count @ 1.. = (count + qos(new)).saturating_sub(qos(old)) {
-            reliable.insert(address, (Arc::clone(mailbox), count));
-        }
+        self.subscribers.write().change(mailbox, filter, old, new);
     }
 
-    /// Queues each message once for every connection with a matching subscription.
-    pub fn publish<'a>(&self, messages: impl Iterator<Item = &'a Arc<Message>>, from: Option<&Arc<Mailbox>>) {
-        let subscriptions = self.subscriptions.read();
-        if subscriptions.trie.is_empty() {
-            return;
-        }
-        let (now, mut matches) = (Instant::now(), Vec::new());
-        for message in messages {
-            subscriptions.trie.for_each_match(&message.topic, |Subscriber { mailbox, options }| {
-                if !(options.no_local && from.is_some_and(|from| Arc::ptr_eq(from, mailbox))) {
-                    matches.push((Arc::clone(mailbox), *options));
-                }
-            });
-            // Of overlapping subscriptions, the one with the highest QoS applies.
-            matches.sort_unstable_by_key(|(mailbox, options)| (Arc::as_ptr(mailbox), !options.qos));
-            matches.dedup_by_key(|(mailbox, _)| Arc::as_ptr(mailbox));
-            for (mailbox, options) in matches.drain(..) {
-                let (qos, retain) =
-                    (options.qos.min(message.qos), options.retain_as_published && message.retain);
-                mailbox.push(Delivery { message: Arc::clone(message), qos, retain }, now);
-            }
-        }
+    /// Passes messages that were published on this node to the subscribers and shared subscriptions of all nodes.
+    pub fn forward<'a>(
+        &self,
+        relay: &MqttRelay,
+        mut messages: impl Iterator<Item = &'a Arc<Message>> + Clone,
+        from: Option<&Arc<Mailbox>>,
+    ) {
+        self.publish(messages.clone(), from);
+        let claims = self.balancer.route(&mut messages.clone());
+        relay.publish(&mut messages, &claims);
+    }
+
+    fn publish<'a>(&self, messages: impl Iterator<Item = &'a Arc<Message>>, from: Option<&Arc<Mailbox>>) {
+        let wakers = self.subscribers.read().publish(messages, from);
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     fn connected_elsewhere(&self, key: &ClientKey, at_ns: i64) {
@@ -179,9 +162,9 @@ impl RelayReceiver for Hub {
 
     fn gap(&self) {
         self.groups.forget_group(None);
-        for (mailbox, _) in self.subscriptions.read().reliable.values() {
-            mailbox.close(Reason::Failed.because("messages from another node were lost: connect again"));
-        }
+        let refusal = Reason::Failed.because("messages from another node were lost: connect again");
+        self.subscribers.read().reliable().for_each(|mailbox| mailbox.close(refusal.clone()));
+        self.balancer.close_reliable(&refusal);
     }
 }
 
@@ -190,7 +173,7 @@ impl Registration {
     pub fn successor(&self) -> Option<Successor> {
         match self.hub.clients.lock().by_key.get(&self.key) {
             Some(client) if Arc::ptr_eq(&client.mailbox, &self.mailbox) => None,
-            Some(_) => Some(Successor::Waiting),
+            Some(client) => Some(Successor::Waiting { resumes: client.resumes }),
             None => Some(Successor::Elsewhere),
         }
     }
@@ -220,10 +203,11 @@ fn shutting_down() -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use std::task::Waker;
-
     use super::*;
-    use crate::mqtt::MqttSettings;
+
+    fn hub() -> Arc<Hub> {
+        Hub::new(Arc::default(), &Arc::default(), &MqttSettings::default())
+    }
 
     fn mailbox() -> Arc<Mailbox> {
         Arc::new(Mailbox::new(&MqttSettings::default()))
@@ -234,24 +218,26 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_closes_only_current_qos_1_subscribers() {
-        let (hub, filter) = (Hub::default(), "a".parse().unwrap());
+    fn a_gap_closes_only_subscribers_above_qos_0_without_a_session() {
+        let (hub, filter) = (hub(), "a".parse().unwrap());
         let qos = |qos| Some(Options { qos, ..Options::default() });
-        let mailboxes = [qos(1), qos(0), None].map(|last| {
+        let mailboxes = [qos(1), qos(2), qos(0), None, qos(1)].map(|last| {
             let mailbox = mailbox();
-            hub.change(&mailbox, &filter, None, qos(1));
-            hub.change(&mailbox, &filter, qos(1), last);
+            hub.change(&mailbox, &filter, None, qos(2));
+            hub.change(&mailbox, &filter, qos(2), last);
             mailbox
         });
+        mailboxes[4].set_session(1);
         hub.gap();
-        assert_eq!(mailboxes.map(|mailbox| closed(&mailbox)), [Some(Reason::Failed), None, None]);
+        let failed = Some(Reason::Failed);
+        assert_eq!(mailboxes.map(|mailbox| closed(&mailbox)), [failed, failed, None, None, None]);
     }
 
     #[test]
     fn only_a_newer_connection_of_the_same_owner_takes_over_from_another_node() {
-        let hub = Arc::new(Hub::default());
+        let hub = hub();
         let (registration, _) =
-            hub.register(ClientKey { owner: "user:a".into(), id: "c".into() }, mailbox(), 10);
+            hub.register(ClientKey { owner: "user:a".into(), id: "c".into() }, mailbox(), 10, false);
         let connected =
             |owner: &str, at_ns| Relayed::Connected { client_id: "c".into(), owner: owner.into(), at_ns };
         hub.receive(vec![connected("user:a", 9), connected("user:b", 11)]);

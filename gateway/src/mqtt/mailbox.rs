@@ -1,7 +1,7 @@
 //! The queue through which other tasks hand messages to a connection, or close it.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use model::mqtt::Message;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::packet::{Reason, Refusal};
+use super::packet::{Reason, Refusal, SubscriptionIds};
 use super::settings::MqttSettings;
 
 /// How long a queue may be longer than its limit. One write to the store completes thousands of messages at once,
@@ -20,27 +20,38 @@ const BURST: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub(super) struct Delivery {
     pub message: Arc<Message>,
-    /// 0 or 1.
+    /// 0, 1 or 2.
     pub qos: u8,
     pub retain: bool,
+    pub ids: SubscriptionIds,
 }
 
 impl Delivery {
+    /// Without the retain flag and without subscription identifiers.
+    pub fn new(message: Arc<Message>, qos: u8) -> Self {
+        Self { message, qos, retain: false, ids: SubscriptionIds::default() }
+    }
+
     /// An estimate of the memory that it holds.
     pub fn bytes(&self) -> usize {
-        let Message { topic, payload, properties: p, .. } = &*self.message;
-        let user =
-            p.user.iter().map(|(name, value)| size_of::<(String, String)>() + name.len() + value.len());
-        let texts = [&p.content_type, &p.response_topic].into_iter().flatten().map(String::len);
-        let correlation = p.correlation_data.as_ref().map_or(0, Vec::len);
-        size_of::<Message>() + topic.len() + payload.len() + correlation + user.chain(texts).sum::<usize>()
+        message_bytes(&self.message) + size_of_val(self.ids.as_slice())
     }
+}
+
+/// An estimate of the memory of a message.
+pub(super) fn message_bytes(message: &Message) -> usize {
+    let Message { topic, payload, properties: p, .. } = message;
+    let user = p.user.iter().map(|(name, value)| size_of::<(String, String)>() + name.len() + value.len());
+    let texts = [&p.content_type, &p.response_topic].into_iter().flatten().map(String::len);
+    let correlation = p.correlation_data.as_ref().map_or(0, Vec::len);
+    size_of::<Message>() + topic.len() + payload.len() + correlation + user.chain(texts).sum::<usize>()
 }
 
 #[derive(Debug)]
 pub(super) struct Mailbox {
     messages_max: usize,
     bytes_max: usize,
+    session: OnceLock<u64>,
     state: Mutex<State>,
 }
 
@@ -57,31 +68,59 @@ struct State {
 impl Mailbox {
     pub fn new(settings: &MqttSettings) -> Self {
         let (messages_max, bytes_max) = (settings.outbound_queue, settings.outbound_bytes());
-        Self { messages_max, bytes_max, state: Mutex::default() }
+        Self { messages_max, bytes_max, session: OnceLock::new(), state: Mutex::default() }
     }
 
-    /// Never waits. A full queue drops a QoS 0 message, and closes the connection for a QoS 1 message.
+    /// Records the id of the connection's persistent session. Call it before the first subscription.
+    pub fn set_session(&self, id: u64) {
+        self.session.get_or_init(|| id);
+    }
+
+    /// The id of the connection's persistent session.
+    pub fn session(&self) -> Option<u64> {
+        self.session.get().copied()
+    }
+
+    /// Never waits. A full queue drops a QoS 0 message, and closes the connection for any other.
     pub fn push(&self, delivery: Delivery, now: Instant) {
+        self.push_all(std::iter::once(delivery), now).into_iter().for_each(Waker::wake);
+    }
+
+    /// Like [`Self::push`], but the caller wakes the connection. If it does so after its last push, the connection sends
+    /// all the messages in one write.
+    #[must_use]
+    pub fn push_all(&self, deliveries: impl Iterator<Item = Delivery>, now: Instant) -> Option<Waker> {
         let mut state = self.state.lock();
         if state.closed.is_some() {
-            return;
+            return None;
         }
-        let is_late =
-            state.queue.len() >= self.messages_max && now >= *state.full_since.get_or_insert(now) + BURST;
-        if is_late || state.bytes >= self.bytes_max {
-            drop(state);
-            metrics::counter!("tidemark_mqtt_dropped_total", "reason" => "queue_full").increment(1);
-            if delivery.qos > 0 {
-                let text = format!("the subscriber is too slow: outbound_queue={}", self.messages_max);
-                self.close(Reason::QuotaExceeded.because(text));
+        let (mut dropped, mut is_too_slow) = (0, false);
+        for delivery in deliveries {
+            let is_late =
+                state.queue.len() >= self.messages_max && now >= *state.full_since.get_or_insert(now) + BURST;
+            if is_late || state.bytes >= self.bytes_max {
+                (dropped, is_too_slow) = (dropped + 1, is_too_slow || delivery.qos > 0);
+            } else {
+                state.bytes += delivery.bytes();
+                state.queue.push_back(delivery);
             }
-            return;
         }
-        state.bytes += delivery.bytes();
-        state.queue.push_back(delivery);
-        let waker = state.waker.take();
+        let waker = if state.queue.is_empty() { None } else { state.waker.take() };
         drop(state);
-        waker.into_iter().for_each(Waker::wake);
+        if dropped > 0 {
+            metrics::counter!("tidemark_mqtt_dropped_total", "reason" => "queue_full").increment(dropped);
+        }
+        if is_too_slow {
+            let text = format!("the subscriber is too slow: outbound_queue={}", self.messages_max);
+            self.close(Reason::QuotaExceeded.because(text));
+        }
+        waker
+    }
+
+    /// Like [`Self::push_all`] without a message, for one that waits elsewhere.
+    #[must_use]
+    pub fn take_waker(&self) -> Option<Waker> {
+        self.state.lock().waker.take()
     }
 
     /// Asks the connection to close, and discards the queue. The first cause stays.
@@ -125,11 +164,7 @@ mod tests {
     use super::*;
 
     fn delivery(qos: u8, bytes: usize) -> Delivery {
-        Delivery {
-            message: Arc::new(Message { payload: vec![0; bytes], ..Message::default() }),
-            qos,
-            retain: false,
-        }
+        Delivery::new(Arc::new(Message { payload: vec![0; bytes], ..Message::default() }), qos)
     }
 
     fn drain(mailbox: &Mailbox) -> usize {
@@ -151,10 +186,12 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_bounded_in_bytes() {
-        let (mailbox, now) =
-            (Mailbox::new(&MqttSettings { outbound_queue: 2, ..Default::default() }), Instant::now());
-        (0..10).for_each(|_| mailbox.push(delivery(0, 65_536), now));
-        assert_eq!(drain(&mailbox), 2);
+    fn the_largest_messages_are_bounded_in_bytes() {
+        let (mailbox, now) = (Mailbox::new(&MqttSettings::default()), Instant::now());
+        let largest = delivery(0, 1 << 20);
+        (0..1_000).for_each(|_| mailbox.push(largest.clone(), now));
+        assert!((60..=64).contains(&drain(&mailbox)));
+        (0..100).for_each(|_| mailbox.push(Delivery { qos: 2, ..largest.clone() }, now));
+        assert_eq!(mailbox.watch(Waker::noop()).unwrap().reason, Reason::QuotaExceeded);
     }
 }
