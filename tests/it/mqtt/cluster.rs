@@ -1,6 +1,7 @@
 //! MQTT clients on different nodes of a cluster.
 
 use super::Version::V5;
+use super::sessions::persistent;
 use super::{Client, LISTEN, Login, Publish, Reply};
 use crate::support::{Cluster, ClusterOptions, query, wait_for};
 
@@ -42,6 +43,35 @@ async fn publishes_takeovers_and_groups_span_the_nodes() {
     subscribers.iter_mut().for_each(|subscriber| assert_eq!(subscriber.receive().text(), "kept"));
     assert!(subscriber(&cluster, 3, "site/b", 1).receive().retain);
 
+    // All nodes race to widen `_mqtt`.
+    let large = Publish { retain: true, ..Publish::new(&"l".repeat(20_000), vec![7; 1_000_000]) };
+    let mut publishers = [1, 2, 3].map(|node| connect(&cluster, node));
+    let ids = publishers.each_mut().map(|publisher| publisher.send_publish(&large));
+    for (publisher, id) in publishers.iter_mut().zip(ids) {
+        assert_eq!(publisher.next(), Reply::Puback { id, code: 0 }, "{}", publisher.reason);
+    }
+    assert!(subscriber(&cluster, 2, &large.topic, 1).receive().payload == large.payload);
+
+    // One member in the cluster gets a message, and another gets what a leaving member has not acknowledged.
+    let [mut staying, mut leaving] = [2, 3].map(|node| subscriber(&cluster, node, "$share/g/jobs/#", 1));
+    (0..4).for_each(|n| assert_eq!(publisher.publish("jobs", n.to_string()), Some(0)));
+    let mut jobs = vec![staying.receive(), staying.receive(), leaving.receive()];
+    leaving.receive_unacknowledged();
+    leaving.disconnect();
+    jobs.push(staying.receive());
+    jobs.sort_by(|a, b| a.payload.cmp(&b.payload));
+    assert_eq!(Vec::from_iter(jobs.iter().map(|job| job.text())), ["0", "1", "2", "3"]);
+
+    // A session on another node gets a message from its queue or live, and never both.
+    let mut session = Client::connect(cluster.node(2), V5, &persistent(Login::root(), "both"));
+    assert_eq!((session.subscribe("mixed/#", 0), session.subscribe("mixed/queued", 1)), (0, 1));
+    for (topic, qos) in [("mixed/queued", 1), ("mixed/live", 0), ("mixed/queued", 1)] {
+        assert_eq!(publisher.publish(topic, ""), Some(0));
+        let received = session.receive();
+        assert_eq!((&*received.topic, received.qos), (topic, qos));
+    }
+    session.disconnect();
+
     // A client id is taken over from another node.
     let login = Login::root().with_id("roaming");
     let mut older = Client::connect(cluster.node(2), V5, &login);
@@ -72,6 +102,8 @@ async fn publishes_takeovers_and_groups_span_the_nodes() {
     let mut returned = subscriber(&cluster, 3, "site/a", 1);
     assert_eq!(publisher.publish("site/a", "after"), Some(0));
     assert_eq!(returned.receive().text(), "after");
+    assert_eq!(returned.publish("jobs", "from the restarted node"), Some(0));
+    assert_eq!(staying.receive().text(), "from the restarted node");
 }
 
 #[tokio::test(flavor = "multi_thread")]

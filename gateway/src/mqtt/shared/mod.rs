@@ -1,4 +1,4 @@
-//! Shared subscriptions: `$share/GROUP/TOPIC` makes an MQTT client a member of a consumer group on a Tidemark topic.
+//! Consumer groups: `$share/GROUP/TOPIC` makes an MQTT client a member of a consumer group on a Tidemark topic.
 //!
 //! The connection takes rows from a `window` of polled messages and marks them as acknowledged there. A `driver` task
 //! fills the window and commits. With QoS 1 it commits after the acknowledgements, and with QoS 0 before the delivery.
@@ -8,13 +8,15 @@ mod progress;
 mod row;
 mod window;
 
+use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use client::{AutoOffsetReset, Consumer, ConsumerConfig};
 use engine::Engine;
+use futures::FutureExt as _;
 use model::mqtt::{Filter, Message, Properties};
-use model::{Clock as _, Code, Error, Result};
+use model::{Clock as _, Error, Result};
 use parking_lot::Mutex;
 use services::{MqttClient, MqttState};
 use tokio::sync::{Notify, oneshot};
@@ -35,8 +37,20 @@ const CLIENT_ID_BYTES_MAX: usize = 255;
 /// One client's membership. Dropping it commits what was acknowledged and leaves the group.
 pub(super) struct Member {
     shared: Arc<Shared>,
+    /// The result of joining, until it is taken.
+    joined: Option<oneshot::Receiver<Result<()>>>,
     /// The driver stops when this is dropped.
     _stop: oneshot::Sender<()>,
+}
+
+/// Who joins which group.
+#[derive(Clone, Copy)]
+pub(super) struct GroupNames<'a> {
+    /// `$share/GROUP/TOPIC`.
+    pub filter: &'a Filter,
+    pub group: &'a str,
+    pub topic: &'a str,
+    pub client_id: &'a str,
 }
 
 /// What a member and its driver share.
@@ -56,39 +70,48 @@ struct Shared {
 }
 
 impl Member {
-    /// Joins the group that `filter` names, and waits for an assignment.
-    pub(super) async fn join(
+    /// Begins to join a group. `qos` is 0 or 1.
+    pub(super) fn start(
         engine: &Arc<Engine>,
         mqtt: &Arc<MqttState>,
         client: &MqttClient,
-        client_id: &str,
-        filter: &str,
+        GroupNames { filter, group, topic, client_id }: GroupNames<'_>,
         qos: u8,
     ) -> Result<Self> {
-        let (group, topic) = parse(filter)?;
-        let filter = filter.parse()?;
-        let service = mqtt.subscriptions(client, &filter, group)?;
+        let service = mqtt.subscriptions(client, filter, group)?;
         let consumer = Consumer::with_service(Arc::new(service), consumer_config(group, client_id))?;
         let shared = Arc::new(Shared {
             engine: Arc::clone(engine),
             mqtt: Arc::clone(mqtt),
             client: client.clone(),
-            filter,
+            filter: filter.clone(),
             topic: topic.to_owned(),
-            qos: qos.min(1),
+            qos,
             window: Mutex::default(),
             room: Notify::new(),
             progress: Notify::new(),
         });
         let ((stop, stopped), (set_joined, joined)) = (oneshot::channel(), oneshot::channel());
-        // The task also joins, so that it leaves the group again if this future is dropped.
+        // The task also joins, so that it leaves the group again if the member is dropped meanwhile.
         tokio::spawn(Driver::new(Arc::clone(&shared), consumer).run(set_joined, stopped));
-        joined.await.map_err(Error::internal)??;
-        Ok(Self { shared, _stop: stop })
+        Ok(Self { shared, joined: Some(joined), _stop: stop })
+    }
+
+    /// Waits for an assignment.
+    pub(super) async fn joined(&mut self) -> Result<()> {
+        poll_fn(|cx| self.poll_joined(cx)).await
+    }
+
+    fn poll_joined(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        let Some(joined) = &mut self.joined else { return Poll::Ready(Ok(())) };
+        let result = ready!(joined.poll_unpin(cx));
+        self.joined = None;
+        Poll::Ready(result.map_err(Error::internal).flatten())
     }
 
     /// The next row, as a JSON object. With QoS 0 it counts as delivered. After an error the member delivers no more.
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Ticket, Arc<Message>)>> {
+        ready!(self.poll_joined(cx))?;
         let Shared { engine, mqtt, client, filter, topic, qos, window, room, .. } = &*self.shared;
         let mut window = window.lock();
         let was_drained = window.is_drained();
@@ -96,7 +119,7 @@ impl Member {
         if !was_drained && window.is_drained() {
             room.notify_one();
         }
-        let (ticket, block, index) = std::task::ready!(next)?;
+        let (ticket, block, index) = ready!(next)?;
         mqtt.may_consume(client, filter)?;
         let message = Message {
             topic: topic.clone(),
@@ -120,16 +143,6 @@ impl Member {
     }
 }
 
-/// The group and the topic.
-fn parse(filter: &str) -> Result<(&str, &str)> {
-    let is_name = |name: &str| !name.is_empty() && !name.contains(['/', '+', '#']);
-    let names = filter.strip_prefix("$share/").and_then(|rest| rest.split_once('/'));
-    names.filter(|(group, topic)| is_name(group) && is_name(topic)).ok_or_else(|| {
-        Error::with(Code::MqttTopic, "a shared subscription must be $share/GROUP/TOPIC, without wildcards")
-            .hint("TOPIC is a name from SHOW TOPICS, not an MQTT filter")
-    })
-}
-
 fn consumer_config(group: &str, client_id: &str) -> ConsumerConfig {
     let fitting = client_id.char_indices().take_while(|(at, c)| at + c.len_utf8() <= CLIENT_ID_BYTES_MAX);
     ConsumerConfig {
@@ -141,18 +154,5 @@ fn consumer_config(group: &str, client_id: &str) -> ConsumerConfig {
         min_poll_rows: POLL_ROWS,
         messages_ahead: MESSAGES_AHEAD,
         ..ConsumerConfig::new(group)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_filter_names_one_group_and_one_topic() {
-        assert_eq!(parse("$share/g/t").unwrap(), ("g", "t"));
-        for bad in ["$share/g", "$share//t", "$share/g/", "$share/+/t", "$share/g/#", "$share/g/a/b", "g/t"] {
-            assert_eq!(parse(bad).unwrap_err().code(), Code::MqttTopic, "{bad}");
-        }
     }
 }
