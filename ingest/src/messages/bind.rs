@@ -86,7 +86,7 @@ impl<'a> Binder<'a> {
             return None;
         }
         // Tags come first, so that they keep their names if a key has the same.
-        let tags = self.cells(table, Role::Tag, &series.tags);
+        let tags = self.cells(table, Role::Tag, &series.tags, false);
         self.needed.commit();
         let mut rows = Vec::with_capacity(series.points.len());
         for point in &series.points {
@@ -119,8 +119,8 @@ impl<'a> Binder<'a> {
     /// Fails if the row cannot be stored at all.
     fn row(&mut self, table: &str, point: &Point<'_>) -> Result<Row> {
         self.check_bytes()?;
-        let tick = self.tick(table, point)?;
-        let cells = self.cells(table, Role::Field, &point.fields);
+        let (tick, stores_ts) = self.tick(table, point)?;
+        let cells = self.cells(table, Role::Field, &point.fields, stores_ts);
         if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {
             return Err(Error::with(Code::KeyNull, &key.name));
         }
@@ -128,18 +128,33 @@ impl<'a> Binder<'a> {
         Ok(Row { tick, is_generated: false, cells })
     }
 
-    /// A time that cannot be read is rejected, and the row goes on without it.
-    fn tick(&mut self, table: &str, point: &Point<'_>) -> Result<Option<i64>> {
-        let mut time = point.time.as_ref().map(|time| (MESSAGE_TIME, time));
+    /// A time that cannot be read is rejected, and the row goes on without it. Also returns whether the field `ts` is a value.
+    fn tick(&mut self, table: &str, point: &Point<'_>) -> Result<(Option<i64>, bool)> {
+        let (rules, precision) = (self.rules.time, self.rules.precision);
+        let mut time = point.time.as_ref().map(|time| (MESSAGE_TIME, time, rules.ticks(time, precision)));
+        let mut stores_ts = false;
         for (key, datum) in &point.fields {
-            match time {
-                _ if !self.is_time(key) => {}
-                None => time = Some((&**key, datum)),
+            if !self.is_time(key) {
+                continue;
+            }
+            let may_store = point.may_store_ts && key == MESSAGE_TIME;
+            match &time {
+                // ThingsBoard's SDK repeats the time among the values.
+                Some((_, first, _)) if may_store => stores_ts = first.bytes() != datum.bytes(),
                 Some(_) => self.rejected.push(table, RejectedValue::of_datum(key, datum, second_time())),
+                None => {
+                    let tick = rules.ticks(datum, precision);
+                    let is_kept = |tick: &Option<i64>| tick.is_none_or(|tick| self.accepted.contains(&tick));
+                    if may_store && !tick.as_ref().is_ok_and(is_kept) {
+                        stores_ts = true;
+                    } else {
+                        time = Some((&**key, datum, tick));
+                    }
+                }
             }
         }
-        let given = time.and_then(|(key, datum)| {
-            self.rules.time.ticks(datum, self.rules.precision).unwrap_or_else(|reason| {
+        let given = time.and_then(|(key, datum, tick)| {
+            tick.unwrap_or_else(|reason| {
                 self.rejected.push(table, RejectedValue::of_datum(key, datum, reason));
                 None
             })
@@ -150,20 +165,33 @@ impl<'a> Binder<'a> {
                 "the time of the row is outside the database's KEEP",
             )
             .hint("check the device's clock and the unit of its times, or raise KEEP")),
-            tick => Ok(tick),
+            tick => Ok((tick, stores_ts)),
         }
     }
 
     fn is_time(&mut self, key: &str) -> bool {
         self.needed.schema().columns.first().is_some_and(|first| first.name == key)
-            || (key == MESSAGE_TIME && self.needed.position(Role::Field, key).is_none())
+            || (key == MESSAGE_TIME && !self.has_ts_column())
+    }
+
+    /// Whether a column other than the first is called `ts`.
+    fn has_ts_column(&mut self) -> bool {
+        let position = self.needed.position(Role::Field, MESSAGE_TIME);
+        let column = position.and_then(|position| self.needed.schema().columns.get(position));
+        column.is_some_and(|column| column.name == MESSAGE_TIME)
     }
 
     /// In the order of their positions.
-    fn cells(&mut self, table: &str, role: Role, fields: &[Field<'_>]) -> Vec<(usize, Value)> {
+    fn cells(
+        &mut self,
+        table: &str,
+        role: Role,
+        fields: &[Field<'_>],
+        stores_ts: bool,
+    ) -> Vec<(usize, Value)> {
         let mut cells: Vec<(usize, Value)> = Vec::with_capacity(fields.len());
         for field in fields {
-            if role == Role::Tag || !self.is_time(&field.0) {
+            if role == Role::Tag || !self.is_time(&field.0) || (stores_ts && field.0 == MESSAGE_TIME) {
                 let guess = cells.last().map_or(usize::from(role == Role::Field), |(last, _)| last + 1);
                 cells.extend(self.cell(table, role, field, guess));
             }

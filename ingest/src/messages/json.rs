@@ -11,17 +11,32 @@ use serde_json::{Map, Value as Json};
 use super::limits::{MESSAGE_ROWS_MAX, bad_payload, check_size};
 use super::rejections::Rejections;
 use super::series::{Field, Point};
-use super::tolerant_json::{self, DEPTH_MAX};
+use super::tolerant_json::{self, DEPTH_MAX, Syntax};
 use crate::{Datum, MESSAGE_TIME, RejectedValue};
 
 /// The member that holds the values of a row beside its time.
 const VALUES: &str = "values";
+/// Beside those two, ThingsBoard's gateway reports when it has received and sent the values.
+const METADATA: &str = "metadata";
 
 /// Parses a payload. A value that is invalid or nested too deeply becomes null, and is added to `rejected`.
 ///
 /// # Errors
 /// [`model::Code::MqttPayload`] if the structure of the payload is broken.
 pub fn parse(payload: &[u8], rejected: &mut Rejections) -> Result<Json> {
+    parse_as(payload, &[Syntax::Standard], rejected)
+}
+
+/// Like [`parse`], but also takes what ThingsBoard does, such as `{temperature:25}`.
+///
+/// # Errors
+/// [`model::Code::MqttPayload`] if the structure of the payload is broken.
+pub fn parse_lenient(payload: &[u8], rejected: &mut Rejections) -> Result<Json> {
+    // A bad value such as `n/a` breaks the lenient syntax, but costs only itself in the standard one.
+    parse_as(payload, &[Syntax::Lenient, Syntax::Standard], rejected)
+}
+
+fn parse_as(payload: &[u8], fallbacks: &[Syntax], rejected: &mut Rejections) -> Result<Json> {
     let payload = without_bom(payload);
     // The parser stops at a depth of 128, which also bounds the recursion below.
     let problem = match serde_json::from_slice(payload) {
@@ -29,7 +44,8 @@ pub fn parse(payload: &[u8], rejected: &mut Rejections) -> Result<Json> {
         Ok(_) => "it is nested too deeply".to_owned(),
         Err(error) => error.to_string(),
     };
-    tolerant_json::parse(payload, rejected).ok_or_else(|| bad_payload(format_args!("not JSON: {problem}")))
+    let document = fallbacks.iter().find_map(|syntax| tolerant_json::parse(payload, *syntax, rejected));
+    document.ok_or_else(|| bad_payload(format_args!("not JSON: {problem}")))
 }
 
 /// The payload, if it is one object of telemetry with a value, and without a time, nesting or escapes. Checking that
@@ -122,7 +138,8 @@ fn entry<'a>(value: &'a Json, rejected: &mut Rejections) -> Option<Entry<'a>> {
     let (Some(time), Some(Json::Object(values))) = (members.get(MESSAGE_TIME), members.get(VALUES)) else {
         return Some(Entry { time: None, members });
     };
-    for (key, datum) in fields(members.iter().filter(|(key, _)| *key != MESSAGE_TIME && *key != VALUES)) {
+    let is_stray = |(key, _): &(&String, &Json)| ![MESSAGE_TIME, VALUES, METADATA].contains(&key.as_str());
+    for (key, datum) in fields(members.iter().filter(is_stray)) {
         let reason = bad_payload("the key is outside \"values\"").hint("move it into \"values\"");
         rejected.push("", RejectedValue::of_datum(&key, &datum, reason));
     }
@@ -134,6 +151,7 @@ pub fn telemetry<'a>(document: &'a Json, rejected: &mut Rejections) -> Vec<Point
     let point = |Entry { time, members }: Entry<'a>| Point {
         time: time.and_then(Datum::of_json),
         default_ns: None,
+        may_store_ts: true,
         fields: fields(members).collect(),
     };
     entries(document, rejected).map(point).collect()

@@ -5,6 +5,9 @@
 
 mod bind;
 pub mod json;
+#[cfg(test)]
+mod lenient_tests;
+mod lenient_tokens;
 mod limits;
 mod rejections;
 mod series;

@@ -21,6 +21,8 @@ pub struct Point<'a> {
     pub time: Option<Datum<'a>>,
     /// Its time if neither holds one. With `None`, the server assigns one.
     pub default_ns: Option<i64>,
+    /// Whether a field `ts` that cannot be the timestamp is stored as a value, as ThingsBoard does. If not, it is rejected.
+    pub may_store_ts: bool,
     /// Its values.
     pub fields: Vec<Field<'a>>,
 }

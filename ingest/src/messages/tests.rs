@@ -7,13 +7,14 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
+use super::tolerant_json::Syntax;
 use super::{Binder, Rejections, Row, Series, json};
 use crate::{Datum, NeededSchema, SchemaRules, Style, TimeRules, ValueRules};
 
 static UTC: TimeRules = TimeRules::in_zone(Zone::UTC);
 
 /// Each as `key=value`, with the start of the value.
-fn shown(rejected: &Rejections) -> Vec<String> {
+pub(super) fn shown(rejected: &Rejections) -> Vec<String> {
     let all = rejected.entries().iter().map(|(_, entry)| (&entry.key, String::from_utf8_lossy(&entry.value)));
     all.map(|(key, value)| format!("{key}={value:.30}")).collect()
 }
@@ -113,7 +114,7 @@ fn the_tolerant_reader_agrees_with_the_strict_one() {
             }
         }
         let mut rejected = Rejections::default();
-        let tolerant = super::tolerant_json::parse(&payload, &mut rejected);
+        let tolerant = super::tolerant_json::parse(&payload, Syntax::Standard, &mut rejected);
         if let Ok(strict) = serde_json::from_slice::<Json>(&payload) {
             assert_eq!((tolerant, rejected.is_empty()), (Some(strict), true));
             valid += 1;
@@ -128,17 +129,31 @@ fn bad_values_times_and_entries_leave_the_rest() {
     let document = json!([
         {"a": "error", "b": 1},
         7,
-        {"ts": "soon", "b": 2},
-        {"ts": 1_767_225_600, "b": 3},
-        {"ts": 5, "values": {"ts": 6, "a": 4}, "extra": true},
-        {"ts": -1, "a": 5, "new": "x"},
+        {"ts": "soon", "values": {"b": 2}},
+        {"ts": 1_767_225_600, "values": {"b": 3}},
+        {"ts": 5, "values": {"ts": 5, "a": 4}, "extra": true, "metadata": {"receivedTs": 4}},
+        {"ts": -1, "values": {"a": 5, "new": "x"}},
         {"a": "error"},
     ]);
     assert_eq!(bind(&mut binder, &document), ["now 2=1", "now 2=2", "now 2=3", "5 1=4"]);
-    let row = r#"={"a":5,"new":"x","ts":-1}"#;
-    let rejected = ["=7", "extra=true", "a=error", "ts=soon", "ts=1767225600", "ts=6", row, "a=error"];
+    let row = r#"={"ts":-1,"a":5,"new":"x"}"#;
+    let rejected = ["=7", "extra=true", "a=error", "ts=soon", "ts=1767225600", row, "a=error"];
     assert_eq!(shown(&binder.rejected), rejected);
     assert!(!binder.needed.is_changed());
+}
+
+#[test]
+fn a_key_ts_that_cannot_be_the_time_is_a_value() {
+    let mut binder = binder(false);
+    let document = json!([
+        {"ts": -1, "a": 1},
+        {"ts": 1_767_225_600, "a": 2},
+        {"ts": 5, "values": {"ts": 6, "a": 3}},
+        {"ts": 7, "a": 4},
+    ]);
+    assert_eq!(bind(&mut binder, &document), ["now 1=1 3=-1", "now 1=2 3=1767225600", "5 1=3 3=6", "7 1=4"]);
+    assert_eq!(binder.needed.schema().columns[3].name, "ts::field");
+    assert!(binder.rejected.is_empty());
 }
 
 #[test]
@@ -153,9 +168,9 @@ fn a_row_without_its_composite_key_is_rejected_and_adds_no_column() {
 #[test]
 fn rows_and_keys_past_their_limits_are_rejected() {
     let mut long = binder(false);
-    let rows = Json::from_iter((0..10_002).map(|n| json!({"a": n})));
-    assert_eq!(bind(&mut long, &rows).len(), 10_000);
-    assert_eq!(shown(&long.rejected), [r#"=[{"a":10000},{"a":10001}]"#]);
+    let rows = Json::from_iter((0..100_002).map(|n| json!({"a": n})));
+    assert_eq!(bind(&mut long, &rows).len(), 100_000);
+    assert_eq!(shown(&long.rejected), [r#"=[{"a":100000},{"a":100001}]"#]);
 
     let mut wide = binder(false);
     assert_eq!(bind(&mut wide, &Json::from_iter((0..6_000).map(|n| (format!("k{n}"), n)))).len(), 1);

@@ -1,12 +1,14 @@
 //! Reads JSON that a strict parser refuses, if only single values are at fault.
 //!
 //! Firmware prints `nan` for a failed sensor, sends `°C` in Latin-1, and counts the NUL of a C string. Brackets, commas and
-//! keys must be right, because a truncated or garbled payload would give wrong values.
+//! keys must be right, because a truncated or garbled payload would give wrong values. What counts as right depends on the
+//! [`Syntax`].
 
 use model::limits::NAME_BYTES_MAX;
 use model::{Error, Result};
 use serde_json::{Map, Value as Json};
 
+use super::lenient_tokens;
 use super::limits::bad_payload;
 use super::rejections::Rejections;
 use crate::{Datum, RejectedValue};
@@ -14,14 +16,28 @@ use crate::{Datum, RejectedValue};
 /// The most objects and arrays around a value.
 pub(super) const DEPTH_MAX: usize = 32;
 
+/// Some servers put it before a document, so that a browser cannot run that as a script.
+const SCRIPT_GUARD: &[u8] = b")]}'\n";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Syntax {
+    Standard,
+    /// ThingsBoard's: also words, single quotes, comments, `=` or `=>` for `:`, `;` for `,`, and gaps in arrays.
+    Lenient,
+}
+
 /// The document with null for each value that is added to `rejected`. `None` if its structure is broken.
-pub(super) fn parse(payload: &[u8], rejected: &mut Rejections) -> Option<Json> {
-    let mut reader = Reader { rest: payload, keys: Vec::new(), rejected: Rejections::default() };
+pub(super) fn parse(payload: &[u8], syntax: Syntax, rejected: &mut Rejections) -> Option<Json> {
+    let is_lenient = syntax == Syntax::Lenient;
+    let rest =
+        payload.trim_ascii_start().strip_prefix(SCRIPT_GUARD).filter(|_| is_lenient).unwrap_or(payload);
+    let mut reader = Reader { rest, is_lenient, keys: Vec::new(), rejected: Rejections::default() };
     if !matches!(reader.peek()?, b'{' | b'[') {
         // Any other lone word is text in another format, not a document with a bad value.
         return placeholder(payload.trim_ascii());
     }
     let document = reader.value(1).ok()?;
+    reader.peek();
     reader.rest.iter().all(|byte| byte.is_ascii_whitespace() || *byte == 0).then(|| {
         rejected.append(reader.rejected);
         document
@@ -35,6 +51,7 @@ enum Stop {
 
 struct Reader<'a> {
     rest: &'a [u8],
+    is_lenient: bool,
     /// The path to the current value.
     keys: Vec<String>,
     rejected: Rejections,
@@ -55,17 +72,21 @@ impl<'a> Reader<'a> {
         let mut has_more = self.open(b'}');
         while has_more {
             let token = self.token()?;
-            if !token.starts_with(b"\"") || !self.eat(b':') {
+            if !(self.is_lenient || token.starts_with(b"\"")) || !self.colon() {
                 return Err(Stop::Broken);
             }
-            let key = serde_json::from_slice::<String>(token);
+            let key = if self.is_lenient {
+                lenient_tokens::text(token)
+            } else {
+                serde_json::from_slice(token).ok()
+            };
             self.keys.push(match &key {
-                Ok(key) => key.clone(),
-                Err(_) => String::from_utf8_lossy(unquoted(token)).into_owned(),
+                Some(key) => key.clone(),
+                None => String::from_utf8_lossy(unquoted(token)).into_owned(),
             });
             match key {
-                Ok(key) => _ = members.insert(key, self.member(depth)?),
-                Err(_) => self.skip(bad_payload("the key is not a JSON string in UTF-8"))?,
+                Some(key) => _ = members.insert(key, self.member(depth)?),
+                None => self.skip(bad_payload("the key is not a JSON string in UTF-8"))?,
             }
             self.keys.pop();
             has_more = self.separator(b'}')?;
@@ -77,7 +98,11 @@ impl<'a> Reader<'a> {
         let mut items = Vec::new();
         let mut has_more = self.open(b']');
         while has_more {
-            items.push(if depth == 1 { self.member(depth)? } else { self.value(depth + 1)? });
+            items.push(match self.peek() {
+                Some(b',' | b';' | b']') if self.is_lenient => Json::Null,
+                _ if depth == 1 => self.member(depth)?,
+                _ => self.value(depth + 1)?,
+            });
             has_more = self.separator(b']')?;
         }
         Ok(Json::Array(items))
@@ -106,7 +131,10 @@ impl<'a> Reader<'a> {
     }
 
     fn leaf(&mut self, token: &[u8]) -> Json {
-        if let Some(value) = serde_json::from_slice(token).ok().or_else(|| placeholder(token)) {
+        let lenient = || self.is_lenient.then(|| lenient_tokens::value(token)).flatten();
+        if let Some(value) =
+            serde_json::from_slice(token).ok().or_else(|| placeholder(token)).or_else(lenient)
+        {
             return value;
         }
         let expected = if str::from_utf8(token).is_ok() { "valid JSON" } else { "UTF-8" };
@@ -123,7 +151,7 @@ impl<'a> Reader<'a> {
             match self.peek() {
                 Some(byte @ (b'{' | b'[')) => open += usize::from(self.eat(byte)),
                 Some(byte @ (b'}' | b']')) if open > 0 => open -= usize::from(self.eat(byte)),
-                Some(byte @ (b',' | b':')) if open > 0 => _ = self.eat(byte),
+                _ if open > 0 && (self.comma() || self.colon()) => {}
                 _ => _ = self.token()?,
             }
             if open == 0 {
@@ -146,14 +174,17 @@ impl<'a> Reader<'a> {
 
     /// A string with its quotes, or a word.
     fn token(&mut self) -> Result<&'a [u8], Stop> {
-        let length = if self.peek() == Some(b'"') {
+        let quote = self.peek().filter(|first| *first == b'"' || (self.is_lenient && *first == b'\''));
+        let length = if let Some(quote) = quote {
             let mut is_escaped = false;
             let is_end = |byte: &u8| {
-                let is_end = *byte == b'"' && !is_escaped;
+                let is_end = *byte == quote && !is_escaped;
                 is_escaped = *byte == b'\\' && !is_escaped;
                 is_end
             };
             self.rest.iter().skip(1).position(is_end).map(|length| length + 2)
+        } else if self.is_lenient {
+            self.rest.iter().position(|byte| lenient_tokens::ends_word(*byte))
         } else {
             self.rest.iter().position(|byte| byte.is_ascii_whitespace() || b"{}[],:\"".contains(byte))
         };
@@ -169,25 +200,44 @@ impl<'a> Reader<'a> {
 
     /// Returns whether another element follows.
     fn separator(&mut self, closing: u8) -> Result<bool, Stop> {
-        if self.eat(b',') {
+        if self.comma() {
             return Ok(true);
         }
         self.eat(closing).then_some(false).ok_or(Stop::Broken)
+    }
+
+    fn comma(&mut self) -> bool {
+        self.eat(b',') || (self.is_lenient && self.eat(b';'))
+    }
+
+    fn colon(&mut self) -> bool {
+        if self.is_lenient && self.eat(b'=') {
+            self.rest = self.rest.strip_prefix(b">").unwrap_or(self.rest);
+            return true;
+        }
+        self.eat(b':')
     }
 
     fn eat(&mut self, byte: u8) -> bool {
         self.peek() == Some(byte) && self.rest.split_off_first().is_some()
     }
 
-    /// Skips white space.
+    /// Skips white space and comments.
     fn peek(&mut self) -> Option<u8> {
-        self.rest = self.rest.trim_ascii_start();
+        self.rest = if self.is_lenient {
+            lenient_tokens::without_comments(self.rest)
+        } else {
+            self.rest.trim_ascii_start()
+        };
         self.rest.first().copied()
     }
 }
 
 fn unquoted(token: &[u8]) -> &[u8] {
-    token.strip_prefix(b"\"").and_then(|text| text.strip_suffix(b"\"")).unwrap_or(token)
+    match token {
+        [first @ (b'"' | b'\''), text @ .., last] if first == last => text,
+        _ => token,
+    }
 }
 
 /// A placeholder without quotes counts as that string.

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use model::{Code, ColumnDef, Error, Result};
 
-use super::needed::{NeededSchema, Place};
-use crate::names::Role;
+use super::needed::{NeededSchema, Place, Style};
+use crate::names::{MESSAGE_TIME, Role};
 
 /// Up to this many columns and tags, comparing each name is faster than fetching an index.
 const SCANNED_MAX: usize = 32;
@@ -39,9 +39,13 @@ impl NeededSchema {
             return Ok(Place::At(position));
         }
         let suffixed = role.suffixed(name);
+        // A column of that name would keep the key from setting the time of later messages.
+        let is_time = role == Role::Field && name == MESSAGE_TIME && self.rules.style == Style::Messages;
         match self.find(&suffixed) {
             Some(found @ (_, position)) if is_own(found) => Ok(Place::At(position)),
-            _ if plain.is_none() && !role.is_reserved(name) => Ok(Place::Missing(Cow::Borrowed(name))),
+            _ if plain.is_none() && !role.is_reserved(name) && !is_time => {
+                Ok(Place::Missing(Cow::Borrowed(name)))
+            }
             None => Ok(Place::Missing(Cow::Owned(suffixed))),
             Some(_) => Err(Error::with(Code::DuplicateColumn, name)
                 .hint(format!("rename it: both {name} and {suffixed} are in use for something else"))),

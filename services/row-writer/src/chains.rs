@@ -149,7 +149,7 @@ fn joined_series<'a>(
     let mut series = table.series();
     for (document, &(data, default_ns)) in documents.iter().zip(all) {
         if let Some(fields) = json::flat_object(data.as_bytes()).and_then(json::flat_fields) {
-            series.points.push(Point { time: None, default_ns, fields });
+            series.points.push(Point { default_ns, fields, ..Point::default() });
             continue;
         }
         match json::parse(data.as_bytes(), rejected) {

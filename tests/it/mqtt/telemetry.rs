@@ -122,14 +122,15 @@ fn no_payload_is_refused_or_closes_the_connection() {
         br#""v":[12,3]"#.to_vec(),
         br#""v":1e999"#.to_vec(),
         b"\"v\":\"\xff\"".to_vec(),
-        br#""ts":1e30"#.to_vec(),
+        br#""v":Infinity"#.to_vec(),
         br#""":1,"site":1,"tbname":1,"a\u0000`.b":1"#.to_vec(),
         format!(r#""{}":1"#, "k".repeat(513)).into(),
         format!(r#""long":"{}""#, "x".repeat(16_380)).into(),
         format!(r#""deep":{}{}"#, "[".repeat(30_000), "]".repeat(30_000)).into(),
     ];
     let partly = odd.iter().map(|member| [br#"{"v":1,"n":1,"#, member.as_slice(), b"}"].concat());
-    let wholly = [&b""[..], b"7", b"[1]", b"{", b"\xff\0", br#"{"ts":5,"n":1}"#].map(<[u8]>::to_vec);
+    let wholly =
+        [&b""[..], b"7", b"[1]", b"{", b"\xff\0", br#"{"ts":5,"values":{"n":1}}"#].map(<[u8]>::to_vec);
     let payloads = Vec::from_iter(partly.chain(wholly));
     for version in [V311, V5] {
         let mut client = Client::connect(&server, version, &Login::token("a-token"));

@@ -60,7 +60,7 @@ async fn the_chain_decides_what_is_saved() {
     assert_eq!(pump.publish(TELEMETRY, json!([timed(1, 5), timed(2, -5), timed(3, 7)]).to_string()), Some(0));
     assert_eq!(pump.publish("v1/devices/me/attributes", r#"{"firmware": "v2"}"#), Some(0));
     let too_large = json!({"text": "x".repeat(65_450)}).to_string();
-    for payload in ["not json", r#"{"ts": "soon", "t": -1}"#, &too_large] {
+    for payload in ["not json", r#"{"ts": "soon", "values": {"t": -1}}"#, &too_large] {
         assert_eq!(pump.publish(TELEMETRY, payload), Some(0));
     }
     assert_eq!(pump.publish("v1/devices/me/attributes", r#"{"ss_limit": 1}"#), Some(0));
