@@ -1,16 +1,19 @@
-"""Measures the HTTP port beside a reference in the same run, and prints rows of a Markdown table."""
+"""Measures the HTTP and MQTT ports beside a reference in the same run, and prints rows of a Markdown table."""
 
 import argparse
 import resource
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import consumers
 import ingest
+import mqtt
 import point_query
 import schemas
 from servers import TARGET
 
-WORKLOADS = {
+WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "ingest": ingest.rate,
     "ingest-memory": ingest.memory,
     "schema-changes": schemas.changes,
@@ -19,15 +22,23 @@ WORKLOADS = {
     "backlog": consumers.backlog,
     "idle": consumers.idle,
     "point-query": point_query.latency,
+    "mqtt-fan-out": mqtt.fan_out,
+    "mqtt-drain": mqtt.drain,
+    "mqtt-sessions": mqtt.sessions,
 }
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, "all"])
+    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, "mqtt-ingest", "all"])
     parser.add_argument("--tidemark", type=Path, default=TARGET / "release/tidemark", help="the binary to measure")
+    parser.add_argument("--earlier", type=Path, help="the binary that mqtt-ingest compares with")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
+    if args.earlier:
+        WORKLOADS["mqtt-ingest"] = partial(mqtt.ingest, args.earlier)
+    elif "mqtt-ingest" in args.workloads:
+        parser.error("mqtt-ingest needs --earlier")
     _, open_files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files_max, open_files_max))
     print("| Workload | Tidemark | Reference | Ratio |\n|---|---|---|---|")

@@ -6,7 +6,7 @@ import os
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +23,7 @@ class Server:
     pid: int
     http: str
     grpc: str = ""
+    mqtt: str = ""
 
     def post(self, path: str, body: bytes = b"") -> bytes:
         return self.request("POST", path, body)
@@ -54,19 +55,6 @@ class Server:
         Path(f"/proc/{self.pid}/clear_refs").write_text("5")
 
 
-@contextmanager
-def running(command: list[str | Path], address: str) -> Iterator[Server]:
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        try:
-            while not is_ready(address):
-                if process.poll() is not None:
-                    raise RuntimeError(f"exited with {process.returncode}: {command}")
-                time.sleep(0.05)
-            yield Server(process.pid, address)
-        finally:
-            process.kill()
-
-
 def is_ready(address: str) -> bool:
     with closing(http.client.HTTPConnection(address)) as connection:
         try:
@@ -76,25 +64,49 @@ def is_ready(address: str) -> bool:
             return False
 
 
+def is_listening(address: str) -> bool:
+    host, port = address.split(":")
+    with socket.socket() as probe:
+        return probe.connect_ex((host, int(port))) == 0
+
+
+@contextmanager
+def running(command: list[str | Path], address: str, is_up: Callable[[str], bool] = is_ready) -> Iterator[Server]:
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            while not is_up(address):
+                if process.poll() is not None:
+                    raise RuntimeError(f"exited with {process.returncode}: {command}")
+                time.sleep(0.05)
+            yield Server(process.pid, address)
+        finally:
+            process.kill()
+
+
 def free_address() -> str:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
-def debian_program(package: str, name: str) -> Path:
+def debian_root(*packages: str) -> Path:
     fetch = Path(__file__).parents[2] / "tests/clients/fetch"
-    root = subprocess.check_output([fetch, TARGET / "clients", "debian", package], text=True)
-    return Path(root.strip()) / "usr/bin" / name
+    return Path(subprocess.check_output([fetch, TARGET / "clients", "debian", *packages], text=True).strip())
+
+
+def debian_program(package: str, name: str) -> Path:
+    return debian_root(package) / "usr/bin" / name
 
 
 @contextmanager
-def tidemark(binary: Path) -> Iterator[Server]:
-    address, grpc = free_address(), free_address()
+def tidemark(binary: Path, has_mqtt: bool = False) -> Iterator[Server]:
+    address, grpc, mqtt = free_address(), free_address(), free_address() if has_mqtt else "off"
     with (
         TemporaryDirectory() as data,
-        running([binary, "serve", "--data-dir", data, "--http", address, "--grpc", grpc], address) as server,
+        running(
+            [binary, "serve", "--data-dir", data, "--http", address, "--grpc", grpc, "--mqtt", mqtt], address
+        ) as server,
     ):
-        server.grpc = grpc
+        server.grpc, server.mqtt = grpc, mqtt
         server.sql(f"CREATE DATABASE {DATABASE} PRECISION 'ns'")
         yield server
 
@@ -131,3 +143,26 @@ def influxdb() -> Iterator[Server]:
         with running([program, "-config", config], address) as server:
             server.post(f"/query?q=CREATE+DATABASE+{DATABASE}")
             yield server
+
+
+@contextmanager
+def mosquitto(window: int, is_persistent: bool) -> Iterator[Server]:
+    """`window` is the most unacknowledged messages of a subscriber. Any number may be queued behind them."""
+    root, address = debian_root("mosquitto", "mosquitto-clients"), free_address()
+    libraries = ":".join(f"{root}/{folder}/{os.uname().machine}-linux-gnu" for folder in ("usr/lib", "lib"))
+    host, port = address.split(":")
+    with TemporaryDirectory() as data:
+        config = Path(data) / "mosquitto.conf"
+        # `user` keeps a broker that root starts from changing to an account that cannot write its files.
+        config.write_text(f"""user root
+listener {port} {host}
+allow_anonymous true
+log_type error
+max_queued_messages 0
+max_inflight_messages {window}
+persistence {str(is_persistent).lower()}
+persistence_location {data}/
+""")
+        command: list[str | Path] = ["env", f"LD_LIBRARY_PATH={libraries}", root / "usr/sbin/mosquitto", "-c", config]
+        with running(command, address, is_listening) as server:
+            yield Server(server.pid, http="", mqtt=address)
