@@ -1,5 +1,8 @@
 //! Conversions of the fields of the MQTT catalog.
 
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
 use model::Result;
 use model::mqtt::Filter;
 
@@ -39,5 +42,29 @@ impl ToStored<NamedText> for (String, String) {
 impl FromStored<NamedText> for (String, String) {
     fn from_stored(stored: NamedText) -> Result<Self> {
         Ok((stored.name, stored.text))
+    }
+}
+
+impl ToStored<String> for Arc<str> {
+    fn to_stored(&self) -> String {
+        String::from(&**self)
+    }
+}
+
+impl FromStored<String> for Arc<str> {
+    fn from_stored(stored: String) -> Result<Self> {
+        Ok(stored.into())
+    }
+}
+
+impl ToStored<u32> for NonZeroU32 {
+    fn to_stored(&self) -> u32 {
+        self.get()
+    }
+}
+
+impl FromStored<u32> for NonZeroU32 {
+    fn from_stored(stored: u32) -> Result<Self> {
+        Self::new(stored).ok_or_else(|| invalid("0 is out of range"))
     }
 }

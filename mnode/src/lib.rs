@@ -1,5 +1,5 @@
-//! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices, users, dnodes), where
-//! each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
+//! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices and sessions, users,
+//! dnodes), where each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
 //!
 //! It parses no SQL (callers pass specs), reads no rows and serves no socket. Committed offsets belong to the vnodes.
 //! `docs/decisions/0006-fencing-epoch.md` describes how the hand-over of a vgroup is fenced.
@@ -44,10 +44,12 @@ pub use spec::{
 pub use state::{
     CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode,
     Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, LostVgroup,
-    Metadata, MnodeState, Move, MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant,
-    MqttGrantee, MqttGrants, MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT,
-    Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables,
-    StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    Metadata, MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice,
+    MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch,
+    MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe,
+    MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance,
+    RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables, StreamChange,
+    Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 

@@ -22,7 +22,9 @@ pub(super) async fn read(options: &MnodeOptions, disk: &Arc<dyn Disk>) -> Result
 impl Inner {
     /// Writes a snapshot if enough was logged since the last.
     pub(super) async fn checkpoint_if_due(&self) -> Result<()> {
-        if self.records_since_checkpoint() < self.options.checkpoint_records {
+        // Every snapshot holds all MQTT sessions, so its cost for each of their changes must not grow with their number.
+        let for_sessions = self.read(|state| state.mqtt_sessions().len()) as u64 / 4;
+        if self.records_since_checkpoint() < self.options.checkpoint_records.max(for_sessions) {
             return Ok(());
         }
         self.checkpoint().await

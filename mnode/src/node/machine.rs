@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tracing::{debug, error};
 
 use super::notify::Notices;
-use crate::state::{Command, Event, Metadata, MnodeState};
+use crate::state::{Command, Event, Metadata, MnodeState, MqttSessions};
 
 /// Outcomes kept for proposers that have not fetched them; those that never will have been cancelled.
 const OUTCOMES_MAX: usize = 4_096;
@@ -53,6 +53,7 @@ pub(super) struct Machine {
     pub(super) state: MnodeState,
     /// Updated before any waiter is woken, so a statement is in the caches by the time it returns.
     pub(super) metadata: watch::Sender<Arc<Metadata>>,
+    pub(super) mqtt_sessions: watch::Sender<Arc<MqttSessions>>,
     /// A record that does not decode: nothing after it may be trusted.
     pub(super) failed: Option<Error>,
     outcomes: BTreeMap<u64, Outcome>,
@@ -62,7 +63,8 @@ pub(super) struct Machine {
 impl Machine {
     pub(super) fn new(state: MnodeState, notices: Arc<Notices>) -> Self {
         let metadata = watch::Sender::new(Arc::new(Metadata::of(&state)));
-        Self { state, metadata, failed: None, outcomes: BTreeMap::new(), notices }
+        let mqtt_sessions = watch::Sender::new(Arc::clone(state.mqtt_sessions()));
+        Self { state, metadata, mqtt_sessions, failed: None, outcomes: BTreeMap::new(), notices }
     }
 
     /// What became of the proposal that got this version.
@@ -91,6 +93,10 @@ impl raft::StateMachine for Machine {
         self.outcomes.insert(record.version.get(), Outcome::of(&events));
         while self.outcomes.len() > OUTCOMES_MAX {
             self.outcomes.pop_first();
+        }
+        // First, so that whoever sees that a user was dropped also sees the end of its sessions.
+        if self.state.mqtt_sessions().version() == record.version {
+            self.mqtt_sessions.send_replace(Arc::clone(self.state.mqtt_sessions()));
         }
         if self.state.metadata_version() == record.version {
             self.metadata.send_replace(Arc::new(Metadata::of(&self.state)));

@@ -14,6 +14,7 @@ mod jobs;
 mod leadership;
 mod machine;
 mod missed_drops;
+mod mqtt_sessions;
 mod notify;
 mod once;
 mod password;

@@ -10,6 +10,7 @@ use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
 use super::mqtt::MqttChange;
+use super::mqtt_sessions::MqttSessionBatch;
 use super::rules::RuleChange;
 use super::streams::StreamChange;
 use super::tokens::{TokenOptions, TokenSpec};
@@ -102,6 +103,8 @@ pub enum Command {
     Integration { by: String, change: IntegrationChange },
     /// A change of the MQTT catalog.
     Mqtt { by: String, change: MqttChange },
+    /// Changes of persistent MQTT sessions.
+    MqttSessions(MqttSessionBatch),
     /// A change of the queues or the rule chains.
     Rules { by: String, change: RuleChange },
     /// CREATE VIEW

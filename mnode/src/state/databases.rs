@@ -154,6 +154,9 @@ impl MnodeState {
             self.cancel_intents(&info, time_ns, |kind| !matches!(kind, IntentKind::DropVgroups { .. }));
         self.forget_rights(None, Some(info.id));
         self.drop_mqtt_writers_of(&info.name);
+        if info.name == model::mqtt::DATABASE {
+            self.end_all_mqtt_sessions();
+        }
         self.drop_streams_of(&info.name);
         // Last, because the proposer waits for the last intent.
         events.extend(self.log_intent(info.id, IntentKind::DropDatabase { database: info }, time_ns));

@@ -15,6 +15,7 @@ mod integrations;
 mod intent;
 mod metadata;
 mod mqtt;
+mod mqtt_sessions;
 mod privileges;
 mod recover;
 mod restore;
@@ -58,6 +59,10 @@ pub use metadata::Metadata;
 pub use mqtt::{
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
     MqttMapping,
+};
+pub use mqtt_sessions::{
+    MqttAppliedBatch, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId,
+    MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe, MqttSubscription,
 };
 pub use privileges::Privileges;
 pub use recover::LostVgroup;
@@ -156,6 +161,7 @@ pub struct MnodeState {
     rules: Option<Arc<rules::Rules>>,
     streams: streams::Streams,
     changes: changes::Changes,
+    mqtt_sessions: Arc<MqttSessions>,
 }
 
 impl Default for MnodeState {
@@ -179,6 +185,7 @@ impl Default for MnodeState {
             rules: None,
             streams: streams::Streams::default(),
             changes: changes::Changes::default(),
+            mqtt_sessions: Arc::default(),
         }
     }
 }
@@ -266,6 +273,8 @@ impl MnodeState {
             Command::Cluster(command) => self.check_cluster(command),
             Command::Integration { by, change } => self.check_integration(by, change),
             Command::Mqtt { by, change } => self.check_mqtt(by, change),
+            // Each change has its own outcome.
+            Command::MqttSessions(_) => Ok(()),
             Command::Rules { by, change } => self.check_rules(by, change),
             Command::CreateView { by, spec } => self.check_create_view(by, spec),
             Command::DropView { by, database, name, if_exists } => {
@@ -341,6 +350,7 @@ impl MnodeState {
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
+            Command::MqttSessions(batch) => self.apply_mqtt_sessions(batch, time_ns),
             Command::Rules { by, change } => self.apply_rules(by, change, time_ns),
             Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),
             Command::DropView { database, name, .. } => self.apply_drop_view(database, name),

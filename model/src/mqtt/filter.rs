@@ -85,11 +85,29 @@ impl fmt::Display for Filter {
 /// # Errors
 /// It is empty or too long, starts with `$`, or contains NUL or a wildcard.
 pub fn check_topic(topic: &str) -> Result<()> {
+    check_client_topic(topic)?;
+    if is_system_topic(topic) {
+        return Err(invalid(topic, "a topic name cannot start with $"));
+    }
+    Ok(())
+}
+
+/// Whether a topic is `$SYS` or below it. Bridges report their state there, and the server drops such messages.
+#[must_use]
+pub fn is_system_topic(topic: &str) -> bool {
+    topic.strip_prefix("$SYS").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Checks the topic name of a client's publish or will.
+///
+/// # Errors
+/// As [`check_topic`], except for a [system topic](is_system_topic).
+pub fn check_client_topic(topic: &str) -> Result<()> {
     check_text(topic)?;
     if topic.contains(['+', '#']) {
         return Err(invalid(topic, "a topic name cannot contain + or #"));
     }
-    if topic.starts_with('$') {
+    if topic.starts_with('$') && !is_system_topic(topic) {
         return Err(invalid(topic, "a topic name cannot start with $"));
     }
     Ok(())
@@ -150,5 +168,7 @@ mod tests {
             assert_eq!(check_topic(text).unwrap_err().code(), Code::MqttTopic);
         }
         assert!(check_topic("/a//$b").is_ok());
+        assert!(["$SYS", "$SYS/x"].into_iter().all(|text| check_client_topic(text).is_ok()));
+        assert!(["$SYSTEM/x", "$sys/x", "$SYS/#"].into_iter().all(|text| check_client_topic(text).is_err()));
     }
 }

@@ -1,19 +1,26 @@
 //! MQTT messages and topic filters, and the names under which the server stores messages.
 
 mod filter;
+mod overflow;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::filter::{Filter, check_topic};
+pub use self::filter::{Filter, check_client_topic, check_topic, is_system_topic};
+pub use self::overflow::{
+    OVERFLOW_COLUMN, OVERFLOWED_PROPERTIES, Overflow, STORED_BLOB_BYTES_MAX, overflowed_topic,
+};
 
 /// The database that holds MQTT messages. The first message or MQTT integration creates it.
 pub const DATABASE: &str = "_mqtt";
 
 /// The topic that integrations with an MQTT source read. Each row is one [`Message`], in the columns `ts`, `payload`,
-/// `qos`, `retain`, `client_id`, `node`, `props` and `topic`, in this order.
+/// `qos`, `retain`, `client_id`, `node`, `props` and `topic`, in this order. [`OVERFLOW_COLUMN`] follows once it exists.
 pub const MESSAGES_TOPIC: &str = "_mqtt_messages";
+
+/// The super table of [`DATABASE`] that has a child table for each persistent session.
+pub const SESSIONS_STABLE: &str = "sessions";
 
 /// The options of a mapping: the unit, the zone and the format of the times in its payloads.
 pub const MAPPING_OPTIONS: [&str; 3] = ["timeUnit", "timeZone", "timeFormat"];
@@ -35,6 +42,9 @@ pub struct Message {
     pub received_ns: i64,
     /// Empty for most messages.
     pub properties: Properties,
+    /// The ascending ids of the persistent sessions in whose queues it was put. They do not get it live.
+    #[serde(skip)]
+    pub queued_for: OnceLock<Arc<[u64]>>,
 }
 
 /// What travels with a message besides its payload. The column `props` holds it as JSON, or NULL if it is empty.

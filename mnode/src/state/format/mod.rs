@@ -2,6 +2,7 @@
 
 mod command;
 mod mqtt;
+mod mqtt_sessions;
 mod rules;
 mod snapshot;
 mod stables;

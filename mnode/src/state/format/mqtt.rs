@@ -8,7 +8,9 @@ use crate::state::{
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttMapping,
 };
 
-message!(MqttDevice = pb::MqttDevice { name, token_hash, database, stable, tags, created_ms });
+message!(
+    MqttDevice = pb::MqttDevice { name, token_hash, database, stable, tags, created_ms, is_gateway, gateway }
+);
 message!(
     MqttMapping = pb::MqttMapping {
         name,
@@ -36,6 +38,8 @@ oneof!(MqttChange = pb::MqttChange in mqtt_change {
     DropMapping { name, if_exists },
     Grant { grantee, grant },
     Revoke { grantee, grant },
+    SetGateway { name, is_gateway },
+    AddSubDevices { devices },
 });
 
 /// An empty catalog is not written. The indexes are rebuilt on reading.

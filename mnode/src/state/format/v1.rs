@@ -41,6 +41,7 @@ frozen!(struct MnodeState => state::MnodeState {
     rules: None,
     streams: state::streams::Streams::default(),
     changes: state::changes::Changes::default(),
+    mqtt_sessions: std::sync::Arc::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

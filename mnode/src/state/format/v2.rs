@@ -25,7 +25,8 @@ message!(
         mqtt,
         rules,
         streams,
-        changes
+        changes,
+        mqtt_sessions
     }
 );
 message!(state::changes::Changes = pb::Changes { recent, forgotten } or default);
@@ -78,6 +79,7 @@ oneof!(state::Command = pb::Command in command {
     ClaimStream { id, from_epoch },
     CheckpointStream { id, epoch, progress },
     Identified(value),
+    MqttSessions(value),
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {

@@ -1,12 +1,13 @@
 //! Changes of the MQTT catalog. The caller validates names and templates; the checks here depend on the state.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{MqttDevice, MqttGrant, MqttGrantee, MqttMapping};
-use crate::state::{Event, MnodeState};
+use crate::state::{Event, MnodeState, MqttOwner};
 
 pub(super) const DEVICES_MAX: usize = 100_000;
 pub(super) const MAPPINGS_MAX: usize = 1_000;
@@ -18,7 +19,7 @@ pub(super) const GRANTS_PER_GRANTEE_MAX: usize = 100;
 pub enum MqttChange {
     /// CREATE MQTT DEVICE
     CreateDevice { device: MqttDevice, if_not_exists: bool },
-    /// ALTER MQTT DEVICE .. TOKEN
+    /// ALTER MQTT DEVICE .. TOKEN. A sub-device becomes independent of its gateway.
     SetToken { name: String, token_hash: [u8; 32] },
     /// DROP MQTT DEVICE
     DropDevice { name: String, if_exists: bool },
@@ -30,6 +31,10 @@ pub enum MqttChange {
     Grant { grantee: MqttGrantee, grant: MqttGrant },
     /// REVOKE MQTT
     Revoke { grantee: MqttGrantee, grant: MqttGrant },
+    /// ALTER MQTT DEVICE .. GATEWAY
+    SetGateway { name: String, is_gateway: bool },
+    /// Adds those of a gateway's sub-devices whose names are free.
+    AddSubDevices { devices: Vec<MqttDevice> },
 }
 
 impl MnodeState {
@@ -48,6 +53,15 @@ impl MnodeState {
                 self.require_mqtt_device(name)?;
                 self.check_token_unused(name, token_hash)
             }
+            MqttChange::SetGateway { name, is_gateway } => match self.mqtt.device(name) {
+                Some(device) if *is_gateway && device.gateway.is_some() => Err(Error::with(
+                    Code::MqttDefinition,
+                    format_args!("{name} is a sub-device of a gateway"),
+                )
+                .hint("give it a token of its own first, with ALTER MQTT DEVICE .. TOKEN")),
+                _ => self.require_mqtt_device(name),
+            },
+            MqttChange::AddSubDevices { devices } => self.check_sub_devices(devices),
             MqttChange::CreateMapping { mapping, if_not_exists } => {
                 if self.mqtt.mappings.contains_key(&mapping.name) {
                     return if *if_not_exists { Ok(()) } else { Err(exists("mapping", &mapping.name)) };
@@ -83,6 +97,22 @@ impl MnodeState {
         }
     }
 
+    fn check_sub_devices(&self, devices: &[MqttDevice]) -> Result<()> {
+        let (count, mut names) = (self.mqtt.devices.len(), BTreeSet::new());
+        for device in devices.iter().filter(|device| self.mqtt.device(&device.name).is_none()) {
+            let gateway = device.gateway.as_deref().unwrap_or_default();
+            if !self.mqtt.device(gateway).is_some_and(|gateway| gateway.is_gateway) {
+                return Err(Error::with(Code::MqttDenied, format_args!("{gateway} is not a gateway"))
+                    .hint("run ALTER MQTT DEVICE .. GATEWAY"));
+            }
+            self.catalog.database(&device.database)?;
+            self.check_token_unused(&device.name, &device.token_hash)?;
+            names.insert(&device.name);
+            check_limit(count + names.len() - 1, DEVICES_MAX, "devices")?;
+        }
+        Ok(())
+    }
+
     fn require_mqtt_device(&self, name: &str) -> Result<()> {
         let missing = || Error::with(Code::MqttNotExist, format_args!("device={name}"));
         self.mqtt.device(name).map(drop).ok_or_else(missing)
@@ -111,7 +141,13 @@ impl MnodeState {
             MqttChange::DropDevice { name, .. } => self.mqtt.device(name).is_none(),
             MqttChange::CreateMapping { mapping, .. } => self.mqtt.mappings.contains_key(&mapping.name),
             MqttChange::DropMapping { name, .. } => !self.mqtt.mappings.contains_key(name),
-            MqttChange::SetToken { .. } | MqttChange::Grant { .. } | MqttChange::Revoke { .. } => false,
+            MqttChange::AddSubDevices { devices } => {
+                devices.iter().all(|device| self.mqtt.device(&device.name).is_some())
+            }
+            MqttChange::SetToken { .. }
+            | MqttChange::SetGateway { .. }
+            | MqttChange::Grant { .. }
+            | MqttChange::Revoke { .. } => false,
         };
         if is_unchanged {
             return vec![Event::Unchanged];
@@ -123,10 +159,26 @@ impl MnodeState {
             }
             MqttChange::SetToken { name, token_hash } => {
                 if let Some(device) = mqtt.device(name) {
-                    mqtt.put_device(MqttDevice { token_hash: *token_hash, ..(**device).clone() });
+                    mqtt.put_device(MqttDevice {
+                        token_hash: *token_hash,
+                        gateway: None,
+                        ..(**device).clone()
+                    });
                 }
             }
-            MqttChange::DropDevice { name, .. } => mqtt.remove_device(name),
+            MqttChange::SetGateway { name, is_gateway } => {
+                if let Some(device) = mqtt.device(name) {
+                    mqtt.put_device(MqttDevice { is_gateway: *is_gateway, ..(**device).clone() });
+                }
+            }
+            MqttChange::AddSubDevices { devices } => {
+                for device in devices {
+                    if mqtt.device(&device.name).is_none() {
+                        mqtt.put_device(MqttDevice { created_ms, ..device.clone() });
+                    }
+                }
+            }
+            MqttChange::DropDevice { name, .. } => self.drop_mqtt_devices(&BTreeSet::from([name.clone()])),
             MqttChange::CreateMapping { mapping, .. } => {
                 mqtt.put_mapping(MqttMapping { created_ms, ..mapping.clone() })
             }
@@ -146,14 +198,25 @@ impl MnodeState {
 
     /// Drops the devices and mappings that write to a database, so that none writes to a later one of that name.
     pub(in crate::state) fn drop_mqtt_writers_of(&mut self, database: &str) {
-        let devices =
-            Vec::from_iter(self.mqtt.devices().filter(|device| device.database == database).cloned());
-        if devices.is_empty() && !self.mqtt.mappings().any(|mapping| mapping.database == database) {
+        let devices = self.mqtt.devices().filter(|device| device.database == database);
+        let names = BTreeSet::from_iter(devices.map(|device| device.name.clone()));
+        if names.is_empty() && !self.mqtt.mappings().any(|mapping| mapping.database == database) {
             return;
         }
+        self.drop_mqtt_devices(&names);
         let mqtt = Arc::make_mut(&mut self.mqtt);
-        devices.iter().for_each(|device| mqtt.remove_device(&device.name));
         Arc::make_mut(&mut mqtt.mappings).retain(|_, mapping| mapping.database != database);
+    }
+
+    /// Drops devices with their sub-devices, grants and sessions.
+    fn drop_mqtt_devices(&mut self, names: &BTreeSet<String>) {
+        let is_named = |gateway: &String| names.contains(gateway);
+        let sub_devices = self.mqtt.devices().filter(|device| device.gateway.as_ref().is_some_and(is_named));
+        let sub_devices = Vec::from_iter(sub_devices.map(|device| device.name.clone()));
+        for name in names.iter().chain(&sub_devices) {
+            Arc::make_mut(&mut self.mqtt).remove_device(name);
+            self.end_mqtt_sessions_of(MqttOwner::Device(name.as_str().into()));
+        }
     }
 }
 

@@ -29,6 +29,10 @@ pub struct MqttDevice {
     pub tags: Vec<(String, String)>,
     /// Milliseconds since the epoch. The mnode sets it.
     pub created_ms: i64,
+    /// Whether it may use the gateway API.
+    pub is_gateway: bool,
+    /// The gateway that has added it, and with which it is dropped. Such a sub-device has no token: its hash is random.
+    pub gateway: Option<String>,
 }
 
 /// Turns the messages that match a filter into rows.

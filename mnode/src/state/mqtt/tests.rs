@@ -14,7 +14,17 @@ fn hash(n: usize) -> [u8; 32] {
 
 fn device(n: usize) -> MqttDevice {
     let (name, tags) = (format!("d{n}"), vec![("site".into(), "north".into())]);
-    MqttDevice { name, token_hash: hash(n), database: "d".into(), stable: "s".into(), tags, created_ms: -1 }
+    let (database, stable) = ("d".into(), "s".into());
+    MqttDevice {
+        name,
+        token_hash: hash(n),
+        database,
+        stable,
+        tags,
+        created_ms: -1,
+        is_gateway: false,
+        gateway: None,
+    }
 }
 
 fn mapping(n: usize) -> MqttMapping {
@@ -100,6 +110,35 @@ fn grants_go_with_their_device_or_user() {
     assert_eq!(*db.0.mqtt, MqttCatalog::default());
 }
 
+fn add_sub_devices(db: &mut Fixture, numbers: &[usize]) -> Result<()> {
+    let sub_device = |n: &usize| MqttDevice { gateway: Some("d0".into()), ..device(*n) };
+    change(db, MqttChange::AddSubDevices { devices: numbers.iter().map(sub_device).collect() })
+}
+
+fn mark_gateway(db: &mut Fixture, name: &str) -> Result<()> {
+    change(db, MqttChange::SetGateway { name: name.into(), is_gateway: true })
+}
+
+#[test]
+fn sub_devices_go_with_their_gateway_unless_they_have_a_token() {
+    let mut db = Fixture::new();
+    create(&mut db, device(0)).unwrap();
+    create(&mut db, device(1)).unwrap();
+    assert_eq!(code(add_sub_devices(&mut db, &[2])), Code::MqttDenied);
+    mark_gateway(&mut db, "d0").unwrap();
+    add_sub_devices(&mut db, &[1, 2, 2, 3]).unwrap();
+    let version = db.metadata().version();
+    add_sub_devices(&mut db, &[1, 2]).unwrap();
+    assert_eq!(db.metadata().version(), version);
+    assert_eq!(code(mark_gateway(&mut db, "d3")), Code::MqttDefinition);
+
+    change(&mut db, MqttChange::SetToken { name: "d3".into(), token_hash: hash(9) }).unwrap();
+    mark_gateway(&mut db, "d3").unwrap();
+    change(&mut db, MqttChange::DropDevice { name: "d0".into(), if_exists: false }).unwrap();
+    let left = BTreeSet::from_iter(db.0.mqtt.devices().map(|device| device.name.as_str()));
+    assert_eq!(left, ["d1", "d3"].into());
+}
+
 #[test]
 fn devices_and_mappings_go_with_their_database() {
     let mut db = Fixture::new();
@@ -130,6 +169,8 @@ fn a_full_catalog_refuses_more_and_survives_a_snapshot() {
     (0..GRANTS_PER_GRANTEE_MAX).for_each(|n| grant(&mut db, "d0", &n.to_string()).unwrap());
     grant(&mut db, "d0", "0").unwrap();
     assert_eq!(code(create(&mut db, device(DEVICES_MAX))), Code::MqttLimit);
+    mark_gateway(&mut db, "d0").unwrap();
+    assert_eq!(code(add_sub_devices(&mut db, &[1, DEVICES_MAX])), Code::MqttLimit);
     assert_eq!(code(map(&mut db, mapping(MAPPINGS_MAX))), Code::MqttLimit);
     assert_eq!(code(grant(&mut db, "d0", "more")), Code::MqttLimit);
 
