@@ -1,131 +1,53 @@
-//! Tells devices about changes of their shared attributes.
-//!
-//! One task polls the tags of all subscribed devices, and runs only while there are any. Polling also sees changes that
-//! were made through another node.
+//! Tells devices and gateways about changes of shared attributes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use parking_lot::Mutex;
-use serde_json::{Map, Value};
-use services::{MqttDevice, MqttStore};
-use tokio::time::sleep;
+use model::mqtt::Properties;
+use serde_json::json;
+use services::{ATTRIBUTE_TOPICS, GATEWAY_ATTRIBUTES, KnownAttributes, MqttStore};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+use super::device_link::DeviceLink;
 
-type Attributes = Map<String, Value>;
-type Notify = Box<dyn Fn(Vec<u8>) + Send + Sync>;
-
-pub(super) struct Watcher {
-    store: MqttStore,
-    state: Arc<Mutex<State>>,
-}
-
+/// The watched devices of one database.
 #[derive(Default)]
-struct State {
-    subscriptions: BTreeMap<u64, Arc<Subscription>>,
-    next_id: u64,
-    has_task: bool,
+struct Watched<'a> {
+    known: Vec<Arc<KnownAttributes>>,
+    /// For each of those, its connection and whether that is its gateway's.
+    receivers: Vec<(&'a DeviceLink, bool)>,
 }
 
-struct Subscription {
-    device: Arc<MqttDevice>,
-    notify: Notify,
-    /// What the device was last told, or the attributes when it subscribed.
-    known: Mutex<Attributes>,
-}
-
-/// Ends a subscription when it is dropped.
-pub(super) struct WatchGuard {
-    state: Arc<Mutex<State>>,
-    id: u64,
-}
-
-impl Watcher {
-    pub(super) fn new(store: MqttStore) -> Self {
-        Self { store, state: Arc::default() }
-    }
-
-    /// Calls `notify` with a JSON object of the attributes that change after this returns. A removed one is `null`.
-    pub(super) async fn watch(&self, device: Arc<MqttDevice>, notify: Notify) -> WatchGuard {
-        // If they cannot be read now, all are reported later, so that no change is missed.
-        let current = self.store.shared_attributes(std::slice::from_ref(&device)).await;
-        let known = Mutex::new(current.ok().and_then(|mut all| all.pop()).unwrap_or_default());
-        let mut state = self.state.lock();
-        let id = state.next_id;
-        state.next_id += 1;
-        state.subscriptions.insert(id, Arc::new(Subscription { device, notify, known }));
-        if !std::mem::replace(&mut state.has_task, true) {
-            tokio::spawn(poll(self.store.clone(), Arc::clone(&self.state)));
+/// Reads the attributes that the connections watch, and sends what has changed since the last call.
+pub(super) async fn report_changes(store: &MqttStore, links: &[Arc<DeviceLink>]) {
+    // By database, so that one that is offline does not hold back the devices of the others.
+    let mut by_database = BTreeMap::<String, Watched<'_>>::new();
+    for link in links {
+        let sub_devices =
+            if link.watches_sub_devices() { store.sub_devices(&link.publisher) } else { Vec::new() };
+        let own = link.own_attributes().map(|known| (known, false));
+        for (known, is_sub_device) in sub_devices.into_iter().map(|known| (known, true)).chain(own) {
+            let watched = by_database.entry(known.device.database.clone()).or_default();
+            watched.known.push(known);
+            watched.receivers.push((&**link, is_sub_device));
         }
-        WatchGuard { state: Arc::clone(&self.state), id }
     }
+    let reports = Vec::from_iter(by_database.values().map(|watched| report(store, watched)));
+    futures::future::join_all(reports).await;
 }
 
-impl Drop for WatchGuard {
-    fn drop(&mut self) {
-        self.state.lock().subscriptions.remove(&self.id);
-    }
-}
-
-async fn poll(store: MqttStore, state: Arc<Mutex<State>>) {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        // By database, so that one that is offline does not hold back the devices of the others.
-        let mut by_database = BTreeMap::<String, Vec<(u64, Arc<Subscription>)>>::new();
-        {
-            let mut state = state.lock();
-            if state.subscriptions.is_empty() {
-                state.has_task = false;
-                return;
-            }
-            for (id, subscription) in &state.subscriptions {
-                let group = by_database.entry(subscription.device.database.clone()).or_default();
-                group.push((*id, Arc::clone(subscription)));
-            }
-        }
-        futures::future::join_all(by_database.values().map(|group| report(&store, &state, group))).await;
-    }
-}
-
-async fn report(store: &MqttStore, state: &Mutex<State>, subscriptions: &[(u64, Arc<Subscription>)]) {
-    let devices: Vec<_> = subscriptions.iter().map(|(_, entry)| Arc::clone(&entry.device)).collect();
-    let all = match store.shared_attributes(&devices).await {
+async fn report(store: &MqttStore, watched: &Watched<'_>) {
+    let all = match store.attribute_updates(&watched.known).await {
         Ok(all) => all,
         Err(error) => return tracing::debug!(%error, "cannot read the shared attributes of MQTT devices"),
     };
-    for ((id, subscription), current) in subscriptions.iter().zip(all) {
-        let changed = update(&mut subscription.known.lock(), current);
-        let is_subscribed = || state.lock().subscriptions.contains_key(id);
-        if !changed.is_empty() && is_subscribed() {
-            (subscription.notify)(Value::Object(changed).to_string().into_bytes());
+    for ((known, (link, is_sub_device)), updates) in watched.known.iter().zip(&watched.receivers).zip(all) {
+        for update in updates {
+            let (topics, payload): (&[&str], _) = if *is_sub_device {
+                (&[GATEWAY_ATTRIBUTES], json!({"device": known.device.name, "data": update}))
+            } else {
+                (&ATTRIBUTE_TOPICS, update)
+            };
+            link.send(topics, payload.to_string().as_bytes(), Properties::default());
         }
-    }
-}
-
-/// Replaces `known`, and returns the attributes that differ.
-fn update(known: &mut Attributes, mut current: Attributes) -> Attributes {
-    current.retain(|_, value| !value.is_null());
-    let removed = known.keys().filter(|key| !current.contains_key(*key)).map(|key| (key, &Value::Null));
-    let set = current.iter().filter(|(key, value)| known.get(*key) != Some(value));
-    let changed = set.chain(removed).map(|(key, value)| (key.clone(), value.clone())).collect();
-    *known = current;
-    changed
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_new_changed_and_removed_attributes_are_reported() {
-        let mut known = Attributes::new();
-        let mut step = |current| Value::Object(update(&mut known, serde_json::from_value(current).unwrap()));
-        assert_eq!(step(json!({"a": 1, "b": "x", "c": null})), json!({"a": 1, "b": "x"}));
-        assert_eq!(step(json!({"a": 1, "b": "x"})), json!({}));
-        assert_eq!(step(json!({"a": 2, "c": true})), json!({"a": 2, "b": null, "c": true}));
     }
 }

@@ -1,19 +1,15 @@
-//! Tells the rule chains that a device has connected or disconnected.
+//! Tells the rule chains that a device or gateway has connected or disconnected.
 
-use services::MqttClient;
 use tokio::time::timeout;
 
 use super::state::{Peer, State};
 
 /// Waits until the event is durable, so that it keeps its place among the device's messages. A failure is logged.
 pub(super) async fn report(state: &State, peer: &Peer, is_connected: bool) {
-    let MqttClient::Device(device) = &peer.client else { return };
-    let store = async {
-        match state.store.queue_presence(device, is_connected).await? {
-            Some(stored) => stored.all().await,
-            None => Ok(()),
-        }
-    };
+    if peer.publisher.device_name().is_none() {
+        return;
+    }
+    let store = state.store.report_presence(&peer.publisher, is_connected);
     let stored = timeout(state.settings.timeout(), store).await.unwrap_or_else(|_| Err(state.timed_out()));
     if let Err(error) = stored
         && state.may_log(peer)

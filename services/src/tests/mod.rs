@@ -5,10 +5,14 @@ mod ignored_rows;
 mod integrations;
 mod mappings;
 mod mqtt_catalog;
+mod mqtt_gateway;
+mod mqtt_large;
 mod mqtt_store;
 mod rejected_values;
 mod resends;
 mod rule_calls;
+mod session_catalog;
+mod session_queues;
 mod streams;
 
 use std::sync::Arc;

@@ -17,6 +17,7 @@ mod rest;
 mod routing;
 mod rpc;
 mod scripts;
+mod thingsboard;
 mod timed;
 
 use serde_json::{Value, json};

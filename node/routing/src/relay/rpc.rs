@@ -34,7 +34,7 @@ const SEQUENCES: u32 = i32::MAX.unsigned_abs() / ID_STEP;
 /// The devices that are connected to this node.
 pub trait DeviceSender: Send + Sync {
     /// Queues a message for each connection of the device that has subscribed to its topic, and returns whether there
-    /// was one. It must not block.
+    /// was one. That includes the short forms of the topic, and the gateways of a sub-device. It must not block.
     fn send(&self, device: &str, message: &Arc<Message>) -> bool;
 }
 
@@ -152,21 +152,20 @@ impl MqttRelay {
         })
     }
 
-    /// Passes a device's response to the request that waits for it, if there is one.
+    /// Passes a device's response to the request that waits for it, and returns whether there was one.
     #[inline(never)]
     pub fn pass_response<'a>(
         &'a self,
         device: &'a str,
         request_id: &'a str,
         payload: &'a [u8],
-    ) -> BoxFuture<'a, ()> {
+    ) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let Ok(id) = request_id.parse::<u32>() else { return };
-            if !self.calls.complete(device, id, payload) {
-                let request =
-                    || RelayRequest::RpcResponse { device: device.to_owned(), id, payload: payload.to_vec() };
-                self.offer(|peer| peer.0 % ID_STEP == id % ID_STEP, request).await;
-            }
+            let Ok(id) = request_id.parse::<u32>() else { return false };
+            let request =
+                || RelayRequest::RpcResponse { device: device.to_owned(), id, payload: payload.to_vec() };
+            self.calls.complete(device, id, payload)
+                || self.offer(|peer| peer.0 % ID_STEP == id % ID_STEP, request).await
         })
     }
 
@@ -186,7 +185,7 @@ impl MqttRelay {
             Code::DeviceUnreachable,
             format!("the device has no connection for RPC: device={device}"),
         )
-        .hint(format!("connect it, and subscribe to {filter}/+")))
+        .hint(format!("connect it, and subscribe to {filter}/+, or its gateway to v1/gateway/rpc")))
     }
 
     /// Calls the online nodes that `is_asked` selects, and returns whether one of them has taken the request.
@@ -246,8 +245,8 @@ mod tests {
             let topic = pump.0.lock().pop().unwrap();
             let id = topic.strip_prefix(REQUEST_TOPIC).unwrap();
             assert_eq!(id.parse::<i32>().unwrap() % 1_000, 2);
-            relay.pass_response("other", id, b"forged").await;
-            relay.pass_response("pump", id, b"real").await;
+            assert!(!relay.pass_response("other", id, b"forged").await);
+            assert!(relay.pass_response("pump", id, b"real").await);
         };
         let (response, ()) = futures::future::join(relay.call_device(request("pump")), respond).await;
         assert_eq!(response.unwrap().unwrap(), b"real");

@@ -1,21 +1,27 @@
 //! Authorizes MQTT clients against the current metadata, so that DROP, REVOKE and a new token act at once.
 
 use mnode::{Metadata, MqttGrants};
-use model::mqtt::Filter;
+use model::mqtt::{Filter, Message, is_system_topic};
 use model::{Code, Error, Result};
 
 use super::MqttClient;
-use crate::device_api::is_device_api;
+use crate::device_api::{ApiTopic, SHORT_PREFIX, is_device_api, is_gateway_api, matches_short_topic};
 use crate::service::MqttState;
+use crate::store::Publisher;
 
 const TOPIC_BYTES_SHOWN: usize = 200;
 
 impl MqttState {
-    /// Checks that a client may publish to `topic`.
+    /// Checks that a client may publish to `topic`. A system topic needs no grant, because its messages are dropped.
     ///
     /// # Errors
     /// [`Code::MqttDenied`].
     pub fn may_publish(&self, client: &MqttClient, topic: &str) -> Result<()> {
+        // Without a grant, a device's message under `v2/` is private.
+        let is_free = matches!(client, MqttClient::Device(device) if topic.starts_with(SHORT_PREFIX) || (device.is_gateway && is_gateway_api(topic)));
+        if is_free || is_system_topic(topic) {
+            return self.check_client(client);
+        }
         self.authorize_mqtt(client, "PUBLISH", topic, |grants| grants.may_publish(topic))
     }
 
@@ -25,6 +31,35 @@ impl MqttState {
     /// [`Code::MqttDenied`].
     pub fn may_subscribe(&self, client: &MqttClient, filter: &Filter) -> Result<()> {
         self.authorize_mqtt(client, "SUBSCRIBE", filter.as_str(), |grants| grants.may_subscribe(filter))
+    }
+
+    /// Checks that a client may subscribe to `filter`, and returns whether it then gets only what the server sends to it
+    /// as a device. That needs no grant.
+    ///
+    /// # Errors
+    /// [`Code::MqttDenied`], or [`Code::MqttTopic`] for a filter of Protocol Buffers.
+    pub fn is_private_filter(&self, client: &MqttClient, filter: &Filter) -> Result<bool> {
+        let MqttClient::Device(device) = client else {
+            return self.may_subscribe(client, filter).map(|()| false);
+        };
+        match ApiTopic::of(filter.as_str(), device.is_gateway) {
+            Some(ApiTopic::Protobuf) => {
+                Err(Error::with(Code::MqttTopic, "Protocol Buffers are not supported")
+                    .hint("use the topic for JSON"))
+            }
+            Some(_) => self.check_client(client).map(|()| true),
+            None => match self.may_subscribe(client, filter) {
+                Err(_) if matches_short_topic(filter) => self.check_client(client).map(|()| true),
+                granted => granted.map(|()| false),
+            },
+        }
+    }
+
+    /// Passes a message that [`Self::may_publish`] has refused to the rejected log.
+    pub fn record_denied(&self, client: &MqttClient, publisher: &Publisher, message: &Message) {
+        let error =
+            self.may_publish(client, &message.topic).err().unwrap_or_else(|| Error::of(Code::MqttDenied));
+        self.store().reject_denied(publisher, message, error);
     }
 
     /// Checks that a client's credentials are still valid.
@@ -64,6 +99,12 @@ impl MqttState {
             _ if is_device_api => {
                 "only devices can use the device API: log in with a device's token".to_owned()
             }
+            MqttClient::Device(device) if !device.is_gateway && is_gateway_api(topic) => {
+                format!(
+                    "only gateways can use the gateway API: ask root for ALTER MQTT DEVICE '{}' GATEWAY",
+                    device.name
+                )
+            }
             MqttClient::Anonymous => "log in as a user or device".to_owned(),
             _ => format!("ask root for GRANT MQTT {privilege}"),
         };
@@ -75,7 +116,7 @@ impl MqttState {
 fn check_credentials(metadata: &Metadata, client: &MqttClient) -> Result<()> {
     let cause = match client {
         MqttClient::Device(device) if metadata.mqtt().device(&device.name) != Some(device) => {
-            "the device was dropped or has a new token"
+            "the device was dropped or altered"
         }
         MqttClient::User(session) if session.check_open().is_err() => "the user's session has ended",
         _ => return Ok(()),

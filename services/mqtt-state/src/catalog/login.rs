@@ -39,6 +39,8 @@ impl MqttState {
             let is_known_user = {
                 let metadata = self.engine.metadata();
                 let by_certificate = login.certificate_cn.and_then(|name| metadata.mqtt().device(name));
+                // A sub-device has no login, because its gateway has chosen its name.
+                let by_certificate = by_certificate.filter(|device| device.gateway.is_none());
                 let by_token =
                     || metadata.mqtt().device_by_token(&token_hash(user)).filter(|_| password.is_empty());
                 if let Some(device) = by_certificate.or_else(by_token) {

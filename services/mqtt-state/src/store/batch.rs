@@ -14,11 +14,13 @@ use model::{Code, Error, Result};
 use row_writer::{Bound, Receipt, Reservation, Table, is_bad_content};
 
 use super::Store;
-use super::decode::{Decoder, decoded_bytes, series_bytes};
+use super::attributes::client_attributes;
+use super::decode::{Decoder, decoded_bytes, document, series_bytes};
+use super::gateway::Position;
 use super::mapping::Claims;
 use super::publisher::Publisher;
-use super::routes::{Routes, Target};
-use crate::device_api::is_device_api;
+use super::routes::{Routes, Target, unawaited_response};
+use super::unstored::is_passed_over;
 
 /// A payload of up to this length takes no more memory than the buffers of its connection.
 const UNRESERVED_BYTES_MAX: usize = 128;
@@ -39,6 +41,8 @@ pub(super) struct Batch<'a> {
     memory: Option<(usize, RequestMemory)>,
     /// The messages before this index have been considered for a shared schema change.
     looked_ahead: usize,
+    /// The same for the new sub-devices of a gateway.
+    added_ahead: usize,
 }
 
 impl<'a> Batch<'a> {
@@ -48,10 +52,11 @@ impl<'a> Batch<'a> {
         messages: &'a [Arc<Message>],
         receipt: Arc<Receipt>,
     ) -> Self {
-        Self { store, publisher, messages, receipt, memory: None, looked_ahead: 0 }
+        Self { store, publisher, messages, receipt, memory: None, looked_ahead: 0, added_ahead: 0 }
     }
 
-    pub async fn queue(mut self) {
+    /// `is_refusable` says whether the publisher takes reason codes.
+    pub async fn queue(mut self, is_refusable: bool) {
         let (cache, publisher, messages) = (self.store.engine.cache(), self.publisher, self.messages);
         let mut first = 0;
         while let Some(rest @ [message, ..]) = messages.get(first..) {
@@ -60,7 +65,7 @@ impl<'a> Batch<'a> {
             let indexes = first..first + run.len().max(1);
             let queued = match publisher.device.as_deref().filter(|_| !run.is_empty()) {
                 Some(device) => self.queue_run(device, run, first).await,
-                None => self.queue_message(&routes, message, first).await,
+                None => self.queue_message(&routes, message, first, is_refusable && message.qos > 0).await,
             };
             first = indexes.end;
             match queued.map_err(|error| cache.explain_now(error)) {
@@ -87,7 +92,7 @@ impl<'a> Batch<'a> {
     pub async fn queue_rows_again(mut self) -> Result<()> {
         let (routes, mut rejected) = (self.store.routes(), Rejections::default());
         let Some(message) = self.messages.first() else { return Ok(()) };
-        let target = routes.target(self.publisher.device.is_some(), &message.topic);
+        let target = routes.target(self.publisher.device.as_deref(), &message.topic);
         for (table, rows) in self.target_rows(&routes, target, message, 0, &mut rejected).await? {
             self.store.writer.queue(table, rows, message.received_ns, self.receipt.ticket(0)).await?;
         }
@@ -96,38 +101,59 @@ impl<'a> Batch<'a> {
     }
 
     /// Queues nothing if a table cannot be reached.
-    async fn queue_message(&mut self, routes: &Routes, message: &Message, index: usize) -> Result<()> {
+    async fn queue_message(
+        &mut self,
+        routes: &Routes,
+        message: &Message,
+        index: usize,
+        is_refusable: bool,
+    ) -> Result<()> {
         let (store, device) = (self.store, self.publisher.device.as_deref());
-        let target = routes.target(device.is_some(), &message.topic);
-        if let (Target::RpcResponse(id), Some(device)) = (target, device) {
-            store.relay.pass_response(&device.name, id, &message.payload).await;
+        let target = routes.target(device, &message.topic);
+        let mut unused = target.unused(&store.settings);
+        match (target, device) {
+            (Target::RpcRequest(form, _), _) => *self.publisher.rpc_form.lock() = form,
+            (Target::RpcResponse(id), Some(device)) => {
+                let is_taken = store.relay.pass_response(&device.name, id, &message.payload).await;
+                unused = (!is_taken).then(unawaited_response);
+            }
+            _ => {}
         }
         let (mut rejected, mut uncopied) = (Rejections::default(), Rejections::default());
         let mut all = self.target_rows(routes, target, message, index, &mut rejected).await?;
         let is_unmatched = match target {
-            Target::Telemetry | Target::Attributes => false,
-            Target::RpcRequest(_) | Target::RpcResponse(_) => !store.settings.ingests_into_queue,
+            Target::Telemetry | Target::Attributes | Target::Gateway(_) => false,
+            Target::RpcRequest(..) | Target::RpcResponse(_) => !store.settings.ingests_into_queue,
             Target::Mapping(_) => all.is_empty(),
-            Target::None => true,
+            Target::Unsupported(_) | Target::Private | Target::None => true,
         };
         let is_read = routes.has_integration(&message.topic);
+        if let Some(reason) = unused.filter(|_| !is_read) {
+            rejected.payload(&message.payload, reason);
+        }
+        let mut unstored = None;
         if is_read || (is_unmatched && store.settings.store_unmatched) {
             match store.logged_row(routes, message, &mut uncopied).await {
-                Ok(row) => all.extend(row),
+                Ok(row) => all.push(row),
                 // The topic needs a table in `_mqtt` only because of this payload.
                 Err(error)
-                    if error.code() == Code::MqttLimit
-                        && !is_read
-                        && matches!(target, Target::Mapping(_)) =>
+                    if is_passed_over(&error, false) && !is_read && matches!(target, Target::Mapping(_)) =>
                 {
-                    rejected.payload(&message.payload, error);
+                    store.note_unstored(message, error, &mut rejected);
                 }
+                Err(error) if is_passed_over(&error, is_refusable) => unstored = Some(error),
                 Err(error) => return Err(error),
             }
+            self.publisher.note_progress();
         }
-        // A retained message of the device API would reach other devices.
-        if message.retain && !is_device_api(&message.topic) {
-            all.extend(Box::pin(store.retained_row(message, &mut uncopied)).await?);
+        if message.retain && !target.is_private() {
+            match Box::pin(store.retained_row(message, &mut uncopied)).await {
+                Err(error) if is_passed_over(&error, is_refusable) => unstored = unstored.or(Some(error)),
+                row => all.extend(row?),
+            }
+        }
+        if let Some(error) = unstored {
+            store.note_unstored(message, error, &mut uncopied);
         }
         for (table, rows) in all {
             store.writer.queue(table, rows, message.received_ns, self.receipt.ticket(index)).await?;
@@ -177,9 +203,9 @@ impl<'a> Batch<'a> {
         let (store, publisher) = (self.store, self.publisher);
         let is_queued = store.settings.ingests_into_queue;
         let is_decoded = match target {
-            Target::Telemetry | Target::Attributes | Target::Mapping(_) => true,
-            Target::RpcRequest(_) => is_queued,
-            Target::RpcResponse(_) | Target::None => false,
+            Target::Telemetry | Target::Attributes | Target::Gateway(_) | Target::Mapping(_) => true,
+            Target::RpcRequest(..) => is_queued,
+            Target::RpcResponse(_) | Target::Unsupported(_) | Target::Private | Target::None => false,
         };
         if !is_decoded {
             return Ok(Vec::new());
@@ -189,6 +215,11 @@ impl<'a> Batch<'a> {
         }
         let decoder = match (target, publisher.device.as_deref()) {
             (Target::Mapping(mapping), _) => Decoder::Mapping(mapping),
+            (Target::Gateway(topic), _) => {
+                let position =
+                    Position { messages: self.messages, index, added_ahead: &mut self.added_ahead };
+                return Box::pin(store.bind_gateway(publisher, topic, position, rejected)).await;
+            }
             (_, Some(device)) if is_queued => {
                 return Box::pin(store.bind_queued(target, device, message, rejected))
                     .await
@@ -196,9 +227,9 @@ impl<'a> Batch<'a> {
             }
             (Target::Telemetry, Some(device)) => Decoder::Telemetry(device),
             (_, Some(device)) => {
-                return Box::pin(store.set_attributes(device, &message.payload, rejected))
-                    .await
-                    .map(|()| Vec::new());
+                let members =
+                    client_attributes(document(&message.payload, rejected), rejected).unwrap_or_default();
+                return Box::pin(store.set_attributes(device, &members, rejected)).await.map(|()| Vec::new());
             }
             (_, None) => return Ok(Vec::new()),
         };
@@ -240,7 +271,7 @@ impl<'a> Batch<'a> {
                 break;
             }
             self.looked_ahead = index + 1;
-            let is_same = match (routes.target(self.publisher.device.is_some(), &message.topic), decoder) {
+            let is_same = match (routes.target(self.publisher.device.as_deref(), &message.topic), decoder) {
                 (Target::Mapping(mapping), Decoder::Mapping(other)) => std::ptr::eq(mapping, other),
                 (target, decoder) => matches!((target, decoder), (Target::Telemetry, Decoder::Telemetry(_))),
             };

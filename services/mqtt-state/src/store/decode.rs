@@ -50,9 +50,9 @@ impl Parsed<'_> {
     }
 }
 
-/// Null if the payload is rejected as a whole.
+/// Parses a payload of the device API. Null if it is rejected as a whole.
 pub(super) fn document(payload: &[u8], rejected: &mut Rejections) -> Json {
-    json::parse(payload, rejected).unwrap_or_else(|error| {
+    json::parse_lenient(payload, rejected).unwrap_or_else(|error| {
         rejected.payload(payload, error);
         Json::Null
     })
@@ -64,7 +64,10 @@ pub(super) fn decoded_bytes(payload: &[u8]) -> usize {
     const OBJECT_BYTES: usize = 640;
     const ITEM_BYTES: usize = 128;
     let objects = payload.iter().filter(|byte| **byte == b'{').count();
-    let items = payload.iter().filter(|byte| matches!(**byte, b':' | b',' | b'[' | b'\n' | b'\r')).count();
+    let items = payload
+        .iter()
+        .filter(|byte| matches!(**byte, b':' | b',' | b'=' | b';' | b'[' | b'\n' | b'\r'))
+        .count();
     3 * payload.len() + objects * OBJECT_BYTES + items * ITEM_BYTES
 }
 

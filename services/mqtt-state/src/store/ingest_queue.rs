@@ -10,13 +10,14 @@ use model::mqtt::Message as Published;
 use model::rules::{MAIN, Message, Originator, POST_ATTRIBUTES, POST_TELEMETRY, Queued, Route, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Precision, Result};
 use routing::relay::rpc;
-use row_writer::{Bound, Receipt, Stored, Table, device_originator};
+use row_writer::{Bound, Receipt, Table, device_originator};
 use serde_json::{Map, Value as Json, json};
 use system_logs::{latest_queued_time_ns, queue_rows};
 
 use super::attributes::client_attributes;
+use super::decode::document;
 use super::publisher::Publisher;
-use super::readings::{Reading, push_readings};
+use super::readings::{Reading, Times, push_document, push_readings};
 use super::routes::{Routes, Target};
 use super::{MqttStore, Store};
 
@@ -25,37 +26,57 @@ const RPC_REQUEST: &str = "TO_SERVER_RPC_REQUEST";
 const RUN_BYTES_MAX: usize = 64 << 10;
 
 impl MqttStore {
-    /// Queues the event that a device has connected or disconnected. Returns `None` unless `ingest` is `"queue"`.
+    /// Reports that a connection has begun or ended. Its end disconnects the sub-devices of a gateway. With
+    /// `ingest = "queue"`, it returns once the events are durable.
     ///
     /// # Errors
     /// The log of Main cannot be created or reached.
     #[inline(never)]
-    pub fn queue_presence<'a>(
+    pub fn report_presence<'a>(
         &'a self,
-        device: &'a MqttDevice,
+        publisher: &'a Publisher,
         is_connected: bool,
-    ) -> BoxFuture<'a, Result<Option<Stored>>> {
+    ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if !self.0.settings.ingests_into_queue {
-                return Ok(None);
-            }
-            let now_ns = self.0.engine.clock().now_ns();
-            let (kind, key) = if is_connected {
-                ("CONNECT_EVENT", "lastConnectTime")
-            } else {
-                ("DISCONNECT_EVENT", "lastDisconnectTime")
-            };
-            let data = json!({"active": is_connected, key: Precision::Ms.ticks_from_ns(now_ns)});
-            let event = message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
-            let (receipt, stored) = Receipt::new(1);
-            let bound = self.0.bind_encoded(&event, vec![encode(&event)?]).await?;
-            self.0.writer.queue(self.0.table(&bound).await?, bound, now_ns, receipt.ticket(0)).await?;
-            Ok(Some(stored))
+            let mut devices = if is_connected { Vec::new() } else { publisher.connected.remove_all() };
+            devices.extend(publisher.device.clone());
+            self.0.queue_events(self.0.events(&devices, is_connected).await?).await
         })
     }
 }
 
 impl Store {
+    /// The rows in the log of Main which say that the devices have connected or disconnected.
+    pub(super) async fn events(&self, devices: &[Arc<MqttDevice>], is_connected: bool) -> Result<Vec<Bound>> {
+        if !self.settings.ingests_into_queue {
+            return Ok(Vec::new());
+        }
+        let now_ns = self.engine.clock().now_ns();
+        let (kind, key) = if is_connected {
+            ("CONNECT_EVENT", "lastConnectTime")
+        } else {
+            ("DISCONNECT_EVENT", "lastDisconnectTime")
+        };
+        let data = json!({"active": is_connected, key: Precision::Ms.ticks_from_ns(now_ns)});
+        let mut all = Vec::with_capacity(devices.len());
+        for device in devices {
+            let event = message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
+            all.push(self.bind_encoded(&event, vec![encode(&event)?]).await?);
+        }
+        Ok(all)
+    }
+
+    /// Returns once they are durable.
+    pub(super) async fn queue_events(&self, events: Vec<Bound>) -> Result<()> {
+        let (receipt, stored) = Receipt::new(1);
+        for bound in events {
+            let now_ns = bound.checked_ns;
+            self.writer.queue(self.table(&bound).await?, bound, now_ns, receipt.ticket(0)).await?;
+        }
+        drop(receipt);
+        stored.all().await
+    }
+
     /// The first `messages`, if they are telemetry from one socket read that goes only to Main.
     pub(super) fn queued_run<'a>(
         &self,
@@ -65,7 +86,7 @@ impl Store {
     ) -> &'a [Arc<Published>] {
         let is_queued = |first: &&Arc<Published>| {
             self.settings.ingests_into_queue
-                && matches!(routes.target(publisher.device.is_some(), &first.topic), Target::Telemetry)
+                && matches!(routes.target(publisher.device.as_deref(), &first.topic), Target::Telemetry)
                 && !routes.has_integration(&first.topic)
         };
         let Some(first) = messages.first().filter(is_queued) else { return &[] };
@@ -84,9 +105,9 @@ impl Store {
         run: &[Arc<Published>],
         rejected: &mut Rejections,
     ) -> Result<Option<Bound>> {
-        let mut readings = Vec::with_capacity(run.len());
+        let (times, mut readings) = (self.times(device)?, Vec::with_capacity(run.len()));
         for published in run {
-            push_readings(&published.payload, self.writer.time_rules(), &mut readings, rejected);
+            push_readings(&published.payload, times, &mut readings, rejected);
         }
         self.bind_readings(device, readings, run.first().map_or(0, |first| first.received_ns), rejected).await
     }
@@ -100,37 +121,70 @@ impl Store {
         rejected: &mut Rejections,
     ) -> Result<Option<Bound>> {
         let (payload, now_ns) = (published.payload.as_slice(), published.received_ns);
-        let received =
-            |kind, data: Json| message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
-        let mut encoded = Vec::new();
-        let queued = match target {
+        match target {
             Target::Telemetry => {
                 let mut readings = Vec::new();
-                push_readings(payload, self.writer.time_rules(), &mut readings, rejected);
-                return self.bind_readings(device, readings, now_ns, rejected).await;
+                push_readings(payload, self.times(device)?, &mut readings, rejected);
+                self.bind_readings(device, readings, now_ns, rejected).await
             }
-            Target::RpcRequest(id) => {
+            Target::RpcRequest(_, id) => {
                 rpc::check_request_id(id).map_err(|error| bad_payload(error.message()))?;
-                let document = json::parse(payload, rejected)?;
+                let document = json::parse_lenient(payload, rejected)?;
                 if !document.get("method").is_some_and(Json::is_string) {
                     return Err(bad_payload("an RPC request needs the string \"method\""));
                 }
-                let mut request = received(RPC_REQUEST, document);
+                let mut request =
+                    message(Arc::new(device_originator(device)), RPC_REQUEST, now_ns, document.to_string());
                 let Message { metadata, originator, .. } = &mut request.message;
                 metadata.set("requestId", id);
                 metadata.set("serviceId", self.engine.endpoint());
                 metadata.set("sessionId", originator.id().to_string());
-                encoded.push(encode(&request)?);
-                request
+                self.bind_encoded(&request, vec![encode(&request)?]).await.map(Some)
             }
             _ => {
-                let Some(members) = client_attributes(payload, rejected) else { return Ok(None) };
-                let mut attributes = received(POST_ATTRIBUTES, members.into());
-                encode_values(&mut attributes, &mut encoded, rejected)?;
-                attributes
+                let Some(members) = client_attributes(document(payload, rejected), rejected) else {
+                    return Ok(None);
+                };
+                self.bind_queued_attributes(device, members, now_ns, rejected).await
             }
-        };
+        }
+    }
+
+    /// The rows in the log of Main for telemetry that is parsed already.
+    pub(super) async fn bind_queued_document(
+        &self,
+        device: &MqttDevice,
+        document: &Json,
+        now_ns: i64,
+        rejected: &mut Rejections,
+    ) -> Result<Option<Bound>> {
+        let mut readings = Vec::new();
+        push_document(document, self.times(device)?, &mut readings, rejected);
+        self.bind_readings(device, readings, now_ns, rejected).await
+    }
+
+    /// The rows in the log of Main for client attributes.
+    pub(super) async fn bind_queued_attributes(
+        &self,
+        device: &MqttDevice,
+        members: Map<String, Json>,
+        now_ns: i64,
+        rejected: &mut Rejections,
+    ) -> Result<Option<Bound>> {
+        let (data, mut encoded) = (Json::Object(members).to_string(), Vec::new());
+        let mut queued = message(Arc::new(device_originator(device)), POST_ATTRIBUTES, now_ns, data);
+        encode_values(&mut queued, &mut encoded, rejected)?;
         if encoded.is_empty() { Ok(None) } else { self.bind_encoded(&queued, encoded).await.map(Some) }
+    }
+
+    fn times(&self, device: &MqttDevice) -> Result<Times<'_>> {
+        let catalog = self.engine.cache().catalog();
+        let options = &catalog.database(&device.database)?.info.options;
+        let oldest = *options.accepted_ticks(self.engine.clock().now_ns()).start();
+        Ok(Times {
+            rules: self.writer.time_rules(),
+            oldest_ns: options.precision.convert(oldest, Precision::Ns),
+        })
     }
 
     /// The rows for the readings, if there is any.

@@ -6,20 +6,54 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use engine::{IngestProtocol, RejectedSource};
 use mnode::MqttDevice;
 use model::mqtt::{DATABASE, Message};
+use parking_lot::Mutex;
 
+use super::gateway::Connected;
 use super::routes::Target;
+use crate::device_api::TopicForm;
 
 /// The client of one connection.
 #[derive(Debug)]
 pub struct Publisher {
     pub(super) device: Option<Arc<MqttDevice>>,
-    user: Option<Arc<str>>,
+    pub(super) user: Option<Arc<str>>,
     has_progressed: AtomicBool,
+    /// The sub-devices of a gateway.
+    pub(super) connected: Connected,
+    pub(super) rpc_form: Mutex<TopicForm>,
 }
 
 impl Publisher {
     pub(crate) const fn new(device: Option<Arc<MqttDevice>>, user: Option<Arc<str>>) -> Self {
-        Self { device, user, has_progressed: AtomicBool::new(false) }
+        Self {
+            device,
+            user,
+            has_progressed: AtomicBool::new(false),
+            connected: Connected::new(),
+            rpc_form: Mutex::new(TopicForm::Long),
+        }
+    }
+
+    /// `None` unless the client is a device.
+    #[must_use]
+    pub fn device_name(&self) -> Option<&str> {
+        self.device.as_ref().map(|device| device.name.as_str())
+    }
+
+    /// Whether it may use the gateway API.
+    #[must_use]
+    pub fn is_gateway(&self) -> bool {
+        self.gateway().is_some()
+    }
+
+    pub(super) fn gateway(&self) -> Option<&MqttDevice> {
+        self.device.as_deref().filter(|device| device.is_gateway)
+    }
+
+    /// The form of its last RPC request, in which it expects the responses.
+    #[must_use]
+    pub fn rpc_form(&self) -> TopicForm {
+        *self.rpc_form.lock()
     }
 
     /// Whether the store has finished a step of its messages since the last call. A batch of many steps may take longer

@@ -20,22 +20,39 @@ pub(super) struct Reading {
     pub values: Arc<str>,
 }
 
+/// How the times of a device are read.
+#[derive(Clone, Copy)]
+pub(super) struct Times<'a> {
+    pub rules: &'a TimeRules,
+    /// The start of its database's KEEP.
+    pub oldest_ns: i64,
+}
+
 /// Entries without values are left out.
 pub(super) fn push_readings(
     payload: &[u8],
-    rules: &TimeRules,
+    times: Times<'_>,
     all: &mut Vec<Reading>,
     rejected: &mut Rejections,
 ) {
-    if let Some(values) = json::flat_object(payload) {
-        return all.push(Reading { ts_ns: None, values: values.into() });
+    match json::flat_object(payload) {
+        Some(values) => all.push(Reading { ts_ns: None, values: values.into() }),
+        None => push_document(&document(payload, rejected), times, all, rejected),
     }
-    let document = document(payload, rejected);
+}
+
+/// The same for a payload that is parsed already.
+pub(super) fn push_document(
+    document: &Json,
+    times: Times<'_>,
+    all: &mut Vec<Reading>,
+    rejected: &mut Rejections,
+) {
     let (mut readings, mut by_time) = (Vec::<(_, BTreeMap<&String, &Json>)>::new(), BTreeMap::new());
-    for entry in Vec::from_iter(json::entries(&document, rejected)) {
-        let ts_ns = time_ns(&entry, rules, rejected);
-        let values = entry.members.iter().filter(|(key, _)| *key != MESSAGE_TIME);
-        if entry.members.iter().all(|(key, value)| key == MESSAGE_TIME || value.is_null()) {
+    for entry in Vec::from_iter(json::entries(document, rejected)) {
+        let (ts_ns, keeps_ts) = time_ns(&entry, times, rejected);
+        let values = entry.members.iter().filter(|(key, _)| keeps_ts || *key != MESSAGE_TIME);
+        if values.clone().all(|(_, value)| value.is_null()) {
             continue;
         }
         let index = ts_ns.map_or(readings.len(), |ts_ns| *by_time.entry(ts_ns).or_insert(readings.len()));
@@ -49,14 +66,20 @@ pub(super) fn push_readings(
     all.extend(readings.into_iter().map(|(ts_ns, values)| Reading { ts_ns, values: text(values) }));
 }
 
-fn time_ns(entry: &Entry<'_>, rules: &TimeRules, rejected: &mut Rejections) -> Option<i64> {
-    let mut times =
-        [entry.time, entry.members.get(MESSAGE_TIME)].into_iter().flatten().filter_map(Datum::of_json);
-    let time = times.next()?;
+/// Also returns whether the member `ts` is a value. One that could be a time never is, because saving would take it for that.
+fn time_ns(entry: &Entry<'_>, times: Times<'_>, rejected: &mut Rejections) -> (Option<i64>, bool) {
+    let ticks = |time: &Datum<'_>| times.rules.ticks(time, Precision::Ns);
     let mut reject =
         |time: &Datum<'_>, reason| rejected.push("", RejectedValue::of_datum(MESSAGE_TIME, time, reason));
-    times.for_each(|second| reject(&second, second_time()));
-    rules.ticks(&time, Precision::Ns).map_err(|reason| reject(&time, reason)).ok().flatten()
+    // ThingsBoard's SDK repeats the time among the values.
+    let member = entry.members.get(MESSAGE_TIME).filter(|member| Some(*member) != entry.time);
+    let member = member.and_then(Datum::of_json);
+    let is_time = |time: &Datum<'_>| ticks(time).is_ok_and(|ns| ns.is_none_or(|ns| ns >= times.oldest_ns));
+    let keeps_ts = member.as_ref().is_some_and(|member| !is_time(member));
+    let mut given = entry.time.and_then(Datum::of_json).into_iter().chain(member.filter(|_| !keeps_ts));
+    let Some(time) = given.next() else { return (None, keeps_ts) };
+    given.for_each(|second| reject(&second, second_time()));
+    (ticks(&time).map_err(|reason| reject(&time, reason)).ok().flatten(), keeps_ts)
 }
 
 #[cfg(test)]
@@ -71,7 +94,7 @@ mod tests {
         let (mut all, mut rejected) = (Vec::new(), Rejections::default());
         push_readings(
             document.to_string().as_bytes(),
-            &TimeRules::in_zone(Zone::UTC),
+            Times { rules: &TimeRules::in_zone(Zone::UTC), oldest_ns: 0 },
             &mut all,
             &mut rejected,
         );
@@ -102,8 +125,19 @@ mod tests {
     #[test]
     fn a_bad_entry_or_time_costs_only_itself() {
         let (readings, rejected) =
-            read(&json!([7, {"ts": "soon", "a": 1}, {"ts": 1, "values": {"ts": 2, "a": 2}}]));
+            read(&json!([7, {"ts": "soon", "values": {"a": 1}}, {"ts": 1, "values": {"ts": 2, "a": 2}}]));
         assert_eq!(readings, [(None, json!({"a": 1})), (Some(1_000_000), json!({"a": 2}))]);
         assert_eq!(rejected, ["7", "soon", "2"]);
+    }
+
+    #[test]
+    fn a_key_ts_that_cannot_be_the_time_is_a_value() {
+        let document = json!([{"ts": -1, "a": 1}, {"ts": "soon"}, {"ts": 1, "values": {"ts": 1, "a": 2}, "metadata": {}}]);
+        let expected = vec![
+            (None, json!({"ts": -1, "a": 1})),
+            (None, json!({"ts": "soon"})),
+            (Some(1_000_000), json!({"a": 2})),
+        ];
+        assert_eq!(read(&document), (expected, vec![]));
     }
 }

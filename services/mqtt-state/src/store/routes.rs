@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use engine::service::CheckedStable;
-use mnode::Metadata;
-use model::{Result, Zone};
-use routing::relay::rpc::{REQUEST_TOPIC, RESPONSE_TOPIC};
+use mnode::{Metadata, MqttDevice};
+use model::{Code, Error, Result, Zone};
 use system_logs::mqtt::{RETAINED, find_messages};
 
 use super::mapping::Mapping;
-use crate::device_api::is_device_api;
+use crate::device_api::{ApiTopic, GatewayTopic, SHORT_PREFIX, TopicForm};
+use crate::settings::MqttStoreSettings;
 use crate::trie::FilterTrie;
 
 /// The mappings and integration filters of one version of the metadata.
@@ -31,10 +31,71 @@ pub(super) enum Target<'a> {
     Telemetry,
     Attributes,
     /// With the id of the request.
-    RpcRequest(&'a str),
+    RpcRequest(TopicForm, &'a str),
     RpcResponse(&'a str),
+    Gateway(GatewayTopic),
+    /// A feature of ThingsBoard that Tidemark lacks.
+    Unsupported(&'static str),
+    /// Any other topic whose messages reach no subscriber.
+    Private,
     Mapping(&'a Mapping),
     None,
+}
+
+impl Target<'_> {
+    /// A private message is not retained and reaches no subscriber, because all devices use the same topics.
+    pub const fn is_private(self) -> bool {
+        !matches!(self, Self::Mapping(_) | Self::None)
+    }
+
+    /// Why a message belongs in the rejected log if no integration reads it.
+    pub fn unused(self, settings: &MqttStoreSettings) -> Option<Error> {
+        let (text, hint) = match self {
+            Self::Unsupported(feature) => (
+                format!("this part of ThingsBoard's API is not supported: {feature}"),
+                "docs/mqtt-thingsboard.md lists what is",
+            ),
+            Self::RpcRequest(..) if !settings.ingests_into_queue => {
+                ("no rule chain gets the RPC requests of devices".to_owned(), "set ingest = \"queue\"")
+            }
+            Self::Private if !settings.store_unmatched => (
+                "nothing reads this topic, and store_unmatched is false".to_owned(),
+                "use a topic in docs/mqtt-thingsboard.md",
+            ),
+            _ => return None,
+        };
+        Some(Error::text(Code::MqttTopic, text).hint(hint))
+    }
+}
+
+/// Why an RPC response is rejected.
+pub(super) fn unawaited_response() -> Error {
+    Error::text(Code::MqttPayload, "no RPC request waits for this response")
+        .hint("respond once, within timeoutInSeconds, and not to a one-way request")
+}
+
+/// The target of a device's message, if that is private.
+pub(super) fn private_target<'a>(
+    metadata: &Metadata,
+    device: &MqttDevice,
+    topic: &'a str,
+) -> Option<Target<'a>> {
+    let Some(api_topic) = ApiTopic::of(topic, device.is_gateway) else {
+        // Any device may publish under `v2/`, but only with a grant does that reach others.
+        let is_granted =
+            || metadata.mqtt().device_grants(&device.name).is_some_and(|grants| grants.may_publish(topic));
+        return (topic.starts_with(SHORT_PREFIX) && !is_granted()).then_some(Target::Private);
+    };
+    Some(match api_topic {
+        ApiTopic::Telemetry => Target::Telemetry,
+        ApiTopic::Attributes => Target::Attributes,
+        ApiTopic::RpcRequest(form, id) => Target::RpcRequest(form, id),
+        ApiTopic::RpcResponse(id) => Target::RpcResponse(id),
+        ApiTopic::Gateway(topic) => Target::Gateway(topic),
+        ApiTopic::Unsupported(feature) => Target::Unsupported(feature),
+        ApiTopic::Protobuf => Target::Unsupported("Protocol Buffers"),
+        ApiTopic::AttributeRequest(..) | ApiTopic::Other => Target::Private,
+    })
 }
 
 impl Routes {
@@ -56,23 +117,12 @@ impl Routes {
         Arc::ptr_eq(&self.metadata, metadata)
     }
 
-    pub fn target<'a>(&'a self, is_device: bool, topic: &'a str) -> Target<'a> {
-        match topic {
-            "v1/devices/me/telemetry" | "v2/t" | "v2/t/j" if is_device => Target::Telemetry,
-            "v1/devices/me/attributes" | "v2/a" | "v2/a/j" if is_device => Target::Attributes,
-            _ if is_device_api(topic) => {
-                match (topic.strip_prefix(REQUEST_TOPIC), topic.strip_prefix(RESPONSE_TOPIC)) {
-                    (Some(id), _) if is_device => Target::RpcRequest(id),
-                    (_, Some(id)) if is_device => Target::RpcResponse(id),
-                    _ => Target::None,
-                }
-            }
-            _ => {
-                let mut first = usize::MAX;
-                self.mapping_indexes.for_each_match(topic, |index| first = first.min(*index));
-                self.mappings.get(first).map_or(Target::None, Target::Mapping)
-            }
-        }
+    pub fn target<'a>(&'a self, device: Option<&MqttDevice>, topic: &'a str) -> Target<'a> {
+        device.and_then(|device| private_target(&self.metadata, device, topic)).unwrap_or_else(|| {
+            let mut first = usize::MAX;
+            self.mapping_indexes.for_each_match(topic, |index| first = first.min(*index));
+            self.mappings.get(first).map_or(Target::None, Target::Mapping)
+        })
     }
 
     pub fn has_integration(&self, topic: &str) -> bool {
