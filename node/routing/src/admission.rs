@@ -60,6 +60,23 @@ impl CatalogCache {
         }
     }
 
+    /// Waits until the MQTT sessions have at least this version.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`] if they do not catch up.
+    #[inline(never)]
+    pub fn await_mqtt_sessions(&self, version: Version) -> BoxFuture<'static, Result<()>> {
+        let mut sessions = self.watch_mqtt_sessions();
+        Box::pin(async move {
+            let reached = async { sessions.wait_for(|sessions| sessions.version() >= version).await.is_ok() };
+            match timeout(CATCH_UP_TIMEOUT, reached).await {
+                Ok(true) => Ok(()),
+                Ok(false) => Err(Error::of(Code::ShuttingDown)),
+                Err(_) => Err(stale()),
+            }
+        })
+    }
+
     #[inline(never)]
     fn catch_up(&self, version: Version) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
@@ -113,7 +130,7 @@ fn stale() -> Error {
 mod tests {
     use std::sync::Arc;
 
-    use mnode::{Metadata, MnodeState};
+    use mnode::{Metadata, MnodeState, MqttSessions};
     use tokio::sync::watch;
     use tokio::time::{Instant, sleep};
 
@@ -124,19 +141,26 @@ mod tests {
         cache: CatalogCache,
         freshness: watch::Sender<Freshness>,
         _metadata: watch::Sender<Arc<Metadata>>,
+        _sessions: watch::Sender<Arc<MqttSessions>>,
     }
 
     impl Node {
         fn cut_off() -> Self {
             let metadata = watch::Sender::new(Arc::new(Metadata::of(&MnodeState::default())));
             let freshness = watch::Sender::new(Freshness::default());
-            let cache = CatalogCache::in_cluster(metadata.subscribe(), freshness.subscribe());
-            Self { cache, freshness, _metadata: metadata }
+            let sessions = watch::Sender::new(Arc::default());
+            let cache =
+                CatalogCache::in_cluster(metadata.subscribe(), sessions.subscribe(), freshness.subscribe());
+            Self { cache, freshness, _metadata: metadata, _sessions: sessions }
         }
 
         fn hear_leader(&self, newest: u64) {
             let confirmed_until = Some(Instant::now() + Duration::from_secs(1));
-            self.freshness.send_replace(Freshness { newest: Version(newest), confirmed_until });
+            self.freshness.send_replace(Freshness {
+                newest: Version(newest),
+                confirmed_until,
+                ..Freshness::default()
+            });
         }
 
         async fn answer(&self, outcome: Result<(), Code>) -> Result<(), Code> {
@@ -171,6 +195,17 @@ mod tests {
             };
             assert_eq!(tokio::join!(node.answer(Err(Code::TableNotExist)), elect).0, Err(code));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn missing_mqtt_sessions_delay_only_those_who_need_them() {
+        let node = Node::cut_off();
+        node.hear_leader(0);
+        assert_eq!(node.cache.missing_mqtt_sessions(), None);
+        node.freshness.send_modify(|known| known.newest_mqtt_sessions = Version(7));
+        assert_eq!(node.answer(Ok(())).await, Ok(()));
+        assert_eq!(node.cache.missing_mqtt_sessions(), Some(Version(7)));
+        assert_eq!(node.cache.await_mqtt_sessions(Version(7)).await.unwrap_err().code(), Code::NotLeader);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,8 +1,8 @@
-//! This node's copy of the catalog, the privileges and the settings.
+//! This node's copy of the catalog, the privileges, the settings and the MQTT sessions.
 
 use std::sync::Arc;
 
-use mnode::{Catalog, Metadata};
+use mnode::{Catalog, Metadata, MqttSessions};
 use model::{Code, Error, Result, Version};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -11,6 +11,7 @@ use tokio::time::Instant;
 #[derive(Clone, Debug)]
 pub struct CatalogCache {
     updates: watch::Receiver<Arc<Metadata>>,
+    mqtt_sessions: watch::Receiver<Arc<MqttSessions>>,
     /// `None` without a cluster, where the cache is always current.
     freshness: Option<watch::Receiver<Freshness>>,
 }
@@ -20,6 +21,8 @@ pub struct CatalogCache {
 pub struct Freshness {
     /// The newest version that a peer has reported.
     pub newest: Version,
+    /// The same for the MQTT sessions.
+    pub newest_mqtt_sessions: Version,
     /// Until then, the mnode leader acknowledges no change without waiting for this node.
     pub confirmed_until: Option<Instant>,
 }
@@ -33,19 +36,23 @@ impl Freshness {
 }
 
 impl CatalogCache {
-    /// A cache that follows `updates`, which come straight from the only mnode.
+    /// A cache that follows `updates` and `mqtt_sessions`, which come straight from the only mnode.
     #[must_use]
-    pub const fn new(updates: watch::Receiver<Arc<Metadata>>) -> Self {
-        Self { updates, freshness: None }
+    pub const fn new(
+        updates: watch::Receiver<Arc<Metadata>>,
+        mqtt_sessions: watch::Receiver<Arc<MqttSessions>>,
+    ) -> Self {
+        Self { updates, mqtt_sessions, freshness: None }
     }
 
     /// A cache that can fall behind the other nodes.
     #[must_use]
     pub const fn in_cluster(
         updates: watch::Receiver<Arc<Metadata>>,
+        mqtt_sessions: watch::Receiver<Arc<MqttSessions>>,
         freshness: watch::Receiver<Freshness>,
     ) -> Self {
-        Self { updates, freshness: Some(freshness) }
+        Self { updates, mqtt_sessions, freshness: Some(freshness) }
     }
 
     /// A consistent snapshot of the catalog, users and settings.
@@ -68,6 +75,25 @@ impl CatalogCache {
     /// Waits for an update and takes it, as [`Self::take_change`] does.
     pub async fn changed(&mut self) -> Result<()> {
         self.updates.changed().await.map_err(shutting_down)
+    }
+
+    /// A snapshot of the persistent MQTT sessions. Their changes are not updates of the metadata.
+    #[must_use]
+    pub fn mqtt_sessions(&self) -> Arc<MqttSessions> {
+        Arc::clone(&self.mqtt_sessions.borrow())
+    }
+
+    /// Follows the persistent MQTT sessions.
+    #[must_use]
+    pub fn watch_mqtt_sessions(&self) -> watch::Receiver<Arc<MqttSessions>> {
+        self.mqtt_sessions.clone()
+    }
+
+    /// The version of the MQTT sessions that another node is known to have, if this one lacks it.
+    #[must_use]
+    pub fn missing_mqtt_sessions(&self) -> Option<Version> {
+        let newest = self.freshness()?.newest_mqtt_sessions;
+        (self.mqtt_sessions.borrow().version() < newest).then_some(newest)
     }
 
     pub(crate) fn version(&self) -> Version {

@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use mnode::{
     Catalog, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec,
-    DropTopicSpec, Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange, OwnerCommit, PendingDdl,
-    ReloadSpec, StableChange, StableSpec, SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
+    DropTopicSpec, Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange, MqttSessionBatch,
+    OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec, SubscriptionRow, TokenOptions, TokenSpec,
+    TopicSpec,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
@@ -49,6 +50,10 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
         let found = metadata.privileges(user).database(database)?;
         Ok(tables.iter().map(|table| found.check_need(table)).collect())
     }
+
+    /// Logs changes of MQTT sessions. When this returns, the catalog cache shows what became of them, and every other node
+    /// has them or is out of contact with the mnode leader.
+    async fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> Result<()>;
 
     /// Replaces a consumer's set of topics.
     async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()>;

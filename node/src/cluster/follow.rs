@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use mnode::{Metadata, Mnode, MnodeOptions};
+use mnode::{Metadata, Mnode, MnodeOptions, MqttSessions};
 use model::{Clock, Code, DnodeId, Result};
 use routing::{ClusterView as _, MNODE_GROUP};
 use tokio::time::sleep;
@@ -117,11 +117,22 @@ impl MnodeOpener {
 
     async fn publish_until_behind(&self, peers: &Peers, mnode: Mnode) {
         let (mut updates, mut status) = (mnode.watch_metadata(), mnode.status());
+        let mut sessions = mnode.watch_mqtt_sessions();
         let publishing = async {
+            let mut published = None;
             loop {
+                // In this order, the sessions are never older than the metadata.
                 let metadata = Arc::clone(&updates.borrow_and_update());
-                self.publish(peers, metadata);
-                if updates.changed().await.is_err() {
+                publish_mqtt_sessions(peers, Arc::clone(&sessions.borrow_and_update()));
+                if published.replace(metadata.version()) != Some(metadata.version()) {
+                    self.publish(peers, metadata);
+                }
+                let changed = tokio::select! {
+                    biased;
+                    changed = updates.changed() => changed,
+                    changed = sessions.changed() => changed,
+                };
+                if changed.is_err() {
                     return;
                 }
             }
@@ -152,6 +163,13 @@ impl MnodeOpener {
         peers.network.set_peers(peers.links.identity().peers.into_keys().collect());
         self.vnodes.online().iter().for_each(|vnode| apply_options(&metadata, vnode));
         peers.metadata.send_replace(metadata);
+    }
+}
+
+/// A reopened replica can be behind the one that it replaces.
+fn publish_mqtt_sessions(peers: &Peers, sessions: Arc<MqttSessions>) {
+    if sessions.version() > peers.mqtt_sessions.borrow().version() {
+        peers.mqtt_sessions.send_replace(sessions);
     }
 }
 

@@ -139,6 +139,14 @@ impl Links {
         }
     }
 
+    /// Notes that a node has the MQTT sessions of `version`.
+    fn note_mqtt_sessions(&self, version: Version) {
+        if version > self.freshness.borrow().newest_mqtt_sessions {
+            self.freshness
+                .send_modify(|known| known.newest_mqtt_sessions = known.newest_mqtt_sessions.max(version));
+        }
+    }
+
     /// Appends the milliseconds of the lease that this node grants `peer` to the answer to its Raft message.
     pub fn with_lease(&self, peer: DnodeId, answer: &[u8]) -> Bytes {
         let now = Instant::now();
@@ -222,6 +230,7 @@ impl raft::Transport for Links {
             _ = route.changed() => return Err(rerouted(to)),
         };
         let version = Version(response.metadata_version);
+        self.note_mqtt_sessions(Version(response.mqtt_sessions_version));
         let answer = body_of(response).and_then(split_lease);
         let lease = answer.as_ref().ok().map(|(_, lease)| *lease).filter(|lease| !lease.is_zero());
         // Before the peer counts as heard: a node that was cut off must first learn what it has missed.

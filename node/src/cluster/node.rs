@@ -154,11 +154,13 @@ impl ClusterNode {
             let mnode = open_metadata(&opener, &links, &registrar).await?;
 
             let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
+            let mqtt_sessions = watch::Sender::new(Arc::clone(&mnode.watch_mqtt_sessions().borrow()));
             let peers = Arc::new(Peers {
                 links,
                 network,
                 mnode: MnodeSlot::default(),
                 metadata,
+                mqtt_sessions,
                 is_behind: AtomicBool::new(false),
             });
             peers.mnode.replace(Some(mnode.clone()));

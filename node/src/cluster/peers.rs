@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use mnode::Metadata;
+use mnode::{Metadata, MqttSessions};
 use model::{Backoff, Code, DnodeId, Error, Result, Version, VgroupId};
 use raft::Network;
 use rand::Rng as _;
@@ -40,6 +40,7 @@ pub(crate) struct Peers {
     pub(super) mnode: MnodeSlot,
     /// Follows the local mnode replica across reopenings.
     pub(super) metadata: watch::Sender<Arc<Metadata>>,
+    pub(super) mqtt_sessions: watch::Sender<Arc<MqttSessions>>,
     /// Whether the metadata has been behind a peer's for some seconds.
     pub(super) is_behind: AtomicBool,
 }
@@ -54,7 +55,11 @@ impl Peers {
     }
 
     pub fn catalog_cache(&self) -> CatalogCache {
-        CatalogCache::in_cluster(self.metadata.subscribe(), self.links.freshness.subscribe())
+        CatalogCache::in_cluster(
+            self.metadata.subscribe(),
+            self.mqtt_sessions.subscribe(),
+            self.links.freshness.subscribe(),
+        )
     }
 
     pub const fn network(&self) -> &Arc<Network> {
@@ -180,10 +185,18 @@ impl Peers {
             if let Err(error) = self.await_metadata(version).await {
                 tracing::debug!(%version, %error, "the catalog cache lags behind the mnode");
             }
+            self.confirm_everywhere(version, Service::Host, Bytes::new()).await;
+        })
+    }
+
+    /// Waits until every other node has the metadata of `version` and has answered the call, or has lost its lease.
+    pub fn confirm_everywhere(&self, version: Version, service: Service, body: Bytes) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let body = &body;
             let wait = |(dnode, link): (DnodeId, Arc<Link>)| async move {
                 // Later leases come with the new version.
                 let lease_end = link.lease_end();
-                let Err(error) = self.await_metadata_on(dnode, version).await else { return };
+                let Err(error) = self.confirm_on(dnode, version, service, body).await else { return };
                 tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
                 if let Some(lease_end) = lease_end {
                     sleep_until(lease_end).await;
@@ -193,11 +206,17 @@ impl Peers {
         })
     }
 
-    async fn await_metadata_on(&self, dnode: DnodeId, version: Version) -> Result<()> {
+    async fn confirm_on(
+        &self,
+        dnode: DnodeId,
+        version: Version,
+        service: Service,
+        body: &Bytes,
+    ) -> Result<()> {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            match self.call_after(version, dnode, Service::Host, Bytes::new()).await {
+            match self.call_after(version, dnode, service, body.clone()).await {
                 Err(error) if error.code() == Code::OutcomeUnknown && attempts < PUBLISH_ATTEMPTS => {}
                 reached => return reached.map(drop),
             }

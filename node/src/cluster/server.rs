@@ -105,6 +105,7 @@ impl Peer for Dispatcher {
         // Read after a lease is granted, so that a change either is reported or waits for that lease.
         Ok(tonic::Response::new(Response {
             metadata_version: self.peers.metadata.borrow().version().0,
+            mqtt_sessions_version: self.peers.mqtt_sessions.borrow().version().0,
             ..reply
         }))
     }

@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, Mnode, OwnerCommit,
-    PendingDdl, SubscriptionRow,
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, Mnode,
+    MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
@@ -19,7 +19,7 @@ pub(crate) struct LocalMnode(pub Mnode);
 #[async_trait]
 impl MnodeClient for LocalMnode {
     fn catalog_cache(&self) -> CatalogCache {
-        CatalogCache::new(self.0.watch_metadata())
+        CatalogCache::new(self.0.watch_metadata(), self.0.watch_mqtt_sessions())
     }
 
     async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
@@ -74,6 +74,10 @@ impl MnodeClient for LocalMnode {
             Change::Stream(change) => mnode.change_stream(by, change).await,
             Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
         }
+    }
+
+    async fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> Result<()> {
+        self.0.change_mqtt_sessions(batch).await
     }
 
     async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use mnode::{
     ChangeId, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply,
-    OwnerCommit, PendingDdl, SubscriptionRow,
+    MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
@@ -130,6 +130,12 @@ impl MnodeClient for ClusterMnode {
 
     async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()> {
         self.change(Request::Execute { user: user.to_owned(), origin, change }).await
+    }
+
+    async fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> Result<()> {
+        let version = self.call(Request::ChangeMqttSessions(batch)).await?;
+        let caught_up = self.catalog_cache().await_mqtt_sessions(version);
+        caught_up.await.map_err(|error| Error::with(Code::OutcomeUnknown, error.message()))
     }
 
     async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {

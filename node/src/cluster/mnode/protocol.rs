@@ -1,6 +1,6 @@
 //! The messages between [`ClusterMnode`](super::ClusterMnode) and [`MnodeService`](super::MnodeService).
 
-use mnode::{ConsumerSpec, Heartbeat, OwnerCommit};
+use mnode::{ConsumerSpec, Heartbeat, MqttSessionBatch, OwnerCommit};
 use model::executor::{Check, Report};
 use model::integration::IntegrationId;
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
@@ -28,6 +28,9 @@ pub(super) enum Request {
     CheckIntegration { id: IntegrationId, check: Check },
     Executors,
     Streams,
+    ChangeMqttSessions(MqttSessionBatch),
+    // From the leader to any replica, which answers once it has this version.
+    AwaitMqttSessions(Version),
 }
 
 /// The only request of a stream. Each reply holds an assignment.

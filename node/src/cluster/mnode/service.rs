@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use mnode::ChangeId;
-use model::{Code, DnodeId, Error, Result};
+use mnode::{ChangeId, MqttSessionBatch};
+use model::{Code, DnodeId, Error, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ use super::protocol::{Reply, Request, Watch};
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
-use crate::cluster::wire::{decode, encode};
+use crate::cluster::wire::{Service, decode, encode};
 use crate::local::mnode_client::LocalMnode;
 
 /// The leader's side of [`ClusterMnode`](super::ClusterMnode). Other replicas answer [`Code::NotLeader`].
@@ -87,10 +87,30 @@ impl MnodeService {
                 Request::CheckIntegration { id, check } => {
                     self.reply(mnode.check_integration(id, check).await)
                 }
+                Request::ChangeMqttSessions(batch) => {
+                    self.reply(self.change_mqtt_sessions(&mnode, batch).await)
+                }
+                Request::AwaitMqttSessions(version) => {
+                    self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
+                }
                 Request::Streams => self.reply(mnode.streams().await),
                 Request::Executors => self.reply(mnode.executors().await),
             }
         })
+    }
+
+    /// Returns a version of the sessions that includes the batch, once the other nodes have it.
+    async fn change_mqtt_sessions(&self, mnode: &LocalMnode, batch: MqttSessionBatch) -> Result<Version> {
+        mnode.change_mqtt_sessions(batch).await.map_err(|error| match error.code() {
+            Code::ShuttingDown => Error::with(Code::OutcomeUnknown, "mnode"),
+            _ => error,
+        })?;
+        let version = mnode.0.watch_mqtt_sessions().borrow().version();
+        // First here, because this node's answers report the version of its cache.
+        self.peers.catalog_cache().await_mqtt_sessions(version).await?;
+        let request = encode(&(None::<ChangeId>, Request::AwaitMqttSessions(version)))?;
+        self.peers.confirm_everywhere(Version::ZERO, Service::Mnode, request).await;
+        Ok(version)
     }
 
     /// A stream of encoded [`Reply`] messages that ends with an error.
