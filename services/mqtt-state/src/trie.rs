@@ -1,81 +1,106 @@
-//! An index of topic filters. The cost of a match depends on the depth of the topic, not on the number of filters.
+//! Indexes of topic filters. The cost of a match depends on the depth of the topic, not on the number of filters.
 
-use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
 
+use hashbrown::HashTable;
 use model::mqtt::Filter;
 
 const ROOT: usize = 0;
 
 /// Values by topic filter. A filter may have several values.
 #[derive(Debug)]
-pub struct FilterTrie<T> {
+pub struct FilterTrie<T>(FilterMap<Vec<T>>);
+
+/// One value for each topic filter.
+#[derive(Debug)]
+pub(crate) struct FilterMap<V> {
     /// Nodes refer to each other by index, so that no operation recurses, not even `drop`.
-    nodes: Vec<Node<T>>,
+    nodes: Vec<Node<V>>,
     /// The indexes of unused nodes.
     free: Vec<usize>,
+    /// Finds a node by its parent and its level. Most nodes have one child, so a table for each would waste memory.
+    edges: HashTable<usize>,
+    hasher: RandomState,
 }
 
 #[derive(Debug)]
-struct Node<T> {
-    /// By level, including `+` and `#`.
-    children: HashMap<Box<str>, usize>,
-    values: Vec<T>,
+struct Node<V> {
+    parent: usize,
+    level: Box<str>,
+    /// The number of children of each [`Kind`], which saves most lookups.
+    children: [u32; 3],
+    value: Option<V>,
 }
 
-impl<T> Node<T> {
-    fn new() -> Self {
-        Self { children: HashMap::new(), values: Vec::new() }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.children.is_empty() && self.values.is_empty()
-    }
+#[derive(Clone, Copy)]
+enum Kind {
+    Name,
+    SingleLevel,
+    MultiLevel,
 }
 
 impl<T> Default for FilterTrie<T> {
     fn default() -> Self {
-        Self { nodes: vec![Node::new()], free: Vec::new() }
+        Self(FilterMap::default())
     }
 }
 
 impl<T> FilterTrie<T> {
     /// Adds a value to those of `filter`.
     pub fn insert(&mut self, filter: &Filter, value: T) {
+        self.0.update(filter, |values| {
+            let mut values = values.unwrap_or_else(|| Vec::with_capacity(1));
+            values.push(value);
+            Some(values)
+        });
+    }
+
+    /// Removes the values of `filter` for which `is_it` returns true.
+    pub fn remove(&mut self, filter: &Filter, is_it: impl Fn(&T) -> bool) {
+        self.0.update(filter, |values| {
+            let mut values = values?;
+            values.retain(|value| !is_it(value));
+            (!values.is_empty()).then_some(values)
+        });
+    }
+
+    /// Calls `f` once for each value whose filter matches the topic name, in no particular order.
+    pub fn for_each_match<'a>(&'a self, topic: &str, mut f: impl FnMut(&'a T)) {
+        self.0.for_each_match(topic, |values| values.iter().for_each(&mut f));
+    }
+
+    /// Whether it holds no value.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.edges.is_empty()
+    }
+}
+
+impl<V> Default for FilterMap<V> {
+    fn default() -> Self {
+        let nodes = vec![Node::new(ROOT, "")];
+        Self { nodes, free: Vec::new(), edges: HashTable::new(), hasher: RandomState::new() }
+    }
+}
+
+impl<V> FilterMap<V> {
+    /// Adds, replaces or removes the value of `filter`.
+    pub fn update(&mut self, filter: &Filter, change: impl FnOnce(Option<V>) -> Option<V>) {
         let mut at = ROOT;
         for level in filter.as_str().split('/') {
             at = self.child(at, level).unwrap_or_else(|| self.add_child(at, level));
         }
         if let Some(node) = self.nodes.get_mut(at) {
-            node.values.push(value);
+            node.value = change(node.value.take());
         }
-    }
-
-    /// Removes the values of `filter` for which `is_it` returns true.
-    pub fn remove(&mut self, filter: &Filter, is_it: impl Fn(&T) -> bool) {
-        let mut path = Vec::new();
-        let mut at = ROOT;
-        for level in filter.as_str().split('/') {
-            let Some(child) = self.child(at, level) else { return };
-            path.push((at, level));
-            at = child;
-        }
-        if let Some(node) = self.nodes.get_mut(at) {
-            node.values.retain(|value| !is_it(value));
-        }
-        for (parent, level) in path.into_iter().rev() {
-            let Some(node) = self.nodes.get_mut(at).filter(|node| node.is_empty()) else { return };
-            *node = Node::new();
-            self.free.push(at);
-            if let Some(node) = self.nodes.get_mut(parent) {
-                node.children.remove(level);
-            }
+        while let Some(parent) = self.remove_if_unused(at) {
             at = parent;
         }
     }
 
     /// Calls `f` once for each value whose filter matches the topic name, in no particular order.
-    pub fn for_each_match(&self, topic: &str, mut f: impl FnMut(&T)) {
-        if self.is_empty() {
+    pub fn for_each_match<'a>(&'a self, topic: &str, mut f: impl FnMut(&'a V)) {
+        if self.edges.is_empty() {
             return;
         }
         // Each entry is a node and the levels that remain to be matched below it.
@@ -84,11 +109,11 @@ impl<T> FilterTrie<T> {
         while let Some((at, rest)) = next.take().or_else(|| postponed.pop()) {
             let allows_wildcards = at != ROOT || !topic.starts_with('$');
             let wildcard = |level| self.child(at, level).filter(|_| allows_wildcards);
-            if let Some(all) = wildcard("#") {
-                self.values(all).iter().for_each(&mut f);
+            if let Some(value) = wildcard("#").and_then(|all| self.value(all)) {
+                f(value);
             }
             let Some(rest) = rest else {
-                self.values(at).iter().for_each(&mut f);
+                self.value(at).into_iter().for_each(&mut f);
                 continue;
             };
             let (level, rest) =
@@ -100,29 +125,65 @@ impl<T> FilterTrie<T> {
         }
     }
 
-    /// Whether it holds no value.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.nodes.get(ROOT).is_none_or(Node::is_empty)
-    }
-
-    fn values(&self, at: usize) -> &[T] {
-        self.nodes.get(at).map_or(&[], |node| &node.values)
+    fn value(&self, at: usize) -> Option<&V> {
+        self.nodes.get(at)?.value.as_ref()
     }
 
     fn child(&self, parent: usize, level: &str) -> Option<usize> {
-        self.nodes.get(parent)?.children.get(level).copied()
+        if self.nodes.get(parent)?.children[Kind::of(level) as usize] == 0 {
+            return None;
+        }
+        let is_it = |at: &usize| self.nodes.get(*at).is_some_and(|node| node.edge() == (parent, level));
+        self.edges.find(self.hasher.hash_one((parent, level)), is_it).copied()
     }
 
     fn add_child(&mut self, parent: usize, level: &str) -> usize {
-        let child = self.free.pop().unwrap_or(self.nodes.len());
-        if child == self.nodes.len() {
-            self.nodes.push(Node::new());
+        let Self { nodes, free, edges, hasher } = self;
+        let child = free.pop().unwrap_or(nodes.len());
+        match nodes.get_mut(child) {
+            Some(unused) => *unused = Node::new(parent, level),
+            None => nodes.push(Node::new(parent, level)),
         }
-        if let Some(node) = self.nodes.get_mut(parent) {
-            node.children.insert(level.into(), child);
+        if let Some(node) = nodes.get_mut(parent) {
+            node.children[Kind::of(level) as usize] += 1;
         }
+        let hash = |at: &usize| nodes.get(*at).map_or(0, |node| hasher.hash_one(node.edge()));
+        edges.insert_unique(hash(&child), child, hash);
         child
+    }
+
+    /// Removes a node without a value and children, and returns its parent.
+    fn remove_if_unused(&mut self, at: usize) -> Option<usize> {
+        let node = self.nodes.get_mut(at)?;
+        if at == ROOT || node.value.is_some() || node.children != [0; 3] {
+            return None;
+        }
+        let removed = std::mem::replace(node, Node::new(ROOT, ""));
+        let hash = self.hasher.hash_one(removed.edge());
+        self.edges.find_entry(hash, |other| *other == at).ok()?.remove();
+        self.free.push(at);
+        self.nodes.get_mut(removed.parent)?.children[Kind::of(&removed.level) as usize] -= 1;
+        Some(removed.parent)
+    }
+}
+
+impl<V> Node<V> {
+    fn new(parent: usize, level: &str) -> Self {
+        Self { parent, level: level.into(), children: [0; 3], value: None }
+    }
+
+    fn edge(&self) -> (usize, &str) {
+        (self.parent, &self.level)
+    }
+}
+
+impl Kind {
+    fn of(level: &str) -> Self {
+        match level {
+            "+" => Self::SingleLevel,
+            "#" => Self::MultiLevel,
+            _ => Self::Name,
+        }
     }
 }
 
@@ -161,7 +222,7 @@ mod tests {
             trie.remove(&filters.remove(filters.len() / 3), |_| true);
         }
         assert!(trie.is_empty());
-        assert_eq!(trie.free.len() + 1, trie.nodes.len());
+        assert_eq!(trie.0.free.len() + 1, trie.0.nodes.len());
     }
 
     #[test]
