@@ -33,7 +33,8 @@ pub use integration::{
     ShowIntegration,
 };
 pub use mqtt::{
-    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat,
+    SessionOwner, ShowMqtt,
 };
 pub use query::{JoinKind, Limit, OrderBy, PartitionBy, Query, Select, SelectItem, SetExpr, TableRef};
 pub use rejected::{REJECTED_TEXT_COLUMNS, RejectedCondition, ShowRejected};

@@ -73,6 +73,7 @@ async fn grants_and_drops_act_on_connected_clients() {
     assert!(!access(&f, &MqttClient::Anonymous, "$share/g/t").1);
     assert_eq!(access(&f, &device, "v1/devices/me/telemetry"), (true, true));
     assert_eq!([access(&f, &device, "x/1"), access(&f, &user, "x/1")], [(false, false); 2]);
+    assert_eq!([access(&f, &device, "$SYS/x"), access(&f, &user, "$SYS/x")], [(true, false); 2]);
 
     f.sql("GRANT MQTT PUBLISH 'x/+' TO a").await;
     f.sql("GRANT MQTT SUBSCRIBE '#' TO u").await;

@@ -29,7 +29,7 @@ fn the_catalog_is_listed_survives_restarts_and_goes_with_its_database() {
     );
     let assert_catalog = |server: &Server| {
         // Each with the number of columns from its time of creation on.
-        let listings = [("SHOW MQTT DEVICES LIKE 'P%'", 1), ("SHOW MQTT MAPPINGS", 3)];
+        let listings = [("SHOW MQTT DEVICES LIKE 'P%'", 3), ("SHOW MQTT MAPPINGS", 3)];
         let [devices, mappings] = listings.map(|(sql, last)| {
             let without_time = |row: &String| row.rsplitn(last + 1, ',').last().unwrap().replace('"', "");
             Vec::from_iter(rows(server, sql).iter().map(without_time))

@@ -9,7 +9,7 @@ use crate::support::{Server, repository, tidemark};
 const CONCURRENT_COMMANDS: usize = 8;
 
 /// Statements whose answers have gained columns at the end since a fixture was recorded.
-const STATEMENTS_WITH_NEW_COLUMNS: [&str; 1] = ["SHOW MQTT MAPPINGS"];
+const STATEMENTS_WITH_NEW_COLUMNS: [&str; 2] = ["SHOW MQTT DEVICES", "SHOW MQTT MAPPINGS"];
 
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 pub const ROUNDS: [&str; 2] = ["a", "b"];

@@ -1,4 +1,4 @@
-//! Statements on MQTT devices, mappings and grants.
+//! Statements on MQTT devices, mappings, grants and sessions.
 
 use std::fmt;
 
@@ -14,6 +14,8 @@ pub enum MqttStatement {
     CreateDevice(CreateMqttDevice),
     /// ALTER MQTT DEVICE .. TOKEN
     SetToken { name: String, token: Option<DeviceToken> },
+    /// ALTER MQTT DEVICE .. GATEWAY
+    SetGateway { name: String, is_gateway: bool },
     /// DROP MQTT DEVICE
     DropDevice { if_exists: bool, name: String },
     /// CREATE MQTT MAPPING
@@ -22,6 +24,19 @@ pub enum MqttStatement {
     DropMapping { if_exists: bool, name: String },
     /// GRANT MQTT if `give`, else REVOKE MQTT; of PUBLISH if `publish`, else of SUBSCRIBE.
     Grant { give: bool, publish: bool, filter: Filter, kind: Option<GranteeKind>, name: String },
+    /// DROP MQTT SESSION
+    DropSession { if_exists: bool, client_id: String, owner: Option<SessionOwner> },
+}
+
+/// The FOR clause of DROP MQTT SESSION.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SessionOwner {
+    /// DEVICE name
+    Device(String),
+    /// USER name
+    User(String),
+    /// ANONYMOUS
+    Anonymous,
 }
 
 /// CREATE MQTT DEVICE.
@@ -37,6 +52,8 @@ pub struct CreateMqttDevice {
     pub stable: ObjectName,
     /// TAGS, with the values as text.
     pub tags: Vec<(String, String)>,
+    /// GATEWAY
+    pub is_gateway: bool,
 }
 
 /// CREATE MQTT MAPPING.
@@ -106,4 +123,9 @@ pub enum ShowMqtt {
     Mappings,
     /// SHOW MQTT GRANTS
     Grants,
+    /// SHOW MQTT SESSIONS
+    Sessions {
+        /// LIKE
+        like: Option<String>,
+    },
 }

@@ -1,4 +1,4 @@
-//! Statements on MQTT devices, mappings and grants. Those on devices can hold a token, so errors do not quote them.
+//! Statements on MQTT devices, mappings, grants and sessions. Those on devices can hold a token, so errors do not quote them.
 
 use model::limits::{COLUMNS_MAX, TAGS_MAX};
 use model::mqtt::{Filter, MAPPING_OPTIONS};
@@ -7,7 +7,8 @@ use model::{Code, Error, Place, Result};
 
 use super::{NEAR_BYTES_MAX, NameKind, Parser, check_name, clip};
 use crate::ast::{
-    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat,
+    SessionOwner, ShowMqtt,
 };
 use crate::lexer::{Token, TokenKind};
 
@@ -16,7 +17,9 @@ const TOKEN_BYTES_MAX: usize = 256;
 /// Of a tag value or a template.
 const VALUE_BYTES_MAX: usize = 1_024;
 const DEVICE_USAGE: &str =
-    "write CREATE MQTT DEVICE 'name' [TOKEN 'token'] INTO db.stable [TAGS (tag = value, ..)]";
+    "write CREATE MQTT DEVICE 'name' [TOKEN 'token'] INTO db.stable [TAGS (tag = value, ..)] [GATEWAY]";
+const DROP_USAGE: &str = "write DROP MQTT {DEVICE | MAPPING} [IF EXISTS] name, or \
+    DROP MQTT SESSION [IF EXISTS] 'client id' [FOR {DEVICE name | USER name | ANONYMOUS}]";
 const MAPPING_USAGE: &str = "write CREATE MQTT MAPPING name FOR 'filter' INTO db.stable TABLE 'template' \
     [TAGS (tag = 'template', ..)] COLUMNS ({* | column = 'template'}, ..) [FORMAT JSON | TEXT | CSV] \
     [WITH ('option' = 'value', ..)]";
@@ -31,8 +34,11 @@ impl Parser<'_> {
             "CREATE" if self.take_word("DEVICE") => (self.create_device(), DEVICE_USAGE),
             "CREATE" if self.take_word("MAPPING") => (self.create_mapping(), MAPPING_USAGE),
             "CREATE" => (Err(self.unexpected()), "write CREATE MQTT DEVICE or CREATE MQTT MAPPING"),
-            "ALTER" => (self.alter_device(), "write ALTER MQTT DEVICE 'name' TOKEN ['token']"),
-            "DROP" => (self.drop_mqtt(), "write DROP MQTT {DEVICE | MAPPING} [IF EXISTS] name"),
+            "ALTER" => (
+                self.alter_device(),
+                "write ALTER MQTT DEVICE 'name' {TOKEN ['token'] | GATEWAY [TRUE | FALSE]}",
+            ),
+            "DROP" => (self.drop_mqtt(), DROP_USAGE),
             "GRANT" => (
                 self.mqtt_grant("TO"),
                 "write GRANT MQTT {PUBLISH | SUBSCRIBE} 'filter' TO [DEVICE | USER] name",
@@ -61,8 +67,10 @@ impl Parser<'_> {
             ShowMqtt::Mappings
         } else if self.take_word("GRANTS") {
             ShowMqtt::Grants
+        } else if self.take_word("SESSIONS") {
+            ShowMqtt::Sessions { like: self.like()? }
         } else {
-            return Err(self.unexpected().hint("write SHOW MQTT DEVICES, MAPPINGS or GRANTS"));
+            return Err(self.unexpected().hint("write SHOW MQTT DEVICES, MAPPINGS, GRANTS or SESSIONS"));
         }))
     }
 
@@ -102,6 +110,7 @@ impl Parser<'_> {
         let if_not_exists = self.if_not_exists()?;
         let name = self.mqtt_name()?;
         let token = if self.take_word("TOKEN") { Some(self.device_token()?) } else { None };
+        let is_gateway = self.take_word("GATEWAY");
         self.expect_word("INTO")?;
         let stable = self.object_name(NameKind::Table)?;
         let tags = if self.take_word("TAGS") {
@@ -109,12 +118,24 @@ impl Parser<'_> {
         } else {
             Vec::new()
         };
-        Ok(MqttStatement::CreateDevice(CreateMqttDevice { if_not_exists, name, token, stable, tags }))
+        let is_gateway = is_gateway || self.take_word("GATEWAY");
+        Ok(MqttStatement::CreateDevice(CreateMqttDevice {
+            if_not_exists,
+            name,
+            token,
+            stable,
+            tags,
+            is_gateway,
+        }))
     }
 
     fn alter_device(&mut self) -> Result<MqttStatement> {
         self.expect_word("DEVICE")?;
         let name = self.mqtt_name()?;
+        if self.take_word("GATEWAY") {
+            let is_gateway = self.take_word("TRUE") || !self.take_word("FALSE");
+            return Ok(MqttStatement::SetGateway { name, is_gateway });
+        }
         self.expect_word("TOKEN")?;
         let token = if self.at(TokenKind::Text) { Some(self.device_token()?) } else { None };
         Ok(MqttStatement::SetToken { name, token })
@@ -195,8 +216,24 @@ impl Parser<'_> {
         if self.take_word("DEVICE") {
             return Ok(MqttStatement::DropDevice { if_exists: self.if_exists()?, name: self.mqtt_name()? });
         }
+        if self.take_word("SESSION") {
+            let (if_exists, client_id) = (self.if_exists()?, self.identifier_or_string()?);
+            let owner = if self.take_word("FOR") { Some(self.session_owner()?) } else { None };
+            return Ok(MqttStatement::DropSession { if_exists, client_id, owner });
+        }
         self.expect_word("MAPPING")?;
         Ok(MqttStatement::DropMapping { if_exists: self.if_exists()?, name: self.mqtt_name()? })
+    }
+
+    fn session_owner(&mut self) -> Result<SessionOwner> {
+        if self.take_word("DEVICE") {
+            return self.identifier_or_string().map(SessionOwner::Device);
+        }
+        if self.take_word("USER") {
+            return self.identifier_or_string().map(SessionOwner::User);
+        }
+        self.expect_word("ANONYMOUS")?;
+        Ok(SessionOwner::Anonymous)
     }
 
     /// `toward` is the word before the grantee.
@@ -207,7 +244,8 @@ impl Parser<'_> {
         }
         let token = self.peek();
         let filter = self.mqtt_filter()?;
-        if publish && filter.as_str().starts_with('$') {
+        // A grant on `$devices/NAME` lets a gateway act for that device.
+        if publish && filter.as_str().starts_with('$') && !filter.as_str().starts_with("$devices/") {
             let error = Error::with(Code::MqttTopic, "clients cannot publish to topics that start with $");
             return Err(error.at(self.place_of(token)));
         }

@@ -2,6 +2,7 @@
 
 mod access;
 mod login;
+mod sessions;
 mod show;
 mod statement;
 mod tables;
@@ -9,7 +10,7 @@ mod tables;
 use std::sync::Arc;
 
 use engine::Session;
-use mnode::MqttDevice;
+use mnode::{MqttDevice, MqttOwner, MqttSessionKey};
 use ring::digest::{SHA256, digest};
 
 pub use self::login::MqttLogin;
@@ -27,6 +28,17 @@ pub enum MqttClient {
 }
 
 impl MqttClient {
+    /// The key of this client's persistent session.
+    #[must_use]
+    pub fn session_key(&self, client_id: Arc<str>) -> MqttSessionKey {
+        let owner = match self {
+            Self::Device(device) => MqttOwner::Device(device.name.as_str().into()),
+            Self::User(session) => MqttOwner::User(Arc::clone(&session.user)),
+            Self::Anonymous => MqttOwner::Anonymous,
+        };
+        MqttSessionKey { owner, client_id }
+    }
+
     /// The client as the store knows it. Each connection needs its own.
     #[must_use]
     pub fn publisher(&self) -> Arc<Publisher> {

@@ -24,6 +24,10 @@ impl MqttState {
             let (listing, rows) = match show {
                 ShowMqtt::Devices { like } => (all.like("name", like), mqtt_devices(metadata.mqtt())?),
                 ShowMqtt::Mappings => (all, mqtt_mappings(metadata.mqtt())?),
+                ShowMqtt::Sessions { like } => {
+                    let listing = all.order_by(&["client_id", "owner_type", "owner"]).like("client_id", like);
+                    (listing, self.session_rows().await?)
+                }
                 ShowMqtt::Grants => {
                     (all.order_by(&["name", "type", "privilege", "filter"]), mqtt_grants(metadata.mqtt())?)
                 }

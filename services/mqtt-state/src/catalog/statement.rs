@@ -21,7 +21,7 @@ use crate::service::MqttState;
 use crate::store::time_rules;
 
 impl MqttState {
-    /// Runs a statement that changes a device, a mapping or a grant.
+    /// Runs a statement that changes a device, a mapping, a grant or a session.
     #[inline(never)]
     pub fn execute<'a>(
         &'a self,
@@ -38,6 +38,10 @@ impl MqttState {
                     let change = MqttChange::SetToken { name, token_hash: token_hash(&token) };
                     self.engine.change_metadata(session, MetadataChange::Mqtt(change)).await?;
                     return Outcome::text([("token", vec![token])]);
+                }
+                MqttStatement::SetGateway { name, is_gateway } => MqttChange::SetGateway { name, is_gateway },
+                MqttStatement::DropSession { if_exists, client_id, owner } => {
+                    return self.drop_session(if_exists, &client_id, owner).await.map(|()| Outcome::Done);
                 }
                 MqttStatement::DropDevice { if_exists, name } => MqttChange::DropDevice { name, if_exists },
                 MqttStatement::CreateMapping(create) => self.mapping_change(cx, create)?,
@@ -71,7 +75,7 @@ impl MqttState {
         cx: &StatementContext,
         create: CreateMqttDevice,
     ) -> Result<Outcome> {
-        let CreateMqttDevice { if_not_exists, name, token, stable, tags } = create;
+        let CreateMqttDevice { if_not_exists, name, token, stable, tags, is_gateway } = create;
         let database = self.mqtt_target(cx, &stable)?;
         if name == stable.name || database.stables.contains_key(&name) {
             return Err(Error::with(
@@ -100,6 +104,8 @@ impl MqttState {
             stable: stable.name,
             tags,
             created_ms: 0,
+            is_gateway,
+            gateway: None,
         };
         let hash = device.token_hash;
         self.engine
@@ -128,7 +134,7 @@ impl MqttState {
         } = create;
         if is_device_api(filter.as_str()) || filter.as_str().starts_with('$') {
             return Err(Error::with(Code::MqttDefinition, "the filter matches no free topic")
-                .hint("mappings do not apply to v1/devices/me/#, v2/# or topics that start with $"));
+                .hint("mappings do not apply to the device API or to topics that start with $"));
         }
         let database = self.mqtt_target(cx, &stable)?;
         check_roles(&database, &stable.name, &tags, &columns)?;

@@ -16,6 +16,8 @@ pub(super) fn mqtt_devices(catalog: &MqttCatalog) -> Result<Relation> {
         ("stable_name", Kind::Text),
         ("tags", Kind::Text),
         ("create_time", Kind::Time),
+        ("is_gateway", Kind::Bool),
+        ("gateway", Kind::Text),
     ]);
     for device in catalog.devices() {
         table.push([
@@ -24,6 +26,8 @@ pub(super) fn mqtt_devices(catalog: &MqttCatalog) -> Result<Relation> {
             device.stable.as_str().into(),
             json_object(&device.tags),
             Cell::TimeMs(device.created_ms),
+            Cell::Bool(device.is_gateway),
+            device.gateway.as_deref().into(),
         ]);
     }
     table.relation(MQTT)

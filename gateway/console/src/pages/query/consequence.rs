@@ -180,11 +180,15 @@ fn of_mqtt(statement: &MqttStatement) -> Option<String> {
         MqttStatement::DropMapping { name, .. } => {
             Some(format!("Drop the MQTT mapping {name}. It stores no more messages."))
         }
+        MqttStatement::DropSession { client_id, .. } => Some(format!(
+            "Drop the MQTT session {client_id}. Its subscriptions and queued messages are lost."
+        )),
         MqttStatement::Grant { give: false, name, .. } => {
             Some(format!("Revoke an MQTT privilege from {name}."))
         }
         MqttStatement::CreateDevice(_)
         | MqttStatement::SetToken { .. }
+        | MqttStatement::SetGateway { .. }
         | MqttStatement::CreateMapping(_)
         | MqttStatement::Grant { .. } => None,
     }

@@ -2,7 +2,7 @@ use model::Code;
 
 use super::{error, parse};
 use crate::ast::{
-    DeviceToken, GranteeKind, MqttStatement as Parsed, PayloadFormat, Show, ShowMqtt, Statement,
+    DeviceToken, GranteeKind, MqttStatement as Parsed, PayloadFormat, SessionOwner, Show, ShowMqtt, Statement,
 };
 
 fn mqtt(sql: &str) -> Parsed {
@@ -29,6 +29,43 @@ fn devices_take_every_clause() {
         mqtt("drop mqtt device if exists 'P'"),
         Parsed::DropDevice { if_exists: true, name: "P".into() }
     );
+}
+
+#[test]
+fn a_device_is_a_gateway_only_if_it_is_marked() {
+    for (rest, is_gateway) in [
+        ("gateway into s", true),
+        ("token 't' gateway into s", true),
+        ("into s gateway", true),
+        ("into s tags (a = 1) gateway", true),
+        ("into gateway", false),
+    ] {
+        let Parsed::CreateDevice(device) = mqtt(&format!("create mqtt device gateway {rest}")) else {
+            panic!()
+        };
+        assert_eq!((device.name.as_str(), device.is_gateway), ("gateway", is_gateway), "{rest}");
+    }
+    for (value, is_gateway) in [("", true), ("true", true), ("false", false)] {
+        let expected = Parsed::SetGateway { name: "g".into(), is_gateway };
+        assert_eq!(mqtt(&format!("alter mqtt device g gateway {value}")), expected);
+    }
+    assert!(matches!(mqtt("grant mqtt publish '$devices/#' to g"), Parsed::Grant { publish: true, .. }));
+}
+
+#[test]
+fn a_session_is_named_by_its_client_id_and_owner() {
+    for (rest, owner) in [
+        ("", None),
+        ("for device 'D'", Some(SessionOwner::Device("D".into()))),
+        ("for user Ann", Some(SessionOwner::User("ann".into()))),
+        ("for anonymous", Some(SessionOwner::Anonymous)),
+    ] {
+        let expected = Parsed::DropSession { if_exists: true, client_id: "A/b".into(), owner };
+        assert_eq!(mqtt(&format!("drop mqtt session if exists 'A/b' {rest}")), expected);
+    }
+    assert!(error("drop mqtt session 'a' for ann").help().contains("USER name"));
+    let show = ShowMqtt::Sessions { like: Some("a%".into()) };
+    assert_eq!(parse("show mqtt sessions like 'a%'").unwrap(), Statement::Show(Show::Mqtt(show)));
 }
 
 #[test]
