@@ -6,6 +6,7 @@ use std::sync::Weak;
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Result, VgroupId};
+use serde::{Deserialize, Serialize};
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use crate::vnode_client::PendingWrite;
@@ -13,15 +14,25 @@ use crate::vnode_client::PendingWrite;
 /// Encodes the next attempt of a [call](Leaders::call).
 pub type NextAttempt<'a> = &'a (dyn Fn() -> Result<Bytes> + Sync);
 
+/// The service that a call is for. Each has its own handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LeaderService {
+    /// Alarms and held messages.
+    RuleState,
+    /// The queues of persistent MQTT sessions.
+    MqttSessions,
+}
+
 /// Lets a vgroup's leader be the only writer of a table, so that it can decide from what it holds in memory.
 #[async_trait]
 pub trait Leaders: fmt::Debug + Send + Sync {
-    /// Sets who answers on this node.
-    fn set_handler(&self, handler: Weak<dyn LeaderHandler>);
+    /// Sets who answers for `service` on this node.
+    fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>);
 
     /// Calls the handler of the node that leads `vgroup`. It is sent again after an unknown outcome, and attempts
     /// can arrive in any order, so the handler must [`admit`](Self::admit) a change.
-    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes>;
+    async fn call(&self, service: LeaderService, vgroup: VgroupId, request: NextAttempt<'_>)
+    -> Result<Bytes>;
 
     /// Checks that this node leads and has applied every acknowledged write, and returns its term.
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64>;

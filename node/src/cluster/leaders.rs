@@ -5,11 +5,11 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{DnodeId, Result, VgroupId};
-use routing::{LeaderHandler, Leaders, NextAttempt, PendingWrite};
+use routing::{LeaderHandler, LeaderService, Leaders, NextAttempt, PendingWrite};
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use super::peers::Peers;
-use super::wire::{PeerHandler, Service, decode, encode};
+use super::wire::{PeerHandler, Service, encode, malformed};
 use crate::local::leaders::LocalLeaders;
 use crate::local::vnodes::Vnodes;
 
@@ -27,17 +27,23 @@ impl ClusterLeaders {
 
 #[async_trait]
 impl Leaders for ClusterLeaders {
-    fn set_handler(&self, handler: Weak<dyn LeaderHandler>) {
-        self.local.set_handler(handler);
+    fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>) {
+        self.local.set_handler(service, handler);
     }
 
-    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes> {
+    async fn call(
+        &self,
+        service: LeaderService,
+        vgroup: VgroupId,
+        request: NextAttempt<'_>,
+    ) -> Result<Bytes> {
         let attempt = |leader| async move {
             let request = request()?;
             if leader == self.peers.id() {
-                return self.local.answer(vgroup, request).await;
+                return self.local.answer(service, vgroup, request).await;
             }
-            self.peers.call(leader, Service::Leader, encode(&(vgroup, &request[..]))?).await
+            let body = [encode(&(service, vgroup))?, request].concat();
+            self.peers.call(leader, Service::Leader, body.into()).await
         };
         self.peers.on_leader(vgroup.0, attempt).await
     }
@@ -64,7 +70,8 @@ impl Leaders for ClusterLeaders {
 #[async_trait]
 impl PeerHandler for ClusterLeaders {
     async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let (vgroup, request): (VgroupId, Vec<u8>) = decode(&body)?;
-        self.local.answer(vgroup, request.into()).await
+        let ((service, vgroup), request): ((LeaderService, VgroupId), _) =
+            postcard::take_from_bytes(&body).map_err(malformed)?;
+        self.local.answer(service, vgroup, body.slice_ref(request)).await
     }
 }

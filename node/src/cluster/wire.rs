@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Raise it when a message between peers changes. Nodes with different versions refuse each other.
-pub(super) const PROTOCOL_VERSION: u32 = 8;
+pub(super) const PROTOCOL_VERSION: u32 = 9;
 
 /// The receiver of a peer call. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,13 @@
 //! [`Leaders`] for the vgroups that this node leads.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Error, Result, VgroupId};
 use parking_lot::RwLock;
-use routing::{LeaderHandler, Leaders, NextAttempt, PendingWrite, VnodeClient as _};
+use routing::{LeaderHandler, LeaderService, Leaders, NextAttempt, PendingWrite, VnodeClient as _};
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use super::vnodes::Vnodes;
@@ -14,28 +15,38 @@ use super::vnodes::Vnodes;
 #[derive(Debug)]
 pub(crate) struct LocalLeaders {
     vnodes: Arc<Vnodes>,
-    handler: RwLock<Option<Weak<dyn LeaderHandler>>>,
+    handlers: RwLock<BTreeMap<LeaderService, Weak<dyn LeaderHandler>>>,
 }
 
 impl LocalLeaders {
     pub(crate) fn new(vnodes: Arc<Vnodes>) -> Self {
-        Self { vnodes, handler: RwLock::default() }
+        Self { vnodes, handlers: RwLock::default() }
     }
 
-    pub(crate) async fn answer(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
-        let handler = self.handler.read().as_ref().and_then(Weak::upgrade);
+    pub(crate) async fn answer(
+        &self,
+        service: LeaderService,
+        vgroup: VgroupId,
+        request: Bytes,
+    ) -> Result<Bytes> {
+        let handler = self.handlers.read().get(&service).and_then(Weak::upgrade);
         handler.ok_or_else(|| Error::not_leader(vgroup.0, None))?.answer(vgroup, request).await
     }
 }
 
 #[async_trait]
 impl Leaders for LocalLeaders {
-    fn set_handler(&self, handler: Weak<dyn LeaderHandler>) {
-        *self.handler.write() = Some(handler);
+    fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>) {
+        self.handlers.write().insert(service, handler);
     }
 
-    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes> {
-        self.answer(vgroup, request()?).await
+    async fn call(
+        &self,
+        service: LeaderService,
+        vgroup: VgroupId,
+        request: NextAttempt<'_>,
+    ) -> Result<Bytes> {
+        self.answer(service, vgroup, request()?).await
     }
 
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Result, VgroupId};
-use routing::LeaderHandler;
+use routing::{LeaderHandler, LeaderService};
 
 use crate::alarms::Alarms;
 use crate::held::HeldMessages;
@@ -21,11 +21,11 @@ pub struct StateLeader {
 }
 
 impl StateLeader {
-    /// Makes itself the handler of this node's calls to vgroup leaders.
+    /// Makes itself this node's handler of calls about rule state.
     #[must_use]
     pub fn register(rules: Arc<RuleState>) -> Arc<Self> {
         let leader = Arc::new(Self { rules, alarms: Writer::new(), held: Writer::new() });
-        leader.rules.leaders.set_handler(Arc::<Self>::downgrade(&leader));
+        leader.rules.leaders.set_handler(LeaderService::RuleState, Arc::<Self>::downgrade(&leader));
         leader
     }
 }

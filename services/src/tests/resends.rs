@@ -11,24 +11,24 @@ use model::rules::{
 };
 use model::{Code, Result, VgroupId};
 use parking_lot::Mutex;
-use routing::{LeaderHandler, Leaders, NextAttempt, PendingWrite};
+use routing::{LeaderHandler, LeaderService, Leaders, NextAttempt, PendingWrite};
 use rule_state::StateLeader;
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use super::Fixture;
 
 /// What happens to the first attempt of the next call, which is then sent again.
-enum Fault {
+pub(super) enum Fault {
     /// It is applied, but its answer is lost. The future runs before the resend.
     AnswerLost(BoxFuture<'static, ()>),
     Delayed,
 }
 
 #[derive(Default)]
-struct Network {
+pub(super) struct Network {
     leaders: OnceLock<Arc<dyn Leaders>>,
-    fault: Mutex<Option<Fault>>,
-    delayed: Mutex<Option<(VgroupId, Bytes)>>,
+    pub fault: Mutex<Option<Fault>>,
+    delayed: Mutex<Option<(LeaderService, VgroupId, Bytes)>>,
 }
 
 impl std::fmt::Debug for Network {
@@ -42,29 +42,37 @@ impl Network {
         &**self.leaders.get().unwrap()
     }
 
-    async fn deliver_delayed(&self) -> Result<Bytes, Code> {
-        let (vgroup, request) = self.delayed.lock().take().unwrap();
-        self.leaders().call(vgroup, &|| Ok(request.clone())).await.map_err(|error| error.code())
+    pub async fn deliver_delayed(&self) -> Result<Bytes, Code> {
+        let (service, vgroup, request) = self.delayed.lock().take().unwrap();
+        self.leaders().call(service, vgroup, &|| Ok(request.clone())).await.map_err(|error| error.code())
     }
 }
 
 #[async_trait]
 impl Leaders for Network {
-    fn set_handler(&self, handler: Weak<dyn LeaderHandler>) {
-        self.leaders().set_handler(handler);
+    fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>) {
+        self.leaders().set_handler(service, handler);
     }
 
-    async fn call(&self, vgroup: VgroupId, request: NextAttempt<'_>) -> Result<Bytes> {
-        let fault = self.fault.lock().take();
+    async fn call(
+        &self,
+        service: LeaderService,
+        vgroup: VgroupId,
+        request: NextAttempt<'_>,
+    ) -> Result<Bytes> {
+        let first = request()?;
+        // The first byte tells a change of MQTT sessions from the reads and watches that run beside it.
+        let fault = self.fault.lock().take_if(|_| service == LeaderService::RuleState || first[0] == 0);
+        let first = || Ok(first.clone());
         match fault {
             Some(Fault::AnswerLost(meanwhile)) => {
-                self.leaders().call(vgroup, request).await?;
+                self.leaders().call(service, vgroup, &first).await?;
                 meanwhile.await;
             }
-            Some(Fault::Delayed) => *self.delayed.lock() = Some((vgroup, request()?)),
-            None => {}
+            Some(Fault::Delayed) => *self.delayed.lock() = Some((service, vgroup, first()?)),
+            None => return self.leaders().call(service, vgroup, &first).await,
         }
-        self.leaders().call(vgroup, request).await
+        self.leaders().call(service, vgroup, request).await
     }
 
     async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
@@ -86,7 +94,7 @@ impl Leaders for Network {
     }
 }
 
-async fn start() -> (Arc<Fixture>, Arc<Network>) {
+pub(super) async fn start() -> (Arc<Fixture>, Arc<Network>) {
     let network = Arc::new(Network::default());
     let fixture = Fixture::with(|components| {
         let leaders = std::mem::replace(&mut components.leaders, Arc::<Network>::clone(&network));

@@ -7,6 +7,7 @@ use engine::service::CheckedStable;
 use model::{Code, Error, Result};
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
+use routing::LeaderService;
 use routing::layout::vgroup_for;
 use tokio::sync::{mpsc, oneshot};
 use vnode::{ChangeAttempt, WriteId};
@@ -59,7 +60,11 @@ impl RuleState {
             encode(&(Header { kind: T::KIND, attempt }, operations)).map(Into::into)
         };
         loop {
-            match self.leaders.call(vgroup_for(&database, T::CHILD)?, &request).await {
+            match self
+                .leaders
+                .call(LeaderService::RuleState, vgroup_for(&database, T::CHILD)?, &request)
+                .await
+            {
                 Ok(answers) => return postcard::from_bytes(&answers).map_err(malformed),
                 Err(error) => database = self.engine.await_new_layout(&database, error).await?,
             }
