@@ -415,6 +415,7 @@ codes! {
     MqttNotExist = 0x7145, NotFound, false, "MQTT device or mapping does not exist", "SHOW MQTT DEVICES and SHOW MQTT MAPPINGS list them";
     MqttDefinition = 0x7146, Invalid, false, "invalid MQTT device or mapping", "docs/mqtt.md has the syntax";
     MqttLimit = 0x7147, Limit, false, "MQTT limit reached", "docs/mqtt.md lists the limits";
+    MqttTakenOver = 0x7148, State, false, "another connection has taken over the MQTT session", "give each client its own client id";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

@@ -39,7 +39,10 @@ impl ServiceHooks for Services {
     }
 
     fn tables_dropped<'a>(&'a self, tables: &'a [Arc<TableInfo>]) -> BoxFuture<'a, ()> {
-        self.logs.report_dropped_mqtt_tables(tables)
+        Box::pin(async move {
+            self.mqtt.sessions().end_dropped(tables).await;
+            self.logs.report_dropped_mqtt_tables(tables).await;
+        })
     }
 
     fn group_dropped(&self, group: String) {

@@ -8,12 +8,13 @@ mod services;
 mod statistics;
 
 pub use integrations::{IntegrationStatistics, Integrations};
-pub use mnode::MqttDevice;
+pub use mnode::{MqttDevice, MqttSession, MqttSessionId, MqttSessionKey, MqttSubscription};
 pub use mqtt_state::{
-    AcknowledgedRows, FilterTrie, GroupPartition, MqttClient, MqttGroups, MqttLogin, MqttState, MqttStore,
-    MqttStoreSettings, Outcomes, Publisher, is_device_api,
+    ATTRIBUTE_TOPICS, AcknowledgedRows, ApiRequest, FilterTrie, GATEWAY_ATTRIBUTES, GATEWAY_RPC,
+    GroupPartition, KnownAttributes, MqttClient, MqttGroups, MqttLogin, MqttState, MqttStore,
+    MqttStoreSettings, OpenSession, Outcomes, PersistentSessions, Publisher, QueuedMessage, SessionCatalog,
+    SessionLink, SessionProgress, SessionTerms, TopicForm, is_device_api, is_thingsboard_topic,
 };
-pub use row_writer::Stored;
 pub use rule_state::{
     AlarmCount, AlarmFilter, ChainSnapshot, ImportOptions, ImportedChain, ListedAlarm, NodeEdit, RuleState,
 };

@@ -58,7 +58,14 @@ impl Services {
         let engine = Engine::with_settings(components, limits, settings.sql)?;
         let logs = Arc::new(SystemLogs::new(engine.clone()));
         let writer = Arc::new(RowWriter::new(engine.clone(), settings.mqtt.ingest(engine.time_zone())));
-        let mqtt = MqttState::new(engine.clone(), logs.clone(), writer.clone(), relay.clone(), settings.mqtt);
+        let mqtt = MqttState::new(
+            engine.clone(),
+            logs.clone(),
+            writer.clone(),
+            relay.clone(),
+            leaders.clone(),
+            settings.mqtt,
+        );
         let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone());
         let rules =
             RuleState::new(engine.clone(), logs.clone(), writer, relay, leaders, settings.chain_compiler);
@@ -76,8 +83,8 @@ impl Services {
         Ok(services)
     }
 
-    /// Periodically drops expired backlogs, dead letters and alarms. Runs until shutdown, and acts only while this node
-    /// leads the mnode.
+    /// Periodically drops expired backlogs, dead letters and alarms. It does so only while this node leads the mnode.
+    /// It also maintains the MQTT sessions that this node owns. Runs until shutdown.
     #[inline(never)]
     pub fn clean_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
@@ -98,6 +105,7 @@ impl Services {
             };
             tokio::select! {
                 () = run => {}
+                () = self.mqtt.sessions().maintain() => {}
                 () = engine.shutting_down() => {}
             }
         })

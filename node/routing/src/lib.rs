@@ -32,7 +32,7 @@ pub use catalog_cache::{CatalogCache, Freshness};
 pub use clock::{Boot, JumpRecord, SystemClock};
 pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
 pub use components::Components;
-pub use leaders::{LeaderHandler, Leaders, NextAttempt};
+pub use leaders::{LeaderHandler, LeaderService, Leaders, NextAttempt};
 pub use load::{DiskSpace, DnodeLoad, MemoryMeter, MemoryUse, ReplicaLoad};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;

@@ -1,4 +1,4 @@
-//! The server's side of MQTT: devices and grants, the storage of messages, and the progress of group members.
+//! The server's side of MQTT: devices and grants, the storage of messages, persistent sessions, and the progress of group members.
 //!
 //! It reads no packets and holds no connections: `gateway` does that. It does know the topics and replies of
 //! ThingsBoard's device API, because they decide where a message is stored.
@@ -8,23 +8,34 @@
 //! 1. `members`, `catalog`: statements, authentication and authorization.
 //! 2. `service`: the shared state.
 //! 3. `store`: turns messages into rows.
-//! 4. `groups`, `trie`, `device_api`, `settings`: parts without I/O.
+//! 4. `sessions`: the queues of persistent sessions.
+//! 5. `session_catalog`: the persistent sessions and their subscriptions, as the mnode stores them.
+//! 6. `groups`, `trie`, `device_api`, `settings`: parts without I/O.
 
 mod catalog;
 mod device_api;
 mod groups;
 mod members;
 mod service;
+mod session_catalog;
+mod sessions;
 mod settings;
 mod store;
 mod trie;
 
 pub use catalog::{MqttClient, MqttLogin};
-pub use device_api::is_device_api;
+pub use device_api::{
+    ATTRIBUTE_TOPICS, ApiRequest, GATEWAY_ATTRIBUTES, GATEWAY_RPC, TopicForm, is_device_api,
+    is_thingsboard_topic,
+};
 pub use groups::{AcknowledgedRows, GroupPartition, MqttGroups};
 pub use service::MqttState;
+pub use session_catalog::{OpenedSession, SessionCatalog, SessionMatch};
+pub use sessions::{
+    OpenSession, PersistentSessions, QueuedMessage, SessionLink, SessionProgress, SessionTerms,
+};
 pub use settings::MqttStoreSettings;
-pub use store::{MqttStore, Outcomes, Publisher};
+pub use store::{KnownAttributes, MqttStore, Outcomes, Publisher};
 pub use trie::FilterTrie;
 
 #[cfg(test)]
@@ -32,5 +43,6 @@ mod tests {
     #[test]
     fn no_module_imports_a_higher_layer() {
         assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+        assert_eq!(layers::module_violations(env!("CARGO_MANIFEST_DIR"), "sessions").unwrap(), [""; 0]);
     }
 }

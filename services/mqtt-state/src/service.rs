@@ -4,11 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use engine::Engine;
+use routing::Leaders;
 use routing::relay::MqttRelay;
 use row_writer::RowWriter;
 use system_logs::SystemLogs;
 
 use crate::groups::MqttGroups;
+use crate::sessions::PersistentSessions;
 use crate::settings::MqttStoreSettings;
 use crate::store::MqttStore;
 
@@ -17,6 +19,7 @@ pub struct MqttState {
     pub(crate) engine: Arc<Engine>,
     pub(crate) groups: Arc<MqttGroups>,
     pub(crate) relay: Arc<MqttRelay>,
+    sessions: Arc<PersistentSessions>,
     store: MqttStore,
 }
 
@@ -28,16 +31,31 @@ impl MqttState {
         logs: Arc<SystemLogs>,
         writer: Arc<RowWriter>,
         relay: Arc<MqttRelay>,
+        leaders: Arc<dyn Leaders>,
         settings: MqttStoreSettings,
     ) -> Self {
-        let store = MqttStore::new(Arc::clone(&engine), logs, writer, Arc::clone(&relay), settings);
-        Self { engine, groups: Arc::default(), relay, store }
+        let sessions = PersistentSessions::new(Arc::clone(&engine), Arc::clone(&logs), leaders, &settings);
+        let store = MqttStore::new(
+            Arc::clone(&engine),
+            logs,
+            writer,
+            Arc::clone(&relay),
+            Arc::clone(&sessions),
+            settings,
+        );
+        Self { engine, groups: Arc::default(), relay, sessions, store }
     }
 
     /// Stores published messages.
     #[must_use]
     pub const fn store(&self) -> &MqttStore {
         &self.store
+    }
+
+    /// Opens persistent sessions.
+    #[must_use]
+    pub const fn sessions(&self) -> &Arc<PersistentSessions> {
+        &self.sessions
     }
 
     /// The state that this node's group members share.

@@ -43,6 +43,21 @@ pub fn is_bad_content(error: &Error) -> bool {
     matches!(error.code(), Code::MqttPayload | Code::MqttTooLarge)
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    Acknowledged,
+    Retried,
+    Refused,
+}
+
+fn severity(error: &Error) -> Severity {
+    match error.code() {
+        _ if is_bad_content(error) => Severity::Acknowledged,
+        Code::TypeChanged => Severity::Retried,
+        _ => Severity::Refused,
+    }
+}
+
 /// Completes its [`Stored`] when the last reference is dropped.
 pub struct Receipt {
     results: Mutex<Vec<Result<()>>>,
@@ -59,16 +74,16 @@ impl Receipt {
 
     /// Keeps the first of the most serious errors of a message, so that one that is acknowledged hides no other.
     pub fn fail(&self, index: usize, error: Error) {
-        let severity = |error: &Error| match error.code() {
-            _ if is_bad_content(error) => 0,
-            Code::TypeChanged => 1,
-            _ => 2,
-        };
         if let Some(result) = self.results.lock().get_mut(index)
             && result.as_ref().err().map(severity) < Some(severity(&error))
         {
             *result = Err(error);
         }
+    }
+
+    /// Whether the message at `index` has failed so far in a way that its client will be told of.
+    pub fn is_refused(&self, index: usize) -> bool {
+        matches!(self.results.lock().get(index), Some(Err(error)) if severity(error) == Severity::Refused)
     }
 
     /// For a write that holds rows of the message at `index`.

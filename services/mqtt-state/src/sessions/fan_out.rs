@@ -1,0 +1,96 @@
+//! Divides the copies of published messages among the lanes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::mqtt::Message;
+use model::{Result, VgroupId};
+use tokio::sync::oneshot;
+
+use super::format::{CopyOptions, encode_message};
+use super::lane::{BATCH_BYTES, Lane, Lanes, answer_of};
+use super::protocol::{Blob, Publication};
+use crate::session_catalog::SessionMatch;
+
+/// What a copy counts for besides its message.
+const COPY_BYTES: usize = 128;
+
+/// Takes the messages of one publisher in order. It waits for room in the lanes, so that its memory is bounded.
+pub(crate) struct FanOut<'a> {
+    lanes: Arc<Lanes>,
+    parts: BTreeMap<VgroupId, Part>,
+    queued: QueuedCopies,
+    /// Called each time that a lane has had room.
+    progressed: &'a (dyn Fn() + Sync),
+}
+
+/// Copies that are on their way to their owners, with the indexes of their messages. Dropping it cancels nothing.
+#[derive(Default)]
+pub(crate) struct QueuedCopies(Vec<(Vec<usize>, oneshot::Receiver<Result<()>>)>);
+
+/// The next copies for one lane.
+struct Part {
+    lane: Arc<Lane>,
+    publications: Vec<Publication>,
+    /// That of each publication.
+    indexes: Vec<usize>,
+    bytes: usize,
+}
+
+impl<'a> FanOut<'a> {
+    pub(super) fn new(lanes: Arc<Lanes>, progressed: &'a (dyn Fn() + Sync)) -> Self {
+        Self { lanes, parts: BTreeMap::new(), queued: QueuedCopies::default(), progressed }
+    }
+
+    /// `index` is the position of the message among those that the publisher has submitted.
+    pub async fn push(&mut self, index: usize, message: &Message, sessions: Vec<SessionMatch>) -> Result<()> {
+        let message = Blob(encode_message(message)?);
+        for SessionMatch { id, qos, retain, subscription_ids } in sessions {
+            let lane = self.lanes.of(id)?;
+            let new =
+                || Part { lane: Arc::clone(lane), publications: Vec::new(), indexes: Vec::new(), bytes: 0 };
+            let part = self.parts.entry(lane.vgroup).or_insert_with(new);
+            part.bytes += COPY_BYTES + message.0.len() + 4 * subscription_ids.len();
+            let copy = (id, CopyOptions { qos, retain, subscription_ids });
+            match part.publications.last_mut().filter(|_| part.indexes.last() == Some(&index)) {
+                Some(publication) => publication.copies.push(copy),
+                None => {
+                    part.publications.push(Publication { message: message.clone(), copies: vec![copy] });
+                    part.indexes.push(index);
+                }
+            }
+            if part.bytes >= BATCH_BYTES
+                && let Some(full) = self.parts.remove(&lane.vgroup)
+            {
+                self.send(full).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Once this returns, later copies cannot overtake these.
+    pub async fn finish(mut self) -> Result<QueuedCopies> {
+        while let Some((_, part)) = self.parts.pop_first() {
+            self.send(part).await?;
+        }
+        Ok(self.queued)
+    }
+
+    async fn send(&mut self, Part { lane, publications, indexes, bytes }: Part) -> Result<()> {
+        self.queued.0.push((indexes, lane.publish(publications, bytes).await?));
+        (self.progressed)();
+        Ok(())
+    }
+}
+
+impl QueuedCopies {
+    /// Waits until all are written, and fails the messages that lack a copy.
+    pub async fn settle(self, results: &mut [Result<()>]) {
+        for (indexes, answered) in self.0 {
+            let Err(error) = answer_of(answered).await else { continue };
+            for index in indexes {
+                results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
+            }
+        }
+    }
+}

@@ -1,0 +1,396 @@
+//! The sessions of one vgroup, as its leader holds them in memory. It does no I/O, and is given the time.
+//!
+//! The owner writes what [`Ledger::take_changes`] returns as one record, and then calls [`Ledger::commit`]. If a write
+//! fails, it discards the ledger and loads another.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mnode::MqttSessionId;
+use model::Result;
+
+use super::format::{Connection, ConnectionId, State, encode_copy};
+use super::protocol::{
+    Action, Answer, Closed, Event, News, Operation, Page, Publication, Read, Roster, SessionStatus,
+};
+use super::queue::{Queue, Reading, Row, Scan};
+use super::watchers::Watchers;
+
+/// The memory for the newest messages of all connected sessions.
+const TAILS_BYTES_MAX: usize = 4 << 20;
+
+#[derive(Debug)]
+pub(super) struct Ledger {
+    queues: BTreeMap<MqttSessionId, Queue>,
+    index: Index,
+    watchers: Watchers,
+    /// The sessions whose state must be written.
+    changed: BTreeSet<MqttSessionId>,
+    rows: BTreeMap<MqttSessionId, Vec<Row>>,
+    /// The sessions with messages that are being written.
+    uncommitted: Vec<MqttSessionId>,
+    /// The sessions whose tables must be dropped.
+    pub ended: Vec<MqttSessionId>,
+    pub counts: Counts,
+}
+
+/// What follows from the queues. [`Ledger::update`] keeps it current.
+#[derive(Debug, Default)]
+struct Index {
+    /// The sessions without a connection, by when they expire.
+    offline: BTreeSet<(i64, MqttSessionId)>,
+    /// The others, by the process of their connection.
+    connected: BTreeSet<(u64, MqttSessionId)>,
+    pending: u64,
+    tail_bytes: usize,
+}
+
+/// The part of one queue in the index.
+#[derive(Clone, Copy)]
+struct Entry {
+    place: Place,
+    pending: u64,
+    tail_bytes: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    Offline { deadline_ns: i64 },
+    Connected { process: u64 },
+}
+
+/// What has happened since the owner last took them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Counts {
+    pub opened: u64,
+    pub queued: u64,
+    /// By the limit of the queue.
+    pub dropped: u64,
+    pub last_full: Option<MqttSessionId>,
+    /// Pending messages that were no longer in their table.
+    pub missing: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Now {
+    pub ns: i64,
+    /// The earliest time that may be right. A session that has not expired by then can resume.
+    pub earliest_ns: i64,
+}
+
+/// The rows of one write, in the order of their sessions.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub states: Vec<(MqttSessionId, State)>,
+    pub messages: BTreeMap<MqttSessionId, Vec<Row>>,
+}
+
+impl Ledger {
+    /// `seed` is random.
+    pub fn new(states: Vec<(MqttSessionId, State)>, seed: u64) -> Self {
+        let (queues, index, changed, rows, uncommitted, ended, counts) = Default::default();
+        let watchers = Watchers::new(seed);
+        let mut ledger = Self { queues, index, watchers, changed, rows, uncommitted, ended, counts };
+        for (id, state) in states {
+            if let Some(connection) = state.connection {
+                ledger.watchers.expect(connection.id.process);
+            }
+            ledger.insert(id, Queue::loaded(state));
+        }
+        ledger
+    }
+
+    /// Notes that the catalog has a session.
+    pub fn add(&mut self, id: MqttSessionId, created_ms: i64) {
+        if !self.queues.contains_key(&id) {
+            self.insert(id, Queue::unopened(created_ms));
+        }
+    }
+
+    /// Notes that the catalog no longer has a session.
+    pub fn remove(&mut self, id: MqttSessionId) {
+        let Some(queue) = self.queues.remove(&id) else { return };
+        self.index.replace(id, Some(Entry::of(&queue)), None);
+        self.changed.remove(&id);
+        self.rows.remove(&id);
+        self.ended.push(id);
+        if let Some(connection) = queue.connection() {
+            self.watchers.tell(connection, Event::Closed(Closed::Ended));
+        }
+    }
+
+    pub fn apply(&mut self, operation: &Operation, now: Now) -> Result<Answer, Closed> {
+        let Operation { session, connection, ref action } = *operation;
+        match *action {
+            Action::Attach { needs_state: true, .. } if !self.takes_messages(session) => {
+                return Err(Closed::Ended);
+            }
+            Action::Attach { window, expiry_sec, is_forced, .. } => {
+                return self.attach(
+                    session,
+                    Connection { id: connection, window },
+                    expiry_sec,
+                    is_forced,
+                    now,
+                );
+            }
+            Action::Save(ref progress) => self.on_held(session, connection, |queue| queue.save(progress))?,
+            Action::Detach { ref progress, expiry_sec } => {
+                self.on_held(session, connection, |queue| {
+                    queue.detach(progress.as_ref(), expiry_sec, now.ns)
+                })?;
+            }
+        }
+        self.changed.insert(session);
+        Ok(Answer::Done)
+    }
+
+    /// Appends the copies to their queues. Those for sessions that have ended, or that are elsewhere, are skipped.
+    pub fn publish(&mut self, publications: &[Publication], queue_max: u64, now_ns: i64) -> Result<()> {
+        let mut by_session: BTreeMap<MqttSessionId, Vec<_>> = BTreeMap::new();
+        for Publication { message, copies } in publications {
+            for (id, options) in copies {
+                by_session.entry(*id).or_default().push((options, &message.0));
+            }
+        }
+        for (id, copies) in by_session {
+            if !self.takes_messages(id) {
+                continue;
+            }
+            let bodies = copies.into_iter().map(|(options, message)| encode_copy(options, message));
+            let (bodies, may_cache) =
+                (bodies.collect::<Result<Vec<_>>>()?, self.index.tail_bytes < TAILS_BYTES_MAX);
+            let pushed = self.update(id, |queue| {
+                let rows = bodies.into_iter().map(|body| queue.push(body, queue_max, may_cache, now_ns));
+                (Vec::from_iter(rows), queue.trim(queue_max))
+            });
+            let (rows, dropped) = pushed.unwrap_or_default();
+            self.counts.queued += rows.len() as u64;
+            if dropped > 0 {
+                (self.counts.dropped, self.counts.last_full) = (self.counts.dropped + dropped, Some(id));
+            }
+            self.rows.entry(id).or_default().extend(rows);
+            self.changed.insert(id);
+        }
+        Ok(())
+    }
+
+    /// Whether there are states to write or tables to drop.
+    pub fn has_work(&self) -> bool {
+        !self.changed.is_empty() || !self.ended.is_empty()
+    }
+
+    pub fn take_changes(&mut self) -> Changes {
+        let (changed, messages) = (std::mem::take(&mut self.changed), std::mem::take(&mut self.rows));
+        self.uncommitted.extend(messages.keys());
+        let state = |id| Some((id, self.queues.get(&id)?.state().clone()));
+        Changes { states: Vec::from_iter(changed.into_iter().filter_map(state)), messages }
+    }
+
+    /// Notes that all changes are written, and tells the connections of their new messages.
+    pub fn commit(&mut self) {
+        for id in std::mem::take(&mut self.uncommitted) {
+            let Some(queue) = self.queues.get_mut(&id) else { continue };
+            queue.commit();
+            if let Some(connection) = queue.connection() {
+                self.watchers.tell(connection, Event::Messages(queue.readable()));
+            }
+        }
+    }
+
+    pub fn read(&mut self, read: &Read) -> Result<Reading, Closed> {
+        self.update(read.session, |queue| queue.read(read)).unwrap_or(Err(Closed::Ended))
+    }
+
+    /// Answers `read` with the rows that its scan has found, in order.
+    pub fn finish_scan(&mut self, read: &Read, scan: &Scan, rows: Vec<Row>) -> Result<Page, Closed> {
+        let (page, missing) =
+            self.on_held(read.session, read.connection, |queue| queue.finish_scan(scan, rows))??;
+        if missing > 0 {
+            self.counts.missing += missing;
+            self.changed.insert(read.session);
+        }
+        Ok(page)
+    }
+
+    /// Compares the connections of a process with those that are known here. Returns the cursor for its news.
+    pub fn start_watch(&mut self, process: u64, roster: &Roster, now_ns: i64) -> u64 {
+        let cursor = self.watchers.restart(process);
+        for id in self.index.held_by(process) {
+            let Some(queue) = self.queues.get(&id) else { continue };
+            let Some(connection @ ConnectionId { number, .. }) = queue.connection() else { continue };
+            let is_listed = roster.held.binary_search_by_key(&number, |held| held.number).is_ok();
+            if is_listed || number >= roster.next_number {
+                self.watchers.tell(connection, Event::Messages(queue.readable()));
+            } else {
+                self.disconnect(id, now_ns);
+            }
+        }
+        for held in roster.held.iter().filter(|held| held.is_attached) {
+            let connection = ConnectionId { process, number: held.number };
+            let queue = self.queues.get(&held.session).ok_or(Closed::Ended);
+            if let Err(closed) = queue.and_then(|queue| queue.check(connection)) {
+                self.watchers.tell(connection, Event::Closed(closed));
+            }
+        }
+        cursor
+    }
+
+    /// `None` while there is nothing to tell.
+    pub fn take_news(&mut self, process: u64, cursor: u64) -> Option<News> {
+        self.watchers.take_news(process, cursor)
+    }
+
+    /// Ends the connections of all other processes, which are known to have stopped.
+    pub fn keep_only(&mut self, process: u64, now_ns: i64) {
+        let others = self.index.connected.iter().filter(|(other, _)| *other != process);
+        Vec::from_iter(others.map(|(_, id)| *id)).into_iter().for_each(|id| self.disconnect(id, now_ns));
+    }
+
+    /// Ends the connections of silent processes, and renews those of live ones.
+    pub fn tick(&mut self, now_ns: i64) {
+        for process in self.watchers.tick() {
+            self.index.held_by(process).into_iter().for_each(|id| self.disconnect(id, now_ns));
+        }
+        for (process, id) in &self.index.connected {
+            if let Some(queue) = self.queues.get_mut(id)
+                && queue.state().seen_ns <= now_ns
+                && self.watchers.is_alive(*process)
+            {
+                queue.renew(now_ns);
+                self.changed.insert(*id);
+            }
+        }
+    }
+
+    /// Up to `count_max` sessions that have expired. They no longer resume, and are returned until they are removed.
+    pub fn expire(&mut self, now_ns: i64, count_max: usize) -> Vec<MqttSessionId> {
+        let due = self.index.offline.iter().take_while(|(deadline_ns, _)| *deadline_ns <= now_ns);
+        let ids = Vec::from_iter(due.take(count_max).map(|(_, id)| *id));
+        for id in &ids {
+            self.update(*id, Queue::expire);
+        }
+        ids
+    }
+
+    /// The messages that are not acknowledged, of all sessions.
+    pub const fn pending(&self) -> u64 {
+        self.index.pending
+    }
+
+    pub fn describe(&self) -> Vec<(MqttSessionId, SessionStatus)> {
+        let status = |queue: &Queue| {
+            let is_connected = self.live_connection(queue).is_some();
+            let expires_ms = (!is_connected).then(|| queue.deadline_ns() / 1_000_000);
+            SessionStatus { is_connected, queued: queue.state().pending.len(), expires_ms }
+        };
+        Vec::from_iter(self.queues.iter().map(|(id, queue)| (*id, status(queue))))
+    }
+
+    fn attach(
+        &mut self,
+        id: MqttSessionId,
+        connection: Connection,
+        expiry_sec: u32,
+        is_forced: bool,
+        now: Now,
+    ) -> Result<Answer, Closed> {
+        let queue = self.queues.get(&id).filter(|queue| !queue.is_expired()).ok_or(Closed::Ended)?;
+        if queue.connection() == Some(connection.id) {
+            return Ok(Answer::Attached(queue.attached()));
+        }
+        let is_held = self.live_connection(queue).is_some();
+        if !is_held && queue.deadline_ns() <= now.earliest_ns {
+            return Err(Closed::Ended);
+        }
+        if let Some(previous) = queue.connection() {
+            self.watchers.tell(previous, Event::Closed(Closed::TakenOver));
+        }
+        if is_held && !is_forced {
+            self.update(id, Queue::evict);
+            return Ok(Answer::Busy);
+        }
+        let attached = self.update(id, |queue| queue.connect(connection, expiry_sec, now.ns));
+        let attached = attached.ok_or(Closed::Ended)?;
+        self.watchers.hear(connection.id.process);
+        self.changed.insert(id);
+        self.counts.opened += u64::from(!attached.was_open);
+        Ok(Answer::Attached(attached))
+    }
+
+    fn takes_messages(&self, id: MqttSessionId) -> bool {
+        self.queues.get(&id).is_some_and(Queue::takes_messages)
+    }
+
+    fn live_connection(&self, queue: &Queue) -> Option<ConnectionId> {
+        queue.connection().filter(|connection| self.watchers.is_alive(connection.process))
+    }
+
+    fn disconnect(&mut self, id: MqttSessionId, now_ns: i64) {
+        self.update(id, |queue| queue.disconnect(now_ns));
+        self.changed.insert(id);
+    }
+
+    /// Changes a queue if `connection` holds it.
+    fn on_held<T>(
+        &mut self,
+        id: MqttSessionId,
+        connection: ConnectionId,
+        change: impl FnOnce(&mut Queue) -> T,
+    ) -> Result<T, Closed> {
+        let changed = self.update(id, |queue| queue.check(connection).map(|()| change(queue)));
+        changed.unwrap_or(Err(Closed::Ended))
+    }
+
+    fn insert(&mut self, id: MqttSessionId, queue: Queue) {
+        let after = Entry::of(&queue);
+        let before = self.queues.insert(id, queue);
+        self.index.replace(id, before.as_ref().map(Entry::of), Some(after));
+    }
+
+    fn update<T>(&mut self, id: MqttSessionId, change: impl FnOnce(&mut Queue) -> T) -> Option<T> {
+        let queue = self.queues.get_mut(&id)?;
+        let before = Entry::of(queue);
+        let result = change(queue);
+        self.index.replace(id, Some(before), Some(Entry::of(queue)));
+        Some(result)
+    }
+}
+
+impl Entry {
+    fn of(queue: &Queue) -> Self {
+        let place = match queue.connection() {
+            Some(ConnectionId { process, .. }) => Place::Connected { process },
+            None => Place::Offline { deadline_ns: queue.deadline_ns() },
+        };
+        Self { place, pending: queue.state().pending.len(), tail_bytes: queue.tail_bytes() }
+    }
+}
+
+impl Index {
+    fn replace(&mut self, id: MqttSessionId, before: Option<Entry>, after: Option<Entry>) {
+        let is_moved = before.map(|entry| entry.place) != after.map(|entry| entry.place);
+        if let Some(Entry { place, pending, tail_bytes }) = before {
+            (self.pending, self.tail_bytes) =
+                (self.pending.wrapping_sub(pending), self.tail_bytes - tail_bytes);
+            match place {
+                _ if !is_moved => false,
+                Place::Offline { deadline_ns } => self.offline.remove(&(deadline_ns, id)),
+                Place::Connected { process } => self.connected.remove(&(process, id)),
+            };
+        }
+        if let Some(Entry { place, pending, tail_bytes }) = after {
+            (self.pending, self.tail_bytes) =
+                (self.pending.wrapping_add(pending), self.tail_bytes + tail_bytes);
+            match place {
+                _ if !is_moved => false,
+                Place::Offline { deadline_ns } => self.offline.insert((deadline_ns, id)),
+                Place::Connected { process } => self.connected.insert((process, id)),
+            };
+        }
+    }
+
+    fn held_by(&self, process: u64) -> Vec<MqttSessionId> {
+        let held = self.connected.range((process, MqttSessionId(0))..=(process, MqttSessionId(u64::MAX)));
+        Vec::from_iter(held.map(|(_, id)| *id))
+    }
+}

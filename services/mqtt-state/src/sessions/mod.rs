@@ -1,0 +1,36 @@
+//! The queues of persistent sessions, in the super table `_mqtt.sessions`.
+//!
+//! The leader of a session's vgroup *owns* it: it numbers the messages, stores the progress and decides on expiry. Any
+//! node publishes to a session or holds its connection through calls to that owner.
+//!
+//! A module imports only those that are listed after it:
+//!
+//! 1. `service`: the entry point.
+//! 2. `fan_out`, `link`, `lane`, `feeds`: the side of publishers and connections.
+//! 3. `owners`, `owner`: the owner's tasks.
+//! 4. `node`, `table`: calls and storage.
+//! 5. `ledger`, `queue`, `watchers`: the owner's logic, without I/O.
+//! 6. `protocol`, `format`, `sequences`: what is sent and stored.
+
+mod fan_out;
+mod feeds;
+mod format;
+mod lane;
+mod ledger;
+mod link;
+mod node;
+mod owner;
+mod owners;
+mod protocol;
+mod queue;
+mod sequences;
+mod service;
+mod table;
+#[cfg(test)]
+mod tests;
+mod watchers;
+
+pub(crate) use self::fan_out::{FanOut, QueuedCopies};
+pub use self::link::{QueuedMessage, SessionLink, SessionProgress};
+pub use self::service::{OpenSession, PersistentSessions, SessionTerms};
+pub(crate) use self::table::table_name;

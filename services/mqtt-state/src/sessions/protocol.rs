@@ -1,0 +1,227 @@
+//! The calls from any node to the owner of sessions, and their answers.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use mnode::MqttSessionId;
+use model::{Code, Error, Result, Version};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use vnode::ChangeAttempt;
+
+use super::format::{ConnectionId, CopyOptions};
+use super::sequences::Sequences;
+
+/// How long a [`Watch`] waits for news. Its repetition shows that the process is alive.
+pub(super) const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Call {
+    /// A [`Batch`] follows. The answer is [`Answers`].
+    Change(ChangeAttempt),
+    /// The answer is a [`Page`] or [`Closed`].
+    Read(Read),
+    /// The answer is [`News`].
+    Watch(Watch),
+    /// The answer lists each session with its [`SessionStatus`].
+    Describe,
+}
+
+/// Changes that become one write. The owner skips the sessions of other vgroups.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Batch {
+    /// The version of the session catalog that the operations need.
+    pub catalog: Version,
+    pub queue_max: u64,
+    /// Applying one twice has no further effect.
+    pub operations: Vec<Operation>,
+    pub publications: Vec<Publication>,
+}
+
+/// One for each operation of a batch.
+pub(super) type Answers = Vec<Result<Answer, Closed>>;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Operation {
+    pub session: MqttSessionId,
+    pub connection: ConnectionId,
+    pub action: Action,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Action {
+    Attach {
+        window: u16,
+        expiry_sec: u32,
+        /// Otherwise a live connection is only asked to leave, so that it can store its progress.
+        is_forced: bool,
+        /// Whether a session without a stored state has ended, rather than just begun.
+        needs_state: bool,
+    },
+    Save(Progress),
+    /// Without progress, all that the connection has read counts as sent.
+    Detach {
+        progress: Option<Progress>,
+        expiry_sec: Option<u32>,
+    },
+}
+
+/// What a connection has done, as in `SessionProgress`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub acknowledged: u64,
+    pub done: Sequences,
+    pub sent: u64,
+    pub released: Vec<u16>,
+    pub received: Vec<u16>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Answer {
+    Done,
+    /// Another connection has been asked to leave.
+    Busy,
+    Attached(Attached),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Attached {
+    /// Whether the session had stored its state before.
+    pub was_open: bool,
+    pub progress: Progress,
+    /// The sequence of the next message.
+    pub end: u64,
+}
+
+/// Why a connection no longer holds its session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Closed {
+    TakenOver,
+    Ended,
+    /// The owner has taken it for disconnected.
+    Lost,
+}
+
+/// A message, and the sessions that get a copy.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Publication {
+    pub message: Blob,
+    pub copies: Vec<(MqttSessionId, CopyOptions)>,
+}
+
+/// Asks for pending messages. The owner must have announced a sequence above `from`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Read {
+    pub session: MqttSessionId,
+    pub connection: ConnectionId,
+    pub from: u64,
+    pub messages_max: u64,
+    /// The page ends with the message that reaches this size.
+    pub bytes_max: usize,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Page {
+    /// Sequences and bodies, ascending.
+    pub messages: Vec<(u64, Blob)>,
+    /// Where the next read starts.
+    pub end: u64,
+}
+
+/// Waits for news about all connections that a process has in a vgroup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Watch {
+    pub process: u64,
+    pub since: Since,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Since {
+    Start(Roster),
+    /// That of the last [`News`].
+    Cursor(u64),
+}
+
+/// The connections of a process. Any other below `next_number` has ended.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Roster {
+    /// In the order of their numbers.
+    pub held: Vec<Held>,
+    pub next_number: u64,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Held {
+    pub session: MqttSessionId,
+    pub number: u64,
+    /// Otherwise the owner may not know it yet.
+    pub is_attached: bool,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum News {
+    /// Some news may be lost, so the next watch must be a [`Since::Start`].
+    Restart,
+    /// By the number of the connection.
+    Events { cursor: u64, events: Vec<(u64, Event)> },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Event {
+    /// The messages below this sequence can be read.
+    Messages(u64),
+    Closed(Closed),
+}
+
+/// What the owner knows of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SessionStatus {
+    pub is_connected: bool,
+    /// The messages that are not acknowledged.
+    pub queued: u64,
+    /// `None` while it is connected.
+    pub expires_ms: Option<i64>,
+}
+
+/// Bytes that are encoded in one piece.
+#[derive(Clone, Debug)]
+pub(super) struct Blob(pub Bytes);
+
+impl Serialize for Blob {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for Blob {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(|bytes| Self(Bytes::copy_from_slice(bytes)))
+    }
+}
+
+impl From<Closed> for Error {
+    fn from(closed: Closed) -> Self {
+        match closed {
+            Closed::TakenOver => Self::of(Code::MqttTakenOver),
+            Closed::Ended => Self::text(Code::MqttNotExist, "the MQTT session has ended")
+                .hint("connect again for a new session"),
+            Closed::Lost => {
+                Self::text(Code::Unreachable, "this node lost contact with the owner of the MQTT session")
+                    .hint("connect again")
+            }
+        }
+    }
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Result<Bytes> {
+    postcard::to_stdvec(value).map(Bytes::from).map_err(Error::internal)
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    postcard::from_bytes(bytes).map_err(malformed)
+}
+
+pub(super) fn malformed(cause: impl std::fmt::Display) -> Error {
+    Error::with(Code::BadRequest, format_args!("call about MQTT sessions: {cause}"))
+        .hint("run the same release on every node")
+}

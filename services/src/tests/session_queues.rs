@@ -1,0 +1,123 @@
+//! The queues of persistent MQTT sessions on real vnodes, with calls that are lost or late.
+
+use std::sync::Arc;
+
+use model::mqtt::Message;
+use model::{Clock as _, Code};
+
+use super::Fixture;
+use super::resends::{Fault, start};
+use crate::{MqttClient, MqttSubscription, OpenSession, SessionProgress, SessionTerms};
+
+async fn open(db: &Fixture, id: &str) -> OpenSession {
+    let terms = SessionTerms { is_clean: false, expiry_sec: 60, window: 10 };
+    let key = MqttClient::Anonymous.session_key(id.into());
+    db.services.mqtt.sessions().open(key, terms).await.unwrap().unwrap()
+}
+
+/// Starts a session that subscribes to `t`.
+async fn subscribe(db: &Fixture, id: &str) -> OpenSession {
+    let opened = open(db, id).await;
+    assert!(!opened.is_present);
+    let options = MqttSubscription { qos: 1, is_queued: true, ..MqttSubscription::default() };
+    let catalog = db.services.mqtt.sessions().catalog();
+    catalog.subscribe(opened.link.id(), vec![("t".parse().unwrap(), options)]).await.unwrap();
+    opened
+}
+
+async fn leave(opened: OpenSession) {
+    opened.link.close(&SessionProgress::default(), None).await.unwrap();
+}
+
+async fn publish(db: &Fixture, payloads: &[&str]) {
+    let received_ns = db.engine.clock().now_ns();
+    let message = |payload: &&str| {
+        let payload = payload.as_bytes().to_vec();
+        Arc::new(Message { topic: "t".into(), payload, qos: 1, received_ns, ..Message::default() })
+    };
+    let messages = Vec::from_iter(payloads.iter().map(message));
+    let outcomes = db.services.mqtt.store().submit(&MqttClient::Anonymous.publisher(), messages).await;
+    outcomes.await.into_iter().for_each(Result::unwrap);
+}
+
+/// The payloads that the session has in its queue.
+async fn backlog(db: &Fixture, id: &str) -> Vec<String> {
+    let OpenSession { link, is_present, progress, backlog_end, .. } = open(db, id).await;
+    assert!(is_present);
+    let (mut from, mut payloads) = (progress.acknowledged, Vec::new());
+    while from < backlog_end {
+        let messages = link.read(from, 2, 1 << 10).await.unwrap();
+        from = messages.last().map_or(backlog_end, |last| last.sequence + 1);
+        payloads
+            .extend(messages.iter().map(|queued| String::from_utf8(queued.message.payload.clone()).unwrap()));
+    }
+    link.close(&progress, None).await.unwrap();
+    payloads
+}
+
+async fn split_all(db: &Fixture) {
+    let layout = Arc::clone(&db.engine.cache().catalog().database("_mqtt").unwrap().info);
+    for vgroup in &layout.vgroups {
+        db.sql(&format!("SPLIT VGROUP {vgroup}")).await;
+    }
+}
+
+#[tokio::test]
+async fn a_resent_publish_is_queued_once_also_across_a_split() {
+    let (db, network) = start().await;
+    leave(subscribe(&db, "a").await).await;
+    *network.fault.lock() = Some(Fault::AnswerLost(Box::pin(async {})));
+    publish(&db, &["0", "1"]).await;
+
+    *network.fault.lock() = Some(Fault::Delayed);
+    publish(&db, &["2"]).await;
+    assert_eq!(network.deliver_delayed().await.unwrap_err(), Code::OutcomeUnknown);
+
+    let splitter = Arc::clone(&db);
+    *network.fault.lock() = Some(Fault::AnswerLost(Box::pin(async move { split_all(&splitter).await })));
+    publish(&db, &["3"]).await;
+    publish(&db, &["4"]).await;
+    assert_eq!(backlog(&db, "a").await, ["0", "1", "2", "3", "4"]);
+}
+
+#[tokio::test]
+async fn messages_come_from_files_and_memory_whatever_their_size() {
+    let db = Fixture::new().await;
+    for id in ["a", "b"] {
+        leave(subscribe(&db, id).await).await;
+    }
+    let large = "x".repeat(5 << 20);
+    publish(&db, &["first", &large]).await;
+    db.sql("FLUSH DATABASE _mqtt").await;
+    publish(&db, &["", "last"]).await;
+    for id in ["a", "b"] {
+        assert!(backlog(&db, id).await == ["first", &large, "", "last"]);
+    }
+
+    // What a user deletes is skipped.
+    db.sql("DELETE FROM _mqtt.sessions WHERE ts < NOW + 1d").await;
+    publish(&db, &["later"]).await;
+    assert_eq!(backlog(&db, "a").await, ["later"]);
+}
+
+#[tokio::test]
+async fn a_session_whose_storage_is_dropped_ends() {
+    let db = Fixture::new().await;
+    let services = Arc::clone(&db.services);
+    let maintenance = tokio::spawn(async move { services.mqtt.sessions().maintain().await });
+    for statement in ["DROP TABLE _mqtt.session_ID", "DROP STABLE _mqtt.sessions", "DROP DATABASE _mqtt"] {
+        let opened = subscribe(&db, "a").await;
+        publish(&db, &["new"]).await;
+        let messages = opened.link.read(0, 10, 1 << 10).await.unwrap();
+        assert_eq!(Vec::from_iter(messages.iter().map(|queued| queued.sequence)), [0]);
+        if statement.contains("DATABASE") {
+            db.sql("DROP TOPIC _mqtt_messages").await;
+        }
+        db.sql(&statement.replace("ID", &opened.link.id().to_string())).await;
+        assert_eq!(opened.link.closed().await.code(), Code::MqttNotExist, "{statement}");
+    }
+    leave(subscribe(&db, "a").await).await;
+    publish(&db, &["again"]).await;
+    assert_eq!(backlog(&db, "a").await, ["again"]);
+    maintenance.abort();
+}
