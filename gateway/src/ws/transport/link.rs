@@ -17,7 +17,7 @@ use yawc::streaming::Streaming;
 use yawc::{DeflatePool, Frame, OpCode, Options, Role, WebSocket, WebSocketError};
 
 use super::assembly::{Assembly, Message, UNRESERVED_BYTES, too_large};
-use super::fragmenter::{FRAGMENT_BYTES, Fragmenter};
+use crate::fragmenter::{FRAGMENT_BYTES, Fragmenter};
 use crate::ws::login::Login;
 
 pub(super) type Stream = TokioIo<Upgraded>;

@@ -1,7 +1,6 @@
 //! Carries requests and replies over a WebSocket, for any set of actions.
 
 mod assembly;
-mod fragmenter;
 mod handshake;
 mod link;
 mod scheduler;

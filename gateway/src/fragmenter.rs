@@ -1,6 +1,6 @@
-//! Cuts a client's large frames into fragments, as RFC 6455 section 5.4 describes for intermediaries.
+//! Cuts a WebSocket client's large frames into fragments, as RFC 6455 section 5.4 describes for intermediaries.
 //!
-//! yawc buffers and inflates a whole frame before it returns. With small frames, the link can reserve memory as a
+//! yawc buffers and inflates a whole frame before it returns. With small frames, a reader can reserve memory as a
 //! message grows, and skip a refused message without losing the socket.
 
 use std::io;
@@ -11,14 +11,14 @@ use bytes::{Buf as _, BufMut as _};
 use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 
 /// A multiple of four, so that a frame's masking key is valid for each fragment.
-pub(super) const FRAGMENT_BYTES: u16 = 16 << 10;
+pub(crate) const FRAGMENT_BYTES: u16 = 16 << 10;
 const FIN: u8 = 0x80;
 const MASKED: u8 = 0x80;
 const LENGTH_16: u8 = 126;
 const LENGTH_64: u8 = 127;
 
 /// Rewrites only the lengths of frames. yawc validates them afterwards.
-pub(super) struct Fragmenter<S> {
+pub(crate) struct Fragmenter<S> {
     stream: BufReader<S>,
     /// A longer frame fails with [`io::ErrorKind::FileTooLarge`].
     frame_bytes_max: u64,
