@@ -8,11 +8,12 @@
 //! 1. `routes`: the route table of the HTTP port.
 //! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `integrations`, `rules`, `monitoring`,
 //!    `readiness`: one module for each protocol.
-//! 3. `agents`, `api`: what the protocols of metric agents share, and what the JSON APIs share.
+//! 3. `agents`, `api`, `fragmenter`: what is shared by the protocols of metric agents, by the JSON APIs and by WebSockets.
 
 mod agents;
 mod api;
 mod flight;
+mod fragmenter;
 mod influxdb;
 mod integrations;
 mod monitoring;
@@ -28,7 +29,7 @@ mod ws;
 pub use flight::flight_routes;
 pub use gateway_http::Settings;
 pub use monitoring::install_metrics;
-pub use mqtt::{MqttIngest, MqttNumbers, MqttServer, MqttSettings};
+pub use mqtt::{MqttIngest, MqttNumbers, MqttServer, MqttSettings, MqttTransport};
 pub use routes::{serve, serve_metrics};
 
 #[cfg(test)]

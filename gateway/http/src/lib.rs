@@ -24,7 +24,7 @@ mod state;
 pub use auth::{Authorization, AuthorizationError};
 pub use batch::plain_arrays;
 pub use body::{is_broken_off, read_body};
-pub use origin::check_origins;
+pub use origin::{check_origins, foreign_origin};
 pub use params::{Params, parse_zone};
 pub use response::{describe, json, refusal, status_of, with_retry_after};
 pub use server::{Peer, serve};

@@ -43,8 +43,7 @@ async fn guard(State(settings): State<Arc<Settings>>, request: Request, next: Ne
 
 /// Returns the request's origin if the settings list it.
 fn check<'a>(settings: &Settings, headers: &'a HeaderMap, is_link: bool) -> Result<Option<&'a HeaderValue>> {
-    let text =
-        |name| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).to_ascii_lowercase());
+    let text = |name| lower_case(headers, name);
     let (origin, host) = (text("origin"), text("host").unwrap_or_default());
     let allowed = &settings.allowed_origins;
     if origin.as_ref().is_some_and(|origin| allowed.contains(origin)) {
@@ -71,6 +70,21 @@ fn check<'a>(settings: &Settings, headers: &'a HeaderMap, is_link: bool) -> Resu
     }
 }
 
+/// The origin of a request to a port that serves no pages, unless `allowed` lists it or it is that port itself.
+///
+/// Client libraries, such as Paho, send the address that they connect to as their origin. A page can do that only through
+/// DNS rebinding, which needs a public name and fails with TLS.
+#[must_use]
+pub fn foreign_origin(headers: &HeaderMap, allowed: &[String], is_tls: bool) -> Option<String> {
+    let (origin, host) = (lower_case(headers, "origin")?, lower_case(headers, "host").unwrap_or_default());
+    let is_own = authority(&origin) == Some(&host) && (is_tls || !is_public_name(host_name(&host)));
+    (!is_own && !allowed.contains(&origin)).then_some(origin)
+}
+
+fn lower_case(headers: &HeaderMap, name: &str) -> Option<String> {
+    headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).to_ascii_lowercase())
+}
+
 /// Whether the user follows a link to the console. The linking page cannot read the result, and a GET changes nothing.
 fn is_console_link(request: &Request) -> bool {
     let path = request.uri().path();
@@ -94,4 +108,31 @@ fn is_public_name(name: &str) -> bool {
     let is_address = name.starts_with('[') || name.parse::<Ipv4Addr>().is_ok();
     let is_reserved = [".localhost", ".localdomain", ".internal"].iter().any(|suffix| name.ends_with(suffix));
     name.contains('.') && !is_address && !is_reserved
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_origin_is_foreign_unless_it_is_listed_or_no_page_can_have_it() {
+        let allowed = ["https://dashboard.example".to_owned()];
+        for (origin, host, is_tls, is_foreign) in [
+            (None, "broker.example:8083", false, false),
+            (Some("https://Dashboard.example"), "broker.example:8083", false, false),
+            (Some("http://127.0.0.1:8083"), "127.0.0.1:8083", false, false),
+            (Some("http://[::1]:8083"), "[::1]:8083", false, false),
+            (Some("http://broker:8083"), "broker:8083", false, false),
+            (Some("https://broker.example"), "broker.example", true, false),
+            (Some("http://rebound.example:8083"), "rebound.example:8083", false, true),
+            (Some("http://127.0.0.1:3000"), "127.0.0.1:8083", false, true),
+            (Some("http://dashboard.example"), "broker.example", true, true),
+            (Some("null"), "", false, true),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::HOST, HeaderValue::from_static(host));
+            headers.extend(origin.map(|origin| (header::ORIGIN, HeaderValue::from_static(origin))));
+            assert_eq!(foreign_origin(&headers, &allowed, is_tls).is_some(), is_foreign, "{origin:?}");
+        }
+    }
 }

@@ -13,9 +13,10 @@ use services::Services;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
 
-use super::handshake::{Accepted, handshake};
+use super::greeting::{self, Accepted, MqttTransport};
+use super::handshake::handshake;
+use super::refusals::Refused;
 use super::settings::MqttSettings;
 use super::state::State;
 
@@ -41,9 +42,11 @@ impl MqttServer {
 
     /// Serves until the engine shuts down, then finishes pending acknowledgements. Call it once for each listener.
     #[inline(never)]
-    pub fn serve(self, listener: TcpListener, tls: Option<TlsAcceptor>) -> BoxFuture<'static, ()> {
+    pub fn serve(self, listener: TcpListener, transport: MqttTransport) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+            // Until then, a publish would miss the shared subscriptions on other nodes.
+            self.state.mqtt.relay().shares_announced().await;
+            let (transport, refusals) = (Arc::new(transport), Arc::new(Semaphore::new(REFUSALS_MAX)));
             let mut shutting_down = pin!(self.state.engine.shutting_down());
             let mut tasks = JoinSet::new();
             loop {
@@ -56,11 +59,11 @@ impl MqttServer {
                 let slot = Arc::clone(&self.slots).try_acquire_owned();
                 let is_over_limit = slot.is_err();
                 let Ok(slot) = slot.or_else(|_| Arc::clone(&refusals).try_acquire_owned()) else {
-                    metrics::counter!("tidemark_mqtt_refused_connections_total", "reason" => "limit")
-                        .increment(1);
+                    greeting::record(&self.state, Refused::at(address), &greeting::over_limit(&self.state));
                     continue;
                 };
-                let accepted = Accepted { stream, address, tls: tls.clone(), slot, is_over_limit };
+                let accepted =
+                    Accepted { stream, address, transport: Arc::clone(&transport), slot, is_over_limit };
                 tasks.spawn(connection(Arc::clone(&self.state), accepted));
             }
             drop(listener);
@@ -78,7 +81,10 @@ impl fmt::Debug for MqttServer {
 
 async fn connection(state: Arc<State>, accepted: Accepted) {
     // Boxed, so that its memory is freed once the client is connected.
-    let handshake = Box::pin(handshake(Arc::clone(&state), accepted));
+    let handshake = Box::pin(async {
+        let greeting = greeting::greet(&state, accepted).await?;
+        handshake(Arc::clone(&state), greeting).await
+    });
     let connection = tokio::select! {
         connection = handshake => connection,
         () = state.engine.shutting_down() => None,

@@ -1,4 +1,4 @@
-//! A plain or encrypted socket that holds no buffer while it is idle.
+//! A client's socket. It holds no buffer of its own while it is idle.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::sync::OwnedSemaphorePermit;
+
+use super::packet::{Output, Reason, Refusal};
 
 const READ_BYTES: usize = 32 << 10;
 /// How long closing waits for the client to take the last packets.
@@ -24,12 +26,21 @@ pub(super) struct Socket {
     needs_flush: bool,
     /// Set once a write has failed. What the client had sent can still be read.
     pub is_broken: bool,
+    /// Why reading has failed, if the client broke the protocol of the transport.
+    violation: Option<io::Error>,
     _slot: OwnedSemaphorePermit,
 }
 
 impl Socket {
     pub fn new(transport: Box<dyn Transport>, slot: OwnedSemaphorePermit) -> Self {
-        Self { transport, input: Vec::new(), needs_flush: false, is_broken: false, _slot: slot }
+        Self {
+            transport,
+            input: Vec::new(),
+            needs_flush: false,
+            is_broken: false,
+            violation: None,
+            _slot: slot,
+        }
     }
 
     pub fn input(&self) -> &[u8] {
@@ -46,22 +57,37 @@ impl Socket {
         let mut buffer = ReadBuf::uninit(&mut memory);
         let result = ready!(Pin::new(&mut self.transport).poll_read(cx, &mut buffer));
         self.input.extend_from_slice(buffer.filled());
-        Poll::Ready(result.is_ok() && !buffer.filled().is_empty())
+        let has_read = result.is_ok() && !buffer.filled().is_empty();
+        self.violation = result.err().filter(|error| error.kind() == io::ErrorKind::InvalidData);
+        Poll::Ready(has_read)
     }
 
-    /// Writes what the socket takes and removes it from `output`. Returns whether `output` has shrunk.
-    pub fn write(&mut self, cx: &mut Context<'_>, output: &mut Vec<u8>) -> bool {
+    /// After [`Self::poll_read`] has returned false: how the client broke the rules of TLS or WebSocket, if it did.
+    pub fn take_violation(&mut self) -> Option<Refusal> {
+        self.violation.take().map(|error| Reason::ProtocolError.because(error.to_string()))
+    }
+
+    /// Writes what the socket takes of the first `bytes_max` bytes of `output`. Returns how many it has removed from there.
+    pub fn write(&mut self, cx: &mut Context<'_>, output: &mut Vec<u8>, bytes_max: usize) -> usize {
         let bytes = output.len();
-        self.is_broken = self.is_broken || matches!(self.poll_write(cx, output), Poll::Ready(Err(_)));
+        let held = bytes.saturating_sub(bytes_max);
+        self.is_broken = self.is_broken || matches!(self.poll_write(cx, output, held), Poll::Ready(Err(_)));
         if self.is_broken {
             *output = Vec::new();
         }
-        output.len() < bytes
+        bytes - output.len()
     }
 
-    fn poll_write(&mut self, cx: &mut Context<'_>, output: &mut Vec<u8>) -> Poll<io::Result<()>> {
-        while !output.is_empty() {
-            match ready!(Pin::new(&mut self.transport).poll_write(cx, output))? {
+    /// Writes all but the last `held` bytes.
+    fn poll_write(
+        &mut self,
+        cx: &mut Context<'_>,
+        output: &mut Vec<u8>,
+        held: usize,
+    ) -> Poll<io::Result<()>> {
+        while let Some(free) = output.get(..output.len().saturating_sub(held)).filter(|free| !free.is_empty())
+        {
+            match ready!(Pin::new(&mut self.transport).poll_write(cx, free))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 bytes => discard_start(output, bytes),
             }
@@ -76,9 +102,11 @@ impl Socket {
 
     /// Writes `output` and waits for the client to close. Closing with unread input would reset the connection,
     /// and the client could lose the packet that says why.
-    pub async fn close(mut self, output: Vec<u8>) {
+    pub async fn close(mut self, output: Output) {
         let close = async {
-            self.transport.write_all(&output).await?;
+            for part in output.parts() {
+                self.transport.write_all(part).await?;
+            }
             self.transport.shutdown().await?;
             while std::future::poll_fn(|cx| self.poll_read(cx)).await {
                 self.input.clear();
