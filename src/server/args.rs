@@ -33,6 +33,12 @@ pub struct ServeArgs {
     /// Listen address for MQTT over TLS, or `off`; needs --tls-cert; the ready line gains mqtts=ADDR [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt_tls: Option<String>,
+    /// Listen address for MQTT over WebSocket, or `off`; the ready line gains mqtt-ws=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub mqtt_ws: Option<String>,
+    /// The same with TLS; needs --tls-cert; the ready line gains mqtt-wss=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub mqtt_wss: Option<String>,
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -75,13 +81,13 @@ pub struct ServeArgs {
     /// Disconnect HTTP clients that are idle or stalled this long [default: 60000]
     #[arg(long, value_name = "MS")]
     pub http_timeout_ms: Option<u64>,
-    /// Origins of web pages that may call the server, separated by commas
+    /// Origins of web pages that may call the server and use MQTT without a password, separated by commas
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
     pub http_allowed_origins: Option<Vec<String>>,
     /// Serve /metrics without credentials on a non-loopback address
     #[arg(long)]
     pub public_metrics: bool,
-    /// Certificate chain (PEM); with --tls-key, every port except --mqtt requires TLS
+    /// Certificate chain (PEM); with --tls-key, every port except --mqtt and --mqtt-ws requires TLS
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// Private key of the certificate (PEM)

@@ -39,7 +39,7 @@ impl Listeners {
                 Err(error) => return Err(error),
             }
         }
-        let mqtt = MqttListeners::bind(&config.executor.mqtt, tls.as_ref()).await?;
+        let mqtt = MqttListeners::bind(config, tls.as_ref()).await?;
         if http.is_some() {
             // Before the data directory opens, because its components look up their gauges once.
             gateway::install_metrics()?;

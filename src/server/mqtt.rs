@@ -4,57 +4,54 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use gateway::{MqttServer, MqttSettings};
+use gateway::{MqttServer, MqttSettings, MqttTransport};
 use model::Result;
 use services::Services;
-use tokio_rustls::TlsAcceptor;
 
 use super::accept::Listener;
-use super::config::MqttConfig;
+use super::config::{Config, MqttPort};
 use super::descriptors;
 use super::tls::Tls;
 
 /// The MQTT ports, before the engine exists.
 pub(super) struct MqttListeners {
-    plain: Option<Listener>,
-    tls: Option<(Listener, TlsAcceptor)>,
+    listeners: Vec<(MqttPort, Listener, MqttTransport)>,
     settings: MqttSettings,
 }
 
 impl MqttListeners {
-    pub async fn bind(config: &MqttConfig, tls: Option<&Tls>) -> Result<Self> {
-        let mut listeners = Self { plain: None, tls: None, settings: config.settings.clone() };
-        if let Some(address) = config.bind {
-            listeners.plain = Some(Listener::bind("mqtt", address).await?);
+    pub async fn bind(config: &Config, tls: Option<&Tls>) -> Result<Self> {
+        let mqtt = &config.executor.mqtt;
+        let mut listeners = Vec::new();
+        for &(port, address) in &mqtt.listeners {
+            let client_ca =
+                mqtt.tls_client_ca.as_deref().filter(|_| !(port.is_websocket && mqtt.wss_ignores_client_ca));
+            let transport = MqttTransport {
+                tls: tls.filter(|_| port.has_tls).map(|tls| tls.mqtt(client_ca)).transpose()?,
+                is_websocket: port.is_websocket,
+                allowed_origins: config.http_allowed_origins.value.clone(),
+            };
+            listeners.push((port, Listener::bind(port.flag, address).await?, transport));
         }
-        if let Some((address, tls)) = config.tls_bind.zip(tls) {
-            let acceptor = tls.mqtt(config.tls_client_ca.as_deref())?;
-            listeners.tls = Some((Listener::bind("mqtt-tls", address).await?, acceptor));
-        }
-        Ok(listeners)
+        Ok(Self { listeners, settings: mqtt.settings.clone() })
     }
 
-    /// The addresses for plain TCP and for TLS.
-    pub fn addresses(&self) -> [Option<SocketAddr>; 2] {
-        [self.plain.as_ref(), self.tls.as_ref().map(|(listener, _)| listener)]
-            .map(|listener| listener.map(|listener| listener.address))
+    /// The bound addresses, with their names in the ready line.
+    pub fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
+        self.listeners.iter().map(|(port, listener, _)| (port.ready_name, listener.address)).collect()
     }
 
     /// Registers the listeners with the relay. The future serves until the engine has shut down, and then waits for the
     /// last commits of group members and for the relay.
     pub fn start(self, services: &Arc<Services>) -> impl Future<Output = ()> + use<> {
-        self.addresses()
-            .into_iter()
-            .flatten()
-            .for_each(|address| services.mqtt.relay().add_listener(address));
-        let Self { plain, tls, settings } = self;
-        let tls = tls.map(|(listener, acceptor)| (listener, Some(acceptor)));
-        let listeners = Vec::from_iter(plain.map(|listener| (listener, None)).into_iter().chain(tls));
+        let Self { listeners, settings } = self;
+        listeners.iter().for_each(|(_, listener, _)| services.mqtt.relay().add_listener(listener.address));
         let services = Arc::clone(services);
         let server = (!listeners.is_empty()).then(|| MqttServer::new(&services, within_file_limit(settings)));
         async move {
             let Some(server) = server else { return };
-            let serve = |(listener, tls): (Listener, _)| server.clone().serve(listener.socket, tls);
+            let serve =
+                |(_, listener, transport): (_, Listener, _)| server.clone().serve(listener.socket, transport);
             join_all(listeners.into_iter().map(serve)).await;
             tokio::join!(services.mqtt.groups().members_left(), services.mqtt.relay().flush());
         }

@@ -33,8 +33,7 @@ pub(super) struct Server {
     services: Arc<Services>,
     grpc: SocketAddr,
     http: Option<SocketAddr>,
-    mqtt: Option<SocketAddr>,
-    mqtt_tls: Option<SocketAddr>,
+    mqtt: Vec<(&'static str, SocketAddr)>,
     serving: JoinHandle<Result<()>>,
     cleanup: JoinHandle<()>,
     streams: StreamSupervisor,
@@ -57,7 +56,7 @@ impl Server {
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
-        let [mqtt, mqtt_tls] = listeners.mqtt.addresses();
+        let mqtt = listeners.mqtt.addresses();
         let executor_password = secret.as_ref().map(ClusterSecret::executor_password);
         let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
         if let Some(options) = &mut cluster
@@ -118,8 +117,7 @@ impl Server {
             tokio::join!(cleaner.clean_up(), cleaner.rejected.keep_writing(), allocator::keep_releasing());
         });
         let streams = StreamSupervisor::start(&services.engine);
-        let mut server =
-            Self { node, services, grpc, http, mqtt, mqtt_tls, serving, cleanup, streams, executor: None };
+        let mut server = Self { node, services, grpc, http, mqtt, serving, cleanup, streams, executor: None };
         if config.roles.value == Roles::All {
             match executor::start(&server.services, &config.executor.settings) {
                 Ok(executor) => server.executor = Some(executor),
@@ -155,16 +153,10 @@ impl Server {
         self.http
     }
 
-    /// The address of the plain MQTT listener, unless it is off.
+    /// The addresses of the MQTT listeners that are on, with their names in the ready line.
     #[must_use]
-    pub fn mqtt(&self) -> Option<SocketAddr> {
-        self.mqtt
-    }
-
-    /// The address of the MQTT listener with TLS, unless it is off.
-    #[must_use]
-    pub fn mqtt_tls(&self) -> Option<SocketAddr> {
-        self.mqtt_tls
+    pub fn mqtt(&self) -> &[(&'static str, SocketAddr)] {
+        &self.mqtt
     }
 
     /// Stops the executor and the streams, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then

@@ -68,8 +68,7 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
         _ = interrupt.recv(), if secret.is_some() => return Ok(()),
     };
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
-    let optional = [("mqtt", server.mqtt()), ("mqtts", server.mqtt_tls())];
-    let mqtt = optional.map(|(name, address)| address.map(|at| format!(" {name}={at}")).unwrap_or_default());
+    let mqtt = Vec::from_iter(server.mqtt().iter().map(|(name, address)| format!(" {name}={address}")));
     // Scripts wait for this line: from here on statements are answered.
     let ready = writeln!(stdout, "ready grpc={} http={http}{}", server.grpc(), mqtt.concat())
         .and_then(|()| stdout.flush());
@@ -136,7 +135,9 @@ fn load(args: &ServeArgs) -> Result<Config> {
         advertise: args.advertise.clone(),
         cluster_secret_file: args.cluster_secret_file.clone(),
         roles: args.roles.clone(),
-        executor: Layer::mqtt_addresses(args.mqtt.clone(), args.mqtt_tls.clone()),
+        executor: Layer::mqtt_addresses(
+            [&args.mqtt, &args.mqtt_tls, &args.mqtt_ws, &args.mqtt_wss].map(Clone::clone),
+        ),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)

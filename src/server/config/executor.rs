@@ -11,7 +11,7 @@ use serde::Deserialize as _;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 use toml::{Table, Value};
 
-use super::mqtt::{ListenerKeys, MqttConfig};
+use super::mqtt::{ListenerKeys, MqttConfig, MqttPort};
 use super::{Layer, Origin, Setting, print, quoted};
 
 /// The executor's settings, and the source of each.
@@ -53,10 +53,10 @@ impl fmt::Display for ExecutorConfig {
     }
 }
 
-/// The keys that variables such as `TIDEMARK_EXECUTOR_INTEGRATIONS_LIMIT` set. `TIDEMARK_MQTT` and
-/// `TIDEMARK_MQTT_TLS` stand for the flags.
+/// The keys that variables such as `TIDEMARK_EXECUTOR_INTEGRATIONS_LIMIT` set. `TIDEMARK_MQTT` and its
+/// siblings stand for the flags.
 pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Result<Table> {
-    let mut table = Layer::mqtt_addresses(lookup("TIDEMARK_MQTT"), lookup("TIDEMARK_MQTT_TLS"));
+    let mut table = Layer::mqtt_addresses(MqttPort::ALL.map(|port| lookup(&port.variable())));
     for (key, default) in default_values()? {
         let name = format!("TIDEMARK_EXECUTOR_{}", key.replace('.', "_").to_ascii_uppercase());
         let value = match default {
@@ -179,6 +179,25 @@ mod tests {
     }
 
     #[test]
+    fn each_mqtt_listener_has_its_key_and_variable() {
+        let certificate = "tls_cert = 'cert.pem'\ntls_key = 'key.pem'\n";
+        for (key, variable) in [
+            ("bind", "TIDEMARK_MQTT"),
+            ("tls_bind", "TIDEMARK_MQTT_TLS"),
+            ("ws_bind", "TIDEMARK_MQTT_WS"),
+            ("wss_bind", "TIDEMARK_MQTT_WSS"),
+        ] {
+            let by_key = load(&format!("{certificate}executor.mqtt.{key} = '127.0.0.1:1'"), &[]).unwrap();
+            let by_variable = load(certificate, &[(variable, "127.0.0.1:1")]).unwrap();
+            assert_eq!(by_key.executor.mqtt, by_variable.executor.mqtt);
+            assert_eq!(
+                Vec::from_iter(by_key.executor.mqtt.listeners.iter().map(|(port, _)| port.key)),
+                [key]
+            );
+        }
+    }
+
+    #[test]
     fn anonymous_mqtt_beyond_loopback_needs_insecure() {
         let file = "executor.mqtt = { bind = '0.0.0.0:1', anonymous = true }";
         assert!(load(file, &[]).unwrap_err().help().contains("--insecure"));
@@ -197,6 +216,8 @@ mod tests {
             ("executor.mqtt.bind = '1883'", None, "executor.mqtt.bind=1883"),
             ("executor.mqtt.max_connections = 0", None, "max_connections"),
             ("executor.mqtt.tls_bind = '127.0.0.1:1'", None, "needs a certificate"),
+            ("executor.mqtt.wss_bind = '127.0.0.1:1'", None, "wss_bind needs a certificate"),
+            ("executor.mqtt = { ws_bind = '0.0.0.0:1', anonymous = true }", None, "not a loopback address"),
             ("executor.mqtt.tls_client_ca = 'ca.pem'", None, "needs the TLS listener"),
             ("roles = ['executor']", Some(("TIDEMARK_MQTT", "127.0.0.1:1")), "no MQTT listener"),
             ("executor.integrations.supported = 'FTP'", None, "supported"),

@@ -7,7 +7,7 @@ use model::{Code, Error, Place, Result};
 use serde::Deserialize;
 use tool_common::text_reader::TextReader;
 
-use super::Role;
+use super::{MqttPort, Role};
 
 /// Longest configuration file.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -116,11 +116,10 @@ impl Layer {
         })
     }
 
-    /// The `[executor]` table that `--mqtt` and `--mqtt-tls` stand for.
-    pub(in crate::server) fn mqtt_addresses(bind: Option<String>, tls_bind: Option<String>) -> toml::Table {
-        let key = |(key, address): (&str, Option<String>)| Some((key.to_owned(), address?.into()));
-        let mqtt: toml::Table =
-            [("bind", bind), ("tls_bind", tls_bind)].into_iter().filter_map(key).collect();
+    /// The `[executor]` table that `--mqtt` and its siblings stand for, in the order of [`MqttPort::ALL`].
+    pub(in crate::server) fn mqtt_addresses(addresses: [Option<String>; 4]) -> toml::Table {
+        let key = |(port, address): (MqttPort, Option<String>)| Some((port.key.to_owned(), address?.into()));
+        let mqtt: toml::Table = MqttPort::ALL.into_iter().zip(addresses).filter_map(key).collect();
         toml::Table::from_iter([("mqtt".to_owned(), mqtt.into())])
     }
 }

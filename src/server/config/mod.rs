@@ -20,7 +20,7 @@ use wal::ReadMode;
 pub use self::executor::ExecutorConfig;
 pub use self::layer::Layer;
 pub(super) use self::layer::read_file;
-pub use self::mqtt::MqttConfig;
+pub use self::mqtt::MqttPort;
 pub use self::roles::{Role, Roles};
 use super::machine;
 
@@ -111,7 +111,7 @@ pub struct Config {
     pub http_connections_max: Setting<usize>,
     /// How long an HTTP client may be idle or stalled.
     pub http_timeout_ms: Setting<u64>,
-    /// Origins of web pages that may call the server, in lower case.
+    /// Origins of web pages that may call the server and use MQTT without a password, in lower case.
     pub http_allowed_origins: Setting<Vec<String>>,
     /// Serve `/metrics` without credentials on any address.
     pub public_metrics: Setting<bool>,

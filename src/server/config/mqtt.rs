@@ -9,67 +9,122 @@ use serde::{Deserialize, Serialize};
 
 use super::{Config, Roles, is_loopback, non_empty, optional_address};
 
+/// One of the MQTT listeners, and its names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MqttPort {
+    /// The key of its address in the table.
+    pub key: &'static str,
+    /// The flag of its address, without the leading dashes.
+    pub flag: &'static str,
+    /// Its name in the ready line.
+    pub ready_name: &'static str,
+    /// Whether it requires TLS.
+    pub has_tls: bool,
+    /// Whether its clients open a WebSocket.
+    pub is_websocket: bool,
+}
+
+impl MqttPort {
+    /// In the order of the ready line.
+    pub const ALL: [Self; 4] = [
+        Self { key: "bind", flag: "mqtt", ready_name: "mqtt", has_tls: false, is_websocket: false },
+        Self { key: "tls_bind", flag: "mqtt-tls", ready_name: "mqtts", has_tls: true, is_websocket: false },
+        Self { key: "ws_bind", flag: "mqtt-ws", ready_name: "mqtt-ws", has_tls: false, is_websocket: true },
+        Self { key: "wss_bind", flag: "mqtt-wss", ready_name: "mqtt-wss", has_tls: true, is_websocket: true },
+    ];
+
+    /// The environment variable that stands for its flag.
+    pub(super) fn variable(self) -> String {
+        format!("TIDEMARK_{}", self.flag.replace('-', "_").to_ascii_uppercase())
+    }
+}
+
 /// The keys of the table that [`MqttSettings`] does not have.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ListenerKeys {
     bind: String,
     tls_bind: String,
+    ws_bind: String,
+    wss_bind: String,
     tls_client_ca: PathBuf,
+    wss_client_certificates: bool,
 }
 
 impl ListenerKeys {
-    pub const NAMES: [&str; 3] = ["bind", "tls_bind", "tls_client_ca"];
+    pub const NAMES: [&str; 6] =
+        ["bind", "tls_bind", "ws_bind", "wss_bind", "tls_client_ca", "wss_client_certificates"];
 }
 
 impl Default for ListenerKeys {
     fn default() -> Self {
-        Self { bind: "off".to_owned(), tls_bind: "off".to_owned(), tls_client_ca: PathBuf::new() }
+        let off = || "off".to_owned();
+        Self {
+            bind: off(),
+            tls_bind: off(),
+            ws_bind: off(),
+            wss_bind: off(),
+            tls_client_ca: PathBuf::new(),
+            wss_client_certificates: true,
+        }
     }
 }
 
 /// The MQTT listeners of a dnode.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MqttConfig {
-    /// The address for plain TCP, or `None` if it is off.
-    pub bind: Option<SocketAddr>,
-    /// The address for TLS, or `None` if it is off.
-    pub tls_bind: Option<SocketAddr>,
+    /// The listeners that are on.
+    pub listeners: Vec<(MqttPort, SocketAddr)>,
     /// The issuers of the client certificates that identify devices.
     pub tls_client_ca: Option<PathBuf>,
+    /// Whether the WebSocket listener with TLS leaves out `tls_client_ca`. Chromium gives up on a WebSocket when it is
+    /// asked for a certificate.
+    pub wss_ignores_client_ca: bool,
     /// Authentication, storage and limits.
     pub settings: MqttSettings,
 }
 
 impl MqttConfig {
     pub(super) fn new(keys: ListenerKeys, settings: MqttSettings) -> Result<Self> {
+        let ListenerKeys { bind, tls_bind, ws_bind, wss_bind, tls_client_ca, wss_client_certificates } = keys;
+        let mut listeners = Vec::new();
+        for (port, text) in MqttPort::ALL.into_iter().zip([bind, tls_bind, ws_bind, wss_bind]) {
+            let address = optional_address(&format!("executor.mqtt.{}", port.key), Some(text))?.flatten();
+            listeners.extend(address.map(|address| (port, address)));
+        }
         Ok(Self {
-            bind: optional_address("executor.mqtt.bind", Some(keys.bind))?.flatten(),
-            tls_bind: optional_address("executor.mqtt.tls_bind", Some(keys.tls_bind))?.flatten(),
-            tls_client_ca: non_empty(keys.tls_client_ca),
+            listeners,
+            tls_client_ca: non_empty(tls_client_ca),
+            wss_ignores_client_ca: !wss_client_certificates,
             settings,
         })
     }
 
     /// The addresses of the listeners that are on.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.bind.into_iter().chain(self.tls_bind)
+        self.listeners.iter().map(|(_, address)| *address)
     }
 
     /// Checks these settings, and that they go with the rest of `config`.
     pub(super) fn check(&self, config: &Config) -> Result<()> {
         let invalid = |detail: &str, hint: &str| Err(Error::with(Code::InvalidConfig, detail).hint(hint));
         self.settings.check()?;
-        if self.tls_bind.is_some() && config.tls_cert.value.is_none() {
-            return invalid("executor.mqtt.tls_bind needs a certificate", "add --tls-cert and --tls-key");
+        let encrypted = self.listeners.iter().find(|(port, _)| port.has_tls);
+        if let Some((port, _)) = encrypted.filter(|_| config.tls_cert.value.is_none()) {
+            let detail = format!("executor.mqtt.{} needs a certificate", port.key);
+            return invalid(&detail, "add --tls-cert and --tls-key");
         }
-        if self.tls_client_ca.is_some() && self.tls_bind.is_none() {
-            return invalid("executor.mqtt.tls_client_ca needs the TLS listener", "add --mqtt-tls ADDR");
+        if self.tls_client_ca.is_some() && encrypted.is_none() {
+            return invalid(
+                "executor.mqtt.tls_client_ca needs the TLS listener",
+                "add --mqtt-tls ADDR or --mqtt-wss ADDR",
+            );
         }
-        if config.roles.value == Roles::Executor && self.addresses().next().is_some() {
+        if config.roles.value == Roles::Executor && !self.listeners.is_empty() {
+            let flags = self.listeners.iter().map(|(port, _)| format!("--{} off", port.flag));
             return invalid(
                 "a process that only runs an executor has no MQTT listener",
-                "set the address on a dnode, and add --mqtt off --mqtt-tls off here",
+                &format!("set the address on a dnode, and add {} here", Vec::from_iter(flags).join(" ")),
             );
         }
         let exposed = self.addresses().find(|address| !is_loopback(*address));
