@@ -11,12 +11,13 @@ pub const DOUBLE_INTEGER_MAX: i64 = 1 << 53;
 
 impl DataType {
     /// Whether a column of this type can become one of `to`, and its values are then converted: an integer to a wider
-    /// one or to DOUBLE, FLOAT to DOUBLE, and a number or BOOL to VARCHAR or NCHAR.
+    /// one or to DOUBLE, FLOAT to DOUBLE, a number or BOOL to VARCHAR or NCHAR, and VARBINARY to BLOB.
     #[must_use]
     pub const fn converts_to(self, to: Self) -> bool {
         match to {
             Self::Varchar(_) | Self::NChar(_) => self.text_length().is_some(),
             Self::Double => self.is_integer() || matches!(self, Self::Float),
+            Self::Blob => matches!(self, Self::Varbinary(_)),
             _ => {
                 let keeps_sign = self.is_unsigned() || !to.is_unsigned();
                 self.is_integer() && to.is_integer() && to.length() > self.length() && keeps_sign
@@ -75,9 +76,8 @@ impl ColumnDef {
         }
         if !from.converts_to(to) {
             let allowed = match from {
-                DataType::Varchar(_) | DataType::NChar(_) | DataType::Varbinary(_) => {
-                    "can only get a greater length"
-                }
+                DataType::Varchar(_) | DataType::NChar(_) => "can only get a greater length",
+                DataType::Varbinary(_) => "can get a greater length or become BLOB",
                 DataType::BigInt | DataType::UBigInt | DataType::Float => {
                     "can become DOUBLE, VARCHAR or NCHAR"
                 }
@@ -163,6 +163,7 @@ mod tests {
             (Bool, NChar(5)),
             (BigInt, Varchar(20)),
             (decimal, Varchar(7)),
+            (Varbinary(9), Blob),
         ];
         assert!(always.into_iter().all(|(from, to)| from.always_converts_to(to)));
         for (from, to) in [(BigInt, Double), (UBigInt, Double), (Int, Varchar(10)), (Double, NChar(23))] {
@@ -182,6 +183,8 @@ mod tests {
             (Varchar(9), Double),
             (Varchar(9), NChar(9)),
             (Int, Varbinary(20)),
+            (Varchar(9), Blob),
+            (Blob, Varbinary(9)),
         ];
         for (from, to) in never {
             let error = ColumnDef::column(ColumnId(2), "v", from).modified(to).unwrap_err();

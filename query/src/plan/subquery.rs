@@ -155,11 +155,6 @@ fn only_column(columns: Vec<Typed>) -> Result<Typed> {
 }
 
 fn scalar(plan: LogicalPlan, column: Typed) -> Result<Typed> {
-    // The value would be repeated for each row of a batch.
-    if column.ty.is_blob() {
-        return Err(Error::not_supported("a BLOB as the result of a scalar subquery")
-            .hint("select it in a query of its own, or CAST it to VARBINARY"));
-    }
     let plan = OperatorNode::plan(plan, Vec::new(), Arc::new(SingleRow)).map_err(from_datafusion)?;
     Ok(Typed::new(udf::value(scalar_subquery(Arc::new(plan))), column.ty))
 }

@@ -66,20 +66,34 @@ fn results_that_can_hold_a_blob_are_blobs() {
     }
 }
 
+/// A VARBINARY column can become a BLOB, and its queries must go on working.
+#[test]
+fn a_blob_takes_the_queries_of_a_varbinary() {
+    let mut store = fixture();
+    for (sql, expected) in [
+        ("SELECT v FROM s WHERE b = 'größe'", json!([[2]])),
+        ("SELECT v FROM s WHERE w < b", json!([[1]])),
+        (r"SELECT v FROM s WHERE b IN ('\x41FF42', '') ORDER BY v", json!([[1], [3]])),
+        ("SELECT v FROM s WHERE b IN (SELECT b FROM c)", json!([[3]])),
+        ("SELECT v FROM s WHERE b = (SELECT LAST(b) FROM a)", json!([[2]])),
+        ("SELECT COUNT(*) FROM a STATE_WINDOW(b)", json!([[1], [1]])),
+    ] {
+        answer(&store, sql, expected);
+    }
+    store.run(&format!("INSERT INTO a (ts, b) VALUES (5, '{}')", "x".repeat(65_536))).unwrap();
+    refused(&store, "SELECT (SELECT LAST(b) FROM a), v FROM s", Code::NotSupported);
+}
+
 #[test]
 fn other_uses_are_refused() {
     let store = fixture();
     for (sql, code) in [
-        ("SELECT v FROM s WHERE b = 'x'", Code::NotSupported),
-        ("SELECT v FROM s WHERE w < b", Code::NotSupported),
-        ("SELECT v FROM s WHERE b IN ('x', 'y')", Code::NotSupported),
-        ("SELECT (SELECT LAST(b) FROM a), v FROM s", Code::NotSupported),
+        ("SELECT v FROM s WHERE b = 1", Code::NotSupported),
         ("SELECT b + 1 FROM s", Code::InvalidOperation),
         ("SELECT SUM(b) FROM s", Code::ParameterType),
         ("SELECT UPPER(b) FROM s", Code::ParameterType),
         ("SELECT CAST(b AS INT) FROM s", Code::ParameterType),
         ("SELECT CAST(v AS BLOB) FROM s", Code::ParameterType),
-        ("SELECT COUNT(*) FROM a STATE_WINDOW(b)", Code::StateWindowType),
     ] {
         refused(&store, sql, code);
     }

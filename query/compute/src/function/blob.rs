@@ -73,8 +73,3 @@ fn substrings((): &(), args: &Args<'_>) -> Output {
 fn prefix(bytes: &[u8], length: usize) -> &[u8] {
     bytes.get(..length).unwrap_or(bytes)
 }
-
-/// The error for a comparison with a BLOB.
-pub(super) fn not_comparable() -> Error {
-    Error::not_supported("comparing a BLOB").hint("use IS NULL, LENGTH, or CAST it to VARBINARY")
-}

@@ -7,7 +7,7 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use super::cast::{self, rescaled, ticks};
 use super::coerce::{finer, to_double};
-use super::{blob, decimal, json, long_integers};
+use super::{decimal, json, long_integers};
 use crate::expr::{Ty, Typed, binary};
 
 /// A comparison that is NULL if an operand is. Wrap it in [`null_as_false`] unless NULL is treated as false.
@@ -66,9 +66,6 @@ pub fn unify(left: Typed, right: Typed, zone: Zone) -> Result<Option<(Typed, Typ
     if left.ty.is_null() || right.ty.is_null() {
         return Ok(None);
     }
-    if left.ty.is_blob() || right.ty.is_blob() {
-        return Err(blob::not_comparable());
-    }
     if let Some((left, right)) = json::unify(&left, &right)? {
         return match left.ty.is_numeric() {
             true => Ok(Some((to_double(left)?, to_double(right)?))),
@@ -108,7 +105,7 @@ pub fn unify(left: Typed, right: Typed, zone: Zone) -> Result<Option<(Typed, Typ
     unify_integers(left, right).map(Some)
 }
 
-/// VARBINARY and GEOMETRY compare with each other, byte by byte, and with text constants, read as INSERT reads them.
+/// VARBINARY, BLOB and GEOMETRY compare with each other, byte by byte, and with text constants, read as INSERT reads them.
 fn unify_binary(left: Typed, right: Typed) -> Result<(Typed, Typed)> {
     let as_bytes = |value: Typed, beside: Ty| -> Result<Typed> {
         match (value.ty.is_binary(), value.text()) {

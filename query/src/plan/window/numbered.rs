@@ -117,8 +117,7 @@ impl BoundClause<'_, '_, '_> {
 
     fn state(&mut self, expr: &Expr, extend: Option<i64>, zeroth: Option<&Expr>) -> Result<Rule> {
         let row = self.binder().value(expr)?;
-        let is_bytes = row.ty.is_binary() && !row.ty.is_blob();
-        if !(row.ty.is_integer() || row.ty.is_bool() || row.ty.is_string() || is_bytes) {
+        if !(row.ty.is_integer() || row.ty.is_bool() || row.ty.is_string() || row.ty.is_binary()) {
             return Err(Error::of(Code::StateWindowType));
         }
         let mut columns = row.expr.column_refs().into_iter();

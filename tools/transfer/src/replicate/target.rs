@@ -436,8 +436,8 @@ impl DescribedColumn {
 
     /// Whether it is that data column, with a type to which its values are converted.
     fn is_wider_than(&self, column: &Column) -> bool {
-        use DataType::{BigInt, Double, Int, NChar, SmallInt, UBigInt, UInt, USmallInt, Varchar};
-        let types = [SmallInt, Int, BigInt, USmallInt, UInt, UBigInt, Double, Varchar(1), NChar(1)];
+        use DataType::{BigInt, Blob, Double, Int, NChar, SmallInt, UBigInt, UInt, USmallInt, Varchar};
+        let types = [SmallInt, Int, BigInt, USmallInt, UInt, UBigInt, Double, Varchar(1), NChar(1), Blob];
         let is_wider = |to: DataType| to.name() == self.kind && column.data_type.converts_to(to);
         self.name == column.name && !self.is_tag && !self.is_key && types.into_iter().any(is_wider)
     }

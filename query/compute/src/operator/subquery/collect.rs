@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, ListArray, UInt64Array, new_empty_array, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray as _, ListArray, UInt64Array, new_empty_array, new_null_array};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{concat, partition, sort, take};
 use arrow::record_batch::RecordBatch;
@@ -19,8 +19,10 @@ use crate::operator::node::{Operator, Running};
 pub const LIST: &str = "values";
 /// Fewer new values than this are not worth a sort.
 const PENDING_MIN: usize = 4096;
+/// The longest value of a scalar subquery, which is repeated for each row of a batch. Only a BLOB can be longer.
+const SCALAR_BYTES_MAX: usize = u16::MAX as usize;
 
-/// Passes one row through and fails on a second.
+/// Passes one row through and fails on a second, or on a long BLOB.
 #[derive(Debug)]
 pub struct SingleRow;
 
@@ -43,6 +45,14 @@ impl Running for RowCount {
             let error = Error::text(Code::InvalidUsage, "scalar subquery returned more than one row");
             return Err(to_datafusion(
                 error.hint("use an aggregate or LIMIT 1, or compare with IN, ANY or ALL"),
+            ));
+        }
+        let columns = batch.columns().iter().filter_map(|column| column.as_binary_opt::<i32>());
+        if columns.flatten().flatten().any(|bytes| bytes.len() > SCALAR_BYTES_MAX) {
+            let what =
+                format!("a BLOB of more than {SCALAR_BYTES_MAX} bytes as the result of a scalar subquery");
+            return Err(to_datafusion(
+                Error::not_supported(what).hint("select it in a query of its own, or take a SUBSTR"),
             ));
         }
         Ok(vec![batch])
