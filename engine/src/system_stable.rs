@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mnode::{Database, Metadata};
+use model::mqtt::OVERFLOW_COLUMN;
 use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Value};
 
 use crate::engine::Engine;
@@ -53,7 +54,8 @@ impl SystemStable<&str> {
         format!("CREATE STABLE IF NOT EXISTS {database}.{name} ({columns}) TAGS ({tag})")
     }
 
-    /// `None` if it does not exist yet. Fails if it or its database is not the server's.
+    /// `None` if it does not exist yet. Fails if it or its database is not the server's. Its columns may have been
+    /// given more room since it was created.
     pub fn find(&self, metadata: &Metadata) -> Result<Option<CheckedStable>> {
         let Ok(database) = metadata.catalog().database(self.database) else { return Ok(None) };
         check_database(metadata, database)?;
@@ -116,6 +118,14 @@ pub(crate) fn check_database(metadata: &Metadata, database: &Database) -> Result
 }
 
 fn are_declared(columns: &[ColumnDef], declared: &[(&str, DataType)]) -> bool {
-    let found = columns.iter().map(|column| (column.name.as_str(), column.data_type));
-    found.eq(declared.iter().copied()) && !columns.iter().any(|column| column.is_key)
+    let columns = match columns {
+        [first @ .., last] if last.named() == (OVERFLOW_COLUMN, DataType::Blob) => first,
+        all => all,
+    };
+    let holds = |(column, (name, data_type)): (&ColumnDef, &(&str, DataType))| {
+        let found = column.data_type;
+        let has_more_room = data_type.widens_to(found) || (found.is_blob() && data_type.converts_to(found));
+        column.name == *name && !column.is_key && (found == *data_type || has_more_room)
+    };
+    columns.len() == declared.len() && columns.iter().zip(declared).all(holds)
 }

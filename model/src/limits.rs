@@ -1,5 +1,6 @@
 //! Limits of tables and statements. Parser, mnode and vnode check alike, and say alike what was too much.
 
+use crate::mqtt::OVERFLOW_COLUMN;
 use crate::{Code, ColumnDef, DataType, Error, Result, Value};
 
 /// Most columns of a table, its timestamp included.
@@ -66,12 +67,14 @@ fn check_name(name: &str, too_long: Code) -> Result<()> {
 ///
 /// # Errors
 /// `TooManyColumns`, with what there is, the limit and the column. `WrongValueType` for a second BLOB.
+/// [`OVERFLOW_COLUMN`] does not count as one, in any table, so that those of `_mqtt` can be exported and replicated.
 pub fn check_columns<'c>(
     columns: impl IntoIterator<Item = (&'c str, DataType)>,
     changed: Option<&str>,
 ) -> Result<()> {
     let columns: Vec<_> = columns.into_iter().collect();
-    let mut blobs = columns.iter().filter(|(_, data_type)| data_type.is_blob());
+    let mut blobs =
+        columns.iter().filter(|(name, data_type)| data_type.is_blob() && *name != OVERFLOW_COLUMN);
     if let (Some((first, _)), Some((second, _))) = (blobs.next(), blobs.next()) {
         let detail = format!("a table can have only one BLOB column: columns={first},{second}");
         return Err(Error::with(Code::WrongValueType, detail).hint("use VARBINARY, or a second table"));

@@ -84,13 +84,13 @@ impl Item {
             Kind::Row => Content::Row(first),
             Kind::Rows => Content::Rows,
             Kind::Meta => Content::Meta(&self.batch.source.json),
-            Kind::Mqtt => Content::Mqtt(MqttMessage::of_row(first)),
+            Kind::Mqtt => Content::Mqtt(MqttMessage::of_row(first, self.originator().unwrap_or_default())),
         }
     }
 
     /// The message, if the source is MQTT.
     pub(crate) fn mqtt(&self) -> Option<MqttMessage<'_>> {
-        (self.kind == Kind::Mqtt).then(|| MqttMessage::of_row(self.batch.row(self.rows.start)))
+        if let Content::Mqtt(message) = self.content() { Some(message) } else { None }
     }
 
     /// Its rows: none for a metadata event, and the stored row for an MQTT message.

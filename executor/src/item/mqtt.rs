@@ -1,7 +1,9 @@
 //! An MQTT message, read from its row in [`MESSAGES_TOPIC`](model::mqtt::MESSAGES_TOPIC).
 
+use std::borrow::Cow;
+
 use model::Value;
-use model::mqtt::Properties;
+use model::mqtt::{Properties, overflowed_topic};
 
 use super::Row;
 
@@ -11,7 +13,17 @@ const RETAIN: usize = 3;
 const CLIENT_ID: usize = 4;
 const NODE: usize = 5;
 const PROPERTIES: usize = 6;
-pub(super) const TOPIC: usize = 7;
+const TOPIC: usize = 7;
+/// Missing until a message has needed it.
+const OVERFLOW: usize = 8;
+
+/// The whole topic of a row.
+pub(super) fn topic(row: Row<'_>) -> Option<Cow<'_, str>> {
+    row.binary(OVERFLOW)
+        .and_then(overflowed_topic)
+        .map(Cow::Owned)
+        .or_else(|| row.text(TOPIC).map(Cow::Borrowed))
+}
 
 /// A message that a client published to the listener.
 #[derive(Clone, Copy)]
@@ -25,14 +37,14 @@ pub(crate) struct MqttMessage<'a> {
 }
 
 impl<'a> MqttMessage<'a> {
-    pub(super) fn of_row(row: Row<'a>) -> Self {
+    pub(super) fn of_row(row: Row<'a>, topic: &'a str) -> Self {
         let qos = match row.value(QOS) {
             Value::Int(qos) => u8::try_from(qos).ok(),
             Value::UInt(qos) => u8::try_from(qos).ok(),
             _ => None,
         };
         Self {
-            topic: row.text(TOPIC).unwrap_or_default(),
+            topic,
             payload: row.binary(PAYLOAD).unwrap_or_default(),
             qos: qos.unwrap_or(0).min(2),
             retain: row.value(RETAIN) == Value::Bool(true),
@@ -48,6 +60,6 @@ impl<'a> MqttMessage<'a> {
 
     /// Parses the properties. Most messages have none.
     pub(crate) fn properties(&self) -> Properties {
-        self.row.text(PROPERTIES).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+        Properties::of_columns(self.row.text(PROPERTIES), self.row.binary(OVERFLOW))
     }
 }

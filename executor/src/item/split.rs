@@ -84,14 +84,17 @@ impl Splitter {
         rows: impl Iterator<Item = (usize, (u64, usize))>,
         runs: &mut Vec<Item>,
     ) {
-        let column = match self.kind {
-            Kind::Mqtt => Some(mqtt::TOPIC),
-            _ if table.is_some() => None,
-            _ => batch.layout.columns.iter().position(|column| column.name == TABLE_COLUMN),
+        let column = match table {
+            Some(_) => None,
+            None => batch.layout.columns.iter().position(|column| column.name == TABLE_COLUMN),
         };
         let mut run: Option<Item> = None;
         for (row, (version, index)) in rows {
-            let originator = column.map_or(table, |column| batch.row(row).text(column));
+            let topic = if self.kind == Kind::Mqtt { mqtt::topic(batch.row(row)) } else { None };
+            let originator = match self.kind {
+                Kind::Mqtt => topic.as_deref(),
+                _ => column.map_or(table, |column| batch.row(row).text(column)),
+            };
             if let Some(run) = &mut run
                 && (run.version, run.rows.end, run.originator()) == (version, row, originator)
             {

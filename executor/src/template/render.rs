@@ -12,9 +12,10 @@ use super::{Piece, Template};
 use crate::config::{Fields, Metadata};
 use crate::envelope::{full_metadata, write_payload};
 use crate::item::{Content, Item};
+use crate::managed::Work as _;
 use crate::sink::OpenContext;
 
-/// The longest result. It bounds a template that repeats a large payload.
+/// The longest result, besides twice the size of its item. It bounds a template that repeats a large payload.
 const RENDERED_BYTES_MAX: usize = 1 << 20;
 
 /// Reads `templateMissing`: whether a missing value is replaced with nothing.
@@ -76,7 +77,9 @@ impl Scope<'_> {
                 (Piece::Variable(name), None) => return Err(self.missing(key, format_args!("${{{name}}}"))),
                 (Piece::Field(path), None) => return Err(self.missing(key, format_args!("$[{path}]"))),
             }
-            if text.len() > RENDERED_BYTES_MAX {
+            if text.len() > RENDERED_BYTES_MAX
+                && text.len() - RENDERED_BYTES_MAX > 2 * self.item.map_or(0, Item::bytes)
+            {
                 return Err(self.unusable(key, "is too long"));
             }
         }

@@ -71,7 +71,9 @@ fn malformed_templates_and_long_results_are_refused() {
     for text in ["${a", "$[a}", "${}", "$[]"] {
         assert!(Template::parse(text).is_err(), "{text}");
     }
-    let error = render("$[site]$[site]", &reading(Some(&"x".repeat(1 << 20))), false).unwrap_err();
+    let large = reading(Some(&"x".repeat(2 << 20)));
+    assert_eq!(render("site=$[site]", &large, false).unwrap().len(), 5 + (2 << 20));
+    let error = render("$[site]$[site]$[site]", &large, false).unwrap_err();
     assert!(error.message().contains("is too long"), "{error}");
 }
 

@@ -144,7 +144,7 @@ async fn a_message_without_a_row_is_unmatched_and_is_retained_or_cleared() {
     a.db.sql("CREATE MQTT MAPPING z FOR 'z/+' INTO d.z TABLE 'z_${topic[1]}' COLUMNS (t = '$[t]')").await;
     let filter = "z/#".to_owned().try_into().unwrap();
     let large = json!({"t": 3, "pad": "x".repeat(61_000)}).to_string();
-    for (payload, is_kept) in [(r#"{"on":1}"#, true), ("", false), (r#"{"t":2}"#, true), (&large, false)] {
+    for (payload, is_kept) in [(r#"{"on":1}"#, true), ("", false), (r#"{"t":2}"#, true), (&large, true)] {
         a.submit([Message { retain: true, ..a.message("z/a.b", payload) }]).await.remove(0).unwrap();
         let retained = a.db.services.mqtt.store().retained(&filter).await.unwrap();
         let kept = Vec::from_iter(retained.iter().map(|message| message.payload.as_slice()));
@@ -152,5 +152,5 @@ async fn a_message_without_a_row_is_unmatched_and_is_retained_or_cleared() {
     }
     assert_eq!(a.db.sql("SELECT CAST(t AS INT) FROM `z_a.b`").await, ["2", "3"]);
     assert_eq!(a.db.sql("SELECT COUNT(*) FROM _mqtt.messages").await, ["2"]);
-    assert_eq!(a.rejected().await, [r#"={"pad":"xxxx"#]);
+    assert_eq!(a.rejected().await, [""; 0]);
 }

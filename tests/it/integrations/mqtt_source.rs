@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::Fixture;
 use super::receiver::{Answer, Receiver};
 use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
-use crate::support::number;
+use crate::support::{number, wait_for};
 
 async fn start() -> (Fixture, Client) {
     let fixture = Fixture::start_process("service_id = 'e1'", &LISTEN, None).await;
@@ -133,4 +133,29 @@ async fn templates_read_the_message_and_retries_keep_each_topics_order() {
         assert_eq!(Vec::from_iter(accepted.map(|request| request.target)), Vec::from_iter(expected));
     }
     fixture.await_event("hook", "ERROR", "error", "field=$[n]").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_integration_gets_large_payloads_topics_and_properties() {
+    let (fixture, mut client) = start().await;
+    let receiver = create(&fixture, "hook", "'+/end'", "", ", 'payloadContentType' = 'TEXT'").await;
+    assert_eq!(client.publish("a/end", "small"), Some(0));
+    fixture.await_count("hook", "processed", 1).await;
+
+    let (payload, level, value) = ("p".repeat(1_000_000), "t".repeat(60_000), "v".repeat(65_535));
+    assert_eq!(client.publish("a/end", &payload), Some(0));
+    assert_eq!(client.publish(&format!("{level}/other"), "unmatched"), Some(0));
+    let properties = ["a", "b"].map(|name| UserProperty::new(name, &value).unwrap().into()).into();
+    let topic = format!("{level}/end");
+    assert_eq!(client.publish_with(&Publish { properties, ..Publish::new(&topic, "long") }), Some(0));
+    wait_for("both arrive", || async {
+        let payloads = members(&receiver, "payload");
+        payloads.contains(&json!(payload)) && payloads.contains(&json!("long"))
+    })
+    .await;
+    let long =
+        receiver.requests().into_iter().find(|request| request.body["payload"] == "long").unwrap().body;
+    assert!(long["topicName"] == topic && long["props"] == json!({"a": value, "b": value}));
+    fixture.await_count("hook", "lag_versions", 0).await;
+    assert!(!members(&receiver, "payload").contains(&json!("unmatched")));
 }

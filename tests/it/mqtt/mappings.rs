@@ -141,7 +141,7 @@ fn unmatched_messages_are_stored_whole_also_after_a_drop() {
         Publish { properties: property(4_096), ..Publish::new("big", "") },
     ];
     assert_eq!(publish_all(&mut client, messages), [0; 5]);
-    assert_eq!(stored_messages(&server), 4);
+    assert_eq!(stored_messages(&server), 6);
 
     for drop in ["DROP STABLE _mqtt.messages", "DROP TOPIC FORCE _mqtt_messages; DROP DATABASE _mqtt"] {
         server.sql(drop);

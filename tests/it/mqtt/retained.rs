@@ -2,9 +2,14 @@
 
 use std::time::Duration;
 
-use mqtt_protocol_core::mqtt::packet::{MessageExpiryInterval, WillDelayInterval};
+use mqtt_protocol_core::mqtt::packet::{
+    MessageExpiryInterval, SessionExpiryInterval, UserProperty, WillDelayInterval,
+};
 
-use super::{Client, LISTEN, Login, Publish, Reply, Version, port, start, stored_messages};
+use super::sessions::persistent;
+use super::{
+    Client, LISTEN, Login, Publish, Received, Reply, Version, port, start, start_with, stored_messages,
+};
 use crate::support::Server;
 use crate::support::mosquitto::mosquitto_sub;
 
@@ -46,6 +51,33 @@ fn a_retained_message_survives_a_restart_until_it_is_cleared() {
     assert_eq!(cleared.map(|message| (message.payload, message.retain)), [(vec![], false), (vec![], true)]);
     publisher.subscribe("#", 1);
     publisher.ping();
+}
+
+#[test]
+fn the_largest_packet_is_delivered_stored_and_retained() {
+    let mut server = start_with("max_packet_bytes = 16777216");
+    let properties = vec![UserProperty::new("k", "v".repeat(65_535)).unwrap().into(); 2];
+    let mut message = Publish { properties, ..retained(&"t".repeat(65_535), "") };
+    let mut client = root(&server);
+    // The length of the packet takes one more byte.
+    let payload_bytes = (16 << 20) - client.publish_packet(&message, 1).len() - 1;
+    message.payload = b"0123456".repeat(payload_bytes / 7 + 1).split_at(payload_bytes).0.to_vec();
+    let assert_arrives = |client: &mut Client| {
+        let Received { topic, payload, properties, .. } = client.receive();
+        assert!(topic == message.topic && payload == message.payload && properties == message.properties);
+    };
+    let mut subscriber = root(&server);
+    subscriber.subscribe("#", 1);
+    assert_eq!(client.publish_with(&message), Some(0));
+    assert_arrives(&mut subscriber);
+
+    server.kill();
+    server.start_again();
+    let mut subscriber = root(&server);
+    subscriber.subscribe("+", 1);
+    assert_arrives(&mut subscriber);
+    let lengths = server.sql("FLUSH DATABASE _mqtt; SELECT LENGTH(`payload`) FROM _mqtt.messages");
+    assert_eq!(lengths.lines().last(), Some(payload_bytes.to_string().as_str()));
 }
 
 #[test]
@@ -123,23 +155,34 @@ fn a_will_is_stored_and_delivered_unless_the_client_disconnects() {
 }
 
 #[test]
-fn a_delayed_will_is_cancelled_by_a_reconnect_and_published_at_a_stop() {
+fn a_delayed_will_is_due_when_its_delay_or_its_session_ends_unless_the_session_is_resumed() {
     let mut server = start();
     let mut watcher = root(&server);
     watcher.subscribe("state/+", 1);
-    let leave = |id: &str, delay_sec| {
+    let leave = |id: &str, delay_sec, expiry_sec| {
         let properties = vec![WillDelayInterval::new(delay_sec).unwrap().into()];
         let will = Publish { properties, ..retained(&format!("state/{id}"), "gone") };
-        let mut client = Client::connect(&server, Version::V5, &with_will(id, will));
+        let properties = vec![SessionExpiryInterval::new(expiry_sec).unwrap().into()];
+        let mut client = Client::connect(&server, Version::V5, &Login { properties, ..with_will(id, will) });
         client.send(&[0xE0, 1, 0x04]);
         assert_eq!(client.next(), Reply::Closed);
     };
-    leave("back", 600);
-    leave("late", 600);
-    Client::connect(&server, Version::V5, &Login::root().with_id("back")).disconnect();
-    leave("soon", 1);
-    assert_eq!(watcher.receive().topic, "state/soon");
+    for id in ["back", "late", "clean", "dropped"] {
+        leave(id, 3_600, 3_600);
+    }
+    Client::connect(&server, Version::V5, &persistent(Login::root(), "back")).disconnect();
+    leave("no_session", 3_600, 0);
+    assert_eq!(watcher.receive().topic, "state/no_session");
+    Client::connect(&server, Version::V5, &Login::root().with_id("clean")).disconnect();
+    assert_eq!(watcher.receive().topic, "state/clean");
+    leave("delay", 1, 3_600);
+    leave("expiry", 3_600, 1);
+    server.sql("DROP MQTT SESSION 'dropped'");
+    let mut due = [(); 3].map(|()| watcher.receive().topic);
+    due.sort();
+    assert_eq!(due, ["state/delay", "state/dropped", "state/expiry"]);
 
+    // A stop publishes the wills that wait.
     assert!(server.terminate().success());
     server.start_again();
     let mut client = root(&server);

@@ -26,6 +26,15 @@ impl Context {
         self.database.options.precision
     }
 
+    /// An MQTT message can be longer than the BLOB of a user's table.
+    pub(crate) fn blob_bytes_max(&self) -> usize {
+        if self.database.name == model::mqtt::DATABASE {
+            model::mqtt::STORED_BLOB_BYTES_MAX
+        } else {
+            model::BLOB_BYTES_MAX as usize
+        }
+    }
+
     /// Whether `name` hashes to this vnode. A table created on another vnode could never be found.
     pub(crate) fn is_placed_here(&self, name: &str) -> bool {
         self.database.vgroup_of(name) == Some(self.vgroup)

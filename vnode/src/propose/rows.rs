@@ -30,6 +30,7 @@ pub(super) fn bad_request(what: impl std::fmt::Display) -> Error {
 pub(super) fn validate_columns(
     schema: &TableSchema,
     precision: Precision,
+    blob_bytes_max: usize,
     columns: &[(ColumnId, ArrayRef)],
 ) -> Result<ValidatedColumns> {
     let Some((ColumnId::TIMESTAMP, first)) = columns.first() else {
@@ -52,7 +53,7 @@ pub(super) fn validate_columns(
         if values.len() != rows {
             return Err(bad_request(format!("columns differ in length: {}", column.name)));
         }
-        check_lengths(column.data_type, values, &column.name)?;
+        check_lengths(column.data_type, blob_bytes_max, values, &column.name)?;
         check_precision(&column.name, column.data_type, values)?;
         placed.push((at, *id, values.clone()));
     }
@@ -98,13 +99,14 @@ fn keys(schema: &TableSchema, placed: &[(usize, ColumnId, ArrayRef)]) -> Result<
 }
 
 /// Checks text and binary values against their declared length.
-fn check_lengths(data_type: DataType, values: &ArrayRef, name: &str) -> Result<()> {
+fn check_lengths(data_type: DataType, blob_bytes_max: usize, values: &ArrayRef, name: &str) -> Result<()> {
+    let fits_bytes = |bytes: &[u8]| {
+        if data_type.is_blob() { bytes.len() <= blob_bytes_max } else { data_type.fits_bytes(bytes) }
+    };
     let fits = values
         .as_string_opt::<i32>()
         .is_none_or(|texts| texts.iter().flatten().all(|text| data_type.fits(text)))
-        && values
-            .as_binary_opt::<i32>()
-            .is_none_or(|blobs| blobs.iter().flatten().all(|bytes| data_type.fits_bytes(bytes)));
+        && values.as_binary_opt::<i32>().is_none_or(|blobs| blobs.iter().flatten().all(fits_bytes));
     if fits { Ok(()) } else { Err(Error::with(Code::ValueTooLong, name)) }
 }
 
@@ -164,7 +166,7 @@ mod tests {
             let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![1]));
             let values = Decimal128Array::from_value(value, 1).with_precision_and_scale(4, scale).unwrap();
             let columns = [(ColumnId::TIMESTAMP, times), (schema.columns[1].id, Arc::new(values))];
-            validate_columns(&schema, Precision::Ms, &columns).err().map(|error| error.code())
+            validate_columns(&schema, Precision::Ms, 0, &columns).err().map(|error| error.code())
         };
         assert_eq!(refusal(-9_999, 2), None);
         assert_eq!(refusal(1, 3), Some(Code::WrongValueType));
@@ -177,8 +179,10 @@ mod tests {
     fn overlong_binary_values_are_refused() {
         let values: ArrayRef = Arc::new(BinaryArray::from_opt_vec(vec![None, Some(b"abc")]));
         for sized in [DataType::Varbinary, DataType::Geometry] {
-            check_lengths(sized(3), &values, "v").unwrap();
-            assert_eq!(check_lengths(sized(2), &values, "v").unwrap_err().code(), Code::ValueTooLong);
+            check_lengths(sized(3), 0, &values, "v").unwrap();
+            assert_eq!(check_lengths(sized(2), 3, &values, "v").unwrap_err().code(), Code::ValueTooLong);
         }
+        check_lengths(DataType::Blob, 3, &values, "v").unwrap();
+        assert_eq!(check_lengths(DataType::Blob, 2, &values, "v").unwrap_err().code(), Code::ValueTooLong);
     }
 }

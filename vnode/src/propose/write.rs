@@ -111,7 +111,8 @@ fn validate_block<'a>(
     block: &'a WriteBlock,
 ) -> Result<ValidatedBlock<'a>> {
     let (owner, owner_name, schema) = owner_of(&state.read(), context, block)?;
-    let validated = rows::validate_columns(&schema, context.precision(), &block.columns)?;
+    let validated =
+        rows::validate_columns(&schema, context.precision(), context.blob_bytes_max(), &block.columns)?;
     let timestamps = validated.columns.iter().find(|(id, _)| *id == ColumnId::TIMESTAMP);
     let (_, timestamps) =
         timestamps.ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
@@ -176,7 +177,12 @@ impl ValidatedBlock<'_> {
         let current = state.current_schema(self.owner);
         let current = current.ok_or_else(|| Error::with(Code::TableNotExist, &self.owner_name))?;
         if current.version != self.schema.version {
-            let validated = rows::validate_columns(current, context.precision(), &self.columns)?;
+            let validated = rows::validate_columns(
+                current,
+                context.precision(),
+                context.blob_bytes_max(),
+                &self.columns,
+            )?;
             self.columns = validated.columns;
             self.complete = validated.complete;
             self.schema = Arc::clone(current);

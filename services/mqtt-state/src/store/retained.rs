@@ -2,6 +2,7 @@
 //!
 //! A topic's child table has one row, which each retained message overwrites. Clearing makes the row expire.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -11,22 +12,20 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
 use ingest::messages::Rejections;
-use model::mqtt::{DATABASE, Filter, Message};
+use model::mqtt::{DATABASE, Filter, Message, OVERFLOW_COLUMN, Properties, overflowed_topic};
 use model::{Clock as _, Code, Error, Result, TableUid, VARCHAR_TAG_BYTES_MAX, Value};
 use query::ast::ObjectName;
 use row_writer::Bound;
-use system_logs::mqtt::RETAINED;
+use system_logs::mqtt::{MessageTable, RETAINED, has_overflow};
 use tokio::sync::Mutex;
 
 use super::batch::Checked;
-use super::system::{fits, table_name};
+use super::system::table_name;
 use super::{MqttStore, Store};
 
 /// The timestamp of every row: 2200-01-01, which KEEP does not reach.
 const ROW_TIME_NS: i64 = 7_258_118_400 * NS_PER_SECOND;
 const NS_PER_SECOND: i64 = 1_000_000_000;
-/// The most memory that the retained messages of one subscription may take.
-const RESULT_BYTES_MAX: usize = 64 << 20;
 /// How long a node in a cluster relies on its count, which misses the changes through other nodes.
 const RECOUNT_NS: i64 = 10 * NS_PER_SECOND;
 /// The same at the limit, where expired messages may have made room.
@@ -48,12 +47,13 @@ impl MqttStore {
     /// The unexpired retained messages of all nodes that match a filter, in topic order.
     ///
     /// # Errors
-    /// [`Code::MqttLimit`] if they take more than 64 MiB, or the reason why `_mqtt` cannot be read.
+    /// [`Code::MqttLimit`] if they take more than [`filter_bytes_max`](crate::MqttStoreSettings::filter_bytes_max), or
+    /// the reason why `_mqtt` cannot be read.
     #[inline(never)]
     pub fn retained<'a>(&'a self, filter: &'a Filter) -> BoxFuture<'a, Result<Vec<Arc<Message>>>> {
         Box::pin(async move {
             match self.0.routes().retained.clone()? {
-                Some(_) => self.0.read_retained(filter).await,
+                Some(found) => self.0.read_retained(filter, has_overflow(&found.stable.schema)).await,
                 None => Ok(Vec::new()),
             }
         })
@@ -61,18 +61,16 @@ impl MqttStore {
 }
 
 impl Store {
-    /// The row that keeps or clears a retained message. `None` if there is nothing to clear. A message that is too large
-    /// clears its predecessor, which would otherwise pass for the latest.
+    /// The row that keeps or clears a retained message. `None` if there is nothing to clear. A message that the table
+    /// cannot be widened for clears its predecessor, which would otherwise pass for the latest.
     pub(super) async fn retained_row(
         &self,
         message: &Message,
         rejected: &mut Rejections,
     ) -> Result<Option<Checked>> {
-        if fits(RETAINED.name, message, rejected) {
-            return self.replace_retained(message, rejected).await;
-        }
-        if message.topic.len() > VARCHAR_TAG_BYTES_MAX.into() {
-            return Ok(None);
+        match self.replace_retained(message, rejected).await {
+            Err(error) if error.code() == Code::MqttTooLarge => self.note_unstored(message, error, rejected),
+            row => return row,
         }
         let (topic, received_ns) = (message.topic.clone(), message.received_ns);
         self.replace_retained(&Message { topic, received_ns, ..Message::default() }, rejected).await
@@ -98,7 +96,9 @@ impl Store {
             None => ROW_TIME_NS,
         };
         let extra = [message.received_ns, expires_ns].map(Value::Timestamp);
-        let bound = self.bind_system(retained, message, Some(ROW_TIME_NS), extra, rejected);
+        let bound = self
+            .bind_system((MessageTable::Retained, retained), message, Some(ROW_TIME_NS), extra, rejected)
+            .await?;
         let mut count = self.retained.0.lock().await;
         if is_cleared {
             count.tables.remove(&bound.child.name);
@@ -153,10 +153,11 @@ impl Store {
         Ok(())
     }
 
-    async fn read_retained(&self, filter: &Filter) -> Result<Vec<Arc<Message>>> {
-        let mut sql =
-            "SELECT `topic`, `payload`, `qos`, client_id, `props`, received FROM t WHERE expires > ?"
-                .to_owned();
+    async fn read_retained(&self, filter: &Filter, has_overflow: bool) -> Result<Vec<Arc<Message>>> {
+        let overflow = if has_overflow { format!(", `{OVERFLOW_COLUMN}`") } else { String::new() };
+        let mut sql = format!(
+            "SELECT `topic`, `payload`, `qos`, client_id, `props`, received{overflow} FROM t WHERE expires > ?"
+        );
         let mut values = vec![Value::Int(self.engine.clock().now_ns())];
         let mut table = RETAINED.name.to_owned();
         match filter.as_str().split_once(['+', '#']).map(|(prefix, _)| prefix.strip_suffix('/')) {
@@ -166,20 +167,21 @@ impl Store {
                     return Ok(Vec::new());
                 }
             }
-            Some(Some(parent)) => {
+            // The tag has only the start of a longer topic.
+            Some(Some(parent)) if parent.len() <= VARCHAR_TAG_BYTES_MAX.into() => {
                 // `0` is the character after `/`.
                 sql.push_str(" AND `topic` >= ? AND `topic` < ?");
                 values.extend([parent.to_owned(), format!("{parent}0")].map(Value::Text));
             }
-            Some(None) => {}
+            Some(_) => {}
         }
         let mut rows =
             self.engine.select_as_system(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
-        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let (mut messages, mut bytes, bytes_max) = (Vec::new(), 0, self.settings.filter_bytes_max);
         while let Some(batch) = rows.next().await {
             bytes += decode(&batch?, filter, &mut messages)?;
-            if bytes > RESULT_BYTES_MAX {
-                let detail = format!("the retained messages of the filter exceed {RESULT_BYTES_MAX} bytes");
+            if bytes > bytes_max {
+                let detail = format!("the retained messages of the filter exceed {bytes_max} bytes");
                 return Err(Error::with(Code::MqttLimit, detail).hint("subscribe with narrower filters"));
             }
         }
@@ -197,18 +199,26 @@ fn decode(batch: &RecordBatch, filter: &Filter, messages: &mut Vec<Arc<Message>>
     let (topics, payloads) = (texts(0)?, column(batch, 1, &DataType::Binary)?);
     let (qos, clients, properties, received) = (integers(2)?, texts(3)?, texts(4)?, integers(5)?);
     let mut bytes = 0;
-    for row in (0..batch.num_rows()).filter(|row| filter.matches(topics.value(*row))) {
-        let json = if properties.is_valid(row) { properties.value(row) } else { "{}" };
+    let overflows = batch.columns().get(6).and_then(|overflows| overflows.as_binary_opt::<i32>());
+    for row in 0..batch.num_rows() {
+        let overflow = overflows.filter(|all| all.is_valid(row)).map(|all| all.value(row));
+        let topic = overflow.and_then(overflowed_topic).map_or(Cow::Borrowed(topics.value(row)), Cow::Owned);
+        if !filter.matches(&topic) {
+            continue;
+        }
+        let json = properties.is_valid(row).then(|| properties.value(row));
         let message = Message {
-            topic: topics.value(row).to_owned(),
+            topic: topic.into_owned(),
             payload: payloads.as_binary::<i32>().value(row).to_vec(),
             qos: u8::try_from(qos.value(row)).unwrap_or(0).min(2),
             retain: true,
             client_id: clients.value(row).into(),
             received_ns: received.value(row),
-            properties: serde_json::from_str(json).unwrap_or_default(),
+            properties: Properties::of_columns(json, overflow),
+            ..Message::default()
         };
-        bytes += size_of::<Message>() + message.topic.len() + message.payload.len() + json.len();
+        bytes += size_of::<Message>() + message.topic.len() + message.payload.len();
+        bytes += json.map_or(0, str::len) + overflow.map_or(0, <[u8]>::len);
         messages.push(Arc::new(message));
     }
     Ok(bytes)

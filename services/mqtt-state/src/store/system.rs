@@ -5,38 +5,46 @@ use std::fmt::Write as _;
 use engine::service::CheckedStable;
 use ingest::RejectedValue;
 use ingest::messages::{ChildRows, Rejections, Row, check_size};
-use model::mqtt::{Message, Properties};
-use model::{Clock as _, Result, VARCHAR_TAG_BYTES_MAX, Value};
+use model::mqtt::{Message, OVERFLOWED_PROPERTIES, Overflow, Properties, STORED_BLOB_BYTES_MAX};
+use model::{Clock as _, Code, Error, Result, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX, Value};
 use ring::digest::{SHA256, digest};
 use row_writer::Bound;
-use system_logs::mqtt::{CLIENT_ID_BYTES_MAX, NODE_BYTES_MAX, PAYLOAD_BYTES_MAX, PROPERTIES_BYTES_MAX};
+use system_logs::mqtt::{MessageTable, NODE_BYTES_MAX, RowSize, has_overflow};
 
 use super::Store;
 use super::batch::Checked;
 use super::routes::Routes;
 
-const MESSAGES: &str = "messages";
-
-/// Whether a message fits into a row of the super table `stable`. It is rejected if not.
-pub(super) fn fits(stable: &str, message: &Message, rejected: &mut Rejections) -> bool {
-    let checked = check_size("payload_bytes", message.payload.len(), PAYLOAD_BYTES_MAX.into())
-        .and_then(|()| check_size("topic_bytes", message.topic.len(), VARCHAR_TAG_BYTES_MAX.into()))
-        .and_then(|()| check_size("client_id_bytes", message.client_id.len(), CLIENT_ID_BYTES_MAX.into()));
-    checked.map_err(|reason| rejected.push(stable, RejectedValue::new("", &message.payload, reason))).is_ok()
+/// The topic and the properties of a message, divided among the columns.
+struct Parts<'a> {
+    tag: &'a str,
+    props: Option<String>,
+    overflow: Option<Vec<u8>>,
 }
 
-/// The properties of a message as JSON. NULL if it has none, or if they are rejected.
-fn properties(stable: &str, message: &Message, rejected: &mut Rejections) -> Value {
-    if message.properties == Properties::default() {
-        return Value::Null;
-    }
-    // They are strings, numbers and bytes, which always have a JSON form.
-    let json = serde_json::to_string(&message.properties).unwrap_or_default();
-    match check_size("properties_bytes", json.len(), PROPERTIES_BYTES_MAX.into()) {
-        Ok(()) => Value::Text(json),
-        Err(reason) => {
-            rejected.push(stable, RejectedValue::new("props", json.as_bytes(), reason));
-            Value::Null
+impl<'a> Parts<'a> {
+    /// Escapes can make the JSON of properties six times as long as their packet. They are rejected if no BLOB holds it.
+    fn of(table: MessageTable, message: &'a Message, rejected: &mut Rejections) -> Self {
+        let Message { topic, properties, .. } = message;
+        let tag = topic.get(..topic.floor_char_boundary(VARCHAR_TAG_BYTES_MAX.into())).unwrap_or_default();
+        // They are strings, numbers and bytes, which always have a JSON form.
+        let json = (*properties != Properties::default())
+            .then(|| serde_json::to_string(properties).unwrap_or_default());
+        let long_topic = (tag.len() < topic.len()).then_some(topic);
+        let overflow = |props: Option<&Properties>| {
+            let is_needed = long_topic.is_some() || props.is_some();
+            is_needed.then(|| serde_json::to_vec(&Overflow { topic: long_topic, props }).unwrap_or_default())
+        };
+        let Some(long) = json.as_ref().filter(|json| json.len() > VARCHAR_BYTES_MAX.into()) else {
+            return Self { tag, props: json, overflow: overflow(None) };
+        };
+        let both = overflow(Some(properties));
+        match check_size("properties_bytes", both.as_ref().map_or(0, Vec::len), STORED_BLOB_BYTES_MAX) {
+            Ok(()) => Self { tag, props: Some(OVERFLOWED_PROPERTIES.to_owned()), overflow: both },
+            Err(reason) => {
+                rejected.push(table.name(), RejectedValue::new("props", long.as_bytes(), reason));
+                Self { tag, props: None, overflow: overflow(None) }
+            }
         }
     }
 }
@@ -52,16 +60,13 @@ pub(super) fn table_name(stable: &str, topic: &str) -> String {
 }
 
 impl Store {
-    /// The row of a message in `messages`, unless it is too large.
+    /// The row of a message in `messages`.
     pub(super) async fn logged_row(
         &self,
         routes: &Routes,
         message: &Message,
         rejected: &mut Rejections,
-    ) -> Result<Option<Checked>> {
-        if !fits(MESSAGES, message, rejected) {
-            return Ok(None);
-        }
+    ) -> Result<Checked> {
         let messages = match &routes.messages {
             Ok(Some(messages)) => messages.clone(),
             _ => self.logs.ensure_mqtt_database().await?,
@@ -69,31 +74,72 @@ impl Store {
         let node = self.engine.endpoint();
         let node = node.get(..node.floor_char_boundary(NODE_BYTES_MAX.into())).unwrap_or_default();
         let extra = [Value::Bool(message.retain), Value::Text(node.to_owned())];
-        let row = self.bind_system(messages, message, None, extra, rejected);
-        Ok(Some((self.table(&row).await?, row)))
+        let row =
+            self.bind_system((MessageTable::Messages, messages), message, None, extra, rejected).await?;
+        Ok((self.table(&row).await?, row))
     }
 
-    /// The row of a message that [`fits`], in either super table.
-    pub(super) fn bind_system(
+    /// The row of a message in either super table, which is widened if it has to be.
+    ///
+    /// # Errors
+    /// [`Code::MqttTooLarge`] if a user's stream or topic prevents that.
+    pub(super) async fn bind_system(
         &self,
-        CheckedStable { database, stable }: CheckedStable,
+        (table, mut found): (MessageTable, CheckedStable),
         message: &Message,
         tick: Option<i64>,
         extra: [Value; 2],
         rejected: &mut Rejections,
-    ) -> Bound {
+    ) -> Result<Bound> {
+        let Parts { tag, props, overflow } = Parts::of(table, message, rejected);
+        let size = RowSize {
+            payload_bytes: message.payload.len(),
+            properties_bytes: props.as_ref().map_or(0, String::len),
+            overflows: overflow.is_some(),
+        };
+        if !size.fits(&found.stable.schema) {
+            found =
+                self.logs.widen_mqtt_table(table, size).await.map_err(|error| not_widened(table, error))?;
+        }
+        let CheckedStable { database, stable } = found;
         let common = [
             Value::Bytes(message.payload.clone()),
             Value::Int(message.qos.into()),
             Value::Text(message.client_id.as_ref().to_owned()),
-            properties(&stable.name, message, rejected),
+            props.map_or(Value::Null, Value::Text),
         ];
-        let cells = (1..).zip(common.into_iter().chain(extra)).collect();
+        let overflow = has_overflow(&stable.schema).then(|| overflow.map_or(Value::Null, Value::Bytes));
+        let cells = (1..).zip(common.into_iter().chain(extra).chain(overflow)).collect();
         let child = ChildRows {
             name: table_name(&stable.name, &message.topic),
-            tags: vec![(0, Value::Text(message.topic.clone()))],
+            tags: vec![(0, Value::Text(tag.to_owned()))],
             rows: vec![Row { tick, is_generated: false, cells }],
         };
-        Bound { database, stable, checked_ns: self.engine.clock().now_ns(), mark: 0, child }
+        Ok(Bound { database, stable, checked_ns: self.engine.clock().now_ns(), mark: 0, child })
+    }
+}
+
+fn not_widened(table: MessageTable, error: Error) -> Error {
+    if !matches!(error.code(), Code::StreamMustDrop | Code::TopicMustDrop) {
+        return error;
+    }
+    let detail =
+        format_args!("the payload of _mqtt.{} cannot become a BLOB: {}", table.name(), error.message());
+    Error::with(Code::MqttTooLarge, detail).hint(error.help())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn properties_beyond_a_blob_are_rejected_and_the_topic_is_kept() {
+        let user = vec![(String::new(), "\u{1}".repeat(65_535)); 86];
+        let properties = Properties { user, ..Properties::default() };
+        let message = Message { topic: "€".repeat(6_000), properties, ..Message::default() };
+        let mut rejected = Rejections::default();
+        let Parts { tag, props, overflow } = Parts::of(MessageTable::Messages, &message, &mut rejected);
+        assert_eq!((tag.len(), props, rejected.entries().len()), (16_380, None, 1));
+        assert_eq!(model::mqtt::overflowed_topic(&overflow.unwrap()).as_ref(), Some(&message.topic));
     }
 }

@@ -48,8 +48,8 @@ pub struct ScanPlan {
 impl ScanPlan {
     /// Whether one of the output columns is a BLOB.
     pub(crate) fn reads_blob(&self) -> bool {
-        let blob = self.schema.columns.iter().find(|column| column.data_type.is_blob());
-        blob.is_some_and(|blob| self.columns.contains(&ScanColumn::Column(blob.id)))
+        let mut blobs = self.schema.columns.iter().filter(|column| column.data_type.is_blob());
+        blobs.any(|blob| self.columns.contains(&ScanColumn::Column(blob.id)))
     }
 }
 
