@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Version::{V5, V311};
 use super::limits::wait_until;
-use super::telemetry::{publish_all, rows};
+use super::telemetry::{publish_all, rejected, rows};
 use super::{Client, Login, Publish, Reply, metric, start, start_with, stored_messages};
 use crate::support::Server;
 
@@ -101,4 +101,31 @@ fn new_topics_are_refused_at_the_limit_and_known_ones_are_not() {
     assert_eq!(publish(&mut client, &["c", "e", "d"]), [0x97, 0x97, 0]);
     let topics = BTreeSet::from_iter(rows(&server, "SELECT `topic` FROM _mqtt.messages"));
     assert_eq!(Vec::from_iter(topics), ["a", "b", "d"]);
+}
+
+#[test]
+fn a_client_without_reason_codes_is_not_blocked_at_a_limit() {
+    let server = start_with("topics_max = 4\nretained_max = 1");
+    let retained = |topic| Publish { retain: true, ..Publish::new(topic, "m") };
+    let mut subscriber = root(&server);
+    subscriber.subscribe("#", 1);
+    // The table of a session is not a topic's.
+    let session = Login { is_persistent: true, ..Login::root().with_id("bridge") };
+    let mut bridge = Client::connect(&server, V311, &session);
+    let messages =
+        ["a", "b"].map(retained).into_iter().chain(["c", "d", "a"].map(|topic| Publish::new(topic, "m")));
+    assert_eq!(publish_all(&mut bridge, messages), [0; 5]);
+    assert_eq!([(); 5].map(|()| subscriber.receive().topic), ["a", "b", "c", "d", "a"]);
+    assert_eq!(rows(&server, "SELECT `topic` FROM _mqtt.messages ORDER BY `topic`"), ["a", "a", "b", "c"]);
+    assert_eq!(rejected(&server), ["b,,m", "d,,m"]);
+    assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="limit"}"#), 2.0);
+    for limit in ["retained_max=1", "topics_max=4"] {
+        wait_until(limit, || server.log().contains(limit));
+    }
+
+    let mut client = root(&server);
+    assert_eq!(publish_all(&mut client, [retained("b"), Publish::new("d", "m")]), [0x97; 2]);
+    client.subscribe("#", 1);
+    assert_eq!(client.receive().topic, "a");
+    [client, subscriber].iter_mut().for_each(Client::ping);
 }

@@ -2,11 +2,14 @@
 //!
 //! The task of the publishing connection takes its messages in order (`batch`). It picks their tables (`routes`), decodes
 //! them (`decode`, `mapping`), and hands their rows to the [`RowWriter`]. With `ingest = "queue"`, what a device sends goes
-//! to the log of the queue Main (`ingest_queue`).
+//! to the log of the queue Main (`ingest_queue`). A `gateway` sends for many devices. Persistent
+//! sessions get `copies`.
 
 mod attributes;
 mod batch;
+mod copies;
 mod decode;
+mod gateway;
 mod ingest_queue;
 mod mapping;
 mod publisher;
@@ -15,6 +18,7 @@ mod retained;
 mod routes;
 mod system;
 mod topic_limit;
+mod unstored;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,12 +33,17 @@ use routing::relay::MqttRelay;
 use row_writer::{Receipt, RowWriter, is_bad_content};
 use system_logs::SystemLogs;
 
+pub use self::attributes::KnownAttributes;
 use self::batch::Batch;
+use self::gateway::GatewayIndex;
 pub(crate) use self::mapping::time_rules;
 pub use self::publisher::Publisher;
 use self::retained::RetainedTopics;
-use self::routes::Routes;
+use self::routes::{Routes, Target, private_target};
 use self::topic_limit::TopicLimit;
+use self::unstored::LoggedCauses;
+use crate::device_api::{ApiTopic, SHORT_PREFIX};
+use crate::sessions::PersistentSessions;
 use crate::settings::MqttStoreSettings;
 
 /// The pauses before a message is checked again, after a column has changed its type under its rows.
@@ -53,10 +62,13 @@ struct Store {
     logs: Arc<SystemLogs>,
     writer: Arc<RowWriter>,
     relay: Arc<MqttRelay>,
+    sessions: Arc<PersistentSessions>,
     settings: MqttStoreSettings,
     routes: Mutex<Option<Arc<Routes>>>,
     retained: RetainedTopics,
     topic_limit: TopicLimit,
+    logged_causes: LoggedCauses,
+    gateways: Arc<GatewayIndex>,
 }
 
 impl MqttStore {
@@ -65,32 +77,85 @@ impl MqttStore {
         logs: Arc<SystemLogs>,
         writer: Arc<RowWriter>,
         relay: Arc<MqttRelay>,
+        sessions: Arc<PersistentSessions>,
         settings: MqttStoreSettings,
     ) -> Self {
-        let (routes, retained, topic_limit) = Default::default();
-        Self(Arc::new(Store { engine, logs, writer, relay, settings, routes, retained, topic_limit }))
+        let (routes, retained, topic_limit, logged_causes) = Default::default();
+        Self(Arc::new(Store {
+            gateways: Arc::default(),
+            engine,
+            logs,
+            writer,
+            relay,
+            sessions,
+            settings,
+            routes,
+            retained,
+            topic_limit,
+            logged_causes,
+        }))
     }
 
-    /// Queues authorized messages in order, and keeps or clears retained messages. Waits while a queue is full or a
-    /// schema is extended.
+    /// Whether the publisher's messages on this topic reach no subscriber, as those of the device API do not.
+    #[must_use]
+    pub fn is_private(&self, publisher: &Publisher, topic: &str) -> bool {
+        self.0.is_private(publisher, topic)
+    }
+
+    /// Passes a message that its publisher may not send to the rejected log.
+    pub(crate) fn reject_denied(&self, publisher: &Publisher, message: &Message, error: Error) {
+        let mut rejected = Rejections::default();
+        rejected.payload(&message.payload, error);
+        self.0.writer.record(&publisher.source(Target::Private, message), &rejected);
+    }
+
+    /// Queues authorized messages in order, also for persistent sessions, and keeps or clears retained messages. Waits
+    /// while a queue is full or a schema is extended.
+    ///
+    /// A message past `topics_max` or `retained_max` succeeds without its row in `_mqtt`, and is logged. A client that
+    /// learnt of the refusal only by a closed connection would send it again for ever, ahead of all others.
     #[inline(never)]
-    #[expect(
-        clippy::async_yields_async,
-        reason = "the caller queues further messages before it awaits these"
-    )]
     pub fn submit(
         &self,
         publisher: &Arc<Publisher>,
         messages: Vec<Arc<Message>>,
+    ) -> BoxFuture<'static, Outcomes> {
+        self.submit_batch(publisher, messages, false)
+    }
+
+    /// Like [`Self::submit`], for a client that takes reason codes. Past those limits, a message with QoS 1 or 2 fails
+    /// with [`Code::MqttLimit`], and nothing of it is stored.
+    #[inline(never)]
+    pub fn submit_refusable(
+        &self,
+        publisher: &Arc<Publisher>,
+        messages: Vec<Arc<Message>>,
+    ) -> BoxFuture<'static, Outcomes> {
+        self.submit_batch(publisher, messages, true)
+    }
+
+    #[expect(
+        clippy::async_yields_async,
+        reason = "the caller queues further messages before it awaits these"
+    )]
+    fn submit_batch(
+        &self,
+        publisher: &Arc<Publisher>,
+        messages: Vec<Arc<Message>>,
+        is_refusable: bool,
     ) -> BoxFuture<'static, Outcomes> {
         let (store, publisher) = (Arc::clone(&self.0), Arc::clone(publisher));
         Box::pin(async move {
             let (receipt, stored) = Receipt::new(messages.len());
             // An old catalog may lack the mapping that a message is meant for.
             match store.engine.cache().admit().await.map(drop) {
-                Ok(()) => Batch::new(&store, &publisher, &messages, receipt).queue().await,
+                Ok(()) => {
+                    Batch::new(&store, &publisher, &messages, Arc::clone(&receipt)).queue(is_refusable).await
+                }
                 Err(error) => (0..messages.len()).for_each(|index| receipt.fail(index, error.clone())),
             }
+            let copies = store.queue_copies(&publisher, &messages, &receipt).await;
+            drop(receipt);
             let outcomes: Outcomes = Box::pin(async move {
                 let mut results = stored.await;
                 for (result, message) in results.iter_mut().zip(&messages) {
@@ -98,6 +163,7 @@ impl MqttStore {
                         *result = Box::pin(store.settle(&publisher, message, error.clone())).await;
                     }
                 }
+                copies.settle(&mut results).await;
                 results
             });
             outcomes
@@ -121,11 +187,22 @@ impl Store {
         if !is_bad_content(&error) {
             return Err(error);
         }
+        self.reject(publisher, message, error);
+        Ok(())
+    }
+
+    fn reject(&self, publisher: &Publisher, message: &Message, error: Error) {
         let (routes, mut rejected) = (self.routes(), Rejections::default());
         rejected.payload(&message.payload, error);
-        let target = routes.target(publisher.device.is_some(), &message.topic);
+        let target = routes.target(publisher.device.as_deref(), &message.topic);
         self.writer.record(&publisher.source(target, message), &rejected);
-        Ok(())
+    }
+
+    fn is_private(&self, publisher: &Publisher, topic: &str) -> bool {
+        let Some(device) = publisher.device.as_deref() else { return false };
+        ApiTopic::of(topic, device.is_gateway).is_some()
+            || (topic.starts_with(SHORT_PREFIX)
+                && private_target(&self.engine.metadata(), device, topic).is_some())
     }
 
     /// The routes for the current metadata.

@@ -1,4 +1,4 @@
-//! Limits the child tables of `_mqtt`. There is one for each topic, and it takes memory until it is dropped.
+//! Limits the child tables of `_mqtt.messages` and `_mqtt.retained`. There is one for each topic, and it takes memory until it is dropped.
 //!
 //! The node keeps an upper estimate: the vnodes' last count, plus every table that it has admitted since. Below the
 //! limit it admits a table without asking whether that exists.
@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::join_all;
 use model::mqtt::DATABASE;
 use model::{Clock as _, Code, DatabaseId, Error, Result, VgroupId};
+use query::source::TableListRequest;
 use row_writer::{Bound, Reservation, Table};
+use system_logs::mqtt::MessageTable;
 use tokio::sync::Mutex;
 
 use super::Store;
@@ -95,10 +98,31 @@ impl Store {
         let vgroups = &bound.database.vgroups;
         let statuses = self.engine.statuses(vgroups).await;
         count.counted.retain(|vgroup, _| vgroups.contains(vgroup));
-        for (vgroup, status) in vgroups.iter().zip(statuses) {
-            count.counted.extend(status.ok().map(|status| (*vgroup, status.counts.tables)));
+        let answers = vgroups.iter().zip(statuses);
+        let answers = Vec::from_iter(
+            answers.filter_map(|(vgroup, status)| Some((*vgroup, status.ok()?.counts.tables))),
+        );
+        count.counted.extend(answers.iter().copied());
+        // Below the limit, an estimate that includes the tables of sessions will do.
+        if count.counted.values().sum::<usize>().saturating_add(in_flight) >= self.settings.topics_max {
+            let of_topics = |(vgroup, tables): (VgroupId, usize)| async move {
+                (vgroup, tables.saturating_sub(self.other_children(vgroup).await.unwrap_or(0)))
+            };
+            count.counted.extend(join_all(Vec::from_iter(answers.into_iter().map(of_topics))).await);
         }
         count.database = Some(bound.database.id);
         (count.admitted, count.counted_ns) = (in_flight, self.engine.clock().now_ns());
+    }
+
+    /// The child tables of a vgroup that belong to no topic.
+    async fn other_children(&self, vgroup: VgroupId) -> Result<usize> {
+        let database = Arc::clone(self.engine.cache().catalog().database(DATABASE)?);
+        let of_topics = [MessageTable::Messages.name(), MessageTable::Retained.name()];
+        let others = database.stables.values().filter(|stable| !of_topics.contains(&stable.name.as_str()));
+        let (vnode, mut children) = (self.engine.router().route(vgroup)?, 0);
+        for stable in Vec::from_iter(others.map(|stable| stable.uid)) {
+            children += vnode.select_children(TableListRequest { stable, filter: None }).await?.len();
+        }
+        Ok(children)
     }
 }
