@@ -8,12 +8,19 @@ use services::MqttStoreSettings;
 
 use super::rate::Rate;
 
+/// The memory that each message of `outbound_queue` stands for.
+const OUTBOUND_BYTES_EACH: usize = 64 << 10;
+/// This many of the largest packets fit any queue.
+const BURST_PACKETS: usize = 8;
+
 /// The settings of the MQTT listener. docs/mqtt.md describes them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MqttSettings {
     /// Whether clients may connect without credentials.
     pub anonymous: bool,
+    /// Whether anonymous clients get persistent sessions. They share one namespace of client ids.
+    pub anonymous_sessions: bool,
     /// Whether repeated failed logins block the client's IP address for a while.
     pub ip_limits: bool,
     /// Whether clients may subscribe to `#`.
@@ -50,7 +57,15 @@ pub struct MqttSettings {
     pub topics_max: usize,
     /// The most subscriptions of one connection.
     pub subscriptions_per_client: usize,
-    /// The time for the TLS handshake and CONNECT.
+    /// The most bytes that the filters of one connection may have together.
+    pub subscription_bytes_per_client: usize,
+    /// The longest time for which a session outlives its connection.
+    pub session_expiry_max_sec: u32,
+    /// The most persistent sessions in the cluster.
+    pub sessions_max: usize,
+    /// The most messages that wait in the queue of one session.
+    pub session_queue_max: usize,
+    /// The time for the TLS handshake, the WebSocket upgrade and CONNECT.
     pub connect_timeout_ms: u32,
     /// The time for storing a message, or for answering a request.
     pub timeout_ms: u32,
@@ -87,6 +102,7 @@ impl Default for MqttSettings {
         let store = MqttStoreSettings::default();
         Self {
             anonymous: false,
+            anonymous_sessions: false,
             ip_limits: false,
             allow_root_wildcard: true,
             store_unmatched: store.store_unmatched,
@@ -95,7 +111,7 @@ impl Default for MqttSettings {
             type_cast: store.type_cast,
             numbers: MqttNumbers::Double,
             ack_bad_payload: false,
-            max_packet_bytes: 65_536,
+            max_packet_bytes: 1 << 20,
             max_connections: 10_000,
             max_client_id_bytes: 256,
             max_levels: 128,
@@ -104,7 +120,11 @@ impl Default for MqttSettings {
             max_keep_alive_sec: 600,
             retained_max: store.retained_max,
             topics_max: store.topics_max,
-            subscriptions_per_client: 100,
+            subscriptions_per_client: 10_000,
+            subscription_bytes_per_client: 1 << 20,
+            session_expiry_max_sec: store.session_expiry_max_sec,
+            sessions_max: store.sessions_max,
+            session_queue_max: store.session_queue_max,
             connect_timeout_ms: 10_000,
             timeout_ms: 10_000,
             client_rate: String::new(),
@@ -130,6 +150,10 @@ impl MqttSettings {
             ("max_keep_alive_sec", self.max_keep_alive_sec.into(), 1..=65_535),
             ("topics_max", self.topics_max as u64, 1..=1_000_000_000),
             ("subscriptions_per_client", self.subscriptions_per_client as u64, 0..=100_000),
+            ("subscription_bytes_per_client", self.subscription_bytes_per_client as u64, 1..=1 << 30),
+            ("session_expiry_max_sec", self.session_expiry_max_sec.into(), 1..=u32::MAX.into()),
+            ("sessions_max", self.sessions_max as u64, 0..=10_000_000),
+            ("session_queue_max", self.session_queue_max as u64, 1..=10_000_000),
             ("connect_timeout_ms", self.connect_timeout_ms.into(), 1..=3_600_000),
             ("timeout_ms", self.timeout_ms.into(), 1..=3_600_000),
             ("outbound_queue", self.outbound_queue as u64, 1..=10_000_000),
@@ -157,7 +181,11 @@ impl MqttSettings {
             integers_as_bigint: self.numbers == MqttNumbers::Auto,
             max_string_bytes: self.max_string_bytes,
             retained_max: self.retained_max,
+            filter_bytes_max: MqttStoreSettings::default().filter_bytes_max.max(self.burst_bytes()),
             topics_max: self.topics_max,
+            session_expiry_max_sec: self.session_expiry_max_sec,
+            sessions_max: self.sessions_max,
+            session_queue_max: self.session_queue_max,
             ingests_into_queue: self.ingest == MqttIngest::Queue,
         }
     }
@@ -166,9 +194,14 @@ impl MqttSettings {
         Duration::from_millis(self.timeout_ms.into())
     }
 
-    /// The memory of a subscriber's queue that is full of the largest messages.
+    /// The most memory of a subscriber's queue.
     pub(super) fn outbound_bytes(&self) -> usize {
-        self.outbound_queue.saturating_mul((self.max_packet_bytes as usize).max(65_536))
+        self.outbound_queue.saturating_mul(OUTBOUND_BYTES_EACH).max(self.burst_bytes())
+    }
+
+    /// The least that a bound on the bytes of waiting messages must allow.
+    const fn burst_bytes(&self) -> usize {
+        BURST_PACKETS.saturating_mul(self.max_packet_bytes as usize)
     }
 
     /// Checks the depth of a topic or filter.
@@ -191,10 +224,22 @@ mod tests {
         for (key, settings) in [
             ("receive_maximum=0", MqttSettings { receive_maximum: 0, ..default() }),
             ("topics_max=0", MqttSettings { topics_max: 0, ..default() }),
+            ("session_queue_max=0", MqttSettings { session_queue_max: 0, ..default() }),
+            ("session_expiry_max_sec=0", MqttSettings { session_expiry_max_sec: 0, ..default() }),
             ("max_packet_bytes", MqttSettings { max_packet_bytes: u32::MAX, ..default() }),
             ("client_rate", MqttSettings { client_rate: "10".into(), ..default() }),
         ] {
             assert!(settings.check().unwrap_err().message().contains(key), "{key}");
         }
+    }
+
+    #[test]
+    fn memory_bounds_follow_the_packet_size_only_to_fit_a_few_packets() {
+        let bounds = |max_packet_bytes| {
+            let settings = MqttSettings { max_packet_bytes, ..MqttSettings::default() };
+            [settings.outbound_bytes(), settings.store().filter_bytes_max]
+        };
+        assert_eq!(bounds(1 << 20), bounds(65_536));
+        assert_eq!(bounds(16 << 20), [128 << 20; 2]);
     }
 }

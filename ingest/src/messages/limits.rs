@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use model::{Code, Error, Result};
 
-/// The most rows that one message may hold.
-pub const MESSAGE_ROWS_MAX: usize = 10_000;
+/// The most rows that one message may hold. Fewer rows with a timestamp fit into 1 MiB.
+pub const MESSAGE_ROWS_MAX: usize = 100_000;
 
 /// The most memory that the rows of one message may take. A template can repeat a long value in each row.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;

@@ -18,8 +18,16 @@ pub struct MqttStoreSettings {
     pub max_string_bytes: usize,
     /// The most topics with a retained message.
     pub retained_max: usize,
-    /// The most child tables in `_mqtt`. A topic has one in `messages`, and one in `retained`.
+    /// The most memory that the retained messages of one filter may take.
+    pub filter_bytes_max: usize,
+    /// The most child tables of topics in `_mqtt`. A topic has one in `messages`, and one in `retained`.
     pub topics_max: usize,
+    /// The longest time for which a session outlives its connection.
+    pub session_expiry_max_sec: u32,
+    /// The most persistent sessions in the cluster.
+    pub sessions_max: usize,
+    /// The most messages that wait in the queue of one session.
+    pub session_queue_max: usize,
     /// Whether what devices send goes to the queue Main instead of their tables.
     pub ingests_into_queue: bool,
 }
@@ -33,7 +41,11 @@ impl Default for MqttStoreSettings {
             integers_as_bigint: false,
             max_string_bytes: 0,
             retained_max: 100_000,
+            filter_bytes_max: 64 << 20,
             topics_max: 1_000_000,
+            session_expiry_max_sec: 604_800,
+            sessions_max: 100_000,
+            session_queue_max: 10_000,
             ingests_into_queue: false,
         }
     }

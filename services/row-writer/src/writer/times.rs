@@ -60,7 +60,8 @@ impl TableTimes {
     }
 
     /// Counts `rows` without timestamps, and says how long they must wait. Each of the `nodes` gets an equal share of
-    /// the table's ticks, so the lead is limited without a call between them.
+    /// the table's ticks, so the lead is limited without a call between them. Rows that exceed the lead by themselves
+    /// wait only until the table has caught up, or they would never pass.
     pub fn admit(&self, rows: usize, nodes: usize, precision: Precision, elapsed_ns: i64) -> Admission<'_> {
         let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let row_ns = precision.ns_per_tick().saturating_mul(count(nodes.max(1))).max(STEP_MIN_NS);
@@ -71,10 +72,11 @@ impl TableTimes {
         let add = |before| Some(elapsed_ns.saturating_add(lead_ns(before)));
         let (Ok(before) | Err(before)) =
             self.caught_up_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let before_ns = before.saturating_sub(elapsed_ns).max(0);
         Admission {
-            wait: Duration::from_nanos((lead_ns(before) - LEAD_MAX_NS).max(0).unsigned_abs()),
+            wait: Duration::from_nanos((lead_ns(before) - LEAD_MAX_NS).min(before_ns).max(0).unsigned_abs()),
             times: self,
-            added_ns: lead_ns(before) - before.saturating_sub(elapsed_ns).max(0),
+            added_ns: lead_ns(before) - before_ns,
         }
     }
 
@@ -131,8 +133,8 @@ mod tests {
             admission.confirm();
             wait_ms
         };
-        // Rows that give up waiting delay no others.
-        assert_eq!(times.admit(30_000, 3, Precision::Ms, 0).wait, Duration::from_secs(30));
+        // Any number of rows may go to an idle table. These give up, and so delay no others.
+        assert_eq!(times.admit(30_000, 3, Precision::Ms, 0).wait, Duration::ZERO);
         assert_eq!(
             [admit(20_000, 0), admit(100, 0), admit(100, 600), admit(100_000, 600)],
             [0, 300, 0, 60_000]

@@ -122,8 +122,8 @@ fn what_gives_no_row_costs_only_itself() {
 
 #[test]
 fn the_rows_before_a_limit_are_kept() {
-    let rows = apply(&mapping(Csv, &[("v", "$[0]")]), &"1\n".repeat(10_500));
-    assert_eq!((rows.len(), rows.last().unwrap().as_str()), (10_001, "!=1"));
+    let rows = apply(&mapping(Csv, &[("v", "$[0]")]), &"1\n".repeat(100_500));
+    assert_eq!((rows.len(), rows.last().unwrap().as_str()), (100_001, "!=1"));
     let topic = format!("a/{}", "x".repeat(60_000));
     let rows = apply_to(&mapping(Csv, &[("v", "${topic}")]), &topic, "1\n".repeat(300).as_bytes());
     assert_eq!((rows.len(), rows.last().unwrap().as_str()), (280, "!=1"));
