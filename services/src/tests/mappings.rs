@@ -20,6 +20,7 @@ async fn publish(f: &Fixture, topic: &str, payload: &str) {
         client_id: "hub".into(),
         received_ns: f.engine.clock().now_ns(),
         properties: Properties::default(),
+        queued_for: Default::default(),
     };
     let stored =
         f.services.mqtt.store().submit(&crate::MqttClient::Anonymous.publisher(), vec![Arc::new(message)]);

@@ -31,6 +31,7 @@ fn apply_to(definition: &MqttMapping, topic: &str, payload: &[u8]) -> Vec<String
         client_id: "c".into(),
         received_ns: 0,
         properties: Properties::default(),
+        queued_for: Default::default(),
     };
     let (mapping, mut rejected) =
         (Mapping::new(Arc::new(definition.clone()), Zone::UTC), Rejections::default());
