@@ -24,9 +24,11 @@ def grpc():
 @pytest.fixture(scope="session")
 def sql(http):
     """Runs a statement as root over REST and returns its rows."""
+    ca = os.environ.get("TIDEMARK_TEST_CA")
+    url = f"{'https' if ca else 'http'}://{http}/rest/sql"
 
     def run(statement):
-        response = requests.post(f"http://{http}/rest/sql", statement.encode(), auth=("root", "taosdata"))
+        response = requests.post(url, statement.encode(), auth=("root", "taosdata"), verify=ca)
         result = response.json()
         assert result["code"] == 0, f"{statement}: {result}"
         return result["data"]

@@ -1,71 +1,33 @@
-"""paho-mqtt against the MQTT listener, in both protocol versions."""
+"""paho-mqtt against the MQTT listeners, in both protocol versions."""
 
+import contextlib
 import json
-import os
-import queue
-import socket
+from collections.abc import Callable, Iterator
 
 import paho.mqtt.client as mqtt
 import pytest
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-PATIENCE = 60
-both_versions = pytest.mark.parametrize("version", [mqtt.MQTTv311, mqtt.MQTTv5], ids=["3.1.1", "5"])
+from mqtt_client import PATIENCE, Client, both_versions, dial
 
-
-class Client:
-    """A paho client whose calls wait for the server's answer."""
-
-    def __init__(self, version, user, password, will):
-        self.answers, self.messages = queue.Queue(), queue.Queue()
-        self.paho = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=version, reconnect_on_failure=False)
-        self.paho.username_pw_set(user, password)
-        if will:
-            self.paho.will_set(*will)
-        self.paho.on_connect = lambda _client, _data, _flags, code, _properties: self.answers.put(code)
-        self.paho.on_subscribe = lambda _client, _data, _id, codes, _properties: self.answers.put(codes[0])
-        self.paho.on_publish = lambda _client, _data, _id, code, _properties: self.answers.put(code)
-        self.paho.on_message = lambda _client, _data, message: self.messages.put(message)
-        host, port = os.environ["TIDEMARK_TEST_MQTT"].rsplit(":", 1)
-        self.paho.connect(host, int(port))
-        self.paho.loop_start()
-        self.connack = self.answers.get(timeout=PATIENCE)
-
-    def subscribe(self, topic, qos):
-        self.paho.subscribe(topic, qos)
-        return self.answers.get(timeout=PATIENCE).value
-
-    def publish(self, topic, payload, qos=1, **options):
-        self.paho.publish(topic, payload, qos, **options)
-        return self.answers.get(timeout=PATIENCE).value
-
-    def receive(self):
-        return self.messages.get(timeout=PATIENCE)
+pytestmark = pytest.mark.parametrize("listener", ["mqtt", "mqtt-ws", "mqtt-wss"])
 
 
 @pytest.fixture
-def connect():
-    clients = []
-
-    def connect(version, user="root", password="taosdata", will=None):
-        clients.append(Client(version, user, password, will))
-        return clients[-1]
-
-    yield connect
-    for client in clients:
-        client.paho.disconnect()
-        client.paho.loop_stop()
+def connect(listener: str) -> Iterator[Callable[..., Client]]:
+    with contextlib.ExitStack() as clients:
+        yield lambda version, **options: clients.enter_context(Client(version, listener, **options))
 
 
 @both_versions
-def test_every_qos_reaches_a_subscriber_with_at_most_qos_1(connect, version):
+def test_every_qos_reaches_a_subscriber(connect, version):
     publisher, subscriber = connect(version), connect(version)
-    assert subscriber.subscribe("qos/+", 2) == 1
+    assert subscriber.subscribe("qos/+", 2) == 2
     for qos in range(3):
         assert publisher.publish(f"qos/{qos}", bytes([qos, 0, 255]), qos) == 0
         message = subscriber.receive()
-        assert (message.topic, message.payload, message.qos) == (f"qos/{qos}", bytes([qos, 0, 255]), min(qos, 1))
+        assert (message.topic, message.payload, message.qos) == (f"qos/{qos}", bytes([qos, 0, 255]), qos)
 
 
 @both_versions
@@ -73,7 +35,7 @@ def test_telemetry_of_every_qos_is_stored(connect, version, sql, new_database):
     database = new_database()
     token = f"token-of-{database}"
     sql(f"CREATE MQTT DEVICE 'd_{database}' TOKEN '{token}' INTO {database}.meters")
-    device = connect(version, token, None)
+    device = connect(version, login=(token, None))
     for qos in range(3):
         payload = json.dumps({"ts": 1_700_000_000_000 + qos, "values": {"v": qos + 0.5}})
         assert device.publish("v1/devices/me/telemetry", payload, qos) == 0
@@ -81,15 +43,12 @@ def test_telemetry_of_every_qos_is_stored(connect, version, sql, new_database):
 
 
 @both_versions
-def test_an_odd_value_does_not_make_a_client_with_default_settings_reconnect(version, sql, new_database):
+def test_an_odd_value_does_not_make_a_client_with_default_settings_reconnect(version, listener, sql, new_database):
     database = new_database()
     sql(f"CREATE MQTT DEVICE 'd_{database}' TOKEN 'token-of-{database}' INTO {database}.meters")
     connacks = []
-    device = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=version)
-    device.username_pw_set(f"token-of-{database}")
+    device = dial(version, listener, (f"token-of-{database}", None))
     device.on_connect = lambda _client, _data, _flags, code, _properties: connacks.append(code)
-    host, port = os.environ["TIDEMARK_TEST_MQTT"].rsplit(":", 1)
-    device.connect(host, int(port))
     device.loop_start()
     try:
         readings = [{"n": n, "t": "error" if n == 1 else n} for n in range(42)]
@@ -107,15 +66,15 @@ def test_an_odd_value_does_not_make_a_client_with_default_settings_reconnect(ver
 
 @both_versions
 def test_a_wrong_password_is_refused(connect, version):
-    assert connect(version, password="wrong").connack == "Bad user name or password"
+    assert connect(version, login=("root", "wrong")).connack == "Bad user name or password"
 
 
 @both_versions
-def test_a_retained_will_is_published_when_the_socket_is_cut(connect, version):
-    topic = f"will/{int(version)}"
+def test_a_retained_will_is_published_when_the_socket_is_cut(connect, version, listener):
+    topic = f"will/{listener}/{int(version)}"
     subscriber = connect(version)
     subscriber.subscribe(topic, 1)
-    connect(version, will=(topic, "gone", 1, True)).paho.socket().shutdown(socket.SHUT_RDWR)
+    connect(version, will=(topic, "gone", 1, True)).cut()
     assert subscriber.receive().payload == b"gone"
     late = connect(version)
     late.subscribe(topic, 1)

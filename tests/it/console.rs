@@ -2,22 +2,12 @@
 
 use std::path::Path;
 
-use parking_lot::Mutex;
-
-use crate::support::{Server, fetch, pytest_with};
-
-/// A browser keeps two cores busy by itself.
-static BROWSER: Mutex<()> = Mutex::new(());
+use crate::support::{Server, pytest_in_browser};
 
 fn browse(page: &str) {
-    let chromium = fetch(&["debian", "chromium", "fonts-dejavu-core", "fonts-inter"]);
     let screenshots = Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots");
-    let variables = [
-        ("TIDEMARK_TEST_CHROMIUM", chromium.as_os_str()),
-        ("TIDEMARK_TEST_SCREENSHOTS", screenshots.as_os_str()),
-    ];
-    let _turn = BROWSER.lock();
-    pytest_with(&Server::start(), &format!("console/test_{page}.py"), &variables);
+    let variables = [("TIDEMARK_TEST_SCREENSHOTS", screenshots.as_os_str())];
+    pytest_in_browser(&Server::start(), &format!("console/test_{page}.py"), &variables);
 }
 
 #[test]

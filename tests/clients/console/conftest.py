@@ -1,11 +1,12 @@
 """Drives the console in headless Chromium. A script error, CSP violation or request to another host fails a test."""
 
 import os
-import platform
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import expect
+
+from chromium import chromium
 
 TIMEOUT_MS = 45_000
 expect.set_options(timeout=TIMEOUT_MS)
@@ -13,19 +14,8 @@ expect.set_options(timeout=TIMEOUT_MS)
 
 @pytest.fixture(scope="session")
 def browser(tmp_path_factory):
-    root = Path(os.environ["TIDEMARK_TEST_CHROMIUM"])
-    triplet = f"{platform.machine()}-linux-gnu"
-    libraries = [root / "usr/lib" / triplet, root / "lib" / triplet, root / "usr/lib" / triplet / "pulseaudio"]
-    home = tmp_path_factory.mktemp("browser")
-    fonts = home / "fonts.conf"
-    fonts.write_text(f"<fontconfig><dir>{root}/usr/share/fonts</dir><cachedir>{home}</cachedir></fontconfig>")
-    environment = {"LD_LIBRARY_PATH": ":".join(map(str, libraries)), "FONTCONFIG_FILE": str(fonts), "HOME": str(home)}
-    with sync_playwright() as playwright:
-        yield playwright.chromium.launch(
-            executable_path=root / "usr/lib/chromium/chromium",
-            env=environment,
-            args=["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
-        )
+    with chromium(tmp_path_factory.mktemp("browser")) as launched:
+        yield launched
 
 
 @pytest.fixture

@@ -1,23 +1,33 @@
 //! The MQTT listener, driven by a scripted client and by mosquitto's.
 
+mod bridge;
 mod catalog;
+mod clients;
 #[cfg(target_os = "linux")]
 mod cluster;
+mod frames;
 mod limits;
 mod mappings;
 mod protocol;
+mod refusals;
 mod retained;
 mod scripted;
+mod secured;
+mod session_failover;
+mod sessions;
 mod shared;
+mod shared_filters;
 mod storage;
 mod system_objects;
 mod telemetry;
 mod tls;
+mod websocket;
 
 use std::io::{Read as _, Write as _};
 use std::process::Output;
 
 pub use self::scripted::{Client, Login, Publish, Received, Reply, Version};
+pub use self::sessions::persistent;
 use crate::support::{PATIENCE, Server, mosquitto};
 
 /// The arguments that start the listener on a free port.

@@ -1,58 +1,20 @@
-//! How the MQTT ports are configured and secured, and a foreign client on them.
+//! How the MQTT ports are configured and secured.
 
-use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
-
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use tokio_rustls::rustls::pki_types::PrivateKeyDer;
-use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use std::net::TcpListener;
 
 use super::Version::{V5, V311};
+use super::secured::{Certified, authority, dial_tls, issue};
 use super::{Client, LISTEN, Login, Reply, Version};
-use crate::support::{PATIENCE, Server, pytest_with};
-
-type Certified = CertifiedIssuer<'static, KeyPair>;
+use crate::support::Server;
 
 const TELEMETRY: &str = "v1/devices/me/telemetry";
 
-fn subject(name: &str) -> CertificateParams {
-    let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params
-}
-
-fn authority(name: &str) -> Certified {
-    let mut params = subject(name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
-}
-
-fn issue(name: &str, issuer: &Certified) -> Certified {
-    CertifiedIssuer::signed_by(subject(name), KeyPair::generate().unwrap(), issuer).unwrap()
-}
-
 fn open(server: &Server, version: Version, ca: &Certified, identity: Option<&Certified>) -> Client {
-    let mut roots = RootCertStore::empty();
-    roots.add(ca.der().clone()).unwrap();
-    #[expect(deprecated, reason = "the server is built with ring")]
-    let provider = tokio_rustls::rustls::crypto::ring::default_provider();
-    let builder = ClientConfig::builder_with_provider(provider.into()).with_safe_default_protocol_versions();
-    let builder = builder.unwrap().with_root_certificates(roots);
-    let config = match identity {
-        Some(identity) => {
-            let key = PrivateKeyDer::try_from(identity.key().serialize_der()).unwrap();
-            builder.with_client_auth_cert(vec![identity.der().clone()], key).unwrap()
-        }
-        None => builder.with_no_client_auth(),
-    };
-    let socket = TcpStream::connect(server.listener("mqtts").unwrap()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let tls = ClientConnection::new(Arc::new(config), "127.0.0.1".try_into().unwrap()).unwrap();
-    Client::over(StreamOwned::new(tls, socket), version)
+    Client::over(dial_tls(server.listener("mqtts").unwrap(), ca, identity), version)
 }
 
 /// CONNECT for MQTT 3.1.1, without credentials.
-const BARE_CONNECT: &[u8] = b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00";
+pub(super) const BARE_CONNECT: &[u8] = b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00";
 
 #[test]
 fn a_certificate_of_the_client_ca_identifies_a_device() {
@@ -108,6 +70,8 @@ fn unusable_and_unsafe_addresses_stop_the_start() {
         (["--mqtt", "1883"], "executor.mqtt.bind=1883"),
         (["--mqtt", "0.0.0.0:0"], "--insecure"),
         (["--mqtt-tls", "127.0.0.1:0"], "--tls-cert"),
+        (["--mqtt-ws", &taken], "choose another with --mqtt-ws"),
+        (["--mqtt-ws", "0.0.0.0:0"], "--insecure"),
     ] {
         let refusal = Server::try_start(&args, None).err().expect("the server must not start");
         assert!(refusal.contains(expected), "{args:?}: {refusal}");
@@ -125,10 +89,4 @@ fn connections_leave_descriptors_for_the_storage() {
     assert!(matches!(refused.next(), Reply::Closed | Reply::Connack { code: 3, .. }));
     assert_eq!(clients[0].publish("a", "is stored"), Some(0));
     assert!(server.log().contains("lowers executor.mqtt.max_connections"));
-}
-
-#[test]
-fn paho() {
-    let server = super::start();
-    pytest_with(&server, "test_mqtt.py", &[("TIDEMARK_TEST_MQTT", server.mqtt_address().as_ref())]);
 }

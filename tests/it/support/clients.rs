@@ -5,9 +5,14 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use parking_lot::Mutex;
+
 use super::{Server, tidemark_path};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients");
+
+/// A browser keeps two cores busy by itself.
+static BROWSER: Mutex<()> = Mutex::new(());
 
 /// Runs `tests/clients/fetch` and returns the path that it prints.
 pub fn fetch(arguments: &[&str]) -> PathBuf {
@@ -28,7 +33,12 @@ pub fn pytest(server: &Server, file: &str) {
 
 /// As [`pytest`], with further environment variables.
 pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
-    let output = Command::new(fetch(&["python"]))
+    pytest_in("requirements.txt", server, file, variables);
+}
+
+/// As [`pytest_with`], with the packages of another file in `tests/clients`.
+pub fn pytest_in(requirements: &str, server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
+    let output = Command::new(fetch(&["python", requirements]))
         .args(["-m", "pytest", "-qrs", "--tb=short", "-p", "no:cacheprovider", "-p", "pytest_timeout"])
         // A signal cannot interrupt a connector that hangs in native code.
         .args(["--timeout=300", "--timeout-method=thread", file])
@@ -49,4 +59,20 @@ pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
         // The harness would hide `eprintln!` in a test that passes.
         writeln!(std::io::stderr().lock(), "warning: {skipped}").unwrap();
     }
+}
+
+/// As [`pytest_with`], for tests that drive Chromium.
+pub fn pytest_in_browser(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
+    let chromium = fetch(&["debian", "chromium", "fonts-dejavu-core", "fonts-inter"]);
+    let _turn = BROWSER.lock();
+    pytest_with(server, file, &[variables, &[("TIDEMARK_TEST_CHROMIUM", chromium.as_os_str())]].concat());
+}
+
+/// Runs the tests of one file in `tests/clients` with Node.js.
+pub fn node_test(file: &str, variables: &[(&str, &OsStr)]) {
+    let mut node = Command::new(fetch(&["node"]).join("node"));
+    node.arg(file).current_dir(SCRIPTS).env("NODE_PATH", fetch(&["npm"])).envs(variables.iter().copied());
+    let output = node.output().unwrap();
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    assert!(output.status.success(), "{stdout}\n{stderr}");
 }

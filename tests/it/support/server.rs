@@ -170,7 +170,7 @@ impl Server {
         &self.http
     }
 
-    /// The address of the optional listener `name` in the ready line: `mqtt` or `mqtts`.
+    /// The address of the optional listener `name` in the ready line, such as `mqtt` or `mqtt-ws`.
     pub fn listener(&self, name: &str) -> Option<&str> {
         self.listeners.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
     }
