@@ -20,7 +20,8 @@ const TAILS_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(super) struct Ledger {
-    queues: BTreeMap<MqttSessionId, Queue>,
+    /// Boxed, because rising ids leave the nodes of the map half empty.
+    queues: BTreeMap<MqttSessionId, Box<Queue>>,
     index: Index,
     watchers: Watchers,
     /// The sessions whose state must be written.
@@ -318,7 +319,7 @@ impl Ledger {
     }
 
     fn takes_messages(&self, id: MqttSessionId) -> bool {
-        self.queues.get(&id).is_some_and(Queue::takes_messages)
+        self.queues.get(&id).is_some_and(|queue| queue.takes_messages())
     }
 
     fn live_connection(&self, queue: &Queue) -> Option<ConnectionId> {
@@ -343,8 +344,8 @@ impl Ledger {
 
     fn insert(&mut self, id: MqttSessionId, queue: Queue) {
         let after = Entry::of(&queue);
-        let before = self.queues.insert(id, queue);
-        self.index.replace(id, before.as_ref().map(Entry::of), Some(after));
+        let before = self.queues.insert(id, Box::new(queue));
+        self.index.replace(id, before.as_deref().map(Entry::of), Some(after));
     }
 
     fn update<T>(&mut self, id: MqttSessionId, change: impl FnOnce(&mut Queue) -> T) -> Option<T> {
