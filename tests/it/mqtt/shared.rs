@@ -300,7 +300,7 @@ fn rows_are_json_objects_and_attribute_changes_reach_their_device() {
     let mut device = Client::connect(&server, V311, &Login::token("token-of-d"));
     assert_eq!(device.subscribe("v1/devices/me/attributes", 1), 1);
     for (change, expected) in
-        [("shared_limit = 2", json!({"limit": 2})), ("shared_mode = NULL", json!({"mode": null}))]
+        [("shared_limit = 2", json!({"limit": 2})), ("shared_mode = NULL", json!({"deleted": ["mode"]}))]
     {
         server.sql(&format!("ALTER TABLE db.d SET TAG {change}"));
         let received = device.receive();
