@@ -8,3 +8,5 @@ mod sdk_0_1;
 mod sdk_b5403cca;
 #[cfg(target_os = "linux")]
 mod services;
+#[cfg(target_os = "linux")]
+mod sessions;

@@ -193,13 +193,33 @@ async fn mqtt_integrations_deliver_their_backlog() {
 
 async fn deliver_backlog(fixture: &str) {
     let server = start(fixture);
+    // These widen the stored tables and reload their topic, while the backlog waits.
+    let large = json!({"n": "3".repeat(200_000)});
+    let properties: Vec<Property> = vec![UserProperty::new("k", "v".repeat(65_535)).unwrap().into()];
+    let mut root = Client::connect(&server, Version::V5, &Login::root());
     for round in ROUNDS {
+        let message = Publish::new(&format!("doors/{round}/1"), large.to_string());
+        assert_eq!(
+            root.publish_with(&Publish { retain: true, properties: properties.clone(), ..message }),
+            Some(0)
+        );
+    }
+    for round in ROUNDS {
+        assert_eq!(
+            rows(
+                &server,
+                round,
+                "SELECT COUNT(*) FROM _mqtt.retained WHERE `payload` = 'open' AND `topic` = 'state/@/kept'"
+            ),
+            "1"
+        );
         let receiver = Receiver::start();
         server.sql(&format!(
             "ALTER INTEGRATION doors_{round} SET ('restEndpointUrl' = '{}'); ENABLE INTEGRATION doors_{round}",
             receiver.url()
         ));
-        wait_for("the backlog arrives", || async { !receiver.requests().is_empty() }).await;
+        wait_for("the backlog arrives", || async { receiver.requests().len() >= 2 }).await;
+        assert!(receiver.requests().remove(1).body == large);
         // The first message is a dead letter.
         let request = receiver.requests().remove(0);
         assert_eq!(request.body, json!({"n": 2}));
