@@ -104,3 +104,38 @@ async fn a_device_defined_through_any_node_logs_in_on_all() {
         }
     }
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_queues_for_a_subscription_once_it_is_acknowledged() {
+    use super::{LISTEN, persistent};
+    use crate::support::{Cluster, ClusterOptions};
+
+    let options = ClusterOptions { args: LISTEN.map(str::to_owned).into(), ..ClusterOptions::default() };
+    let mut cluster = Cluster::start_with(options).await;
+    let login = persistent(Login::root(), "c");
+    let publisher = |server: &Server| Client::connect(server, Version::V5, &Login::root());
+    // A live delivery would hide a missed queue, but its packet id is below those of queued messages.
+    let assert_queued = |subscriber: &mut Client, publisher: &mut Client, topic: &str| {
+        assert_eq!(publisher.publish(topic, "x"), Some(0));
+        let received = subscriber.receive();
+        assert!(received.topic == topic && received.id >= Some(0x8000), "{received:?}");
+    };
+    let mut publishers = [1, 2, 3].map(|id| publisher(cluster.node(id)));
+    for id in cluster.up() {
+        let mut subscriber = Client::connect(cluster.node(id), Version::V5, &login);
+        for (n, publisher) in publishers.iter_mut().enumerate() {
+            assert_eq!(subscriber.subscribe(&format!("{id}/{n}"), 1), 1);
+            assert_queued(&mut subscriber, publisher, &format!("{id}/{n}"));
+        }
+        subscriber.disconnect();
+    }
+
+    // The mnode's leader misses a subscription, and publishes as soon as it is back.
+    let leader = cluster.leader(1).await;
+    cluster.kill(leader);
+    let mut subscriber = Client::connect(cluster.node(leader % 3 + 1), Version::V5, &login);
+    assert_eq!(subscriber.subscribe("missed", 1), 1);
+    cluster.restart(leader);
+    assert_queued(&mut subscriber, &mut publisher(cluster.node(leader)), "missed");
+}
