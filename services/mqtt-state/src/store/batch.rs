@@ -64,7 +64,7 @@ impl<'a> Batch<'a> {
             let run = self.store.queued_run(self.publisher, &routes, rest);
             let indexes = first..first + run.len().max(1);
             let queued = match publisher.device.as_deref().filter(|_| !run.is_empty()) {
-                Some(device) => self.queue_run(device, run, first).await,
+                Some(device) => self.queue_run(&routes, device, run, first).await,
                 None => self.queue_message(&routes, message, first, is_refusable && message.qos > 0).await,
             };
             first = indexes.end;
@@ -75,11 +75,24 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Queues telemetry for the queue Main as one job. Its messages have one topic, and the first has the index `first`.
-    async fn queue_run(&self, device: &MqttDevice, run: &[Arc<Message>], first: usize) -> Result<()> {
+    /// Queues telemetry for the queue Main, as one job for each device. Its messages have one topic, and the first has the
+    /// index `first`.
+    async fn queue_run(
+        &mut self,
+        routes: &Routes,
+        device: &MqttDevice,
+        run: &[Arc<Message>],
+        first: usize,
+    ) -> Result<()> {
         let (store, mut rejected) = (self.store, Rejections::default());
         let Some(message) = run.first() else { return Ok(()) };
-        if let Some(bound) = store.bind_run(device, run, &mut rejected).await? {
+        let all = if let Target::Gateway(_) = routes.target(Some(device), &message.topic) {
+            self.reserve(run.iter().map(|message| decoded_bytes(&message.payload)).sum()).await?;
+            Box::pin(store.bind_gateway_run(self.publisher, run, &mut rejected)).await?
+        } else {
+            Vec::from_iter(store.bind_run(device, run, &mut rejected).await?)
+        };
+        for bound in all {
             let (table, ticket) =
                 (store.table(&bound).await?, self.receipt.shared_ticket(first..first + run.len()));
             store.writer.queue(table, bound, message.received_ns, ticket).await?;

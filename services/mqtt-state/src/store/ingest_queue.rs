@@ -17,9 +17,10 @@ use system_logs::{latest_queued_time_ns, queue_rows};
 use super::attributes::client_attributes;
 use super::decode::document;
 use super::publisher::Publisher;
-use super::readings::{Reading, Times, push_document, push_readings};
+use super::readings::{Reading, Times, push_readings};
 use super::routes::{Routes, Target};
 use super::{MqttStore, Store};
+use crate::device_api::GatewayTopic;
 
 const RPC_REQUEST: &str = "TO_SERVER_RPC_REQUEST";
 /// The payloads of the messages that are queued as one job. It keeps their rows below the limit of one message.
@@ -86,7 +87,10 @@ impl Store {
     ) -> &'a [Arc<Published>] {
         let is_queued = |first: &&Arc<Published>| {
             self.settings.ingests_into_queue
-                && matches!(routes.target(publisher.device.as_deref(), &first.topic), Target::Telemetry)
+                && matches!(
+                    routes.target(publisher.device.as_deref(), &first.topic),
+                    Target::Telemetry | Target::Gateway(GatewayTopic::Telemetry)
+                )
                 && !routes.has_integration(&first.topic)
         };
         let Some(first) = messages.first().filter(is_queued) else { return &[] };
@@ -98,7 +102,7 @@ impl Store {
         messages.get(..messages.iter().take_while(belongs).count()).unwrap_or_default()
     }
 
-    /// The rows in the log of Main for such a run.
+    /// The rows in the log of Main for such a run of a device's own telemetry.
     pub(super) async fn bind_run(
         &self,
         device: &MqttDevice,
@@ -150,19 +154,6 @@ impl Store {
         }
     }
 
-    /// The rows in the log of Main for telemetry that is parsed already.
-    pub(super) async fn bind_queued_document(
-        &self,
-        device: &MqttDevice,
-        document: &Json,
-        now_ns: i64,
-        rejected: &mut Rejections,
-    ) -> Result<Option<Bound>> {
-        let mut readings = Vec::new();
-        push_document(document, self.times(device)?, &mut readings, rejected);
-        self.bind_readings(device, readings, now_ns, rejected).await
-    }
-
     /// The rows in the log of Main for client attributes.
     pub(super) async fn bind_queued_attributes(
         &self,
@@ -177,7 +168,7 @@ impl Store {
         if encoded.is_empty() { Ok(None) } else { self.bind_encoded(&queued, encoded).await.map(Some) }
     }
 
-    fn times(&self, device: &MqttDevice) -> Result<Times<'_>> {
+    pub(super) fn times(&self, device: &MqttDevice) -> Result<Times<'_>> {
         let catalog = self.engine.cache().catalog();
         let options = &catalog.database(&device.database)?.info.options;
         let oldest = *options.accepted_ticks(self.engine.clock().now_ns()).start();
@@ -188,7 +179,7 @@ impl Store {
     }
 
     /// The rows for the readings, if there is any.
-    async fn bind_readings(
+    pub(super) async fn bind_readings(
         &self,
         device: &MqttDevice,
         readings: Vec<Reading>,

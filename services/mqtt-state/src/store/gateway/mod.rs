@@ -2,9 +2,10 @@
 //!
 //! A message is divided into `reports`, one for each sub-device. The first report of a name adds that device to the
 //! catalog (`registry`), and makes it one of those that are `connected` through the gateway. Its values are then stored
-//! like those of any device.
+//! like those of any device, or are `queued` for the rule chains.
 
 mod connected;
+mod queued;
 mod registry;
 mod reports;
 
@@ -140,13 +141,16 @@ impl Store {
         let served = self.serve(gateway, reports, rejected).await?;
         let mut all = self.connect(publisher, gateway, &served).await?;
         match topic {
-            GatewayTopic::Telemetry if !self.settings.ingests_into_queue => {
-                all.extend(self.bind_telemetry(publisher, &served, rejected).await?);
+            GatewayTopic::Telemetry if self.settings.ingests_into_queue => {
+                all.extend(
+                    self.bind_queued_telemetry(publisher, &served, message.received_ns, rejected).await?,
+                );
             }
-            GatewayTopic::Telemetry | GatewayTopic::Attributes => {
+            GatewayTopic::Telemetry => all.extend(self.bind_telemetry(publisher, &served, rejected).await?),
+            GatewayTopic::Attributes => {
                 for (report, device) in &served {
                     let mut own = Rejections::default();
-                    match self.bind_report(topic, report.body, device, message.received_ns, &mut own).await {
+                    match self.bind_attributes(report.body, device, message.received_ns, &mut own).await {
                         Err(error) if is_bad_content(&error) => report.reject(error, &mut own),
                         bound => all.extend(bound?),
                     }
@@ -271,18 +275,14 @@ impl Store {
         Ok(all)
     }
 
-    /// Sets the attributes of one device, or returns the rows that take its report to the queue Main.
-    async fn bind_report(
+    /// Sets the attributes of one device, or returns the rows that take them to the queue Main.
+    async fn bind_attributes(
         &self,
-        topic: GatewayTopic,
         body: &Json,
         device: &MqttDevice,
         now_ns: i64,
         rejected: &mut Rejections,
     ) -> Result<Option<Bound>> {
-        if topic == GatewayTopic::Telemetry {
-            return self.bind_queued_document(device, body, now_ns, rejected).await;
-        }
         let Some(members) = client_attributes(body.clone(), rejected) else { return Ok(None) };
         if self.settings.ingests_into_queue {
             return self.bind_queued_attributes(device, members, now_ns, rejected).await;
