@@ -56,14 +56,15 @@ async fn columns_widen_only_when_a_message_needs_it_and_queries_go_on() {
     let small = publish(&f, retained("a/small", 2, &[1])).await;
     publish(&f, retained("a/large", 60_000, &[])).await;
     assert_eq!(shape(&f), "VARBINARY(60000) VARCHAR(4096) 7");
+    f.sql("CREATE DATABASE n VGROUPS 1 PRECISION 'ns'").await;
     f.sql("CREATE TOPIC own AS SELECT ts, `payload` FROM _mqtt.messages WHERE `payload` <> 'xx'").await;
-    f.sql("CREATE STREAM copy INTO d.copies AS SELECT ts, `payload` FROM _mqtt.messages PARTITION BY tbname")
+    f.sql("CREATE STREAM copy INTO n.copies AS SELECT ts, `payload` FROM _mqtt.messages PARTITION BY tbname")
         .await;
     f.sql("FLUSH DATABASE _mqtt").await;
 
     let large = publish(&f, retained("a/large", 60_001, &[])).await;
     assert_eq!(shape(&f), "BLOB VARCHAR(4096) 7");
-    assert_eq!(f.column(&f.root, "DESCRIBE copies", 1).await.unwrap()[1], "BLOB");
+    assert_eq!(f.column(&f.root, "DESCRIBE n.copies", 1).await.unwrap()[1], "BLOB");
     let described = publish(&f, retained("a/props", 1, &[5_000])).await;
     assert_eq!(shape(&f), "BLOB VARCHAR(65517) 7");
     assert_retained(&f, "a/+", &[&large, &described, &small]).await;
@@ -109,9 +110,10 @@ async fn long_topics_and_properties_overflow_and_are_retained_whole() {
 async fn a_stream_that_prevents_widening_costs_only_the_large_message() {
     let f = Fixture::new().await;
     publish(&f, retained("c", 1, &[])).await;
+    f.sql("CREATE DATABASE n VGROUPS 1 PRECISION 'ns'").await;
     let query =
         "SELECT _wstart, COUNT(*) AS n FROM _mqtt.retained PARTITION BY LENGTH(`payload`) INTERVAL(1h)";
-    f.sql(&format!("CREATE STREAM sizes INTO d.sizes AS {query}")).await;
+    f.sql(&format!("CREATE STREAM sizes INTO n.sizes AS {query}")).await;
     publish(&f, retained("c", 70_000, &[])).await;
     assert_retained(&f, "c", &[]).await;
     assert_eq!(f.sql("SELECT MAX(LENGTH(`payload`)) FROM _mqtt.messages").await, ["70000"]);

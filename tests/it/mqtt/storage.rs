@@ -112,12 +112,11 @@ fn a_client_without_reason_codes_is_not_blocked_at_a_limit() {
     // The table of a session is not a topic's.
     let session = Login { is_persistent: true, ..Login::root().with_id("bridge") };
     let mut bridge = Client::connect(&server, V311, &session);
-    let messages =
-        ["a", "b"].map(retained).into_iter().chain(["c", "d", "a"].map(|topic| Publish::new(topic, "m")));
-    assert_eq!(publish_all(&mut bridge, messages), [0; 5]);
+    assert_eq!(publish_all(&mut bridge, ["a", "b"].map(retained)), [0; 2]);
+    assert_eq!(publish_all(&mut bridge, ["c", "d", "a"].map(|topic| Publish::new(topic, "m"))), [0; 3]);
     assert_eq!([(); 5].map(|()| subscriber.receive().topic), ["a", "b", "c", "d", "a"]);
     assert_eq!(rows(&server, "SELECT `topic` FROM _mqtt.messages ORDER BY `topic`"), ["a", "a", "b", "c"]);
-    assert_eq!(rejected(&server), ["b,,m", "d,,m"]);
+    assert_eq!(rejected(&server), [r#"b,"",m"#, r#"d,"",m"#]);
     assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="limit"}"#), 2.0);
     for limit in ["retained_max=1", "topics_max=4"] {
         wait_until(limit, || server.log().contains(limit));

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use model::mqtt::DATABASE;
@@ -20,6 +21,9 @@ use super::Store;
 const RECOUNT_NS: u64 = 10_000_000_000;
 /// The same at the limit, where dropped tables may have made room.
 const RECOUNT_AT_LIMIT_NS: u64 = 1_000_000_000;
+/// How long, and how often, a recount at the limit waits for writes in flight to finish.
+const SETTLE_PAUSE: Duration = Duration::from_millis(20);
+const SETTLE_PAUSES_MAX: usize = 5;
 
 #[derive(Default)]
 pub(super) struct TopicLimit(Mutex<Count>);
@@ -79,6 +83,17 @@ impl Store {
             || (is_new && count.estimate() >= max && (count.admitted > 0 || age_ns > RECOUNT_AT_LIMIT_NS))
         {
             self.count_topics(&mut count, bound).await;
+            // A table whose write is in flight may be counted twice, which must not cause a refusal.
+            for _ in 0..SETTLE_PAUSES_MAX {
+                if !is_new || !(max..max + count.admitted).contains(&count.estimate()) {
+                    break;
+                }
+                tokio::time::sleep(SETTLE_PAUSE).await;
+                if count.reservations.in_flight() == count.admitted {
+                    break;
+                }
+                self.count_topics(&mut count, bound).await;
+            }
         }
         if count.estimate() >= max {
             return Err(Error::with(Code::MqttLimit, format_args!("too many topics: topics_max={max}"))
