@@ -19,7 +19,8 @@ const VALUES: &str = "values";
 /// Beside those two, ThingsBoard's gateway reports when it has received and sent the values.
 const METADATA: &str = "metadata";
 
-/// Parses a payload. A value that is invalid or nested too deeply becomes null, and is added to `rejected`.
+/// Parses a payload. A value that is invalid or nested too deeply becomes null, and is added to `rejected`. So is one that
+/// a later value of the same key replaces.
 ///
 /// # Errors
 /// [`model::Code::MqttPayload`] if the structure of the payload is broken.
@@ -40,7 +41,11 @@ fn parse_as(payload: &[u8], fallbacks: &[Syntax], rejected: &mut Rejections) -> 
     let payload = without_bom(payload);
     // The parser stops at a depth of 128, which also bounds the recursion below.
     let problem = match serde_json::from_slice(payload) {
-        Ok(document) if depth(&document) <= DEPTH_MAX => return Ok(document),
+        Ok(document) if depth(&document) <= DEPTH_MAX => {
+            let again = repeats_a_key(payload, &document)
+                .then(|| tolerant_json::parse(payload, Syntax::Standard, rejected));
+            return Ok(again.flatten().unwrap_or(document));
+        }
         Ok(_) => "it is nested too deeply".to_owned(),
         Err(error) => error.to_string(),
     };
@@ -111,6 +116,25 @@ fn depth(value: &Json) -> usize {
     match value {
         Json::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
         Json::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+/// Whether valid JSON has more members than the document that it gave. Each member has one colon outside the strings.
+pub(super) fn repeats_a_key(payload: &[u8], document: &Json) -> bool {
+    let (mut colons, mut is_quoted, mut is_escaped) = (0, false, false);
+    for &byte in payload {
+        is_quoted ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        colons += usize::from(byte == b':' && !is_quoted);
+    }
+    colons > member_count(document)
+}
+
+fn member_count(value: &Json) -> usize {
+    match value {
+        Json::Array(items) => items.iter().map(member_count).sum(),
+        Json::Object(members) => members.len() + members.values().map(member_count).sum::<usize>(),
         _ => 0,
     }
 }

@@ -38,6 +38,20 @@ fn what_thingsboard_accepts_is_read() {
 }
 
 #[test]
+fn a_value_that_a_repeated_key_replaces_is_rejected() {
+    for (payload, expected, lost) in [
+        (r#"{"fan":[1],"fan":[2]}"#, json!({"fan": [2]}), vec!["fan=[1]"]),
+        ("{fan:[1],fan:[2]}", json!({"fan": [2]}), vec!["fan=[1]"]),
+        (r#"[{"a":{"\\":":\"","v":1,"v":2}}]"#, json!([{"a": {"\\": ":\"", "v": 2}}]), vec!["a.v=1"]),
+        (r#"{"v":null,"v":1,"v":1}"#, json!({"v": 1}), vec![]),
+    ] {
+        let (document, rejected) = parse(payload);
+        assert_eq!(document, Some(expected), "{payload}");
+        assert_eq!(rejected, lost, "{payload}");
+    }
+}
+
+#[test]
 fn a_bad_value_costs_only_itself() {
     let (document, rejected) = parse(b"{a:-Infinity,b:'\xb0C',c:'\\q',d:1}");
     assert_eq!(document.unwrap(), json!({"a": null, "b": null, "c": null, "d": 1}));
@@ -125,7 +139,8 @@ fn any_spelling_gives_the_same_document_and_damage_never_changes_what_strict_jso
             let lenient = tolerant_json::parse(&payload, Syntax::Lenient, &mut rejected);
             assert!(damage < 3 || lenient.is_none(), "{}", String::from_utf8_lossy(&payload));
             if let Ok(strict @ (Json::Object(_) | Json::Array(_))) = serde_json::from_slice(&payload) {
-                assert_eq!((lenient, rejected.is_empty()), (Some(strict), true));
+                assert!(rejected.is_empty() || json::repeats_a_key(&payload, &strict));
+                assert_eq!(lenient, Some(strict));
                 strict_count += 1;
             }
         }

@@ -116,7 +116,8 @@ fn the_tolerant_reader_agrees_with_the_strict_one() {
         let mut rejected = Rejections::default();
         let tolerant = super::tolerant_json::parse(&payload, Syntax::Standard, &mut rejected);
         if let Ok(strict) = serde_json::from_slice::<Json>(&payload) {
-            assert_eq!((tolerant, rejected.is_empty()), (Some(strict), true));
+            assert!(rejected.is_empty() || json::repeats_a_key(&payload, &strict));
+            assert_eq!(tolerant, Some(strict));
             valid += 1;
         }
     }

@@ -85,7 +85,15 @@ impl<'a> Reader<'a> {
                 None => String::from_utf8_lossy(unquoted(token)).into_owned(),
             });
             match key {
-                Some(key) => _ = members.insert(key, self.member(depth)?),
+                Some(key) => {
+                    let value = self.member(depth)?;
+                    if let Some(earlier) = members.get(&key).filter(|old| !old.is_null() && **old != value) {
+                        let reason = bad_payload("the key comes again, and only its last value counts")
+                            .hint("send each key once, and several readings as an array");
+                        self.reject(earlier.to_string().as_bytes(), reason);
+                    }
+                    members.insert(key, value);
+                }
                 None => self.skip(bad_payload("the key is not a JSON string in UTF-8"))?,
             }
             self.keys.pop();
