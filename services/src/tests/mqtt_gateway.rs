@@ -81,6 +81,7 @@ async fn each_name_becomes_a_device_in_the_super_table_of_its_type() {
                 "{fan:[{v:1},{ts:5,values:{v:2}}],7:{v:3},'Pump 1/a':[{v:4},9],intruder:[{v:5}],v:6}",
             ),
             (TELEMETRY, "{fan:[{v:bad}],s:[{v:7}],'':[{v:8}]}"),
+            (TELEMETRY, r#"{"a\tb":[{"v":10}]}"#),
             (CONNECT, "{name:x}"),
         ])
         .await;
@@ -90,7 +91,15 @@ async fn each_name_becomes_a_device_in_the_super_table_of_its_type() {
     assert_eq!(pairs(&db, &rows("fans"), [0, 1]).await, ["fan=1", "fan=2"]);
     assert_eq!(pairs(&db, &rows("m"), [0, 1]).await, ["7=3", "Pump 1/a=4", "intruder=5"]);
     assert_eq!(db.sql("SELECT tbname FROM m WHERE ss_type = 's'").await, ["intruder"]);
-    let expected = ["Pump 1/a=9", "fan=bad", r#"g=[{"v":8}]"#, r#"g={"name":"x"}"#, r#"s=[{"v":7}]"#, "v=6"];
+    let expected = [
+        "Pump 1/a=9",
+        "a\tb=[{\"v\":10}]",
+        "fan=bad",
+        r#"g=[{"v":8}]"#,
+        r#"g={"name":"x"}"#,
+        r#"s=[{"v":7}]"#,
+        "v=6",
+    ];
     assert_eq!(rejected(&db).await, expected);
 }
 

@@ -125,6 +125,10 @@ impl<'a> Placement<'a> {
     ) -> Result<MqttDevice> {
         let (gateway, name) = (self.gateway, report.name);
         check_table_name(name)?;
+        if name.contains(char::is_control) {
+            return Err(Error::with(Code::MqttDefinition, "a device's name has a control character")
+                .hint("send a name without NUL, tabs or line ends"));
+        }
         if name == gateway.stable || self.database.stables.contains_key(name) {
             return Err(Error::with(
                 Code::MqttDefinition,
