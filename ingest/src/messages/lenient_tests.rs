@@ -89,7 +89,7 @@ fn spell(random: &mut StdRng, depth: usize, out: &mut String) -> Json {
                 if let Json::Array(items) = &mut container {
                     items.push(spell(random, depth + 1, out));
                 } else {
-                    let key = spell_text(random, out);
+                    let key = spell_text(random, &format!("k{index}"), out);
                     out.push_str(pick(random, &[":", "=", " =>"]));
                     container[key] = spell(random, depth + 1, out);
                 }
@@ -97,7 +97,7 @@ fn spell(random: &mut StdRng, depth: usize, out: &mut String) -> Json {
             out.push(['}', ']'][kind]);
             return container;
         }
-        2 => return spell_text(random, out).into(),
+        2 => return spell_text(random, "k", out).into(),
         3 => pick(random, &["true", "False", "NULL"]).to_owned(),
         _ => (f64::from(random.random_range(-9_999..9_999_i32)) / 8.0).to_string(),
     };
@@ -105,7 +105,7 @@ fn spell(random: &mut StdRng, depth: usize, out: &mut String) -> Json {
     value.to_lowercase().parse().unwrap()
 }
 
-fn spell_text(random: &mut StdRng, out: &mut String) -> String {
+fn spell_text(random: &mut StdRng, start: &str, out: &mut String) -> String {
     let quote = pick(random, &["", "'", "\""]);
     let letters: &[&str] =
         if quote.is_empty() { &["k", "é", "-", "7", "'"] } else { &["k", "'", "\"", "\\", "\n", "#", "}"] };
@@ -115,8 +115,8 @@ fn spell_text(random: &mut StdRng, out: &mut String) -> String {
     } else {
         rest.replace('\\', "\\\\").replace(quote, &format!("\\{quote}"))
     };
-    out.extend([quote, "k", &escaped, quote]);
-    format!("k{rest}")
+    out.extend([quote, start, &escaped, quote]);
+    format!("{start}{rest}")
 }
 
 #[test]
