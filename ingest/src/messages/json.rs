@@ -122,13 +122,18 @@ fn depth(value: &Json) -> usize {
 
 /// Whether valid JSON has more members than the document that it gave. Each member has one colon outside the strings.
 pub(super) fn repeats_a_key(payload: &[u8], document: &Json) -> bool {
+    let members = member_count(document);
+    // Most payloads have no colon in a string, and this count is vectorized.
+    if payload.iter().map(|byte| usize::from(*byte == b':')).sum::<usize>() == members {
+        return false;
+    }
     let (mut colons, mut is_quoted, mut is_escaped) = (0, false, false);
     for &byte in payload {
         is_quoted ^= byte == b'"' && !is_escaped;
         is_escaped = byte == b'\\' && !is_escaped;
         colons += usize::from(byte == b':' && !is_quoted);
     }
-    colons > member_count(document)
+    colons > members
 }
 
 fn member_count(value: &Json) -> usize {

@@ -1,12 +1,11 @@
 //! Turns the payloads of telemetry and of mapped topics into series.
 
-use ingest::messages::{Field, Rejections, Series, json};
+use ingest::messages::{Field, Point, Rejections, Series, json};
+use mappings::{Claims, Envelope, Mapping, Record};
 use mnode::MqttDevice;
 use model::mqtt::Message;
 use row_writer::{Destination, device_series};
 use serde_json::Value as Json;
-
-use super::mapping::{Claims, Mapping, Record};
 
 /// What makes rows of a payload.
 #[derive(Clone, Copy)]
@@ -17,6 +16,8 @@ pub(super) enum Decoder<'a> {
 
 /// A parsed payload, which its series borrow.
 pub(super) enum Parsed<'a> {
+    /// Telemetry that is one object of plain values, which needs no document.
+    Flat(&'a MqttDevice, Vec<Field<'a>>),
     Telemetry(&'a MqttDevice, Json),
     Mapping(&'a Mapping, &'a Message, Vec<Record<'a>>),
 }
@@ -31,7 +32,12 @@ impl<'a> Decoder<'a> {
 
     pub fn parse(self, message: &'a Message, rejected: &mut Rejections) -> Parsed<'a> {
         match self {
-            Self::Telemetry(device) => Parsed::Telemetry(device, document(&message.payload, rejected)),
+            Self::Telemetry(device) => {
+                match json::flat_object(&message.payload).and_then(json::flat_fields) {
+                    Some(fields) => Parsed::Flat(device, fields),
+                    None => Parsed::Telemetry(device, document(&message.payload, rejected)),
+                }
+            }
             Self::Mapping(mapping) => {
                 Parsed::Mapping(mapping, message, mapping.parse(&message.payload, rejected))
             }
@@ -42,10 +48,17 @@ impl<'a> Decoder<'a> {
 impl Parsed<'_> {
     pub fn series(&self, claims: &mut Claims, rejected: &mut Rejections) -> Vec<Series<'_>> {
         match self {
+            Self::Flat(device, fields) => {
+                let point =
+                    Point { time: None, default_ns: None, may_store_ts: true, fields: fields.clone() };
+                vec![Series { points: vec![point], ..device_series(device) }]
+            }
             Self::Telemetry(device, document) => {
                 vec![Series { points: json::telemetry(document, rejected), ..device_series(device) }]
             }
-            Self::Mapping(mapping, message, records) => mapping.series(message, records, claims, rejected),
+            Self::Mapping(mapping, message, records) => {
+                mapping.series(Envelope::of_listener(message), records, claims, rejected)
+            }
         }
     }
 }
@@ -56,19 +69,6 @@ pub(super) fn document(payload: &[u8], rejected: &mut Rejections) -> Json {
         rejected.payload(payload, error);
         Json::Null
     })
-}
-
-/// An estimate of the memory that a payload takes as a document, as series and as rows together.
-pub(super) fn decoded_bytes(payload: &[u8]) -> usize {
-    /// A node of a `BTreeMap`.
-    const OBJECT_BYTES: usize = 640;
-    const ITEM_BYTES: usize = 128;
-    let objects = payload.iter().filter(|byte| **byte == b'{').count();
-    let items = payload
-        .iter()
-        .filter(|byte| matches!(**byte, b':' | b',' | b'=' | b';' | b'[' | b'\n' | b'\r'))
-        .count();
-    3 * payload.len() + objects * OBJECT_BYTES + items * ITEM_BYTES
 }
 
 /// An estimate of the memory of series and their rows. Templates and flattened names can make it far more than the payload.
