@@ -53,6 +53,10 @@ pub struct IntegrationLimits {
     pub cleanup_period: Duration,
     /// An integration that is disabled for longer loses its backlog. `None` keeps it.
     pub cleanup_ttl: Option<Duration>,
+    /// How long a dead letter is kept.
+    pub dead_letters_ttl: Duration,
+    /// The most that the dead letters of one integration, source or queue may take.
+    pub dead_letters_bytes_max: u64,
 }
 
 impl Default for IntegrationLimits {
@@ -62,6 +66,8 @@ impl Default for IntegrationLimits {
             check_timeout: Duration::from_secs(20),
             cleanup_period: Duration::from_secs(3 * 3_600),
             cleanup_ttl: Some(Duration::from_secs(7 * 86_400)),
+            dead_letters_ttl: Duration::from_secs(7 * 86_400),
+            dead_letters_bytes_max: 1 << 30,
         }
     }
 }

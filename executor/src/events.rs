@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Result;
+use model::dead_letter::{BODY_BYTES_MAX, TEXT_BYTES_MAX};
 use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
 use parking_lot::Mutex;
@@ -17,7 +18,6 @@ use crate::{Host, Settings};
 
 /// Further events are dropped and counted.
 const QUEUE_MAX: usize = 4_096;
-const DEAD_LETTER_BYTES_MAX: usize = 60_000;
 const BATCH_MAX: usize = 128;
 const ATTEMPTS: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -75,14 +75,15 @@ impl Events {
     }
 }
 
-/// The event of a message that was given up.
+/// The event of a message that was given up. `message` is listed, and `body` is what a retry sends.
 pub(crate) fn dead_letter(
     partition: &PartitionId,
     version: u64,
     given_up: &GivenUp,
     mut message: String,
+    body: Option<Vec<u8>>,
 ) -> EventKind {
-    message.truncate(message.floor_char_boundary(DEAD_LETTER_BYTES_MAX));
+    message.truncate(message.floor_char_boundary(TEXT_BYTES_MAX.into()));
     EventKind::DeadLetter {
         topic: partition.topic.clone(),
         vgroup: partition.vgroup,
@@ -90,6 +91,17 @@ pub(crate) fn dead_letter(
         attempts: given_up.attempts,
         error: given_up.error.to_string(),
         message,
+        body: body.filter(|body| body.len() <= BODY_BYTES_MAX),
+    }
+}
+
+/// About what an event adds to a call.
+pub(crate) fn event_bytes(kind: &EventKind) -> usize {
+    match kind {
+        EventKind::DeadLetter { error, message, body, .. } => {
+            error.len() + message.len() + body.as_ref().map_or(0, Vec::len)
+        }
+        _ => 0,
     }
 }
 

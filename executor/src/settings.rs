@@ -65,6 +65,8 @@ pub struct SmtpSettings {
     pub password_file: String,
     /// The sender of a message that names none.
     pub from: String,
+    /// The name with which the executor greets a mail server, instead of its host's name.
+    pub hello_name: String,
     /// How long connecting and each reply may take.
     pub timeout_ms: u32,
 }
@@ -105,6 +107,10 @@ pub struct IntegrationSettings {
     pub cleanup_period_sec: u64,
     /// A disabled integration keeps its backlog this long. 0 or less means for ever.
     pub cleanup_ttl_sec: i64,
+    /// How long a dead letter is kept.
+    pub dead_letters_ttl_sec: u64,
+    /// The most that the dead letters of one integration, source or queue may take. Beyond it, the oldest are deleted.
+    pub dead_letters_max_bytes: u64,
     /// Whether STATS events are recorded.
     pub statistics_enabled: bool,
     /// The time between STATS events.
@@ -199,6 +205,7 @@ impl Default for SmtpSettings {
             username: String::new(),
             password_file: String::new(),
             from: String::new(),
+            hello_name: String::new(),
             timeout_ms: 10_000,
         }
     }
@@ -217,6 +224,8 @@ impl Default for IntegrationSettings {
             reinit_frequency_ms: 300_000,
             cleanup_period_sec: 10_800,
             cleanup_ttl_sec: 604_800,
+            dead_letters_ttl_sec: 604_800,
+            dead_letters_max_bytes: 1 << 30,
             statistics_enabled: true,
             statistics_persist_ms: 3_600_000,
             destroy_graceful_ms: 1_000,
@@ -273,6 +282,9 @@ impl Settings {
             ("integrations.reinit_frequency_ms", of.reinit_frequency_ms, 1, YEAR_MS),
             ("integrations.cleanup_period_sec", of.cleanup_period_sec, 1, YEAR_SEC),
             ("integrations.cleanup_ttl_sec", of.cleanup_ttl_sec.max(0).unsigned_abs(), 0, 100 * YEAR_SEC),
+            // Their database keeps rows for 30 days.
+            ("integrations.dead_letters_ttl_sec", of.dead_letters_ttl_sec, 1, 28 * 86_400),
+            ("integrations.dead_letters_max_bytes", of.dead_letters_max_bytes, 1 << 10, 1 << 50),
             ("integrations.statistics_persist_ms", of.statistics_persist_ms, 1, YEAR_MS),
             ("integrations.destroy_graceful_ms", of.destroy_graceful_ms, 0, 3_600_000),
             ("integrations.destroy_count", of.destroy_count.into(), 0, 1_000),
@@ -333,6 +345,9 @@ impl SmtpSettings {
         if !self.from.is_empty() && self.from.parse::<lettre::message::Mailbox>().is_err() {
             return Err(invalid("smtp.from", "is not valid", "use an e-mail address"));
         }
+        if !self.hello_name.is_empty() && crate::sink::host_name(&self.hello_name).is_none() {
+            return Err(invalid("smtp.hello_name", "is not valid", "use a host name or an IP address"));
+        }
         if self.username.is_empty() != self.password_file.is_empty() {
             return Err(invalid("smtp.username", "and password_file belong together", "set both or neither"));
         }
@@ -377,6 +392,7 @@ mod tests {
         for (json, key) in [
             (json!({"session_timeout_ms": 1000}), "executor.session_timeout_ms"),
             (json!({"smtp": {"host": "mail:25"}}), "executor.smtp.host"),
+            (json!({"smtp": {"hello_name": "a b"}}), "executor.smtp.hello_name"),
             (json!({"smtp": {"from": "nobody"}}), "executor.smtp.from"),
             (json!({"smtp": {"username": "ann"}}), "executor.smtp.username"),
             (json!({"service_id": "a\nb"}), "executor.service_id"),

@@ -6,12 +6,13 @@
 //! Each module imports only those after it:
 //!
 //! 1. `routes`: the route table of the HTTP port.
-//! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `integrations`, `rules`, `monitoring`,
-//!    `readiness`: one module for each protocol.
+//! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `dead_letters`, `integrations`, `rules`,
+//!    `monitoring`, `readiness`: one module for each protocol.
 //! 3. `agents`, `api`, `fragmenter`: what is shared by the protocols of metric agents, by the JSON APIs and by WebSockets.
 
 mod agents;
 mod api;
+mod dead_letters;
 mod flight;
 mod fragmenter;
 mod influxdb;

@@ -31,6 +31,7 @@ pub fn serve(
     let Mount { routes, background } = mount;
     let api = crate::integrations::routes()
         .merge(crate::rules::routes())
+        .merge(crate::dead_letters::routes())
         .route_layer(map_response_with_state(Arc::clone(&engine), crate::api::retry_if_stale));
     let router = Router::new()
         .merge(monitoring::routes())

@@ -166,7 +166,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Integration {{ $labels.integration }} gave up on messages.
-          description: Its dead letters have the errors.
+          description: Its dead letters have the errors. RETRY DEAD LETTERS sends them again.
 
       # Half of the default WAL_RETENTION_PERIOD.
       - alert: TidemarkIntegrationBacklogOld

@@ -1,8 +1,10 @@
 //! The messages that a sink receives. They refer to the consumer's columns, and are encoded only when they are sent.
 
+mod listed;
 mod mqtt;
 mod row;
 mod split;
+mod stored;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -10,6 +12,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use model::Precision;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::mqtt::MqttMessage;
 use self::row::Batch;
@@ -32,7 +35,8 @@ pub(crate) struct Item {
     index: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Dead letters store it, so it grows only at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Kind {
     Row,
     Rows,
@@ -52,6 +56,7 @@ struct Source {
     json: String,
     /// The version of each WAL record with rows, and their number, in order.
     records: Vec<(u64, usize)>,
+    is_retry: bool,
 }
 
 /// What an item holds.
@@ -118,6 +123,11 @@ impl Item {
     pub(crate) fn position(&self) -> Position<'_> {
         let Source { topic, vgroup, .. } = &*self.batch.source;
         Position { topic, vgroup: *vgroup, version: self.version, index: self.index }
+    }
+
+    /// Whether it comes from a dead letter. Delivery has then passed its position, and goes on meanwhile.
+    pub(crate) fn is_retry(&self) -> bool {
+        self.batch.source.is_retry
     }
 
     /// How many rows the topic shows of its WAL record. [`Position::index`] counts among these.

@@ -43,6 +43,7 @@ impl Splitter {
             written_ns: message.written_ns(),
             json: message.json().unwrap_or_default().to_owned(),
             records: records(message.row_versions()),
+            is_retry: false,
         });
         let (mut runs, mut bytes) = (Vec::new(), source.json.len());
         // Events that come with rows create the tables of those rows, so they go first.

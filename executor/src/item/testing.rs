@@ -25,6 +25,7 @@ fn source() -> Source {
         written_ns: 5_000_000,
         json: String::new(),
         records: Vec::new(),
+        is_retry: false,
     }
 }
 

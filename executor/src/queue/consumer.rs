@@ -138,7 +138,8 @@ impl Handler for Processor {
 
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Entry, GivenUp)]) -> Result<()> {
         let event = |(entry, given_up): &(Entry, GivenUp)| {
-            dead_letter(partition, entry.version(), given_up, entry.describe())
+            let body = entry.queued().and_then(|queued| queued.encode_up_to(usize::MAX)).ok();
+            dead_letter(partition, entry.version(), given_up, entry.describe(), body)
         };
         let Runner { shared, monitor, .. } = &*self.runner;
         let recorded =

@@ -30,7 +30,7 @@ const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 128 * STREAM_WINDOW_BYTES;
 /// The longest statement with its database and zone. A longer request is refused by its length prefix, unread.
 const SQL_REQUEST_BYTES_MAX: usize = model::limits::STATEMENT_BYTES_MAX + 4_096;
-/// Room for a thousand dead letters of the largest size.
+/// Room for a dead letter of the largest size, after others.
 const EXECUTOR_REQUEST_BYTES_MAX: usize = 64 << 20;
 /// A peer that answers no ping for this long is gone.
 const KEEPALIVE: Duration = Duration::from_secs(20);

@@ -17,11 +17,19 @@ impl Queued {
     /// # Errors
     /// [`Code::RuleLimit`] if they exceed [`Self::BYTES_MAX`].
     pub fn encode(&self) -> Result<Vec<u8>> {
+        self.encode_up_to(Self::BYTES_MAX.into())
+    }
+
+    /// The same bytes, for a place that has room for `limit` of them.
+    ///
+    /// # Errors
+    /// [`Code::RuleLimit`] if they exceed it.
+    pub fn encode_up_to(&self, limit: usize) -> Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(self.message.data.len() + 192);
         bytes.push(FORMAT);
         let bytes = postcard::to_extend(self, bytes).map_err(Error::internal)?;
-        if bytes.len() > Self::BYTES_MAX.into() {
-            let (size, limit) = (bytes.len(), Self::BYTES_MAX);
+        if bytes.len() > limit {
+            let size = bytes.len();
             let detail = format!("the message is too large to store: bytes={size} limit={limit}");
             return Err(Error::with(Code::RuleLimit, detail).hint("make its data or its metadata smaller"));
         }

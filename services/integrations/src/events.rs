@@ -50,6 +50,41 @@ impl Integrations {
         })
     }
 
+    /// The number of those that a retry has yet to send.
+    ///
+    /// # Errors
+    /// If the integration is missing or another user's.
+    #[inline(never)]
+    pub fn count_retrying_letters<'a>(
+        &'a self,
+        session: &'a Session,
+        id: IntegrationId,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            session.check_open()?;
+            self.own_integration_by_id(session, id)?;
+            self.logs.count_retrying_letters(id).await
+        })
+    }
+
+    /// A page of dead letters as JSON, newest first.
+    ///
+    /// # Errors
+    /// If the integration is missing or another user's.
+    #[inline(never)]
+    pub fn dead_letter_page<'a>(
+        &'a self,
+        session: &'a Session,
+        id: IntegrationId,
+        page: Limit,
+    ) -> BoxFuture<'a, Result<EventPage>> {
+        Box::pin(async move {
+            session.check_open()?;
+            self.own_integration_by_id(session, id)?;
+            self.logs.dead_letter_page(id, page).await
+        })
+    }
+
     /// A page of the rows of SHOW DEAD LETTERS.
     ///
     /// # Errors

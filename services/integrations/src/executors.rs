@@ -2,7 +2,10 @@
 
 use engine::Session;
 use futures::future::BoxFuture;
+use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Process, Report};
+use model::integration::IntegrationId;
+use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{Code, Error, Result};
 
 use crate::service::Integrations;
@@ -30,6 +33,50 @@ impl Integrations {
                 orders = self.engine.mnode().executor_sync(report) => orders,
                 () = self.engine.shutting_down() => Err(Error::of(Code::ShuttingDown)),
             }
+        })
+    }
+
+    /// Stores a pack of a source, and returns one outcome for each message.
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`] for any other session, or as [`mappings::SourceWriter::write`].
+    #[inline(never)]
+    pub fn ingest<'a>(&'a self, session: &'a Session, pack: Pack) -> BoxFuture<'a, Result<Vec<Outcome>>> {
+        Box::pin(async move {
+            require_executor(session)?;
+            self.sources_writer.write(pack).await
+        })
+    }
+
+    /// Makes the rows and dead letters of a source survive a power loss.
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`] for any other session, or as [`mappings::SourceWriter::make_durable`].
+    #[inline(never)]
+    pub fn make_durable<'a>(
+        &'a self,
+        session: &'a Session,
+        source: IntegrationId,
+    ) -> BoxFuture<'a, Result<WalEpoch>> {
+        Box::pin(async move {
+            require_executor(session)?;
+            self.sources_writer.make_durable(source).await
+        })
+    }
+
+    /// Reads the dead letters that are marked for a retry, or stores what has become of them.
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`] for any other session, or if the storage fails.
+    #[inline(never)]
+    pub fn executor_retry<'a>(
+        &'a self,
+        session: &'a Session,
+        call: RetryCall,
+    ) -> BoxFuture<'a, Result<RetryPage>> {
+        Box::pin(async move {
+            require_executor(session)?;
+            self.answer_retry(call).await
         })
     }
 

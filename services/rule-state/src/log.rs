@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::dead_letter::BODY_BYTES_MAX;
 use model::rules::{MAIN, Queued, Uuid};
 use model::{Code, Error, Result};
 use row_writer::Stored;
@@ -40,6 +41,17 @@ impl RuleState {
             log => log?,
         };
         let rows = queue_rows(log, queued.partition_key(), vec![queued.encode()?]);
+        Ok(LogWrite { stored: self.writer.queue_system_rows(rows).await?, queue: queue.id, started })
+    }
+
+    /// Like [`Self::start_enqueue`], for a dead letter. A bound topic's row may be larger than other messages.
+    pub(crate) async fn start_requeue(&self, queue: &str, queued: &Queued) -> Result<LogWrite> {
+        let bytes = queued.encode_up_to(BODY_BYTES_MAX)?;
+        let (queue, mut log) = self.logs.ensure_queue_log(queue).await?;
+        if bytes.len() > Queued::BYTES_MAX.into() {
+            log = self.logs.widen_queue_log(log).await?;
+        }
+        let (started, rows) = (Instant::now(), queue_rows(log, queued.partition_key(), vec![bytes]));
         Ok(LogWrite { stored: self.writer.queue_system_rows(rows).await?, queue: queue.id, started })
     }
 

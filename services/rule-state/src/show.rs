@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use model::Result;
 use model::integration::IntegrationId;
 use query::ast::{ShowAlarms, ShowRules};
-use system_logs::{EventFilter, dead_letters_query, events_query};
+use system_logs::{EventFilter, events_query};
 
 use crate::service::RuleState;
 use crate::tables::RULES;
@@ -42,7 +42,7 @@ impl RuleState {
                     return self.logs.show_events(cx, query, limit).await;
                 }
                 ShowRules::DeadLetters { queue, limit } => {
-                    return self.logs.show_events(cx, dead_letters_query(events_of(&queue)?)?, limit).await;
+                    return self.logs.show_dead_letters(cx, events_of(&queue)?, limit).await;
                 }
                 ShowRules::Alarms(ShowAlarms { is_cleared, like, limit }) => {
                     return self.show_alarms(session, is_cleared, like, limit).await;

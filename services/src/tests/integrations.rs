@@ -12,12 +12,12 @@ use crate::EventFilter;
 
 const CREATE: &str = "CREATE INTEGRATION h TYPE HTTP FROM TOPIC t WITH ('credentials.password' = 'hunter2')";
 
-fn report(checked: Vec<u64>) -> Report {
+pub(super) fn report(checked: Vec<u64>) -> Report {
     Report {
         service_id: "e".into(),
         incarnation: 1,
         process: Process::default(),
-        types: vec![SinkType::Http],
+        types: SinkType::ALL.into(),
         session_timeout_ms: 60_000,
         wait_ms: 1_000,
         running: Vec::new(),
@@ -31,9 +31,7 @@ fn report(checked: Vec<u64>) -> Report {
     }
 }
 
-/// Has the topic `t` with one row, and then the integration `h`.
-async fn with_integration() -> (Fixture, IntegrationId) {
-    let fixture = Fixture::new().await;
+pub(super) fn start_executor(fixture: &Fixture) {
     let services = Arc::clone(&fixture.services);
     tokio::spawn(async move {
         let (session, mut checked) = (services.engine.executor_session(), Vec::new());
@@ -42,6 +40,12 @@ async fn with_integration() -> (Fixture, IntegrationId) {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     });
+}
+
+/// Has the topic `t` with one row, and then the integration `h`.
+pub(super) async fn with_integration() -> (Fixture, IntegrationId) {
+    let fixture = Fixture::new().await;
+    start_executor(&fixture);
     fixture.sql("CREATE TOPIC t AS STABLE s").await;
     fixture.sql("INSERT INTO a USING s TAGS (1) VALUES (NOW, 1)").await;
     fixture.sql(CREATE).await;
@@ -92,8 +96,15 @@ async fn an_expired_backlog_is_skipped_on_enable() {
     let (fixture, id) = with_integration().await;
     let Fixture { engine, services, .. } = &fixture;
     let (error, message) = ("é".repeat(9_000), "é".repeat(40_000));
-    let kind =
-        EventKind::DeadLetter { topic: "t".into(), vgroup: 2, version: 7, attempts: 1, error, message };
+    let kind = EventKind::DeadLetter {
+        topic: "t".into(),
+        vgroup: 2,
+        version: 7,
+        attempts: 1,
+        error,
+        message,
+        body: None,
+    };
     let letter = Event { integration: id, server: "e".into(), kind };
     services.integrations.record_events(&engine.executor_session(), vec![letter; 100]).await.unwrap();
     assert_eq!(fixture.sql("SHOW DEAD LETTERS FROM h").await.len(), 100);
@@ -123,8 +134,15 @@ async fn a_clock_jump_drops_no_backlog_and_no_dead_letter() {
     let (fixture, id) = with_integration().await;
     let Fixture { engine, services, .. } = &fixture;
     let (error, message) = ("refused".to_owned(), "{}".to_owned());
-    let kind =
-        EventKind::DeadLetter { topic: "t".into(), vgroup: 2, version: 7, attempts: 1, error, message };
+    let kind = EventKind::DeadLetter {
+        topic: "t".into(),
+        vgroup: 2,
+        version: 7,
+        attempts: 1,
+        error,
+        message,
+        body: None,
+    };
     let letter = Event { integration: id, server: "e".into(), kind };
     services.integrations.record_events(&engine.executor_session(), vec![letter]).await.unwrap();
     fixture.sql("DISABLE INTEGRATION h").await;

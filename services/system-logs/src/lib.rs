@@ -7,7 +7,7 @@
 //!
 //! 1. [`mqtt`]: the published and retained messages in `_mqtt`.
 //! 2. `queues`: the log of each queue.
-//! 3. `events`: the events and dead letters of integrations and queues, in `_executor`.
+//! 3. `events`: the events and dead letters of integrations, sources and queues, in `_executor`.
 //! 4. `rejected`: the values that were not stored as they were sent, in `_ingest`.
 //! 5. `service`: the shared state.
 
@@ -17,8 +17,8 @@ mod queues;
 mod rejected;
 mod service;
 
-pub use events::{EventFilter, EventPage, dead_letters_query, events_query};
-pub use queues::{find_queue, latest_queued_time_ns, queue_rows};
+pub use events::{EventFilter, EventPage, Progress, Redeliver, Redelivered, Retry, events_query};
+pub use queues::{find_queue, latest_queued_time_ns, queue_rows, read_queued};
 pub use rejected::RejectedLog;
 pub use service::SystemLogs;
 

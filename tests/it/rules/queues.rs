@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{Chain, Fixture, Session};
 use crate::integrations::TABLES;
 use crate::integrations::receiver::{Answer, OK, Receiver, Request};
+use crate::integrations::rest::Api;
 use crate::mqtt::metric;
 use crate::rights::people::{PASSWORD, connect_as};
 use crate::support::{connect, wait_for};
@@ -128,6 +129,35 @@ async fn retries_keep_the_order_of_each_originator_and_give_up_only_the_head() {
             assert_eq!(metric(&fixture.server, &series), expected as f64);
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dead_letters_of_any_size_go_through_their_queue_again() {
+    const SHOW: &str = "SHOW DEAD LETTERS FROM QUEUE q";
+    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
+    receiver.answer(|_| REFUSED);
+    fixture.run("ALTER STABLE d.m ADD COLUMN large BLOB").await;
+    fixture.write(0..20).await;
+    fixture
+        .run(&format!("INSERT INTO d.t0 (ts, v, large) VALUES (NOW, 20, '{}')", "x".repeat(100_000)))
+        .await;
+    let properties = "'partitions' = 1, 'processingStrategy.type' = 'SKIP_ALL_FAILURES'";
+    fixture.create_queue("q", properties, &Chain::new("q").post("hook", &receiver.url())).await;
+    wait_for("all fail", || async { fixture.column::<String>(SHOW, "state").await.len() == 21 }).await;
+
+    receiver.answer(|request| if value(request) == 3 { REFUSED } else { OK });
+    fixture.run("RETRY DEAD LETTERS FROM QUEUE q").await;
+    wait_for("the others arrive", || async { receiver.accepted().len() == 20 }).await;
+    assert_eq!(sorted(accepted(&receiver)), Vec::from_iter((0..21).filter(|value| *value != 3)));
+    wait_for("one fails again", || async { fixture.column::<String>(SHOW, "topic").await == ["_queue_q"] })
+        .await;
+
+    receiver.answer(|_| OK);
+    let (api, id) = (Api::of_root(&fixture), fixture.of_queue::<String>("q", "id").await.unwrap());
+    assert_eq!(api.ok(&format!("GET /api/queues/{id}/deadLetters"), "")["totalElements"], 1);
+    assert_eq!(api.ok(&format!("POST /api/queues/{id}/deadLetters/retry"), "")["retried"], 1);
+    wait_for("it arrives", || async { receiver.accepted().len() == 21 }).await;
+    assert!(fixture.column::<String>(SHOW, "state").await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,8 @@ use crate::support::{Server, repository, tidemark};
 const CONCURRENT_COMMANDS: usize = 8;
 
 /// Statements whose answers have gained columns at the end since a fixture was recorded.
-const STATEMENTS_WITH_NEW_COLUMNS: [&str; 2] = ["SHOW MQTT DEVICES", "SHOW MQTT MAPPINGS"];
+const STATEMENTS_WITH_NEW_COLUMNS: [&str; 3] =
+    ["SHOW DEAD LETTERS", "SHOW MQTT DEVICES", "SHOW MQTT MAPPINGS"];
 
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 pub const ROUNDS: [&str; 2] = ["a", "b"];
@@ -77,7 +78,7 @@ fn assert_answer(server: &Server, case: &str) {
     let recorded: Vec<_> = recorded.collect();
     let mut lines: Vec<_> = stdout.lines().collect();
     if let Some(statement) = args.last()
-        && STATEMENTS_WITH_NEW_COLUMNS.contains(statement)
+        && STATEMENTS_WITH_NEW_COLUMNS.iter().any(|start| statement.starts_with(start))
     {
         for line in &mut lines {
             *line = recorded.iter().copied().find(|old| has_more_columns(line, old)).unwrap_or(*line);

@@ -185,7 +185,7 @@ fn connect_mqtt_clients(fixture: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mqtt_integrations_deliver_their_backlog() {
+async fn stored_backlogs_and_dead_letters_are_delivered() {
     for fixture in FIXTURES {
         deliver_backlog(fixture).await;
     }
@@ -224,6 +224,35 @@ async fn deliver_backlog(fixture: &str) {
         let request = receiver.requests().remove(0);
         assert_eq!(request.body, json!({"n": 2}));
         assert_eq!(request.headers["authorization"], format!("Bearer secret_{round}"));
+
+        server.sql(&format!("RETRY DEAD LETTERS FROM doors_{round}"));
+        await_rows(&server, round, "SHOW DEAD LETTERS FROM doors_@", "");
+        assert_eq!(receiver.requests().remove(2).body, json!({"n": 1}));
+
+        // The chain fails again, for the same message.
+        let letters = "SELECT `topic`, message FROM _executor.dead_letters WHERE `error` LIKE '%plant_@%'";
+        let expected = rows(&server, round, letters).replacen("pumps_", "_queue_plant_", 1);
+        server.sql(&format!("RETRY DEAD LETTERS FROM QUEUE plant_{round}"));
+        await_rows(&server, round, letters, &expected);
+    }
+}
+
+#[test]
+fn a_stored_dead_letter_of_a_source_goes_through_its_new_mapping() {
+    let server = start("format-10");
+    for round in ROUNDS {
+        server.sql(&format!(
+            "ALTER SOURCE tanks_{round} INTO plant_{round}.tanks TABLE 'tank_${{topic[2]}}'
+               COLUMNS (ts = '$[0]', `level` = '$[1]') FORMAT CSV WITH ('timeUnit' = 's');
+             RETRY DEAD LETTERS FROM tanks_{round}"
+        ));
+        await_rows(
+            &server,
+            round,
+            "SELECT tbname, `level` FROM plant_@.tanks ORDER BY ts",
+            "tank_1,0.5 tank_2,0.75",
+        );
+        await_rows(&server, round, "SHOW DEAD LETTERS FROM tanks_@", "");
     }
 }
 

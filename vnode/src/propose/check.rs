@@ -26,9 +26,9 @@ impl Context {
         self.database.options.precision
     }
 
-    /// An MQTT message can be longer than the BLOB of a user's table.
+    /// An MQTT message or a dead letter can be longer than the BLOB of a user's table.
     pub(crate) fn blob_bytes_max(&self) -> usize {
-        if self.database.name == model::mqtt::DATABASE {
+        if model::is_server_database(&self.database.name) {
             model::mqtt::STORED_BLOB_BYTES_MAX
         } else {
             model::BLOB_BYTES_MAX as usize

@@ -3,11 +3,15 @@
 //! A transaction covers whole WAL records, so one version tells what is new. An index into a record would not do: a
 //! record shows fewer rows once one of its tables is dropped, and other rows after RELOAD TOPIC. Rows of a covered record
 //! that were not inserted are listed one by one, so that their retry is not taken for a duplicate.
+//!
+//! Dead letters come in no such order. They have a position of their own, which lists the latest ones that were inserted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The numbers that describe one pending row in the offset table.
 const PENDING_NUMBERS: usize = 5;
+/// The inserted dead letters that are remembered. Only those of one page can be inserted and not yet settled.
+const LETTERS_MAX: u64 = 2_000;
 /// The key of a row whose topic does not show both its table and a timestamp.
 pub(super) const NO_KEY: u64 = 0;
 
@@ -101,6 +105,20 @@ impl Position {
         self.next_version = self.next_version.max(last.saturating_add(1));
         self.pending = self.pending.split_off(&first);
     }
+
+    /// The keys of the dead letters that were inserted last.
+    pub(super) fn letters(&self) -> BTreeSet<u64> {
+        self.pending.values().flatten().map(|id| id.fingerprint).collect()
+    }
+
+    /// Notes inserted dead letters, and forgets the oldest ones.
+    pub(super) fn add_letters(&mut self, keys: impl Iterator<Item = u64>) {
+        for fingerprint in keys {
+            self.add_pending(self.next_version, RowId { fingerprint, ..RowId::default() });
+            self.next_version = self.next_version.saturating_add(1);
+        }
+        self.pending = self.pending.split_off(&self.next_version.saturating_sub(LETTERS_MAX));
+    }
 }
 
 /// FNV-1a. Its results are stored and shared between executors, so it must not change.
@@ -181,6 +199,16 @@ mod tests {
         deliver(&mut position, 7, &[1, 2, 3], &[2, 3]);
         let due = position.take(7, ids(&[1, 2, 3]).into_iter().skip(2));
         assert_eq!((due.rows, due.lost), (vec![true], 0));
+    }
+
+    #[test]
+    fn the_latest_dead_letters_are_remembered_in_any_order() {
+        let mut position = Position::default();
+        position.add_letters((0..LETTERS_MAX).rev());
+        position.add_letters([u64::MAX].into_iter());
+        let (next_version, pending) = position.encode();
+        let expected = BTreeSet::from_iter((0..LETTERS_MAX - 1).chain([u64::MAX]));
+        assert_eq!(Position::decode(next_version, &pending).letters(), expected);
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod nodes;
 mod partitions;
 mod properties;
 mod queues;
+mod retry;
 
 use engine::{Outcome, Session};
 use futures::future::BoxFuture;
@@ -63,6 +64,9 @@ impl RuleState {
                     Err(error) if if_exists && error.code() == Code::RuleNotExist => None,
                     chain => self.drop_chain(session, chain?.id).await.map(|()| None)?,
                 },
+                RuleStatement::RetryDeadLetters { queue } => {
+                    Some(self.retry_dead_letters(session, &queue).await?.to_string())
+                }
                 RuleStatement::AckAlarm(id) => return self.ack_alarm(session, id).await,
                 RuleStatement::ClearAlarm(id) => return self.clear_alarm(session, id).await,
             };

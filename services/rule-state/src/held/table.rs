@@ -286,6 +286,7 @@ fn dead_letter(rules: &RuleState, catalog: &RuleCatalog, entry: &Entry, error: &
         attempts: 0,
         error: error.to_owned(),
         message: message.unwrap_or_else(|_| String::from_utf8_lossy(&entry.encoded).into_owned()),
+        body: Some(entry.encoded.clone()),
     };
     Ok(Event { integration: IntegrationId(queue.id.0), server: rules.engine.endpoint().to_owned(), kind })
 }

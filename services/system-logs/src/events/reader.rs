@@ -1,4 +1,4 @@
-//! Reads events and dead letters. The queries run as root, so callers first check who owns the integration.
+//! Reads events. The queries run as root, so callers first check who owns the integration.
 
 use arrow::array::{Array, AsArray as _};
 use arrow::compute::cast;
@@ -13,7 +13,7 @@ use query::ast::{Expr, Limit, Query, Statement};
 use query::parser::parse_prepared;
 use serde_json::Value as Json;
 
-use super::{DATABASE, DEAD_LETTERS, EVENTS};
+use super::{DATABASE, EVENTS};
 use crate::service::SystemLogs;
 
 const EVENT_COLUMNS: &str =
@@ -23,7 +23,7 @@ const BODY_KEYS: [&str; 7] =
     ["server", "event", "success", "error", "method", "messagesProcessed", "errorsOccurred"];
 const EVENT_TYPES: [&str; 3] = ["LC_EVENT", "STATS", "ERROR"];
 const PAGE_EVENTS_MAX: u64 = 10_000;
-const NS_PER_MS: i64 = 1_000_000;
+pub(super) const NS_PER_MS: i64 = 1_000_000;
 
 /// Selects a page of an integration's events.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ pub struct EventFilter {
     pub limit: u64,
 }
 
-/// A page of events.
+/// A page of events or dead letters.
 #[derive(Clone, Debug)]
 pub struct EventPage {
     /// Newest first.
@@ -69,25 +69,6 @@ impl SystemLogs {
         })
     }
 
-    /// The number of an integration's dead letters.
-    #[inline(never)]
-    pub fn count_dead_letters(&self, id: IntegrationId) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(async move { self.count_rows(DEAD_LETTERS, id, &EventFilter::default()).await })
-    }
-
-    /// A page of the rows of SHOW DEAD LETTERS.
-    #[inline(never)]
-    pub fn dead_letters(&self, id: IntegrationId, page: Limit) -> BoxFuture<'_, Result<Outcome>> {
-        Box::pin(async move {
-            if !self.has_event_tables()? {
-                return Ok(Outcome::Done);
-            }
-            let query = Box::new(Query { limit: Some(page), ..dead_letters_query(id)? });
-            let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
-            self.engine.execute_parsed(&session, &cx, Statement::Query(query)).await
-        })
-    }
-
     /// The number of events of the filter's type and time range.
     #[inline(never)]
     pub fn count_events<'a>(
@@ -95,7 +76,7 @@ impl SystemLogs {
         id: IntegrationId,
         filter: &'a EventFilter,
     ) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(async move { self.count_rows(EVENTS, id, filter).await })
+        Box::pin(async move { self.count_rows(id, filter).await })
     }
 
     /// Runs a query on events or dead letters. The caller has checked who may see them.
@@ -114,8 +95,8 @@ impl SystemLogs {
         })
     }
 
-    async fn count_rows(&self, table: &str, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
-        let query = select(&format!("COUNT(*) FROM {DATABASE}.{table}"), id, filter, "")?;
+    async fn count_rows(&self, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
+        let query = select(&format!("COUNT(*) FROM {DATABASE}.{EVENTS}"), id, filter, "")?;
         if !self.has_event_tables()? {
             return Ok(0);
         }
@@ -125,7 +106,7 @@ impl SystemLogs {
         Ok(counts.flatten().flatten().map(i64::unsigned_abs).sum())
     }
 
-    async fn read_events(&self, query: Query) -> Result<Vec<RecordBatch>> {
+    pub(super) async fn read_events(&self, query: Query) -> Result<Vec<RecordBatch>> {
         let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
         match self.engine.execute_parsed(&session, &cx, Statement::Query(Box::new(query))).await? {
             Outcome::Rows(rows) => rows.query.collect().await,
@@ -139,16 +120,8 @@ pub fn events_query(id: IntegrationId, filter: &EventFilter) -> Result<Query> {
     select(&format!("{EVENT_COLUMNS} FROM {DATABASE}.{EVENTS}"), id, filter, "ORDER BY ts DESC")
 }
 
-/// All dead letters, newest first.
-pub fn dead_letters_query(id: IntegrationId) -> Result<Query> {
-    let head = format!(
-        "ts, `topic`, `vgroup`, `version`, attempts, `error`, message FROM {DATABASE}.{DEAD_LETTERS}"
-    );
-    select(&head, id, &EventFilter::default(), "ORDER BY ts DESC")
-}
-
 /// The filter's values are bound as parameters.
-fn select(head: &str, id: IntegrationId, filter: &EventFilter, tail: &str) -> Result<Query> {
+pub(super) fn select(head: &str, id: IntegrationId, filter: &EventFilter, tail: &str) -> Result<Query> {
     let kind = filter.kind.as_ref().map(|kind| kind.to_ascii_uppercase());
     if let Some(kind) = kind.as_deref().filter(|kind| !EVENT_TYPES.contains(kind)) {
         return Err(Error::with(Code::InvalidParameters, format_args!("unknown event type={kind}"))
@@ -190,7 +163,7 @@ fn to_json(id: IntegrationId, batch: &RecordBatch) -> Result<Vec<Json>> {
 }
 
 /// `None` for NULL.
-fn cell(column: &dyn Array, row: usize) -> Option<Json> {
+pub(super) fn cell(column: &dyn Array, row: usize) -> Option<Json> {
     let text = array_value_to_string(column, row).ok().filter(|_| column.is_valid(row))?;
     let is_text = !column.data_type().is_integer() && *column.data_type() != DataType::Boolean;
     if is_text { Some(text.into()) } else { text.parse().ok() }

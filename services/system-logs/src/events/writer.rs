@@ -1,4 +1,4 @@
-//! Writes events and dead letters as rows, with one child table for each integration.
+//! Writes events as rows, with one child table for each integration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,11 @@ use model::{Code, Error, Result, Zone};
 use query::ast::ObjectName;
 use query::binding::Binding;
 
-use super::{
-    DATABASE, DEAD_LETTERS, ERROR_BYTES_MAX, EVENT_BYTES_MAX, EVENTS, MESSAGE_BYTES_MAX, SERVER_BYTES_MAX,
-    TOPIC_BYTES_MAX,
-};
+use super::{DATABASE, ERROR_BYTES_MAX, EVENT_BYTES_MAX, EVENTS, SERVER_BYTES_MAX, child_table, cut};
 use crate::service::SystemLogs;
 
-/// Rows in one write. With the longest messages, that is about 4 MB.
-const BATCH_ROWS: usize = 64;
+/// Rows in one write.
+const BATCH_ROWS: usize = 512;
 /// How long a statement waits for its event to be stored.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -33,13 +30,11 @@ enum Times {
 
 type Column = (&'static str, ArrayRef);
 
-/// The cells of one row in either table.
-#[derive(Default)]
+/// The cells of one row.
 struct Row<'a> {
     time_ns: i64,
-    integration: String,
-    /// `None` for a dead letter.
-    kind: Option<&'static str>,
+    integration: IntegrationId,
+    kind: &'static str,
     server: &'a str,
     event: Option<&'a str>,
     success: Option<bool>,
@@ -47,11 +42,6 @@ struct Row<'a> {
     method: Option<&'static str>,
     processed: Option<u64>,
     errors: Option<u64>,
-    topic: &'a str,
-    vgroup: u32,
-    version: u64,
-    attempts: u32,
-    message: &'a str,
 }
 
 impl SystemLogs {
@@ -96,6 +86,9 @@ impl SystemLogs {
     #[inline(never)]
     pub fn record_events(&self, events: Vec<Event>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            let (letters, events): (Vec<_>, Vec<_>) =
+                events.into_iter().partition(|event| matches!(event.kind, EventKind::DeadLetter { .. }));
+            Box::pin(self.store_letters(letters)).await?;
             let timed = Vec::from_iter(events.into_iter().map(|event| (self.next_event_time_ns(), event)));
             self.store_events(&timed, Times::Latest).await
         })
@@ -108,73 +101,64 @@ impl SystemLogs {
 
     /// Stores each event at its time in nanoseconds.
     async fn store_events(&self, events: &[(i64, Event)], times: Times) -> Result<()> {
-        let rows = events.iter().map(|(time_ns, event)| Row::of(*time_ns, event));
-        let (events, dead_letters): (Vec<_>, Vec<_>) = rows.partition(|row| row.kind.is_some());
-        for rows in dead_letters.chunks(BATCH_ROWS) {
-            self.insert_event_rows(DEAD_LETTERS, rows, dead_letter_columns(rows), times).await?;
-        }
-        for rows in events.chunks(BATCH_ROWS) {
-            self.insert_event_rows(EVENTS, rows, event_columns(rows), times).await?;
+        let rows = Vec::from_iter(events.iter().filter_map(|(time_ns, event)| Row::of(*time_ns, event)));
+        for rows in rows.chunks(BATCH_ROWS) {
+            self.insert_event_rows(rows, times).await?;
         }
         Ok(())
     }
 
-    async fn insert_event_rows(
-        &self,
-        stable: &str,
-        rows: &[Row<'_>],
-        columns: Vec<Column>,
-        times: Times,
-    ) -> Result<()> {
+    async fn insert_event_rows(&self, rows: &[Row<'_>], times: Times) -> Result<()> {
         self.ensure_event_tables().await?;
-        let tables = rows.iter().map(|row| format!("{stable}_{}", row.integration.replace('-', "")));
-        let common: [Column; 4] = [
-            ("tbname", Arc::new(StringArray::from_iter_values(tables))),
-            ("integration", Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row.integration)))),
-            ("ts", Arc::new(Int64Array::from_iter_values(rows.iter().map(|row| row.time_ns)))),
-            ("error", texts(rows, ERROR_BYTES_MAX, |row| row.error)),
-        ];
-        let (names, arrays) =
-            common.into_iter().chain(columns).map(|(name, array)| (name.to_owned(), array)).unzip();
+        let (names, arrays) = columns(rows).into_iter().map(|(name, array)| (name.to_owned(), array)).unzip();
         let (mut session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
         session.generates_times = times == Times::Latest;
-        let table = ObjectName::new(Some(DATABASE), stable);
+        let table = ObjectName::new(Some(DATABASE), EVENTS);
         self.engine.insert_arrays(&session, &cx, table, Some(names), Binding::new(arrays)?).await.map(drop)
     }
 }
 
 impl<'a> Row<'a> {
-    fn of(time_ns: i64, event: &'a Event) -> Self {
-        let row = Self {
+    /// `None` for a dead letter.
+    fn of(time_ns: i64, event: &'a Event) -> Option<Self> {
+        let row = |kind| Self {
             time_ns,
-            integration: event.integration.to_string(),
+            integration: event.integration,
+            kind,
             server: &event.server,
-            ..Self::default()
+            event: None,
+            success: None,
+            error: None,
+            method: None,
+            processed: None,
+            errors: None,
         };
-        match &event.kind {
+        Some(match &event.kind {
             EventKind::Lifecycle { event, error } => Self {
-                kind: Some("LC_EVENT"),
                 event: Some(event),
                 success: Some(error.is_none()),
                 error: error.as_deref(),
-                ..row
+                ..row("LC_EVENT")
             },
             EventKind::Statistics { processed, errors } => {
-                Self { kind: Some("STATS"), processed: Some(*processed), errors: Some(*errors), ..row }
+                Self { processed: Some(*processed), errors: Some(*errors), ..row("STATS") }
             }
             EventKind::Error { error } => {
-                Self { kind: Some("ERROR"), method: Some("onMsgProcess"), error: Some(error), ..row }
+                Self { method: Some("onMsgProcess"), error: Some(error), ..row("ERROR") }
             }
-            &EventKind::DeadLetter { ref topic, vgroup, version, attempts, ref error, ref message } => {
-                Self { topic, vgroup, version, attempts, error: Some(error), message, ..row }
-            }
-        }
+            EventKind::DeadLetter { .. } => return None,
+        })
     }
 }
 
-fn event_columns(rows: &[Row<'_>]) -> Vec<Column> {
+fn columns(rows: &[Row<'_>]) -> Vec<Column> {
+    let owners = || rows.iter().map(|row| row.integration);
     vec![
-        ("type", texts(rows, u16::MAX, |row| row.kind)),
+        ("tbname", Arc::new(StringArray::from_iter_values(owners().map(|id| child_table(EVENTS, id))))),
+        ("integration", Arc::new(StringArray::from_iter_values(owners().map(|id| id.to_string())))),
+        ("ts", Arc::new(Int64Array::from_iter_values(rows.iter().map(|row| row.time_ns)))),
+        ("error", texts(rows, ERROR_BYTES_MAX, |row| row.error)),
+        ("type", texts(rows, u16::MAX, |row| Some(row.kind))),
         ("server", texts(rows, SERVER_BYTES_MAX, |row| Some(row.server))),
         ("event", texts(rows, EVENT_BYTES_MAX, |row| row.event)),
         ("success", Arc::new(BooleanArray::from_iter(rows.iter().map(|row| row.success)))),
@@ -184,20 +168,8 @@ fn event_columns(rows: &[Row<'_>]) -> Vec<Column> {
     ]
 }
 
-fn dead_letter_columns(rows: &[Row<'_>]) -> Vec<Column> {
-    vec![
-        ("topic", texts(rows, TOPIC_BYTES_MAX, |row| Some(row.topic))),
-        ("vgroup", numbers(rows, |row| Some(row.vgroup.into()))),
-        ("version", numbers(rows, |row| Some(row.version))),
-        ("attempts", numbers(rows, |row| Some(row.attempts.into()))),
-        ("message", texts(rows, MESSAGE_BYTES_MAX, |row| Some(row.message))),
-    ]
-}
-
-/// Cuts longer values, because one of them would fail the whole write.
 fn texts<'a>(rows: &[Row<'a>], bytes_max: u16, cell: impl Fn(&Row<'a>) -> Option<&'a str>) -> ArrayRef {
-    let cut = |text: &'a str| text.get(..text.floor_char_boundary(bytes_max.into()));
-    Arc::new(StringArray::from_iter(rows.iter().map(|row| cell(row).and_then(cut))))
+    Arc::new(StringArray::from_iter(rows.iter().map(|row| cell(row).map(|text| cut(text, bytes_max)))))
 }
 
 fn numbers(rows: &[Row<'_>], cell: impl Fn(&Row<'_>) -> Option<u64>) -> ArrayRef {

@@ -5,14 +5,14 @@ mod rows;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use engine::service::CheckedStable;
+use engine::service::{CheckedStable, changed_meanwhile};
 use futures::future::BoxFuture;
 use mnode::{ClusterChange, Metadata, QueueChange, RuleChange, TopicKind};
-use model::rules::{MAIN, Queue, RuleCatalog};
+use model::rules::{MAIN, Queue, Queued, RuleCatalog};
 use model::{Code, Error, Result};
 use routing::MetadataChange;
 
-pub use self::rows::{latest_queued_time_ns, queue_rows};
+pub use self::rows::{latest_queued_time_ns, queue_rows, read_queued};
 use crate::service::SystemLogs;
 
 impl SystemLogs {
@@ -58,6 +58,21 @@ impl SystemLogs {
                     .await?;
             }
             Ok(())
+        })
+    }
+
+    /// Makes a log take messages above [`Queued::BYTES_MAX`], and returns its super table.
+    #[inline(never)]
+    pub fn widen_queue_log(&self, log: CheckedStable) -> BoxFuture<'_, Result<CheckedStable>> {
+        Box::pin(async move {
+            if log.stable.schema.columns.iter().any(|column| column.data_type.is_blob()) {
+                return Ok(log);
+            }
+            let name = &log.database.name;
+            let sql =
+                format!("ALTER STABLE {name}.{} MODIFY COLUMN `{}` BLOB", log.stable.name, Queued::COLUMN);
+            self.engine.run_as_system(&sql).await?;
+            rows::stable(name).find(&self.engine.metadata())?.ok_or_else(|| changed_meanwhile(name))
         })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A table is in one vgroup, and a vgroup is a partition. So the messages of an originator keep their order.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use arrow::array::AsArray as _;
@@ -56,6 +57,27 @@ pub async fn latest_queued_time_ns(
         latest = own.map(|message| message.ts_ns).filter(|ns| range_ns.contains(ns)).fold(latest, i64::max);
     }
     Ok(latest)
+}
+
+/// Passes the messages of the tables that hold those of the partition `keys` to `read`, in the order of each table.
+pub async fn read_queued(
+    engine: &Engine,
+    log: &CheckedStable,
+    keys: &[Uuid],
+    read: &mut (dyn FnMut(Queued) + Send),
+) -> Result<()> {
+    let slots = BTreeSet::from_iter(keys.iter().copied().map(slot));
+    for slot in slots {
+        let table = ObjectName::new(Some(&log.database.name), &log.stable.name);
+        let sql = "SELECT v FROM t WHERE `slot` = ? ORDER BY _rowts";
+        let mut batches =
+            engine.select_column(sql, table, Queued::COLUMN, vec![Value::Int(slot.into())]).await?;
+        while let Some(batch) = batches.next().await.transpose()? {
+            let column = batch.columns().first().and_then(|column| column.as_binary_opt::<i32>());
+            column.into_iter().flatten().flatten().flat_map(Queued::decode).for_each(&mut *read);
+        }
+    }
+    Ok(())
 }
 
 fn slot(id: Uuid) -> u16 {

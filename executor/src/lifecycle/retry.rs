@@ -1,0 +1,179 @@
+//! Sends the dead letters that a user has marked for a retry, beside the integration's new messages.
+//!
+//! It looks for them once, at each start. A letter stays marked until its verdict is stored, so after a crash the next
+//! start sends it again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::dead_letter::{Content, DeadLetter, RetryCall, RetryPage, TopicShape, Verdict};
+use model::integration::Integration;
+use model::mqtt::MESSAGES_TOPIC;
+use model::{Code, Error, Result};
+use serde_json::Value as Json;
+use tokio::time::timeout;
+
+use super::Context;
+use crate::backoff::backoff;
+use crate::item::Item;
+use crate::managed::{Handler, Managed, PartitionId, Settled, on_workers};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause before a failed call is repeated doubles between these.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// How often it checks whether another executor's retry has become its own.
+const ELSEWHERE_PAUSE: Duration = Duration::from_secs(2);
+
+pub(super) struct Retry<'a, H> {
+    pub(super) context: &'a Context,
+    pub(super) integration: &'a Integration,
+    pub(super) managed: Arc<Managed<H>>,
+}
+
+impl<H: Handler<Item = Item>> Retry<'_, H> {
+    /// Returns when no marked letter is left, or after a stop.
+    ///
+    /// # Errors
+    /// The sink has panicked.
+    pub(super) async fn run(self) -> Result<()> {
+        let (stop, mut after) = (&self.managed.stop, None);
+        loop {
+            let service_id = self.context.settings.service_id.clone();
+            let take = RetryCall::Take { integration: self.integration.id, service_id, after };
+            let page = tokio::select! {
+                biased;
+                () = stop.requested() => None,
+                page = self.call(take) => page,
+            };
+            let Some(page) = page else { return Ok(()) };
+            // The other executor may have left earlier letters unfinished.
+            after = page.letters.last().map(|letter| letter.id);
+            if page.is_elsewhere {
+                let _ = timeout(ELSEWHERE_PAUSE, stop.requested()).await;
+            } else if after.is_some() {
+                self.send_page(&page).await?;
+            } else {
+                self.managed.handler.set_problem(Some(&partition()), None);
+                return Ok(());
+            }
+        }
+    }
+
+    async fn send_page(&self, page: &RetryPage) -> Result<()> {
+        let (mut items, mut unusable) = (Vec::new(), Vec::new());
+        for letter in &page.letters {
+            match item_of(self.integration, letter, &page.topics) {
+                Ok(item) => items.push((letter, item)),
+                Err(verdict) => unusable.push((letter.id, verdict)),
+            }
+        }
+        self.settle(unusable).await;
+        // A sink takes the items of one partition. The children of a split have higher ids than their parent.
+        items.sort_by_key(|&(letter, _)| (&letter.topic, letter.vgroup));
+        let partitions = items.chunk_by(|(a, _), (b, _)| a.topic == b.topic && a.vgroup == b.vgroup);
+        let size = self.managed.options.limits.pack_items_max.max(1);
+        let packs = Vec::from_iter(partitions.flat_map(|items| items.chunks(size)));
+        for pack in packs {
+            if self.managed.stop.is_requested() {
+                break;
+            }
+            let managed = Arc::clone(&self.managed);
+            let items = Arc::new(Vec::from_iter(pack.iter().map(|(_, item)| item.clone())));
+            let send = async move { managed.handler.settle(&partition(), &items, &managed.stop).await };
+            let settled = on_workers(&self.managed.workers, send).await?;
+            self.settle(verdicts(pack, &settled)).await;
+        }
+        Ok(())
+    }
+
+    async fn settle(&self, verdicts: Vec<(i64, Verdict)>) {
+        if !verdicts.is_empty() {
+            self.call(RetryCall::Settle { integration: self.integration.id, verdicts }).await;
+        }
+    }
+
+    /// Repeats the call until it succeeds. Returns `None` if a stop comes first.
+    async fn call(&self, call: RetryCall) -> Option<RetryPage> {
+        let mut backoff = backoff(PAUSE_MIN..=PAUSE_MAX);
+        loop {
+            let error = match timeout(CALL_TIMEOUT, self.context.host.retry_dead_letters(call.clone())).await
+            {
+                Ok(Ok(page)) => return Some(page),
+                Ok(Err(error)) => error,
+                Err(_) => Error::with(Code::Unreachable, "timed out"),
+            };
+            // Most starts have nothing to retry, and are not degraded if they cannot ask.
+            if !matches!(call, RetryCall::Take { after: None, .. }) {
+                self.managed
+                    .handler
+                    .set_problem(Some(&partition()), Some(error.about("retrying dead letters")));
+            }
+            if timeout(backoff.next_pause(), self.managed.stop.requested()).await.is_ok() {
+                return None;
+            }
+        }
+    }
+}
+
+/// Under this, the retry reports its problems. No vgroup has the id 0.
+fn partition() -> PartitionId {
+    PartitionId { topic: String::new(), vgroup: 0 }
+}
+
+/// The verdicts of the letters that precede the first unsettled one.
+fn verdicts(pack: &[(&DeadLetter, Item)], settled: &Settled) -> Vec<(i64, Verdict)> {
+    let mut given_up = settled.given_up.iter().peekable();
+    let letters = pack.iter().take(settled.first_unsettled.unwrap_or(usize::MAX)).enumerate();
+    let verdicts = letters.map(|(index, (letter, _))| match given_up.next_if(|next| next.index == index) {
+        Some(given_up) => (letter.id, letter.failed(given_up.attempts, &given_up.error)),
+        None => (letter.id, Verdict::Delivered),
+    });
+    verdicts.collect()
+}
+
+fn item_of(integration: &Integration, letter: &DeadLetter, topics: &[TopicShape]) -> Result<Item, Verdict> {
+    let text = match &letter.content {
+        Content::Body(body) => return Item::of_body(body).ok_or(Verdict::Incomplete),
+        Content::Text(text) => text,
+    };
+    let topic = topics.iter().find(|topic| topic.name == letter.topic).ok_or(Verdict::Incomplete)?;
+    let is_mqtt = letter.topic == MESSAGES_TOPIC && text.starts_with(r#"{"topicName":"#);
+    let item = Item::of_text(letter, text, topic, is_mqtt).ok_or(Verdict::Incomplete)?;
+    // The receiver could not tell whose row it is.
+    if topic.schema_json.is_none() && item.rows().len() > 0 && !is_payload_only(integration) {
+        let error =
+            Error::text(Code::DeliveryFailed, "an earlier release has stored this row without its table");
+        return Err(letter.failed(0, &error.hint("to send it without an envelope, set sendOnlyMsgPayload")));
+    }
+    Ok(item)
+}
+
+fn is_payload_only(integration: &Integration) -> bool {
+    let configuration: Json = serde_json::from_str(&integration.configuration.0).unwrap_or_default();
+    let value = configuration.pointer("/clientConfiguration/sendOnlyMsgPayload");
+    value.is_some_and(|value| {
+        *value == true || value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("true"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::item::testing::reading;
+    use crate::pack::GivenUp;
+
+    #[test]
+    fn an_interrupted_pack_settles_only_the_letters_before_its_first_open_one() {
+        let letter = |id| {
+            let (topic, content) = ("t".to_owned(), Content::Body(Vec::new()));
+            DeadLetter { id, topic, vgroup: 2, version: 7, attempts: 3, retries: 1, content }
+        };
+        let (letters, error) = ([10, 11, 12, 13].map(letter), Error::of(Code::DeliveryFailed));
+        let pack = Vec::from_iter(letters.iter().map(|letter| (letter, reading(None))));
+        let given_up = [1, 3].map(|index| GivenUp { index, attempts: 2, error: error.clone() }).into();
+        let settled = Settled { given_up, first_unsettled: Some(2), problem: None };
+        let failed = Verdict::Failed { attempts: 5, retries: 2, error: error.to_string() };
+        assert_eq!(verdicts(&pack, &settled), [(10, Verdict::Delivered), (11, failed)]);
+    }
+}
