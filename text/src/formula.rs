@@ -3,7 +3,10 @@
 /// Whether `text` gets an apostrophe. Text that already looks escaped gets one too, so that the import can undo it.
 #[must_use]
 pub fn needs_escape(text: &str) -> bool {
-    text.trim_start_matches('\'').trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r'])
+    const STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
+    // Spreadsheets skip these before they look for a formula.
+    let is_blank = |c: char| (c.is_whitespace() || c.is_control() || c == '\u{feff}') && !STARTS.contains(&c);
+    text.trim_start_matches('\'').trim_start_matches(is_blank).starts_with(STARTS)
 }
 
 /// The original of a text that may be escaped.
@@ -31,4 +34,20 @@ pub fn escape_json(json: &str) -> String {
         }
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blanks_do_not_hide_a_formula() {
+        for text in ["=1", " =1", "\n=1", " \n \n@a", "\u{a0}+1", "\u{feff}-1", "\0=1", "\n\ta", "'\n=1"] {
+            assert!(needs_escape(text), "{text:?}");
+            assert_eq!(unescape(&format!("'{text}")), text);
+        }
+        for text in ["", "\n", "\na=1", "'a"] {
+            assert!(!needs_escape(text) && unescape(text) == text, "{text:?}");
+        }
+    }
 }
