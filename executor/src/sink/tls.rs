@@ -1,5 +1,10 @@
 //! The TLS settings of a sink: trusted CAs and the client certificate.
 
+mod certificate;
+#[cfg(test)]
+mod tests;
+mod verifier;
+
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -13,6 +18,7 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
+pub(crate) use self::verifier::{Refusal, Verifier};
 use crate::config::Fields;
 
 // A key file states how much work its decryption takes, so that work needs limits.
@@ -27,30 +33,31 @@ const CONVERT_HINT: &str = "convert the key with openssl pkcs8 -topk8 -v2 aes-25
 #[derive(Clone)]
 pub(crate) struct TlsOptions {
     /// `None` trusts the system's CAs.
-    roots: Option<Arc<RootCertStore>>,
+    verifier: Option<Arc<Verifier>>,
     identity: Option<Arc<CertifiedKey>>,
 }
 
 impl TlsOptions {
     /// Reads `caCert`. With `password_key`, it also reads `cert`, `privateKey` and the key's password from that member.
     pub(super) fn parse(fields: &mut Fields, password_key: Option<&str>) -> Result<Self> {
-        let roots = roots(fields)?.map(Arc::new);
+        let verifier = verifier(fields)?.map(Arc::new);
         let identity = password_key.map(|key| identity(fields, key)).transpose()?.flatten().map(Arc::new);
-        Ok(Self { roots, identity })
+        Ok(Self { verifier, identity })
     }
 
     /// Whether any certificate is configured.
     pub(super) fn is_set(&self) -> bool {
-        self.roots.is_some() || self.identity.is_some()
+        self.verifier.is_some() || self.identity.is_some()
     }
 
     /// Reads the system's CAs from disk unless `caCert` is set.
     pub(super) fn client_config(&self) -> Result<ClientConfig> {
-        let roots = self.roots.clone().map_or_else(system_roots, Ok)?;
+        let verifier = self.verifier.clone().map_or_else(system_verifier, Ok)?;
         let builder = ClientConfig::builder_with_provider(provider().into())
             .with_safe_default_protocol_versions()
             .map_err(Error::internal)?
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         Ok(match &self.identity {
             Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(key)))),
             None => builder.with_no_client_auth(),
@@ -63,23 +70,21 @@ pub(super) fn provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-fn system_roots() -> Result<Arc<RootCertStore>> {
+fn system_verifier() -> Result<Arc<Verifier>> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if roots.is_empty() {
         return Err(Error::with(Code::IntegrationConfig, "the executor's host has no CA certificates")
             .hint("set credentials.caCert, or install the system's CA certificates"));
     }
-    Ok(Arc::new(roots))
+    Ok(Arc::new(Verifier::of_roots(roots)))
 }
 
-fn roots(fields: &mut Fields) -> Result<Option<RootCertStore>> {
+fn verifier(fields: &mut Fields) -> Result<Option<Verifier>> {
     let Some(text) = pem_text(fields, "caCert")? else { return Ok(None) };
-    let mut roots = RootCertStore::empty();
-    for certificate in pem::certificates(&text).map_err(|error| not_pem(fields, "caCert", &error))? {
-        roots.add(certificate).map_err(|_| fields.invalid("caCert", "contains an invalid certificate"))?;
-    }
-    Ok(Some(roots))
+    let certificates = pem::certificates(&text).map_err(|error| not_pem(fields, "caCert", &error))?;
+    let invalid = || fields.invalid("caCert", "contains an invalid certificate");
+    Verifier::of_certificates(certificates).map(Some).ok_or_else(invalid)
 }
 
 fn identity(fields: &mut Fields, password_key: &str) -> Result<Option<CertifiedKey>> {
