@@ -73,6 +73,8 @@ struct State {
     since_statistics: Counters,
     since_log: Counters,
     retries: u64,
+    /// A source's records that are not stored yet.
+    lag: Option<u64>,
     last_event: Option<(&'static str, Instant)>,
     last_rate_limited: Option<Instant>,
 }
@@ -94,6 +96,7 @@ impl Monitor {
             since_statistics: Counters::default(),
             since_log: Counters::default(),
             retries: 0,
+            lag: None,
             last_event: None,
             last_rate_limited: None,
         };
@@ -118,6 +121,7 @@ impl Monitor {
             processed: state.since_takeover.successful,
             errors: state.since_takeover.given_up(),
             retries: state.retries,
+            lag: state.lag.filter(|_| phase == Phase::Active),
         }
     }
 
@@ -127,8 +131,10 @@ impl Monitor {
 
     pub(super) fn set_phase(&self, phase: Phase, failure: Option<Error>) {
         let mut state = self.state.lock();
+        // A reconnect does not show that the sink takes a partition's messages. Its next attempt does.
+        let is_running = phase == Phase::Active || (phase == Phase::Pending && failure.is_some());
+        state.problems.retain(|partition, _| is_running && partition.is_some());
         (state.phase, state.failure) = (phase, failure);
-        state.problems.clear();
         self.context.phase_changed.notify_one();
     }
 
@@ -151,15 +157,25 @@ impl Monitor {
     }
 
     pub(super) fn attempted(&self, attempt: &Attempt) {
-        let counters = Counters::of(attempt);
+        self.count(&Counters::of(attempt), attempt.resent);
+        attempt.errors.iter().for_each(|error| self.error_event(error));
+    }
+
+    pub(super) fn count(&self, counters: &Counters, retries: u64) {
         let mut state = self.state.lock();
-        state.since_takeover.add(&counters);
-        state.since_statistics.add(&counters);
-        state.since_log.add(&counters);
-        state.retries += attempt.resent;
-        for error in &attempt.errors {
-            self.context.events.push_error(self.id, error, &mut state.last_rate_limited);
-        }
+        state.since_takeover.add(counters);
+        state.since_statistics.add(counters);
+        state.since_log.add(counters);
+        state.retries += retries;
+    }
+
+    /// Records an ERROR event if the rate limits allow it.
+    pub(super) fn error_event(&self, error: &Error) {
+        self.context.events.push_error(self.id, error, &mut self.state.lock().last_rate_limited);
+    }
+
+    pub(super) fn set_lag(&self, records: Option<u64>) {
+        self.state.lock().lag = records;
     }
 
     /// Records a STATS event with the counts since the last one.

@@ -1,7 +1,6 @@
 //! Runs the attempts of an integration's pack: the timeout, the pauses and the sink's outages.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,8 +8,9 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use model::{Code, Error, Result};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, timeout};
 
+use super::timeout::{Calls, Timeout};
 use super::{Attempt, Pack, Policy, Results};
 use crate::managed::{PAUSE_MIN, PartitionId, Settled, Stop, Work};
 
@@ -54,13 +54,17 @@ impl Attempts {
                 () = outage.ended() => {}
                 () = stop.requested() => break,
             }
-            let attempt = attempt(sender, &mut pack, items, self.pack_timeout, &outage, stop).await;
+            let (attempt, deferred) =
+                attempt(sender, &mut pack, items, self.pack_timeout, &outage, stop).await;
             sender.attempted(partition, &attempt);
+            // After an outage, the sink's reconnects are the pause. A sink that is taking messages sets the pause itself.
+            let is_paced = deferred.is_some() && (attempt.delivered > 0 || attempt.errors.is_empty());
+            let waited = if is_paced || outage.has_begun() { Duration::ZERO } else { pause };
+            let asked =
+                deferred.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
             problem = attempt.errors.into_iter().next();
-            // After an outage, the sink's reconnects are the pause.
-            let waited = if outage.has_begun() { Duration::ZERO } else { pause };
             if pack.first_unsettled().is_none()
-                || timeout(waited.max(PAUSE_MIN), stop.requested()).await.is_ok()
+                || timeout(waited.max(asked).max(PAUSE_MIN), stop.requested()).await.is_ok()
             {
                 break;
             }
@@ -70,6 +74,7 @@ impl Attempts {
     }
 }
 
+/// Also returns the time before which the sink wants no further message, if it has named one.
 async fn attempt<S: Sender>(
     sender: &S,
     pack: &mut Pack,
@@ -77,15 +82,14 @@ async fn attempt<S: Sender>(
     pack_timeout: Duration,
     outage: &Outage,
     stop: &Stop,
-) -> Attempt {
-    let (timed_out, expired) = (sleep(pack_timeout), stop.expired());
-    tokio::pin!(timed_out, expired);
+) -> (Attempt, Option<Instant>) {
+    let (mut timeout, mut expired) = (Timeout::new(pack_timeout), std::pin::pin!(stop.expired()));
     if expired.as_mut().now_or_never().is_some() {
-        return pack.cancel_attempt();
+        return (pack.cancel_attempt(), None);
     }
-    let (mut calls, mut running) = (FuturesUnordered::new(), BTreeMap::new());
+    let (mut calls, mut running, mut deferred) = (FuturesUnordered::new(), Calls::new(), None::<Instant>);
     let is_timed_out = loop {
-        for batch in pack.next_batches() {
+        for batch in if deferred.is_none() { pack.next_batches() } else { Vec::new() } {
             let (Some(&first), results) = (batch.first(), Results::new(batch.len())) else { continue };
             let (items, reported) = (select(items, &batch), results.clone());
             calls.push(async move {
@@ -98,9 +102,15 @@ async fn attempt<S: Sender>(
             biased;
             () = &mut expired => break false,
             finished = calls.next() => finished,
-            () = &mut timed_out => break true,
+            () = timeout.passed(&running) => break true,
         };
-        let Some(first) = first else { return pack.end_attempt(None) };
+        let Some(first) = first else {
+            return (
+                if deferred.is_some() { pack.defer_attempt() } else { pack.end_attempt(None) },
+                deferred,
+            );
+        };
+        timeout.restart();
         // Taking all finished calls at once saves a search of the pack for each.
         let finished =
             std::iter::once(first).chain(std::iter::from_fn(|| calls.next().now_or_never().flatten()));
@@ -109,21 +119,29 @@ async fn attempt<S: Sender>(
             running.extend(finished.into_iter().filter_map(|call| Some((*call.0.first()?, call))));
             break false;
         }
-        finished.into_iter().for_each(|(batch, results)| finish(pack, &batch, &results));
+        for (batch, results) in finished {
+            deferred = deferred.max(finish(pack, &batch, &results));
+        }
     };
     // This cancels the calls in flight, so a late reply cannot reach the pack.
     drop(calls);
-    let is_outage = outage.has_begun();
+    let (is_outage, mut uncounted) = (outage.has_begun(), None);
     for (batch, results) in running.into_values() {
-        let counted = |result: Option<Result<()>>| result.filter(|result| result.is_ok() || !is_outage);
+        let counted = |result: Option<Result<()>>| match result {
+            Some(Err(error)) if is_outage => {
+                uncounted = Some(error);
+                None
+            }
+            result => result,
+        };
         pack.finish_batch(&batch, results.take().map(counted));
     }
     if is_outage || !is_timed_out {
-        return pack.cancel_attempt();
+        return (Attempt { outage: uncounted, ..pack.cancel_attempt() }, deferred);
     }
-    let detail = format_args!("pack timed out after {} ms", pack_timeout.as_millis());
+    let detail = format_args!("pack timed out after {} ms without progress", pack_timeout.as_millis());
     let hint = "check the sink, or raise packProcessingTimeoutMs";
-    pack.end_attempt(Some(&Error::with(Code::DeliveryFailed, detail).hint(hint)))
+    (pack.end_attempt(Some(&Error::with(Code::DeliveryFailed, detail).hint(hint))), deferred)
 }
 
 /// The items at the ascending positions `batch`.
@@ -135,14 +153,16 @@ fn select<'a, I: Clone>(items: &'a [I], batch: &[usize]) -> Cow<'a, [I]> {
     }
 }
 
-/// Takes the results of a call that has returned.
-fn finish(pack: &mut Pack, batch: &[usize], results: &Results) {
+/// Takes the results of a call that has returned, and the time to which the sink has deferred the rest.
+fn finish(pack: &mut Pack, batch: &[usize], results: &Results) -> Option<Instant> {
+    let deferred = results.deferred();
     // Otherwise the last attempt would repeat the call for ever.
-    if results.is_empty() {
+    if deferred.is_none() && results.is_empty() {
         results.set_rest(&Err(Error::internal("the sink reported no result")));
     }
     pack.finish_batch(batch, results.take());
     pack.hold_back(batch);
+    deferred
 }
 
 /// Follows the sink's connection, if it has one.

@@ -4,9 +4,12 @@
 //! in flight or the pack timeout passes. Then it calls [`Pack::end_attempt`].
 
 mod attempts;
+#[cfg(test)]
+mod attempts_tests;
 mod results;
 #[cfg(test)]
 mod tests;
+mod timeout;
 
 use std::collections::BTreeMap;
 
@@ -46,6 +49,8 @@ pub(crate) struct Attempt {
     pub(crate) errors: Vec<Error>,
     /// Whether those messages are given up.
     pub(crate) is_last: bool,
+    /// The error of a message that an outage has interrupted. It is not counted.
+    pub(crate) outage: Option<Error>,
 }
 
 /// A message that will not be sent again.
@@ -189,6 +194,13 @@ impl Pack {
                 self.attempt.resent = self.attempt.resent.saturating_sub(u64::from(slot.attempts > 0));
             }
         }
+    }
+
+    /// Ends an attempt in which the sink has asked for a pause. It counts only if the sink refused a message and took none, so
+    /// that a rate limit does not use up the retries of a pack that is getting through.
+    pub(crate) fn defer_attempt(&mut self) -> Attempt {
+        let is_counted = self.attempt.delivered == 0 && !self.attempt.errors.is_empty();
+        if is_counted { self.end_attempt(None) } else { self.cancel_attempt() }
     }
 
     /// Ends the attempt without counting it. What is unsettled stays so.
