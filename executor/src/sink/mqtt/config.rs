@@ -78,24 +78,36 @@ impl Broker {
         })
     }
 
-    /// The encoded CONNECT.
-    pub(super) fn connect_packet(&self, client_id: &str) -> Result<Vec<u8>> {
+    /// Reads the keys of a sink or a source.
+    pub(crate) fn of_integration(fields: &mut Fields) -> Result<Self> {
+        Self::parse(fields, Credentials::parse, version)
+    }
+
+    /// The encoded CONNECT of a clean session.
+    pub(crate) fn connect_packet(&self, client_id: &str) -> Result<Vec<u8>> {
+        self.encode_connect(client_id, false)
+    }
+
+    pub(crate) fn persistent_connect_packet(&self, client_id: &str) -> Result<Vec<u8>> {
+        self.encode_connect(client_id, true)
+    }
+
+    fn encode_connect(&self, client_id: &str, is_persistent: bool) -> Result<Vec<u8>> {
         let user_and_password = self.user_and_password.as_ref();
-        let connect = Connect { client_id, keep_alive_sec: self.keep_alive_sec, user_and_password };
+        let connect =
+            Connect { client_id, keep_alive_sec: self.keep_alive_sec, is_persistent, user_and_password };
         self.version.connect(&connect).map_err(Error::internal)
     }
 }
 
 impl MqttConfig {
     pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
-        let broker = Broker::parse(fields, Credentials::parse, version)?;
-        let seconds = |count: u32| Duration::from_secs(count.into());
-        let reconnect_sec = fields.integer("reconnectPeriodSec", 0..=DAY_SEC)?.unwrap_or(5);
+        let broker = Broker::of_integration(fields)?;
         Ok(Self {
             topic: topic(fields, context, &broker.host.to_str(), broker.port)?,
             broker,
             client_id: client_id(fields)?.ok_or_else(|| fields.invalid("clientId", "is required"))?,
-            reconnect_period: (reconnect_sec > 0).then(|| seconds(reconnect_sec)),
+            reconnect_period: reconnect_period(fields)?,
             qos: qos(fields.integer("qos", 0..=2)?.unwrap_or(1)),
             uses_message_qos: fields.boolean("useMsgQoS")?.unwrap_or(true),
             retain: fields.boolean("retained")?.unwrap_or(false),
@@ -107,6 +119,12 @@ impl MqttConfig {
             pack_timeout: context.delivery.pack_timeout,
         })
     }
+}
+
+/// `None` never reconnects.
+pub(crate) fn reconnect_period(fields: &mut Fields) -> Result<Option<Duration>> {
+    let seconds = fields.integer("reconnectPeriodSec", 0..=DAY_SEC)?.unwrap_or(5);
+    Ok((seconds > 0).then(|| Duration::from_secs(seconds.into())))
 }
 
 pub(super) const fn qos(level: u32) -> Qos {

@@ -27,13 +27,13 @@ const TICK: Duration = Duration::from_millis(250);
 /// How long the broker has to close the connection after DISCONNECT.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// How to reach the broker.
 #[derive(Clone)]
-pub(super) struct Connector {
+pub(crate) struct Connector {
     pub host: ServerName<'static>,
     pub port: u16,
     pub tls: Option<TlsConnector>,
@@ -44,8 +44,9 @@ pub(super) struct Connector {
 }
 
 /// A connection that the broker has accepted.
-pub(super) struct Connection {
-    stream: Box<dyn Stream>,
+pub(crate) struct Connection {
+    pub stream: Box<dyn Stream>,
+    pub is_session_present: bool,
     limits: Limits,
 }
 
@@ -64,7 +65,7 @@ pub(super) struct Driver {
 
 impl Connector {
     /// May block to read the system's CA certificates.
-    pub(super) fn new(broker: &Broker, settings: &Settings) -> model::Result<Self> {
+    pub(crate) fn new(broker: &Broker, settings: &Settings) -> model::Result<Self> {
         let limits = &settings.integrations;
         let tls = broker.tls.as_ref().map(|tls| tls.client_config()).transpose()?;
         Ok(Self {
@@ -78,7 +79,7 @@ impl Connector {
     }
 
     /// `host:port`
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         crate::sink::address(&self.host, self.port)
     }
 
@@ -88,13 +89,13 @@ impl Connector {
     }
 
     /// The error for a broker that cannot be used.
-    pub(super) fn unreachable(&self, cause: &str) -> Error {
+    pub(crate) fn unreachable(&self, cause: &str) -> Error {
         let text = format!("no connection to the MQTT broker: address={} cause={cause}", self.address());
         Error::text(Code::DeliveryFailed, text).hint("check the broker, its address and the credentials")
     }
 
     /// Opens a connection and sends `connect`.
-    pub(super) async fn connect(&self, connect: &[u8]) -> Result<Connection, String> {
+    pub(crate) async fn connect(&self, connect: &[u8]) -> Result<Connection, String> {
         match tokio::time::timeout(self.timeout, self.handshake(connect)).await {
             Ok(connection) => connection.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no connection within {} ms", self.timeout.as_millis())),
@@ -124,7 +125,10 @@ impl Connector {
             }
         };
         match self.version.reply(&packet).map_err(not_mqtt)? {
-            Reply::Connack(Ok(limits)) => Ok(Connection { stream, limits }),
+            Reply::Connack(Ok(limits)) => {
+                let is_session_present = packet.data_as_slice().first().is_some_and(|flags| flags & 1 == 1);
+                Ok(Connection { stream, is_session_present, limits })
+            }
             Reply::Connack(Err(reason)) => Err(format!("CONNACK {reason}").into()),
             _ => Err("the reply to CONNECT is not CONNACK".into()),
         }
@@ -148,9 +152,15 @@ impl Connector {
 }
 
 impl Connection {
+    /// The broker's choice, or else the client's. `None` turns the pings off.
+    pub(crate) fn keep_alive(&self, broker: &Broker) -> Option<Duration> {
+        let seconds = self.limits.keep_alive_sec.unwrap_or(broker.keep_alive_sec);
+        (seconds > 0).then(|| Duration::from_secs(seconds.into()))
+    }
+
     /// Sends `unwritten` and DISCONNECT. It then reads to the end, because closing a socket with unread input can
     /// discard output.
-    pub(super) async fn close(mut self, unwritten: &[u8]) {
+    pub(crate) async fn close(mut self, unwritten: &[u8]) {
         let closing = async {
             self.stream.write_all(&[unwritten, &DISCONNECT].concat()).await?;
             self.stream.shutdown().await?;
@@ -246,7 +256,10 @@ impl Driver {
 }
 
 /// Returns the count of bytes written, or `None` after flushing if there is nothing to write. It is cancel-safe.
-async fn write_or_flush(writer: &mut WriteHalf<impl Stream>, bytes: &[u8]) -> std::io::Result<Option<usize>> {
+pub(crate) async fn write_or_flush(
+    writer: &mut WriteHalf<impl Stream>,
+    bytes: &[u8],
+) -> std::io::Result<Option<usize>> {
     if bytes.is_empty() {
         return writer.flush().await.map(|()| None);
     }

@@ -23,10 +23,11 @@ use tokio::time::Instant;
 
 pub(super) use self::config::MqttConfig;
 use self::config::TOPIC_KEY;
-pub(crate) use self::config::{Broker, client_id, is_topic};
-use self::connection::{Connector, Driver};
-pub(crate) use self::packet::Version;
-use self::packet::{Publish, is_forbidden};
+pub(crate) use self::config::{Broker, client_id, is_topic, reconnect_period};
+use self::connection::Driver;
+pub(crate) use self::connection::{Connection, Connector, write_or_flush};
+use self::packet::Publish;
+pub(crate) use self::packet::{PINGREQ, Version, is_forbidden};
 pub(crate) use self::publisher::Publisher;
 use self::session::{Report, Request, Session};
 use super::{Batching, OpenContext, Results, Sink};

@@ -7,18 +7,20 @@ use model::mqtt::Properties;
 use mqtt_protocol_core::mqtt::connection::RawPacket;
 use mqtt_protocol_core::mqtt::packet::{
     ContentType, CorrelationData, MessageExpiryInterval, PacketType, PayloadFormat, PayloadFormatIndicator,
-    Property, Qos, ResponseTopic, UserProperty, v3_1_1, v5_0,
+    Property, Qos, ReceiveMaximum, ResponseTopic, SessionExpiryInterval, UserProperty, v3_1_1, v5_0,
 };
 use mqtt_protocol_core::mqtt::result_code::{ConnectReturnCode, MqttError};
 
 // These are the same in both versions.
-pub(super) const PINGREQ: [u8; 2] = [0xc0, 0];
+pub(crate) const PINGREQ: [u8; 2] = [0xc0, 0];
 pub(super) const DISCONNECT: [u8; 2] = [0xe0, 0];
 
 /// The lowest MQTT 5 reason code that is a failure.
 const FAILURE: u8 = 0x80;
 /// The largest remaining length of a packet.
 const PACKET_BYTES_MAX: usize = (1 << 28) - 1;
+/// The unacknowledged messages that a subscriber accepts. Without a value, brokers use a much smaller window.
+const RECEIVE_MAXIMUM: u16 = 8_192;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Version {
@@ -30,6 +32,8 @@ pub(crate) enum Version {
 pub(super) struct Connect<'a> {
     pub client_id: &'a str,
     pub keep_alive_sec: u16,
+    /// Resumes the broker's session, which then never expires.
+    pub is_persistent: bool,
     pub user_and_password: Option<&'a (String, String)>,
 }
 
@@ -96,13 +100,12 @@ impl Limits {
 }
 
 impl Version {
-    /// Starts a clean session.
     pub(super) fn connect(self, connect: &Connect<'_>) -> Result<Vec<u8>, MqttError> {
         macro_rules! encode {
-            ($version:ident) => {{
-                let mut packet = $version::Connect::builder()
+            ($builder:expr) => {{
+                let mut packet = $builder
                     .client_id(connect.client_id)?
-                    .clean_start(true)
+                    .clean_start(!connect.is_persistent)
                     .keep_alive(connect.keep_alive_sec);
                 if let Some((user, password)) = connect.user_and_password {
                     packet = packet.user_name(user)?;
@@ -114,8 +117,13 @@ impl Version {
             }};
         }
         Ok(match self {
-            Self::V3_1_1 => encode!(v3_1_1),
-            Self::V5 => encode!(v5_0),
+            Self::V3_1_1 => encode!(v3_1_1::Connect::builder()),
+            Self::V5 if connect.is_persistent => {
+                let expiry = Property::from(SessionExpiryInterval::new(u32::MAX)?);
+                let window = Property::from(ReceiveMaximum::new(RECEIVE_MAXIMUM)?);
+                encode!(v5_0::Connect::builder().props(vec![expiry, window]))
+            }
+            Self::V5 => encode!(v5_0::Connect::builder()),
         })
     }
 
@@ -215,7 +223,7 @@ fn reason(code: u8, name: impl Display) -> String {
 }
 
 /// Whether a broker may close the connection for this character in a string: control characters and noncharacters.
-pub(super) fn is_forbidden(character: char) -> bool {
+pub(crate) fn is_forbidden(character: char) -> bool {
     character.is_control()
         || matches!(u32::from(character), 0xfdd0..=0xfdef)
         || u32::from(character) & 0xfffe == 0xfffe
