@@ -11,6 +11,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use model::integration::{IntegrationId, SecretJson, SinkType};
 use pkcs8::pkcs5::pbes2::Parameters;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -22,6 +23,29 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
 use super::tls::provider;
+use super::{OpenContext, Results, Sink};
+use crate::Settings;
+use crate::config::{Config, Input};
+use crate::item::Item;
+
+/// Opens a sink with this `clientConfiguration`.
+pub(crate) fn open_sink(
+    kind: SinkType,
+    client: &serde_json::Value,
+    settings: &Settings,
+) -> model::Result<Arc<dyn Sink>> {
+    let configuration = SecretJson(serde_json::json!({"clientConfiguration": client}).to_string());
+    let config = Config::parse(kind, &configuration, Input::default(), settings)?;
+    let (id, metadata) = (IntegrationId([0; 16]), &config.metadata);
+    config.sink.open(&OpenContext { id, name: "out", service_id: "e1", settings, metadata })
+}
+
+/// Makes one call, in which every item must get a result.
+pub(crate) async fn sent(sink: &dyn Sink, items: &[Item]) -> Vec<model::Result<()>> {
+    let results = Results::new(items.len());
+    sink.send(items, &results).await;
+    results.take().map(Option::unwrap).collect()
+}
 
 /// A loopback address that refuses connections.
 pub(crate) fn closed_address() -> SocketAddr {
@@ -76,6 +100,12 @@ impl Call {
         let response = Response::builder().status(status).header("location", "/moved");
         self.reply.send(response.body(body.to_owned().into()).unwrap()).unwrap();
         self.request
+    }
+
+    /// Answers 429, and asks for a pause.
+    pub(crate) fn throttle(self, retry_after: &str) {
+        let response = Response::builder().status(429).header("retry-after", retry_after);
+        self.reply.send(response.body(Full::default()).unwrap()).unwrap();
     }
 }
 

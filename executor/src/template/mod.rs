@@ -1,5 +1,6 @@
 //! Text with placeholders: `${key}` for metadata and the message's origin, and `$[field]` for the payload.
 
+mod body;
 mod render;
 #[cfg(test)]
 mod tests;
@@ -9,6 +10,7 @@ pub(crate) use model::template::Piece;
 use model::template::topic_level;
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 
+pub(crate) use self::body::BodyTemplate;
 pub(crate) use self::render::{Renderer, Scope, parse_missing};
 use crate::config::Fields;
 use crate::envelope::INTEGRATION_NAME;

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use model::template::topic_level;
 use model::{Code, Error, Result};
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::{Piece, Template};
@@ -66,16 +67,24 @@ impl Scope<'_> {
         template: &Template,
         mut append: impl FnMut(&Piece, &str, &mut String) -> Result<(), &'static str>,
     ) -> Result<String> {
+        self.fill(key, template, |piece, text| match self.required(key, piece, self.value(piece))? {
+            Some(value) => append(piece, &value, text).map_err(|problem| self.unusable(key, problem)),
+            None => Ok(()),
+        })
+    }
+
+    /// Copies the literal text, and calls `append` for each placeholder.
+    pub(super) fn fill(
+        &self,
+        key: &dyn Display,
+        template: &Template,
+        mut append: impl FnMut(&Piece, &mut String) -> Result<()>,
+    ) -> Result<String> {
         let mut text = String::new();
         for piece in template.pieces() {
-            match (piece, self.value(piece)) {
-                (Piece::Literal(literal), _) => text.push_str(literal),
-                (_, Some(value)) => {
-                    append(piece, &value, &mut text).map_err(|problem| self.unusable(key, problem))?
-                }
-                _ if self.renderer.is_missing_empty || self.item.is_none() => {}
-                (Piece::Variable(name), None) => return Err(self.missing(key, format_args!("${{{name}}}"))),
-                (Piece::Field(path), None) => return Err(self.missing(key, format_args!("$[{path}]"))),
+            match piece {
+                Piece::Literal(literal) => text.push_str(literal),
+                _ => append(piece, &mut text)?,
             }
             if text.len() > RENDERED_BYTES_MAX
                 && text.len() - RENDERED_BYTES_MAX > 2 * self.item.map_or(0, Item::bytes)
@@ -109,6 +118,34 @@ impl Scope<'_> {
         }
     }
 
+    /// A placeholder as one JSON value. A field keeps its type, and may be null, an object or an array. `None` if it is absent.
+    pub(super) fn json<'a>(&'a self, piece: &'a Piece) -> Option<Cow<'a, str>> {
+        match piece {
+            Piece::Field(path) if path != "*" => Some(self.member(self.item?, path)?.to_string().into()),
+            _ => {
+                let text = self.value(piece)?;
+                let is_whole = matches!(piece, Piece::Field(name) | Piece::Variable(name) if name == "*");
+                let is_json = is_whole && serde_json::from_str::<IgnoredAny>(&text).is_ok();
+                Some(if is_json { text } else { Value::from(text).to_string().into() })
+            }
+        }
+    }
+
+    /// Fails if `piece` has no `value`, unless that is allowed.
+    pub(super) fn required<T>(
+        &self,
+        key: &dyn Display,
+        piece: &Piece,
+        value: Option<T>,
+    ) -> Result<Option<T>> {
+        match piece {
+            _ if value.is_some() || self.renderer.is_missing_empty || self.item.is_none() => Ok(value),
+            Piece::Variable(name) => Err(self.missing(key, format_args!("${{{name}}}"))),
+            Piece::Field(path) => Err(self.missing(key, format_args!("$[{path}]"))),
+            Piece::Literal(_) => Ok(value),
+        }
+    }
+
     fn missing(&self, key: &dyn Display, field: impl Display) -> Error {
         let detail = format_args!("integration={} template={key} field={field}", self.renderer.name);
         Error::with(Code::TemplateField, detail)
@@ -123,14 +160,18 @@ impl Scope<'_> {
         {
             return Some(text.into());
         }
-        let parse = || payload_text(item).and_then(|text| text.parse().ok()).unwrap_or_default();
-        let payload = self.payload.get_or_init(parse);
-        // A column's name may contain dots.
-        match payload.get(path).or_else(|| path.split('.').try_fold(payload, |value, key| value.get(key)))? {
+        match self.member(item, path)? {
             Value::String(text) => Some(text.into()),
             scalar @ (Value::Number(_) | Value::Bool(_)) => Some(scalar.to_string().into()),
             Value::Null | Value::Array(_) | Value::Object(_) => None,
         }
+    }
+
+    fn member(&self, item: &Item, path: &str) -> Option<&Value> {
+        let parse = || payload_text(item).and_then(|text| text.parse().ok()).unwrap_or_default();
+        let payload = self.payload.get_or_init(parse);
+        // A column's name may contain dots.
+        payload.get(path).or_else(|| path.split('.').try_fold(payload, |value, key| value.get(key)))
     }
 }
 

@@ -12,13 +12,20 @@ use crate::item::Item;
 use crate::item::testing::{event, published, reading};
 use crate::sink::OpenContext;
 
-fn render(text: &str, item: &Item, is_missing_empty: bool) -> Result<String> {
+fn renderer(is_missing_empty: bool) -> Renderer {
     let (settings, metadata) = (&Settings::default(), &Metadata::from([("line".into(), "7".into())]));
     let context =
         OpenContext { id: IntegrationId([0; 16]), name: "hook", service_id: "e1", settings, metadata };
     Renderer::new(is_missing_empty, &context)
-        .scope(Some(item))
-        .render(&"key", &Template::parse(text).unwrap())
+}
+
+fn render(text: &str, item: &Item, is_missing_empty: bool) -> Result<String> {
+    renderer(is_missing_empty).scope(Some(item)).render(&"key", &Template::parse(text).unwrap())
+}
+
+fn body(content_type: &str, text: &str, item: &Item, is_missing_empty: bool) -> Result<String> {
+    let template = BodyTemplate::new(Template::parse(text).unwrap(), content_type).unwrap();
+    template.render(&"key", &renderer(is_missing_empty).scope(Some(item)))
 }
 
 fn message(payload: &[u8]) -> Item {
@@ -77,8 +84,70 @@ fn malformed_templates_and_long_results_are_refused() {
     assert!(error.message().contains("is too long"), "{error}");
 }
 
+#[test]
+fn a_body_escapes_its_values_for_the_content_type() {
+    let item = reading(Some("a&b=\"<ö>' +\n\u{1}"));
+    for (content_type, text, expected) in [
+        (
+            "application/vnd.api+JSON; charset=utf-8",
+            r#"{"t":"\"$[site]"}"#,
+            r#"{"t":"\"a&b=\"<ö>' +\n\u0001"}"#,
+        ),
+        (
+            "application/x-www-form-urlencoded",
+            "t=$[site]&n=$[ts]",
+            "t=a%26b%3D%22%3C%C3%B6%3E%27%20%2B%0A%01&n=1000",
+        ),
+        (
+            "application/soap+xml",
+            "<!-- ' --><a t='>${table}'>$[site]</a>",
+            "<!-- ' --><a t='>d1'>a&amp;b=&quot;&lt;ö&gt;&#39; +&#10;\u{fffd}</a>",
+        ),
+        ("text/plain", "$[site]", "a&b=\"<ö>' +\n\u{1}"),
+        ("text/csv", "a,b", "a,b"),
+    ] {
+        assert_eq!(body(content_type, text, &item, false).unwrap(), expected);
+    }
+}
+
+#[test]
+fn outside_a_json_string_a_value_keeps_its_type() {
+    let json = |text, item: &Item, is_missing_empty| body("application/json", text, item, is_missing_empty);
+    let rendered = json("[$[ts],$[site],${line},$[*],${*}]", &reading(Some("7")), false).unwrap();
+    assert_eq!(rendered, r#"[1000,"7","7",{"ts":1000,"site":"7"},{"integrationName":"hook","line":"7"}]"#);
+    assert_eq!(
+        json("[$[a],$[b]]", &message(br#"{"a":{"x":[1]},"b":null}"#), false).unwrap(),
+        r#"[{"x":[1]},null]"#
+    );
+    assert_eq!(json("[$[*]]", &message(b"1,2"), false).unwrap(), r#"["1,2"]"#);
+    assert_eq!(json("[$[none]]", &reading(None), false).unwrap_err().code(), Code::TemplateField);
+    assert_eq!(json(r#"[$[none],"$[site]"]"#, &reading(None), true).unwrap(), r#"[null,""]"#);
+}
+
+#[test]
+fn a_body_in_which_a_value_could_change_the_structure_is_refused() {
+    for (content_type, texts) in [
+        (
+            "application/json",
+            &["{$[k]:1}", r#""\$[v]""#, r#""\u00$[v]""#, "[1$[v]]", "[$[a]$[b]]", "hello"][..],
+        ),
+        ("text/xml", &["<$[v]/>", "<a b=$[v]/>", "<a><![CDATA[>$[v]]]></a>", "<!-- > $[v] -->"][..]),
+        ("text/csv", &["$[v]"][..]),
+    ] {
+        for text in texts {
+            assert!(BodyTemplate::new(Template::parse(text).unwrap(), content_type).is_err(), "{text}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #[test]
+    fn any_text_survives_a_json_body(site in r#"[\\"{}\[\],:$a1\x00\n ö]{0,12}"#) {
+        let text = body("application/json", r#"{"a":"<$[site]>","b":$[site]}"#, &reading(Some(&site)), false).unwrap();
+        prop_assert_eq!(text.parse::<serde_json::Value>().unwrap(), json!({"a": format!("<{site}>"), "b": site}));
+    }
+
     #[test]
     fn text_without_placeholders_is_unchanged(text in r"[$\[\]{}.*aö]{0,12}") {
         if let Ok(template) = Template::parse(&text) {

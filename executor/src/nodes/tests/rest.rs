@@ -55,6 +55,15 @@ async fn the_body_follows_the_configuration() {
 }
 
 #[tokio::test]
+async fn an_empty_body_has_a_length_if_the_method_expects_one() {
+    for (method, expected) in [("POST", Some("0")), ("PUT", Some("0")), ("PATCH", Some("0")), ("GET", None)] {
+        let request =
+            request("/", json!({"ignoreRequestBody": true, "requestMethod": method}), json!(1)).await;
+        assert_eq!(request.headers().get("content-length").map(|value| value.to_str().unwrap()), expected);
+    }
+}
+
+#[tokio::test]
 async fn the_response_goes_on_and_a_refusal_hides_the_password() {
     let credentials = json!({"type": "basic", "username": "ann", "password": "hunter2"});
     let (mut receiver, node) = start("/", json!({"credentials": credentials})).await;

@@ -4,21 +4,25 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
-use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
+use http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full};
-use hyper_util::client::legacy::Client;
+use hyper::body::Incoming;
 use hyper_util::client::legacy::connect::capture_connection;
+use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use model::{Code, Error, Result};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 use tower::BoxError;
 
 use super::config::ClientConfig;
 use super::connector::{Connector, connector};
+use super::stream::Opened;
 use crate::Settings;
 use crate::sink::address_guard::AddressGuard;
+use crate::sink::tls::Refusal;
 
 pub(crate) const JSON: &str = "application/json";
 /// The longest URL path with query, and the longest header value.
@@ -27,7 +31,7 @@ const RENDERED_BYTES_MAX: usize = 32 << 10;
 pub(crate) const HEADER_VALUE: &AsciiSet = &CONTROLS.add(b'%');
 /// How much of a response's body an error quotes.
 const QUOTED_BYTES_MAX: usize = 4096;
-/// Below the common keep-alive timeout of 5 s, because a request fails if the server closes the connection under it.
+/// Below the common keep-alive timeout of 5 s, because a request is repeated if the server closes the connection under it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(crate) type Request = http::Request<Full<Bytes>>;
@@ -35,6 +39,8 @@ pub(crate) type Request = http::Request<Full<Bytes>>;
 pub(crate) struct HttpClient {
     config: ClientConfig,
     client: Client<Connector, Full<Bytes>>,
+    /// Opens a connection for each request.
+    unpooled: Client<Connector, Full<Bytes>>,
     pub(super) requests: Semaphore,
 }
 
@@ -59,12 +65,15 @@ impl HttpClient {
         let tls = config.endpoint.is_tls.then(|| config.tls.client_config()).transpose()?;
         let guard = AddressGuard { allows_local: limits.allow_local_network_hosts };
         let timeout = config.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec));
+        let connector = connector(tls, config.proxy.clone(), guard, timeout);
+        let unpooled =
+            Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.clone());
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(config.parallel_requests)
-            .build(connector(tls, config.proxy.clone(), guard, timeout));
-        Ok(Self { client, requests: Semaphore::new(config.parallel_requests), config })
+            .build(connector);
+        Ok(Self { client, unpooled, requests: Semaphore::new(config.parallel_requests), config })
     }
 
     /// Waits until another request may be sent.
@@ -80,7 +89,13 @@ impl HttpClient {
         values: Vec<String>,
         body: Body,
     ) -> Result<Request> {
+        // hyper leaves this header out, and a server may then answer 411.
+        let lacks_length =
+            body.bytes.is_empty() && matches!(method, Method::POST | Method::PUT | Method::PATCH);
         let mut request = http::Request::builder().method(method).uri(uri);
+        if lacks_length {
+            request = request.header(CONTENT_LENGTH, HeaderValue::from_static("0"));
+        }
         for ((name, _), value) in self.config.headers.iter().zip(values) {
             request = request.header(name, value);
         }
@@ -100,7 +115,7 @@ impl HttpClient {
     /// Sends `request` and reads the response. The read timeout starts once there is a connection.
     pub(crate) async fn exchange(&self, mut request: Request, code: Code) -> Result<Response> {
         let Some(timeout) = self.config.read_timeout else {
-            return self.read(request).await.map_err(|error| self.failed(code, root_cause(&*error)));
+            return self.read(request).await.map_err(|error| self.unanswered(code, &*error));
         };
         let mut connection = capture_connection(&mut request);
         let expired = async {
@@ -109,7 +124,7 @@ impl HttpClient {
         };
         tokio::select! {
             biased;
-            response = self.read(request) => response.map_err(|error| self.failed(code, root_cause(&*error))),
+            response = self.read(request) => response.map_err(|error| self.unanswered(code, &*error)),
             () = expired => {
                 let cause = format!("timed out: no response within {} ms", timeout.as_millis());
                 Err(self.failed(code, cause).hint("check the sink, or raise readTimeoutMs"))
@@ -118,7 +133,7 @@ impl HttpClient {
     }
 
     async fn read(&self, request: Request) -> Result<Response, BoxError> {
-        let (head, mut frames) = self.client.request(request).await?.into_parts();
+        let (head, mut frames) = self.send(request).await?.into_parts();
         let mut body = Vec::new();
         while body.len() <= self.config.response_bytes_max
             && let Some(frame) = frames.frame().await
@@ -128,6 +143,37 @@ impl HttpClient {
             }
         }
         Ok(Response { status: head.status, headers: head.headers, body })
+    }
+
+    /// A server may close an idle connection just as it is reused. The request is then sent once more, on a new one
+    /// (RFC 9112, section 9.3.1).
+    async fn send(&self, request: Request) -> Result<http::Response<Incoming>, legacy::Error> {
+        let started = Instant::now();
+        let was_idle =
+            |extensions: &Extensions| extensions.get::<Opened>().is_some_and(|opened| opened.0 < started);
+        let sent = self.client.request(request.clone()).await;
+        let is_stale = match &sent {
+            Ok(response) => {
+                response.status() == StatusCode::REQUEST_TIMEOUT && was_idle(response.extensions())
+            }
+            Err(error) => {
+                let mut extensions = Extensions::new();
+                if let Some(connection) = error.connect_info() {
+                    connection.get_extras(&mut extensions);
+                }
+                let cause =
+                    std::error::Error::source(error).and_then(|cause| cause.downcast_ref::<hyper::Error>());
+                was_idle(&extensions) && !cause.is_some_and(hyper::Error::is_parse)
+            }
+        };
+        if is_stale { self.unpooled.request(request).await } else { sent }
+    }
+
+    fn unanswered(&self, code: Code, error: &(dyn std::error::Error + 'static)) -> Error {
+        match Refusal::within(error) {
+            Some(refusal) => self.failed(code, refusal).hint(refusal.remedy),
+            None => self.failed(code, root_cause(error)),
+        }
     }
 
     /// Fails unless the status is 2xx and the body is complete.

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, TRANSFER_ENCODING, UPGRADE};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderName, HeaderValue, Method};
 use model::Result;
 
+use super::client::JSON;
 use super::connector::Proxy;
 use super::endpoint::Endpoint;
 use crate::config::Fields;
@@ -15,9 +16,10 @@ use crate::envelope::Format;
 use crate::sink::Context;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
-use crate::template::{Template, parse_missing};
+use crate::template::{BodyTemplate, Template, parse_missing};
 
 pub(super) const URL_KEY: &str = "restEndpointUrl";
+pub(super) const BODY_KEY: &str = "requestBodyTemplate";
 
 const PARALLEL_REQUESTS_DEFAULT: u32 = 64;
 const PARALLEL_REQUESTS_MAX: u32 = 1024;
@@ -29,6 +31,8 @@ const SECRET_HEADERS: [&str; 5] = ["authorization", "cookie", "key", "token", "s
 #[derive(Clone)]
 pub(crate) struct HttpConfig {
     pub(super) client: ClientConfig,
+    /// Replaces the envelope.
+    pub(super) body: Option<BodyTemplate>,
     pub(super) batch_size: usize,
     pub(super) format: Format,
     pub(super) is_missing_empty: bool,
@@ -127,8 +131,10 @@ impl ClientConfig {
 
 impl HttpConfig {
     pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
+        let client = ClientConfig::parse(fields, URL_KEY, Credentials::parse)?;
         let config = Self {
-            client: ClientConfig::parse(fields, URL_KEY, Credentials::parse)?,
+            body: body_template(fields, &client, context)?,
+            client,
             batch_size: fields.integer("batchSize", 1..=BATCH_SIZE_MAX)?.unwrap_or(1) as usize,
             format: Format::parse_with_content_type(fields)?,
             is_missing_empty: parse_missing(fields)?,
@@ -148,6 +154,15 @@ impl HttpConfig {
                 format_args!("must be 1, because {} has no body", self.client.method),
             ));
         }
+        if self.body.is_some() && !self.has_body() {
+            return Err(fields.invalid(
+                BODY_KEY,
+                format_args!("cannot be set, because {} has no body", self.client.method),
+            ));
+        }
+        if self.body.is_some() && self.batch_size > 1 {
+            return Err(fields.invalid("batchSize", format_args!("must be 1 with {BODY_KEY}")));
+        }
         let headers =
             self.client.headers.iter().map(|(name, template)| (format!("headers.{name}"), template));
         for (key, template) in headers.chain([(URL_KEY.to_owned(), &self.client.endpoint.target)]) {
@@ -160,6 +175,28 @@ impl HttpConfig {
         }
         Ok(())
     }
+}
+
+fn body_template(
+    fields: &mut Fields,
+    client: &ClientConfig,
+    context: &Context<'_>,
+) -> Result<Option<BodyTemplate>> {
+    let Some(text) = fields.text(BODY_KEY)?.filter(|text| !text.trim().is_empty()) else { return Ok(None) };
+    let content_type = match client.headers.iter().find(|(name, _)| name == CONTENT_TYPE) {
+        Some((_, value)) if value.has_placeholders() => {
+            return Err(fields
+                .invalid("headers.Content-Type", format_args!("cannot have placeholders with {BODY_KEY}")));
+        }
+        Some((_, value)) => value.sample(),
+        None => JSON.to_owned(),
+    };
+    let template = Template::of_field(fields, BODY_KEY, &text, context)?;
+    BodyTemplate::new(template, &content_type).map(Some).map_err(|problem| {
+        fields.invalid(BODY_KEY, problem).hint(
+            "correct the template, or set headers.Content-Type to its type: JSON, a form, XML or text/plain",
+        )
+    })
 }
 
 fn headers(fields: &mut Fields) -> Result<Vec<(HeaderName, Template)>> {

@@ -14,9 +14,11 @@ use tokio_rustls::rustls::ClientConfig;
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _, service_fn};
 
+use super::stream::Stream;
 use crate::sink::address_guard::AddressGuard;
 
-pub(super) type Connector = BoxCloneSyncService<Uri, MaybeHttpsStream<TokioIo<TcpStream>>, BoxError>;
+pub(super) type Connector = BoxCloneSyncService<Uri, Stream, BoxError>;
+type MaybeTls = BoxCloneSyncService<Uri, MaybeHttpsStream<TokioIo<TcpStream>>, BoxError>;
 type Tcp = BoxCloneSyncService<Uri, TokioIo<TcpStream>, BoxError>;
 
 /// An HTTP proxy that supports CONNECT.
@@ -47,15 +49,15 @@ pub(super) fn connector(
         None => tcp,
     };
     let inner = match tls {
-        Some(tls) => Connector::new(
+        Some(tls) => MaybeTls::new(
             HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().wrap_connector(tcp),
         ),
-        None => Connector::new(tcp.map_response(MaybeHttpsStream::Http)),
+        None => MaybeTls::new(tcp.map_response(MaybeHttpsStream::Http)),
     };
     let late = move |_| format!("no connection within {} ms", timeout.as_millis());
     Connector::new(service_fn(move |uri: Uri| {
         let connecting = tokio::time::timeout(timeout, inner.clone().oneshot(uri));
-        async move { connecting.await.map_err(late)? }
+        async move { connecting.await.map_err(late)?.map(Stream::new) }
     }))
 }
 

@@ -4,6 +4,8 @@ mod client;
 mod config;
 mod connector;
 mod endpoint;
+mod retry_after;
+mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -11,12 +13,14 @@ use std::fmt::Display;
 
 use async_trait::async_trait;
 use http::{Method, StatusCode, Uri};
-use model::{Code, Result};
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
 use percent_encoding::AsciiSet;
+use tokio::time::Instant;
 
 use self::client::Request;
 pub(crate) use self::client::{Body, HEADER_VALUE, HttpClient, JSON, Response, push_encoded};
-use self::config::URL_KEY;
+use self::config::{BODY_KEY, URL_KEY};
 pub(crate) use self::config::{ClientConfig, HttpConfig};
 pub(crate) use self::endpoint::URL_VALUE;
 use super::{Batching, OpenContext, Results, Sink};
@@ -31,6 +35,8 @@ pub(super) struct HttpSink {
     client: HttpClient,
     /// The URL, if it has no placeholders.
     fixed_uri: Option<Uri>,
+    /// The latest time that a `Retry-After` has named. It holds for all partitions.
+    paused_until: Mutex<Option<Instant>>,
 }
 
 impl HttpSink {
@@ -39,6 +45,7 @@ impl HttpSink {
         let fixed = (!endpoint.target.has_placeholders()).then(|| endpoint.target.sample());
         Ok(Self {
             fixed_uri: fixed.and_then(|target| endpoint.uri(&target).ok()),
+            paused_until: Mutex::default(),
             config: config.clone(),
             encoder: Encoder::new(config.format, context),
             renderer: Renderer::new(config.is_missing_empty, context),
@@ -46,15 +53,35 @@ impl HttpSink {
         })
     }
 
-    /// Sends one request, and returns the result of all items that have none in `results`. Items are encoded once a slot
-    /// is free, so that waiting ones take no memory.
+    /// Sends one request for the items that can be encoded, and returns their result.
     async fn deliver(&self, items: &[Item], results: &Results) -> Result<()> {
-        let _slot = self.client.slot().await?;
-        let Some(body) = self.body(items, results) else { return Ok(()) };
         // The configuration allows batches only if the templates give the same result for all their messages.
-        let request =
-            self.request(self.config.client.method.clone(), &self.renderer.scope(items.first()), body)?;
-        self.client.check_delivered(&self.client.exchange(request, Code::DeliveryFailed).await?)
+        let scope = self.renderer.scope(items.first());
+        let body = match &self.config.body {
+            Some(template) => {
+                Some(Body { bytes: template.render(&BODY_KEY, &scope)?.into(), media_type: Some(JSON) })
+            }
+            None => self.body(items, results),
+        };
+        let Some(body) = body else { return Ok(()) };
+        let request = self.request(self.config.client.method.clone(), &scope, body)?;
+        let response = self.client.exchange(request, Code::DeliveryFailed).await?;
+        self.client
+            .check_delivered(&response)
+            .map_err(|error| self.obey_retry_after(&response, results, error))
+    }
+
+    /// Begins the pause that a refusal asks for, if any, and adds it to the refusal's `error`.
+    fn obey_retry_after(&self, response: &Response, results: &Results, error: Error) -> Error {
+        #[expect(clippy::disallowed_methods, reason = "the header can name a time of day")]
+        let now = chrono::Utc::now();
+        let Some(pause) = retry_after::pause(response.status, &response.headers, now) else { return error };
+        let (until, mut paused_until) = (Instant::now() + pause, self.paused_until.lock());
+        *paused_until = (*paused_until).max(Some(until));
+        results.defer(until);
+        error.about(format_args!("retry_after_ms={}", pause.as_millis())).hint(
+            "the sink is busy or limits the rate; with RETRY_ALL the message is sent again after that time",
+        )
     }
 
     /// An item that cannot be encoded fails by itself. Returns `None` if no item is left.
@@ -104,7 +131,16 @@ impl Sink for HttpSink {
     }
 
     async fn send(&self, items: &[Item], results: &Results) {
-        results.set_rest(&self.deliver(items, results).await);
+        // Items are encoded once a slot is free, so that waiting ones take no memory.
+        let _slot = match results.queued(self.client.slot()).await {
+            Ok(slot) => slot,
+            Err(error) => return results.set_rest(&Err(error)),
+        };
+        let paused_until = *self.paused_until.lock();
+        match paused_until.filter(|until| *until > Instant::now()) {
+            Some(until) => results.defer(until),
+            None => results.set_rest(&self.deliver(items, results).await),
+        }
     }
 
     /// Sends HEAD. There is no message, so the placeholders that need one are empty.

@@ -172,9 +172,71 @@ async fn only_a_complete_2xx_response_within_the_limit_is_a_delivery() {
             expected,
         );
     }
+}
+
+#[tokio::test]
+async fn only_a_request_on_a_reused_connection_is_repeated_when_it_closes() {
+    let (mut receiver, sink) = start("/", json!({})).await;
     let (closed, ()) = tokio::join!(send(&sink, None), async { drop(receiver.next().await) });
     assert_fails(closed, Code::DeliveryFailed, "closed");
+    assert_eq!(receiver.connections(), 1);
+
     delivered(&mut receiver, &sink, None).await;
+    let (repeated, request) = tokio::join!(send(&sink, Some("a")), async {
+        drop(receiver.next().await);
+        receiver.next().await.answer(200, "")
+    });
+    repeated.unwrap();
+    assert!(request.body().contains(r#""site":"a""#));
+}
+
+#[tokio::test]
+async fn no_request_is_sent_before_retry_after() {
+    let (mut receiver, sink) = start("/", json!({})).await;
+    let (items, refused, held) = ([reading(None)], Results::new(1), Results::new(1));
+    tokio::join!(sink.send(&items, &refused), async { receiver.next().await.throttle("600") });
+    assert_fails(refused.take().next().flatten().unwrap(), Code::DeliveryFailed, "retry_after_ms=600000");
+    sink.send(&items, &held).await;
+    assert!(held.is_empty());
+
+    tokio::time::pause();
+    tokio::time::advance(std::time::Duration::from_secs(600)).await;
+    tokio::time::resume();
+    delivered(&mut receiver, &sink, None).await;
+}
+
+#[tokio::test]
+async fn a_body_template_replaces_the_envelope() {
+    let form = "application/x-www-form-urlencoded";
+    for (client, content_type, expected) in [
+        (json!({"requestBodyTemplate": r#"{"text":"${table}: $[site]"}"#}), JSON, r#"{"text":"d1: \"&"}"#),
+        (
+            json!({"requestBodyTemplate": "text=$[site]", "headers": {"Content-Type": form}}),
+            form,
+            "text=%22%26",
+        ),
+    ] {
+        let (mut receiver, sink) = start("/", client).await;
+        let request = delivered(&mut receiver, &sink, Some("\"&")).await;
+        assert_eq!(request.headers()[CONTENT_TYPE], content_type);
+        assert_eq!(request.body(), expected);
+        assert_fails(
+            send(&sink, None).await,
+            Code::TemplateField,
+            "template=requestBodyTemplate field=$[site]",
+        );
+    }
+    for (mut client, expected) in [
+        (json!({"batchSize": 2}), "batchSize must be 1"),
+        (json!({"requestMethod": "GET"}), "GET has no body"),
+        (json!({"headers": {"Content-Type": "$[site]"}}), "Content-Type cannot have placeholders"),
+    ] {
+        client["restEndpointUrl"] = "http://127.0.0.1/".into();
+        client["requestBodyTemplate"] = "{}".into();
+        let text = SecretJson(json!({"clientConfiguration": client}).to_string());
+        let parsed = Config::parse(SinkType::Http, &text, Input::default(), &Settings::default());
+        assert_fails(parsed.map(drop), Code::IntegrationConfig, expected);
+    }
 }
 
 #[tokio::test]
