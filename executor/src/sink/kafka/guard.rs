@@ -1,4 +1,4 @@
-//! Applies the address guard to every connection of a producer, including those to brokers that a cluster advertises.
+//! Applies the address guard to every connection of a client, including those to brokers that a cluster advertises.
 //!
 //! librdkafka has a callback for this, for which the `rdkafka` crate has no safe interface.
 #![expect(unsafe_code, reason = "rdkafka does not wrap librdkafka's connect callback")]
@@ -7,10 +7,10 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::net::IpAddr;
 
 use rdkafka::bindings::{rd_kafka_brokers_add, rd_kafka_conf};
-use rdkafka::client::Client;
+use rdkafka::client::{Client, ClientContext};
 use rustix::io::Errno;
 
-use super::producer::Callbacks;
+use super::callbacks::Callbacks;
 
 type ConnectCallback = unsafe extern "C" fn(c_int, *const u8, c_int, *const c_char, *mut c_void) -> c_int;
 
@@ -21,18 +21,21 @@ unsafe extern "C" {
 }
 
 /// Installs the guard, and then tells `client` its bootstrap servers. It must have been created without any.
-pub(super) fn bootstrap(client: &Client<Callbacks>, servers: &CStr) {
+pub(crate) fn bootstrap<C: ClientContext + AsRef<Callbacks>>(client: &Client<C>, servers: &CStr) {
     // SAFETY: the pointer is valid while `client` is borrowed, and `rd_kafka_conf` returns the client's own mutable
     // configuration. Only a thread that connects to a broker reads the callback, and there is no broker yet.
     // librdkafka copies `servers`.
     unsafe {
-        rd_kafka_conf_set_connect_cb(rd_kafka_conf(client.native_ptr()).cast_mut().cast(), guarded_connect);
+        rd_kafka_conf_set_connect_cb(
+            rd_kafka_conf(client.native_ptr()).cast_mut().cast(),
+            guarded_connect::<C>,
+        );
         rd_kafka_brokers_add(client.native_ptr(), servers.as_ptr());
     }
 }
 
 /// Starts connecting a non-blocking socket. Returns 0 or an error number.
-unsafe extern "C" fn guarded_connect(
+unsafe extern "C" fn guarded_connect<C: AsRef<Callbacks>>(
     socket: c_int,
     address: *const u8,
     length: c_int,
@@ -42,9 +45,9 @@ unsafe extern "C" fn guarded_connect(
     let length = length.unsigned_abs();
     // SAFETY: librdkafka passes `length` initialized bytes. rdkafka sets `opaque` to the client's context, and drops
     // that only after librdkafka's threads have ended.
-    let (bytes, callbacks) =
-        unsafe { (std::slice::from_raw_parts(address, length as usize), &*opaque.cast::<Callbacks>()) };
-    if !ip_address(bytes).is_some_and(|ip| callbacks.permits(ip)) {
+    let (bytes, context) =
+        unsafe { (std::slice::from_raw_parts(address, length as usize), &*opaque.cast::<C>()) };
+    if !ip_address(bytes).is_some_and(|ip| context.as_ref().permits(ip)) {
         return Errno::ACCESS.raw_os_error();
     }
     // SAFETY: these are the arguments with which librdkafka would call it.

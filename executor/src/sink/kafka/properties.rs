@@ -1,4 +1,4 @@
-//! `otherProperties`: the producer properties that a user may set, under their Java or librdkafka names.
+//! `otherProperties`: the client properties that a user may set, under their Java or librdkafka names.
 //!
 //! It is an allow-list, because librdkafka has properties that load libraries, run commands and read files.
 
@@ -14,37 +14,42 @@ use crate::config::Fields;
 use crate::sink::tls::is_supported;
 
 /// Values by librdkafka's names.
-pub(super) type Properties = BTreeMap<&'static str, String>;
+pub(crate) type Properties = BTreeMap<&'static str, String>;
 
-const ALLOWED: &[&str] = &[
+pub(super) const PRODUCER: &[&str] = &[
     "acks",
     "allow.auto.create.topics",
     "batch.num.messages",
     "batch.size",
+    "compression.codec",
+    "compression.level",
+    "enable.idempotence",
+    "linger.ms",
+    "message.max.bytes",
+    "message.timeout.ms",
+    "partitioner",
+    "queue.buffering.max.kbytes",
+    "queue.buffering.max.messages",
+    "request.timeout.ms",
+    "retries",
+    "sticky.partitioning.linger.ms",
+];
+
+/// Producers and consumers share these.
+const CONNECTION: &[&str] = &[
     "broker.address.family",
     "broker.address.ttl",
     "client.id",
     "client.rack",
-    "compression.codec",
-    "compression.level",
     "connections.max.idle.ms",
-    "enable.idempotence",
     "enable.metrics.push",
     "enable.ssl.certificate.verification",
-    "linger.ms",
     "max.in.flight",
-    "message.max.bytes",
-    "message.timeout.ms",
     "metadata.max.age.ms",
     "metadata.recovery.rebootstrap.trigger.ms",
     "metadata.recovery.strategy",
-    "partitioner",
-    "queue.buffering.max.kbytes",
-    "queue.buffering.max.messages",
     "reconnect.backoff.max.ms",
     "reconnect.backoff.ms",
-    "request.timeout.ms",
-    "retries",
     "retry.backoff.max.ms",
     "retry.backoff.ms",
     "sasl.mechanisms",
@@ -65,16 +70,16 @@ const ALLOWED: &[&str] = &[
     "ssl.key.password",
     "ssl.key.pem",
     "ssl.sigalgs.list",
-    "sticky.partitioning.linger.ms",
     "topic.metadata.propagation.max.ms",
     "topic.metadata.refresh.interval.ms",
 ];
 
-/// Java's names and librdkafka's aliases, each with its entry in [`ALLOWED`].
+/// Java's names and librdkafka's aliases, each with the name in an allow-list.
 const ALIASES: &[(&str, &str)] = &[
     ("buffer.memory", "queue.buffering.max.kbytes"),
     ("compression.type", "compression.codec"),
     ("delivery.timeout.ms", "message.timeout.ms"),
+    ("fetch.max.wait.ms", "fetch.wait.max.ms"),
     ("max.in.flight.requests.per.connection", "max.in.flight"),
     ("max.request.size", "message.max.bytes"),
     ("message.send.max.retries", "retries"),
@@ -92,12 +97,12 @@ const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 const PEM_HINT: &str =
     "give PEM texts in ssl.truststore.certificates, ssl.keystore.certificate.chain and ssl.keystore.key";
 
-/// Reads all members. Errors name the user's key and never quote a value.
-pub(super) fn parse(fields: &mut Fields) -> Result<Properties> {
+/// Reads all members. `own` are allowed besides [`CONNECTION`]. Errors name the user's key and never quote a value.
+pub(crate) fn parse(fields: &mut Fields, own: &[&'static str]) -> Result<Properties> {
     let texts = fields.remaining_texts()?;
     let mut properties = Properties::new();
     for (key, value) in &texts {
-        for (name, value) in translate(fields, key, value)? {
+        for (name, value) in translate(fields, own, key, value)? {
             if ClientConfig::new().set(name, &value).create_native_config().is_err() {
                 return Err(fields
                     .invalid(key, "has an invalid value")
@@ -112,9 +117,14 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Properties> {
     Ok(properties)
 }
 
-fn translate(fields: &Fields, key: &str, value: &str) -> Result<Vec<(&'static str, String)>> {
-    let alias = ALIASES.iter().find(|(alias, _)| *alias == key).map(|(_, name)| name);
-    let Some(&name) = alias.or_else(|| ALLOWED.iter().find(|name| **name == key)) else {
+fn translate(
+    fields: &Fields,
+    own: &[&'static str],
+    key: &str,
+    value: &str,
+) -> Result<Vec<(&'static str, String)>> {
+    let alias = ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| *name);
+    let Some(&name) = CONNECTION.iter().chain(own).find(|name| **name == alias) else {
         return match key {
             "sasl.jaas.config" => jaas_login(value).ok_or_else(|| {
                 fields.invalid(key, r#"must have the form MODULE required username="..." password="...";"#)
@@ -127,9 +137,9 @@ fn translate(fields: &Fields, key: &str, value: &str) -> Result<Vec<(&'static st
                     .invalid(key, "is not supported, because key stores and files are not read")
                     .hint(PEM_HINT))
             }
-            _ => {
-                Err(fields.invalid(key, "is not a supported property").hint("docs/sinks/kafka.md lists them"))
-            }
+            _ => Err(fields
+                .invalid(key, "is not a supported property")
+                .hint("docs/sinks/kafka.md and docs/sources/kafka.md list them")),
         };
     };
     let value = match (key, value) {
