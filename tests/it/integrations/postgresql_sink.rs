@@ -2,6 +2,7 @@
 
 mod failures;
 mod retries;
+mod targets;
 
 use client::Code;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -176,6 +177,12 @@ async fn a_refused_row_fails_only_itself_and_its_retry_is_no_duplicate() {
     let errors = dead_letters().await.concat();
     assert!(errors.contains("SQLSTATE 23505") && errors.contains("has no column extra"), "{errors}");
     assert_eq!(postgres.rows("SELECT count(*), max(v) FROM readings").await, ["203|202"]);
+
+    // Their versions lie before the stored position, and a retry inserts them all the same.
+    postgres.run("ALTER TABLE readings DROP CONSTRAINT readings_v_key, ADD COLUMN extra int").await;
+    fixture.run("RETRY DEAD LETTERS FROM pg").await;
+    wait_for("no dead letter", || async { dead_letters().await.is_empty() }).await;
+    assert_eq!(postgres.rows("SELECT count(*), max(v) FROM readings").await, ["205|999"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

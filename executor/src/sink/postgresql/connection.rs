@@ -10,12 +10,15 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
+use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, NoTls, Statement};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::config::PostgresqlConfig;
+use super::pace::Pace;
 use crate::sink::address_guard::AddressGuard;
+use crate::sink::tls::Refusal;
 
 /// Prepared statements per connection. Each set of columns needs one.
 const STATEMENTS_MAX: usize = 64;
@@ -27,6 +30,9 @@ const MESSAGE_CHARS_MAX: usize = 512;
 const SESSION_SETTINGS: &str = "SET idle_in_transaction_session_timeout = '60s'; \
     SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
 
+pub(super) const SLOW_HINT: &str =
+    "check the database, its locks and its triggers, or raise packProcessingTimeoutMs";
+
 /// Where and how to connect. It has no `Debug`, because it holds secrets.
 pub(super) struct Connector {
     host: String,
@@ -35,11 +41,14 @@ pub(super) struct Connector {
     tls: Option<MakeRustlsConnect>,
     guard: AddressGuard,
     timeout: Duration,
+    /// The statements that begin a session.
+    settings: String,
 }
 
 /// Dropping it closes the socket at once, which rolls back an open transaction.
 pub(super) struct Connection {
     pub(super) client: Client,
+    pub(super) pace: Pace,
     statements: BTreeMap<String, Statement>,
     driver: JoinHandle<()>,
 }
@@ -60,7 +69,8 @@ impl Connector {
         if let Some(password) = &config.password {
             login.password(password);
         }
-        Ok(Self { host: config.host.clone(), port: config.port, login, tls, guard, timeout })
+        let settings = session_settings(config.pack_timeout);
+        Ok(Self { host: config.host.clone(), port: config.port, login, tls, guard, timeout, settings })
     }
 
     /// The timeout covers the DNS lookup, TCP, TLS and the login together.
@@ -108,8 +118,8 @@ impl Connector {
                 tracing::debug!(error = %describe(error), "PostgreSQL connection ended");
             }
         });
-        let connection = Connection { client, statements: BTreeMap::new(), driver };
-        connection.client.batch_execute(SESSION_SETTINGS).await.map_err(describe)?;
+        let connection = Connection { client, pace: Pace::default(), statements: BTreeMap::new(), driver };
+        connection.client.batch_execute(&self.settings).await.map_err(describe)?;
         Ok(connection)
     }
 }
@@ -135,6 +145,29 @@ impl Drop for Connection {
     }
 }
 
+/// PostgreSQL does not notice a closed socket while a statement runs or waits for a lock. So it must end the statement itself
+/// before the sink gives up and connects again, or sessions would pile up. A lower limit of the role stays.
+fn session_settings(pack_timeout: Duration) -> String {
+    let limits = [("lock_timeout", pack_timeout / 6), ("statement_timeout", pack_timeout / 3)];
+    limits.into_iter().fold(SESSION_SETTINGS.to_owned(), |sql, (name, limit)| {
+        let ms = limit.as_millis().max(1);
+        format!(
+            "{sql}; SELECT set_config('{name}', '{ms}', false) \
+             WHERE current_setting('{name}')::interval NOT BETWEEN '1 ms' AND '{ms} ms'"
+        )
+    })
+}
+
+/// Whether a partitioned table has no partition for a row. The code is also that of a CHECK constraint.
+pub(super) fn lacks_partition(error: &DbError) -> bool {
+    *error.code() == SqlState::CHECK_VIOLATION && error.routine() == Some("ExecFindPartition")
+}
+
+/// Whether a statement has reached `lock_timeout` or `statement_timeout`.
+pub(super) fn is_timeout(error: &DbError) -> bool {
+    matches!(*error.code(), SqlState::LOCK_NOT_AVAILABLE | SqlState::QUERY_CANCELED)
+}
+
 /// An error of this sink.
 pub(super) fn failure(detail: impl Display) -> Error {
     Error::text(Code::DeliveryFailed, detail.to_string())
@@ -142,12 +175,21 @@ pub(super) fn failure(detail: impl Display) -> Error {
 
 /// Leaves out the server's DETAIL and CONTEXT, which quote whole rows.
 pub(super) fn describe(error: tokio_postgres::Error) -> Error {
+    if let Some(refusal) = Refusal::within(&error) {
+        return failure(refusal).hint(refusal.remedy);
+    }
     match (error.as_db_error(), error.source()) {
-        (Some(refusal), _) => failure(format_args!(
-            "SQLSTATE {}: {:.MESSAGE_CHARS_MAX$}",
-            refusal.code().code(),
-            refusal.message()
-        )),
+        (Some(refusal), _) => {
+            let (code, message) = (refusal.code().code(), refusal.message());
+            let described = failure(format_args!("SQLSTATE {code}: {message:.MESSAGE_CHARS_MAX$}"));
+            if lacks_partition(refusal) {
+                described.hint("create the partition, or a DEFAULT partition for stray rows")
+            } else if is_timeout(refusal) {
+                described.hint(SLOW_HINT)
+            } else {
+                described
+            }
+        }
         (None, Some(cause)) => failure(format_args!("{error}: {cause}")),
         (None, None) => failure(error),
     }

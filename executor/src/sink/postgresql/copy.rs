@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::SinkExt as _;
 use futures::future::try_join;
-use model::Result;
+use model::{Error, Result};
 use tokio::time::Instant;
 use tokio_postgres::Statement;
 use tokio_postgres::error::{DbError, Severity, SqlState};
 
-use super::connection::{Connection, describe};
+use super::connection::{Connection, describe, lacks_partition};
 use super::copy_binary::{HEADER, TRAILER};
 
 /// After this long, the transaction commits what it has and leaves the rest to the next one. That keeps a search among
@@ -29,7 +29,17 @@ pub(super) struct Run {
     pub(super) rows: Vec<(usize, Range<usize>)>,
 }
 
-/// Inserts the rows in order, within the open transaction. Reports each row that it gets to, which is at least one.
+/// How PostgreSQL has answered a COPY.
+enum Answer {
+    Inserted,
+    /// Because of one of its rows.
+    Refused(Error),
+    /// Fewer rows may succeed.
+    TimedOut,
+}
+
+/// Inserts the rows in order, within the open transaction. Reports each row that it gets to, which is at least one unless
+/// it has lowered the connection's pace.
 ///
 /// # Errors
 /// The transaction has failed for a reason that is no row's fault.
@@ -45,19 +55,28 @@ pub(super) async fn insert(
         // A refused part is halved until the row is alone.
         let mut parts = vec![run.rows.as_slice()];
         while let Some(rows) = parts.pop() {
+            let (rows, later) = rows.split_at(rows.len().min(connection.pace.rows_max()));
             let (Some((_, first)), Some((_, last))) = (rows.first(), rows.last()) else { continue };
+            parts.push(later);
             let (header, trailer) = if run.is_binary { (HEADER, TRAILER) } else { Default::default() };
             let data = [header.into(), run.data.slice(first.start..last.end), trailer.into()];
-            let result = copy(connection, savepoint, &statement, data).await?;
+            let started = Instant::now();
+            let finished = copy(connection, savepoint, &statement, data).await?;
+            let answer = answer(connection, finished, rows.len(), started)?;
             savepoint = "RELEASE copy; SAVEPOINT copy";
-            if result.is_err() {
+            if !matches!(answer, Answer::Inserted) {
                 connection.client.batch_execute("ROLLBACK TO copy").await.map_err(describe)?;
-                if rows.len() > 1 {
+            }
+            let result = match answer {
+                Answer::Inserted => Ok(()),
+                Answer::TimedOut => return Ok(()),
+                Answer::Refused(_) if rows.len() > 1 => {
                     let (left, right) = rows.split_at(rows.len() / 2);
                     parts.extend([right, left]);
                     continue;
                 }
-            }
+                Answer::Refused(error) => Err(error),
+            };
             rows.iter().for_each(|(index, _)| report(*index, &result));
             if Instant::now() >= deadline {
                 return Ok(());
@@ -69,43 +88,41 @@ pub(super) async fn insert(
 
 /// Sends runs with one statement in one COPY. Each is taken from `rest` while PostgreSQL reads those before it.
 ///
-/// Returns false if a run is `None` or needs another statement, or if a row is refused. The transaction must then be
-/// rolled back.
+/// Returns false if a run is `None` or needs another statement, if a row is refused, or if the statement times out. The
+/// transaction must then be rolled back.
 pub(super) async fn stream(
     connection: &mut Connection,
     first: Run,
     rest: impl Iterator<Item = Option<Run>> + Send,
 ) -> Result<bool> {
     let statement = connection.statement(&first.sql).await?;
+    let started = Instant::now();
     let mut sink = pin!(connection.client.copy_in(&statement).await.map_err(describe)?);
     let (header, trailer) = if first.is_binary { (HEADER, TRAILER) } else { Default::default() };
     sink.feed(Bytes::from(header)).await.map_err(describe)?;
-    let mut is_whole = true;
-    let rest = rest.map(|run| run.filter(|run| run.sql == first.sql).map(|run| run.data));
-    for data in std::iter::once(Some(first.data)).chain(rest) {
-        let Some(data) = data else {
+    let (mut is_whole, mut rows, sql) = (true, 0, first.sql.clone());
+    for run in std::iter::once(Some(first)).chain(rest) {
+        let Some(run) = run.filter(|run| run.sql == sql) else {
             is_whole = false;
             break;
         };
-        sink.send(data).await.map_err(describe)?;
+        rows += run.rows.len();
+        sink.send(run.data).await.map_err(describe)?;
         // The connection's task may share this thread.
         tokio::task::yield_now().await;
     }
     sink.feed(trailer.into()).await.map_err(describe)?;
-    match sink.finish().await {
-        Ok(_) => Ok(is_whole),
-        Err(error) if error.as_db_error().is_some_and(is_about_row) => Ok(false),
-        Err(error) => Err(describe(error)),
-    }
+    let finished = sink.finish().await;
+    Ok(matches!(answer(connection, finished, rows, started)?, Answer::Inserted) && is_whole)
 }
 
-/// The inner error is the refusal of a row.
+/// The outer error means that the COPY has not begun.
 async fn copy(
     connection: &Connection,
     savepoint: &str,
     statement: &Statement,
     data: [Bytes; 3],
-) -> Result<Result<()>> {
+) -> Result<Result<u64, tokio_postgres::Error>> {
     let client = &connection.client;
     let ((), sink) =
         try_join(client.batch_execute(savepoint), client.copy_in(statement)).await.map_err(describe)?;
@@ -113,10 +130,27 @@ async fn copy(
     for part in data {
         sink.feed(part).await.map_err(describe)?;
     }
-    match sink.finish().await {
-        Ok(_) => Ok(Ok(())),
+    Ok(sink.finish().await)
+}
+
+/// Classifies the end of a COPY of `rows` rows, and adapts the connection's pace.
+fn answer(
+    connection: &mut Connection,
+    finished: Result<u64, tokio_postgres::Error>,
+    rows: usize,
+    started: Instant,
+) -> Result<Answer> {
+    match finished {
+        Ok(_) => {
+            connection.pace.succeeded(rows, started.elapsed());
+            Ok(Answer::Inserted)
+        }
         Err(error) if error.as_db_error().is_some_and(is_about_row) => {
-            Ok(Err(describe(error).hint("adapt the table, or the integration's columns")))
+            Ok(Answer::Refused(describe(error).hint("adapt the table, or the integration's columns")))
+        }
+        Err(error) if rows > 1 && error.code() == Some(&SqlState::QUERY_CANCELED) => {
+            connection.pace.timed_out(rows, started.elapsed());
+            Ok(Answer::TimedOut)
         }
         Err(error) => Err(describe(error)),
     }
@@ -129,7 +163,11 @@ fn is_about_row(error: &DbError) -> bool {
     let is_general = matches!(
         code.code().get(..2),
         Some("08" | "25" | "28" | "3D" | "3F" | "40" | "42" | "53" | "55" | "57" | "58")
-    ) || matches!(*code, SqlState::DATA_CORRUPTED | SqlState::INDEX_CORRUPTED);
+    ) || matches!(*code, SqlState::DATA_CORRUPTED | SqlState::INDEX_CORRUPTED)
+        || lacks_partition(error);
+    // A RAISE in PL/pgSQL is a trigger's verdict, whatever code its author chose.
+    let is_raised = error.routine() == Some("exec_stmt_raise");
     // Some input functions, such as that of tsvector, report a bad value as a syntax error.
-    error.parsed_severity() == Some(Severity::Error) && (!is_general || *code == SqlState::SYNTAX_ERROR)
+    error.parsed_severity() == Some(Severity::Error)
+        && (!is_general || is_raised || *code == SqlState::SYNTAX_ERROR)
 }

@@ -4,6 +4,7 @@
 //! position. Any attempt can therefore be repeated, by any executor. This relies on two things from the managed consumer:
 //! a pack holds whole WAL records, and its dead letters and losses are recorded before the next pack starts.
 
+mod check;
 mod config;
 mod connection;
 mod copy;
@@ -13,6 +14,7 @@ mod encode;
 mod identifier;
 mod mapping;
 mod offsets;
+mod pace;
 mod position;
 mod table;
 mod writer;
@@ -25,10 +27,10 @@ use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 pub(crate) use self::config::PostgresqlConfig;
-use self::connection::{Connector, failure};
+use self::connection::{Connector, SLOW_HINT, failure};
 use self::mapping::Mapping;
 use self::offsets::Offsets;
 use self::writer::{Remaining, Session, Writer};
@@ -47,8 +49,6 @@ const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct PostgresqlSink {
     database: Arc<Database>,
-    /// Ends an attempt before the pack times out. A timeout must not give rows up, because they may be committed.
-    attempt_timeout: Duration,
     reconnecting: Mutex<JoinSet<()>>,
 }
 
@@ -56,6 +56,10 @@ pub(crate) struct PostgresqlSink {
 struct Database {
     connector: Connector,
     writer: Writer,
+    /// Ends an attempt that makes no progress before the pack times out. A timeout must not give rows up, because they may be
+    /// committed.
+    timeout: Duration,
+    /// Whoever uses a connection has a permit, and opens one only in place of an idle one or if none is idle.
     permits: Semaphore,
     idle: Mutex<Vec<Session>>,
     /// Why nothing can be written. It is never the fault of a row.
@@ -82,15 +86,12 @@ impl PostgresqlSink {
         let database = Database {
             connector,
             writer,
+            timeout: config.pack_timeout * 9 / 10,
             permits: Semaphore::new(CONNECTIONS_MAX),
             idle: Mutex::default(),
             outage: watch::Sender::new(None),
         };
-        Ok(Self {
-            database: Arc::new(database),
-            attempt_timeout: config.pack_timeout * 9 / 10,
-            reconnecting: Mutex::default(),
-        })
+        Ok(Self { database: Arc::new(database), reconnecting: Mutex::default() })
     }
 }
 
@@ -108,7 +109,11 @@ impl Sink for PostgresqlSink {
         let (events, rows): (Remaining<'_>, _) =
             items.iter().enumerate().partition(|(_, item)| matches!(item.content(), Content::Meta(_)));
         events.into_iter().for_each(|(index, _)| results.set(index, Ok(())));
-        if let Err(error) = within(self.attempt_timeout, self.database.write(rows, results)).await {
+        let _permit = results.queued(self.database.permits.acquire()).await;
+        let outage = self.database.outage.borrow().clone();
+        if let Some(outage) = outage {
+            results.set_rest(&Err(outage));
+        } else if let Err(error) = self.database.write(rows, results).await {
             results.set_rest(&Err(self.database.report(error)));
         }
     }
@@ -126,8 +131,8 @@ impl Sink for PostgresqlSink {
 
     /// A database that cannot be reached makes the integration Pending rather than Failed.
     async fn start(&self) -> Result<()> {
-        self.database.probe(self.attempt_timeout).await;
-        self.reconnecting.lock().spawn(Arc::clone(&self.database).reconnect(self.attempt_timeout));
+        self.database.probe().await;
+        self.reconnecting.lock().spawn(Arc::clone(&self.database).reconnect());
         Ok(())
     }
 
@@ -146,21 +151,26 @@ impl Database {
         let Some(first_version) = rows.first().map(|(_, item)| item.position().version) else {
             return Ok(());
         };
-        let _permit = self.permits.acquire().await.map_err(Error::internal)?;
-        let mut idle = self.idle.lock().pop();
+        let (mut idle, mut deadline) = (self.idle.lock().pop(), Instant::now() + self.timeout);
         loop {
             let is_reused = idle.is_some();
             let mut session = match idle.take() {
                 Some(session) => session,
-                None => self.connect().await?,
+                None => self.until(deadline, self.connect()).await?,
             };
-            let mut written = self.writer.stream(&mut session, &rows).await.map(|is_written| {
-                if is_written {
-                    results.set_delivered(rows.drain(..).map(|(index, _)| index));
-                }
-            });
+            let mut written =
+                self.until(deadline, self.writer.stream(&mut session, &rows)).await.map(|is_written| {
+                    if is_written {
+                        results.set_delivered(rows.drain(..).map(|(index, _)| index));
+                    }
+                });
             while written.is_ok() && !rows.is_empty() {
-                written = self.writer.write(&mut session, first_version, &mut rows, results).await;
+                let transaction = self.writer.write(&mut session, first_version, &mut rows, results);
+                written = self.until(deadline, transaction).await;
+                if written.is_ok() {
+                    deadline = Instant::now() + self.timeout;
+                    results.note_progress();
+                }
             }
             match written {
                 Ok(()) => {
@@ -168,10 +178,18 @@ impl Database {
                     return Ok(());
                 }
                 // The server may have closed it while it was idle.
-                Err(error) if is_reused => tracing::debug!(%error, "trying a new PostgreSQL connection"),
+                Err(error) if is_reused && Instant::now() < deadline => {
+                    tracing::debug!(%error, "trying a new PostgreSQL connection")
+                }
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    async fn until<T>(&self, deadline: Instant, call: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::time::timeout_at(deadline, call).await.unwrap_or_else(|_| {
+            Err(failure(format_args!("no answer within {} ms", self.timeout.as_millis())).hint(SLOW_HINT))
+        })
     }
 
     async fn connect(&self) -> Result<Session> {
@@ -194,8 +212,10 @@ impl Database {
     }
 
     /// Ends the outage if a new connection can write.
-    async fn probe(&self, limit: Duration) {
-        match within(limit, self.connect()).await {
+    async fn probe(&self) {
+        let _permit = self.permits.acquire().await;
+        self.idle.lock().pop();
+        match self.until(Instant::now() + self.timeout, self.connect()).await {
             Ok(session) => {
                 self.keep(session);
                 self.outage.send_if_modified(|outage| outage.take().is_some());
@@ -205,7 +225,7 @@ impl Database {
     }
 
     /// The pause also grows while probes succeed and writes fail, as on a full disk.
-    async fn reconnect(self: Arc<Self>, limit: Duration) {
+    async fn reconnect(self: Arc<Self>) {
         let mut outage = self.outage.subscribe();
         let mut backoff = backoff(RECONNECT_PAUSE_MIN..=RECONNECT_PAUSE_MAX);
         loop {
@@ -217,14 +237,7 @@ impl Database {
                 backoff.reset();
             }
             sleep(backoff.next_pause()).await;
-            self.probe(limit).await;
+            self.probe().await;
         }
     }
-}
-
-async fn within<T>(limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
-    timeout(limit, call).await.unwrap_or_else(|_| {
-        Err(failure(format_args!("no answer within {} ms", limit.as_millis()))
-            .hint("check the database and its locks, or raise packProcessingTimeoutMs"))
-    })
 }

@@ -5,13 +5,17 @@ use std::collections::BTreeMap;
 use model::{Result, Value};
 use tokio_postgres::error::SqlState;
 
-use super::connection::{Connection, describe, failure};
+use super::connection::{Connection, describe, failure, is_timeout};
 use super::copy_binary::BinaryType;
 use super::copy_text::Target;
 use super::identifier::quote;
 
 /// `CREATE TABLE IF NOT EXISTS` fails if it races with another, so creations take this lock. It spells "tidemark".
 const CREATE_LOCK: i64 = 0x7469_6465_6d61_726b;
+
+/// COPY takes tables, and views with a row trigger INSTEAD OF INSERT, which are the bits 1, 64 and 4.
+const TAKES_COPY: &str = "SELECT relkind IN ('r', 'p', 'f') OR EXISTS (SELECT FROM pg_trigger \
+    WHERE tgrelid = c.oid AND tgtype & 69 = 69) FROM pg_class c WHERE oid = to_regclass($1)";
 
 /// The columns of the target table.
 pub(super) type Columns = BTreeMap<String, ColumnType>;
@@ -70,6 +74,18 @@ pub(super) async fn verify(connection: &Connection, table: &str) -> Result<()> {
     if !is_true(connection, "SELECT has_any_column_privilege($1::text, 'INSERT')", table).await? {
         return Err(failure(format_args!("the user may not insert into {table}")).hint("run GRANT INSERT"));
     }
+    if !is_true(connection, TAKES_COPY, table).await? {
+        return Err(failure(format_args!("{table} is not a table, so COPY cannot write to it"))
+            .hint("name the table itself, or give the view an INSTEAD OF INSERT trigger"));
+    }
+    if is_true(connection, "SELECT row_security_active($1::text)", table).await? {
+        return Err(failure(format_args!(
+            "row-level security applies to {table}, so COPY cannot write to it"
+        ))
+        .hint(
+            "use the table's owner or a user with BYPASSRLS, or a view with an INSTEAD OF INSERT trigger",
+        ));
+    }
     if !is_true(connection, "SELECT NOT current_setting($1)::boolean", "transaction_read_only").await? {
         return Err(failure("the database is read-only").hint("connect to the primary server"));
     }
@@ -109,9 +125,12 @@ pub(super) async fn widen_columns(
 ) -> Result<()> {
     for (name, column_type) in columns {
         let Ok(name) = quote(name) else { continue };
-        let sql = format!("ALTER TABLE {table} ALTER COLUMN {name} TYPE {column_type}");
+        // Rewriting a large table may outlast the attempt. It then goes on, and the next attempts wait for its lock.
+        let sql = format!(
+            "SET LOCAL statement_timeout TO DEFAULT; ALTER TABLE {table} ALTER COLUMN {name} TYPE {column_type}"
+        );
         match connection.client.batch_execute(&sql).await {
-            Err(error) if error.as_db_error().is_none() => return Err(describe(error)),
+            Err(error) if error.as_db_error().is_none_or(is_timeout) => return Err(describe(error)),
             Err(error) => {
                 tracing::warn!(table, column = name, error = %describe(error), "cannot widen a column")
             }

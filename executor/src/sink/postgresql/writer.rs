@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::connection::{Connection, describe, failure};
-use super::copy;
 use super::encode::{Encoded, encode};
 use super::mapping::Mapping;
 use super::offsets::{self, Offsets, Partition};
 use super::position::{NO_KEY, Position, RowId, hash};
 use super::table::{self, Columns};
+use super::{check, copy};
 use crate::item::Item;
 use crate::managed::PartitionId;
 use crate::sink::Results;
@@ -23,6 +23,9 @@ use crate::sink::Results;
 const COLUMNS_LIFETIME: Duration = Duration::from_secs(1);
 /// The rows that are encoded before they are sent, when a pack is streamed.
 const STREAM_CHUNK_ROWS: usize = 250;
+
+/// Where the position of retried dead letters is stored. No vgroup has the id 0.
+const LETTERS: Partition<'static> = Partition { topic: "dead letters", vgroup: 0 };
 
 /// What to write where. The table names are quoted.
 pub(super) struct Writer {
@@ -66,11 +69,13 @@ impl Writer {
     pub(super) async fn check(&self, connection: Connection) -> Result<Vec<String>> {
         connection.client.batch_execute("BEGIN").await.map_err(describe)?;
         let session = self.prepare(connection).await?;
+        let mut warnings = check::columns(&session.connection, &self.table, &self.mapping.columns).await?;
         session.connection.client.batch_execute("ROLLBACK").await.map_err(describe)?;
         let missing =
             self.mapping.columns.iter().filter(|column| !session.columns.contains_key(&column.name));
-        let warnings = missing.map(|column| format!("table {} has no column {}", self.table, column.name));
-        Ok(warnings.filter(|_| !self.creates_table).collect())
+        let missing = missing.map(|column| format!("table {} has no column {}", self.table, column.name));
+        warnings.extend(missing.filter(|_| !self.creates_table));
+        Ok(warnings)
     }
 
     /// Inserts the `rows` of an attempt in one COPY, and encodes most of them while PostgreSQL is reading.
@@ -86,6 +91,9 @@ impl Writer {
         else {
             return Ok(false);
         };
+        if first.is_retry() || rows.len() > session.connection.pace.rows_max() {
+            return Ok(false);
+        }
         let (first_version, last) = (first.position().version, last.position());
         let partition = Partition { topic: last.topic, vgroup: last.vgroup };
         self.refresh_columns(session).await?;
@@ -104,7 +112,8 @@ impl Writer {
         self.offsets.commit(&mut session.connection, partition, &position).await.map(|()| true)
     }
 
-    /// Runs one transaction, which settles at least one of the `remaining` items. The attempt began at `first_version`.
+    /// Runs one transaction, which settles at least one of the `remaining` items or lowers the session's pace. The attempt
+    /// began at `first_version`.
     ///
     /// # Errors
     /// The transaction may or may not be committed. No item has got a result, and repeating the call is safe.
@@ -116,11 +125,17 @@ impl Writer {
         results: &Results,
     ) -> Result<()> {
         let Some(last) = remaining.last().map(|(_, item)| item.position()) else { return Ok(()) };
-        let partition = Partition { topic: last.topic, vgroup: last.vgroup };
+        let is_retry = remaining.first().is_some_and(|(_, item)| item.is_retry());
+        let partition = if is_retry { LETTERS } else { Partition { topic: last.topic, vgroup: last.vgroup } };
         // Encoding comes first, because it may have to alter the table.
         let mut encoded = self.encode(session, remaining).await?;
         let mut position = self.offsets.begin(&mut session.connection, partition).await?;
-        let (mut due, done) = self.take_due(&mut position, partition, remaining);
+        let (mut due, done): (Remaining<'_>, Remaining<'_>) = if is_retry {
+            let mut known = position.letters();
+            remaining.iter().copied().partition(|(_, item)| known.insert(letter_key(item)))
+        } else {
+            self.take_due(&mut position, partition, remaining)
+        };
         if !done.is_empty() {
             encoded = encode(due.iter().copied(), &self.mapping, &self.table, &session.columns);
         }
@@ -135,12 +150,18 @@ impl Writer {
         if encoded.runs.iter().any(|run| run.is_binary) {
             self.check_columns(session).await?;
         }
+        if is_retry {
+            let letters = due.iter().filter(|(index, _)| inserted.binary_search(index).is_ok());
+            position.add_letters(letters.map(|(_, item)| letter_key(item)));
+        }
         let mut next_inserted = inserted.iter().peekable();
         due.retain(|(index, _)| next_inserted.next_if_eq(&index).is_none());
-        for (_, item) in &due {
-            position.add_pending(item.position().version, row_id(item));
+        if !is_retry {
+            for (_, item) in &due {
+                position.add_pending(item.position().version, row_id(item));
+            }
+            position.cover(first_version, last.version);
         }
-        position.cover(first_version, last.version);
         self.offsets.commit(&mut session.connection, partition, &position).await?;
 
         due.retain(|(index, _)| !failed.contains_key(index));
@@ -214,6 +235,14 @@ impl Writer {
         session.columns_read = Instant::now();
         Ok(())
     }
+}
+
+/// Identifies the row of a dead letter, also if a crash has made two letters of it.
+fn letter_key(item: &Item) -> u64 {
+    let (position, RowId { fingerprint, row, .. }) = (item.position(), row_id(item));
+    hash(
+        format!("{} {} {row} {fingerprint} {}", position.vgroup, position.version, position.topic).as_bytes(),
+    )
 }
 
 /// The fingerprint is taken from the source's values, so that it does not depend on the configuration.
