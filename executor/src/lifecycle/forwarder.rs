@@ -38,8 +38,7 @@ impl Forwarder {
         attempts: Attempts,
     ) -> Self {
         let Lifecycle { context, integration, monitor, .. } = lifecycle;
-        // The exporter takes a backslash as an escape that is already there.
-        let label = integration.name.replace('\\', r"\\");
+        let label = label(&integration.name);
         let labels = [("integration", label.clone()), ("type", integration.sink.to_string())];
         Self {
             context: Arc::clone(context),
@@ -54,11 +53,16 @@ impl Forwarder {
     }
 }
 
+/// A name as the value of a label. The exporter takes a backslash as an escape that is already there.
+pub(super) fn label(name: &str) -> String {
+    name.replace('\\', r"\\")
+}
+
 /// A counter of `/metrics`, and what an attempt adds to it.
-type Exported = (Counter, fn(&Counters) -> u64);
+pub(super) type Exported = (Counter, fn(&Counters) -> u64);
 
 /// Registers the counters once, because looking them up costs more than a small pack's bookkeeping.
-fn exported(label: &str, sink: &'static str) -> Vec<Exported> {
+pub(super) fn exported(label: &str, sink: &'static str) -> Vec<Exported> {
     let messages = |outcome: &'static str| {
         let name = label.to_owned();
         counter!("tidemark_integration_messages_total", "integration" => name, "type" => sink, "outcome" => outcome)
@@ -93,7 +97,8 @@ impl Sender for Forwarder {
         let counters = Counters::of(attempt);
         self.exported.iter().for_each(|(counter, added)| counter.increment(added(&counters)));
         self.monitor.attempted(attempt);
-        self.monitor.set_problem(Some(partition), attempt.errors.first().cloned());
+        self.monitor
+            .set_problem(Some(partition), attempt.errors.first().or(attempt.outage.as_ref()).cloned());
     }
 }
 
@@ -114,7 +119,7 @@ impl Handler for Forwarder {
             let mut payload = Vec::new();
             write_payload(item, &mut payload);
             let message = String::from_utf8(payload).unwrap_or_default();
-            dead_letter(partition, item.position().version, given_up, message)
+            dead_letter(partition, item.position().version, given_up, message, item.to_body())
         };
         let recorded = self.context.record(self.id, letters.iter().map(event).collect()).await;
         recorded.map_err(|error| error.about("recording dead letters"))

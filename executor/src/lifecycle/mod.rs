@@ -1,13 +1,16 @@
-//! Runs one revision of an integration: starts it, starts it again after a failure, and stops it.
+//! Runs one revision of an integration or a source: starts it, starts it again after a failure, and stops it.
 
 mod forwarder;
+mod inbound;
 mod monitor;
+mod retry;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::try_join;
 use model::executor::{EventKind, Phase};
 use model::integration::{Integration, IntegrationId};
 use model::{Code, Error, Result};
@@ -17,17 +20,21 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::backoff::reinit_backoff;
 use crate::config::{Config, Delivery, Input};
-use crate::events::Events;
+use crate::events::{Events, event_bytes};
 use crate::managed::{Limits, Managed, Options, Stop, on_workers, panicked, start_versions};
 use crate::pack::{Attempts, Batching, Policy};
 use crate::sink::{OpenContext, Sink};
+use crate::source::Lease;
 use crate::{Host, Settings};
 use forwarder::Forwarder;
 pub(crate) use monitor::Monitor;
+use retry::Retry;
 
 /// How long a sink may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
+/// A call ends with the dead letter that reaches this.
+const RECORD_BYTES_MAX: usize = 8 << 20;
 /// The default size of a transactional sink's packs. A crash repeats nothing there, however large they are.
 const TRANSACTION_MESSAGES: usize = 10_000;
 
@@ -44,18 +51,30 @@ pub(crate) struct Context {
 impl Context {
     /// Returns once the events are stored. No rate limit applies.
     pub(crate) async fn record(&self, id: IntegrationId, events: Vec<EventKind>) -> Result<()> {
-        let events = events.into_iter().map(|kind| self.events.event(id, kind)).collect();
-        let recorded = timeout(RECORD_TIMEOUT, self.host.record(events)).await;
-        recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))
+        let mut events = events.into_iter();
+        while events.len() > 0 {
+            let (mut call, mut bytes) = (Vec::new(), 0);
+            while bytes < RECORD_BYTES_MAX
+                && let Some(kind) = events.next()
+            {
+                bytes += event_bytes(&kind);
+                call.push(self.events.event(id, kind));
+            }
+            let recorded = timeout(RECORD_TIMEOUT, self.host.record(call)).await;
+            recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))?;
+        }
+        Ok(())
     }
 }
 
 /// One revision of an integration on this executor.
+#[derive(Clone)]
 pub(crate) struct Lifecycle {
     pub(crate) context: Arc<Context>,
     pub(crate) integration: Integration,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) workers: Handle,
+    pub(crate) lease: watch::Receiver<Lease>,
     pub(crate) stop: Stop,
 }
 
@@ -110,8 +129,11 @@ impl Lifecycle {
         }
     }
 
-    /// Opens the sink and delivers until stopped.
+    /// Opens the sink and delivers until stopped, or reads a source.
     async fn forward(&self) -> Result<()> {
+        if let Some(inbound) = &self.integration.inbound {
+            return inbound::read(self, inbound).await;
+        }
         let (context, integration) = (Arc::clone(&self.context), self.integration.clone());
         // Opening may read the system's root certificates.
         let opened = self.workers.spawn_blocking(move || open(&integration, &context.settings));
@@ -128,16 +150,18 @@ impl Lifecycle {
             () = self.stop.requested() => return Ok(()),
         }
         let (options, attempts) = self.options(delivery, &**sink);
-        let managed = Managed {
+        let managed = Arc::new(Managed {
             options,
             handler: Forwarder::new(self, Arc::clone(sink), delivery.is_per_block, attempts),
             workers: self.workers.clone(),
             stop: self.stop.clone(),
-        };
+        });
+        let retry =
+            Retry { context: &self.context, integration: &self.integration, managed: Arc::clone(&managed) };
         tokio::select! {
             biased;
             error = self.follow_connection(sink.disconnected()) => Err(error),
-            ended = Arc::new(managed).run(&*self.context.host) => ended,
+            ended = try_join(managed.run(&*self.context.host), retry.run()) => ended.map(drop),
         }
     }
 
@@ -185,7 +209,7 @@ impl Lifecycle {
             Batching::Requests(size) => (delivery.is_ordered, size, size),
             // The sink keeps the order.
             Batching::Pipelined if sink.is_transactional() => (false, usize::MAX, TRANSACTION_MESSAGES),
-            Batching::Pipelined => (false, usize::MAX, 1),
+            Batching::Pipelined => (false, usize::MAX, sink.pack_messages_min()),
         };
         let pack_items_default = settings.integration_msg.pack_max_messages.max(pack_items_min);
         let attempts_max = match delivery.retry {

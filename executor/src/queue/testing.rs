@@ -4,11 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
+use model::integration::IntegrationId;
 use model::rules::{
     Call, EntityType, Message, Metadata, Originator, ProcessingStrategy, QueueSettings, Reply, Request,
     SubmitStrategy, Uuid,
 };
+use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -101,6 +104,10 @@ impl Host for Server {
         Ok(())
     }
 
+    async fn retry_dead_letters(&self, _: RetryCall) -> Result<RetryPage> {
+        Ok(RetryPage::default())
+    }
+
     async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
         let mut batch = Vec::new();
         for request in requests {
@@ -112,6 +119,14 @@ impl Host for Server {
         self.batches.lock().push(batch.clone());
         sleep(Duration::from_millis(10)).await;
         self.answer.lock()(&batch)
+    }
+
+    async fn ingest(&self, _: Pack) -> Result<Vec<Outcome>> {
+        Err(Error::of(Code::Unreachable))
+    }
+
+    async fn make_durable(&self, _: IntegrationId) -> Result<WalEpoch> {
+        Err(Error::of(Code::Unreachable))
     }
 
     fn consumer(&self, _: client::ConsumerConfig) -> Result<client::Consumer> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::executor::Check;
+use model::executor::{Check, SourceCheck};
 use model::integration::IntegrationId;
 use model::{Code, Error, Result};
 use tokio::runtime::Handle;
@@ -14,9 +14,12 @@ use tokio::time::{Instant, timeout_at};
 use crate::config::{Config, Input};
 use crate::lifecycle::Context;
 use crate::sink::OpenContext;
+use crate::source::{Identity, Source};
 
 /// Further checks are left to the server, which sends them again.
 const RUNNING_MAX: usize = 64;
+const SKIP_ALL_NOTE: &str = "ackStrategy is SKIP_ALL by default, so a message that fails once becomes a dead letter; \
+    to retry until the sink takes it, set 'ackStrategy' = 'RETRY_ALL', 'retries' = 0";
 
 type Answer = Result<Vec<String>>;
 
@@ -78,6 +81,9 @@ impl Checks {
 }
 
 async fn run(check: Check, context: Arc<Context>, deadline: Instant) -> Answer {
+    if let Some(source) = check.source {
+        return check_source(&check, source, &context, deadline).await;
+    }
     let (input, settings) =
         (Input { filters: &check.filters, mqtt_listeners: &check.mqtt_listeners }, &context.settings);
     let config = Config::parse(check.sink, &check.configuration, input, settings)?;
@@ -90,9 +96,27 @@ async fn run(check: Check, context: Arc<Context>, deadline: Instant) -> Answer {
         metadata: &config.metadata,
     })?;
     let mut warnings = config.warnings;
+    if check.notes_default_strategy && config.delivery.retry.is_none() {
+        warnings.push(SKIP_ALL_NOTE.to_owned());
+    }
     if check.connect {
         let late = |_| Error::with(Code::ConnectionCheck, "the sink did not answer in time");
         warnings.extend(timeout_at(deadline, sink.check()).await.map_err(late)??);
     }
     Ok(warnings)
+}
+
+async fn check_source(check: &Check, which: SourceCheck, context: &Context, deadline: Instant) -> Answer {
+    let SourceCheck { id, origin_ns, clears_session } = which;
+    let identity = Identity { id, name: "check", origin_ns, created_ms: 0, retired_filters: &[] };
+    let source = Source::open(check.sink, &check.configuration, identity, &context.settings)?;
+    let late = |_| Error::with(Code::ConnectionCheck, "the broker did not answer in time");
+    if clears_session {
+        timeout_at(deadline, source.clear_sessions()).await.map_err(late)??;
+        return Ok(Vec::new());
+    }
+    if check.connect {
+        timeout_at(deadline, source.check()).await.map_err(late)??;
+    }
+    Ok(source.warnings)
 }

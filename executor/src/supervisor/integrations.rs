@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::lifecycle::{Context, Lifecycle, Monitor};
 use crate::managed::{Stop, request_stop};
+use crate::source::Lease;
 
 #[derive(Debug)]
 struct Entry {
@@ -42,13 +43,20 @@ pub(super) struct Integrations {
     context: Arc<Context>,
     entries: BTreeMap<IntegrationId, Entry>,
     tasks: JoinSet<()>,
+    lease: watch::Sender<Lease>,
     /// An executor that has never had an integration exports no metrics.
     has_had_any: bool,
 }
 
 impl Integrations {
     pub(super) fn new(context: Arc<Context>) -> Self {
-        Self { context, entries: BTreeMap::new(), tasks: JoinSet::new(), has_had_any: false }
+        let lease = watch::Sender::new(Lease { end: Instant::now(), shares: Vec::new() });
+        Self { context, entries: BTreeMap::new(), tasks: JoinSet::new(), lease, has_had_any: false }
+    }
+
+    /// Call it after [`Self::retain`], so that a source that has moved away does not reconnect.
+    pub(super) fn renew(&self, lease: Lease) {
+        self.lease.send_replace(lease);
     }
 
     /// Starts an integration or replaces its revision. Returns whether the revision is new here.
@@ -122,6 +130,7 @@ impl Integrations {
             integration,
             monitor: Arc::clone(&monitor),
             workers,
+            lease: self.lease.subscribe(),
             stop: Stop(receiver),
         };
         let task = self.tasks.spawn(lifecycle.run()).id();

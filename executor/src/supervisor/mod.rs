@@ -24,6 +24,7 @@ use crate::backoff::backoff;
 use crate::events::Events;
 use crate::lifecycle::Context;
 use crate::queue::Queues;
+use crate::source::Lease;
 use crate::workers::Workers;
 use crate::{Host, Settings};
 use checks::Checks;
@@ -162,7 +163,7 @@ impl Supervisor {
             Ok(Ok(orders)) if Instant::now() < lease_end => {
                 (self.lease_end, self.outage) = (Some(lease_end), None);
                 self.checks.acknowledge(&answered);
-                if self.follow(orders) || is_changed {
+                if self.follow(orders, lease_end) || is_changed {
                     return true;
                 }
                 if has_news {
@@ -213,9 +214,10 @@ impl Supervisor {
     }
 
     /// Returns whether the orders changed anything.
-    fn follow(&mut self, orders: Orders) -> bool {
-        let Orders { assigned, definitions, checks, rules, executors, paused } = orders;
+    fn follow(&mut self, orders: Orders, lease_end: Instant) -> bool {
+        let Orders { assigned, definitions, shares, checks, rules, executors, paused } = orders;
         let mut is_changed = self.integrations.retain(&assigned, self.grace());
+        self.integrations.renew(Lease { end: lease_end, shares });
         if self.stop.is_some() {
             is_changed |= self.follow_rules(rules, executors, paused);
         }

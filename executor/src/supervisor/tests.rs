@@ -1,7 +1,9 @@
 use async_trait::async_trait;
+use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Check, Event, EventKind, Phase};
 use model::integration::{Integration, IntegrationId, SecretJson};
 use model::rules::{Reply, Request};
+use model::source_pack::{Outcome, Pack, WalEpoch};
 use tokio::sync::watch;
 
 use super::*;
@@ -51,6 +53,10 @@ impl Host for Server {
         })
     }
 
+    async fn retry_dead_letters(&self, _: RetryCall) -> Result<RetryPage> {
+        Ok(RetryPage::default())
+    }
+
     async fn call(&self, _: Vec<Request>) -> Result<Vec<Result<Reply>>> {
         Err(Error::of(Code::Unreachable))
     }
@@ -62,6 +68,14 @@ impl Host for Server {
         });
         self.0.send_modify(|state| state.lifecycle.extend(names));
         Ok(())
+    }
+
+    async fn ingest(&self, _: Pack) -> Result<Vec<Outcome>> {
+        Err(Error::of(Code::Unreachable))
+    }
+
+    async fn make_durable(&self, _: IntegrationId) -> Result<WalEpoch> {
+        Err(Error::of(Code::Unreachable))
     }
 
     fn consumer(&self, _: client::ConsumerConfig) -> Result<client::Consumer> {
@@ -107,6 +121,7 @@ impl Server {
             is_backlog_dropped: false,
             configuration,
             additional_info: String::new(),
+            inbound: None,
         };
         self.0.send_modify(|state| state.integration = Some(integration));
     }
@@ -132,6 +147,8 @@ async fn checks_are_answered() {
     ] {
         let (filters, mqtt_listeners) = (Vec::new(), Vec::new());
         let check = Check {
+            source: None,
+            notes_default_strategy: false,
             sink: SinkType::Http,
             configuration,
             filters,

@@ -1,0 +1,200 @@
+//! Reads Kafka topics as a member of a consumer group, with librdkafka.
+//!
+//! librdkafka's calls block, so a member has two threads. `reader` polls and fills packs. `watcher` commits, measures the
+//! lag and notices outages.
+
+mod blocking;
+mod cluster;
+mod headers;
+mod member;
+mod reader;
+#[cfg(test)]
+mod tests;
+mod watcher;
+
+use std::ffi::CString;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::source_pack::WalEpoch;
+use model::{Code, Error, Result};
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use super::{Identity, Reading, list, panicked};
+use crate::Settings;
+use crate::config::Fields;
+use crate::sink::kafka::{
+    CONNECTION_DEFAULTS, Callbacks, Options, Properties, bootstrap, client_id_prefix, is_topic,
+    other_properties, servers,
+};
+
+const TOPICS_MAX: usize = 100;
+const GROUP_ID_BYTES_MAX: usize = 255;
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+const DURABLE_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The properties that a user may set besides those of the connection.
+const CONSUMER_PROPERTIES: &[&str] = &[
+    "check.crcs",
+    "fetch.max.bytes",
+    "fetch.min.bytes",
+    "fetch.wait.max.ms",
+    "heartbeat.interval.ms",
+    "max.partition.fetch.bytes",
+    "max.poll.interval.ms",
+    "session.timeout.ms",
+];
+
+/// librdkafka's defaults that are replaced.
+const DEFAULTS: [(&str, &str); 10] = [
+    // Only offsets whose rows are durable are committed.
+    ("enable.auto.commit", "false"),
+    ("enable.auto.offset.store", "false"),
+    // `from` is applied once, by a commit. A partition that is added later is read whole.
+    ("auto.offset.reset", "earliest"),
+    ("isolation.level", "read_committed"),
+    // This bounds the library's read-ahead. By default it would wait for a second whenever that is full.
+    ("queued.max.messages.kbytes", "16384"),
+    ("fetch.queue.backoff.ms", "5"),
+    // The partitions of a dead executor wait for this long. Brokers accept 6 s or more.
+    ("session.timeout.ms", "10000"),
+    ("heartbeat.interval.ms", "1000"),
+    // New topics and partitions are found at this interval.
+    ("topic.metadata.refresh.interval.ms", "10000"),
+    ("socket.keepalive.enable", "true"),
+];
+
+/// It has no `Debug`, because it holds secrets.
+pub(super) struct KafkaSource {
+    options: Options,
+    /// Comma-separated `host:port`.
+    servers: CString,
+    topics: Vec<String>,
+    /// With `from` latest, a topic without committed offsets is read from this time, in milliseconds since the epoch.
+    start_ms: Option<i64>,
+}
+
+/// Why a member has left its group.
+#[derive(Debug, PartialEq, Eq)]
+enum Ended {
+    Stopped,
+    /// The server may have lost rows that were stored, so reading must resume at the committed offsets.
+    Rewind,
+}
+
+impl KafkaSource {
+    pub(super) fn open(
+        fields: &mut Fields,
+        identity: Identity<'_>,
+        skips_history: bool,
+        settings: &Settings,
+    ) -> Result<Self> {
+        let topics = list(fields, "topics", TOPICS_MAX)?;
+        if !topics.iter().all(|topic| is_topic(topic)) {
+            return Err(fields
+                .invalid("topics", "must each have 1 to 249 letters, digits, dots, underscores or hyphens"));
+        }
+        let group = fields.text("groupId")?.unwrap_or_else(|| identity.broker_name());
+        if group.len() > GROUP_ID_BYTES_MAX || group.contains(char::is_control) {
+            return Err(fields.invalid("groupId", "must have at most 255 bytes and no control characters"));
+        }
+        let defaults = CONNECTION_DEFAULTS.into_iter().chain(DEFAULTS);
+        let mut properties: Properties = defaults.map(|(name, value)| (name, value.to_owned())).collect();
+        properties.extend(
+            fields.object("otherProperties", |fields| other_properties(fields, CONSUMER_PROPERTIES))?,
+        );
+        properties.insert("group.id", group);
+        let client_id = format!("{}-{}-{}", client_id_prefix(fields)?, identity.id, settings.service_id);
+        let refusal = fields.invalid("otherProperties:", "");
+        let source = Self {
+            options: Options::new(identity.name, properties, client_id, refusal, settings),
+            servers: servers(fields)?,
+            topics,
+            // A restored source has a new group.
+            start_ms: skips_history.then(|| identity.created_ms.max(identity.origin_ns / 1_000_000)),
+        };
+        // This finds unusable certificates and properties that contradict each other.
+        drop(source.outsider()?);
+        Ok(source)
+    }
+
+    /// A client that is in no group. It has not connected yet.
+    fn outsider(&self) -> Result<BaseConsumer<Callbacks>> {
+        let mut options = self.options.clone();
+        options.properties.remove("group.id");
+        options.create(|callbacks| callbacks)
+    }
+
+    /// Looks up the topics, without joining the group.
+    pub(super) async fn check(self: Arc<Self>) -> Result<()> {
+        let checked = tokio::task::spawn_blocking(move || {
+            let consumer = self.outsider()?;
+            bootstrap(consumer.client(), &self.servers);
+            let found = self
+                .topics
+                .iter()
+                .try_for_each(|topic| cluster::require_topic(&consumer, topic, CHECK_TIMEOUT));
+            found.map_err(|cause| {
+                cluster::read_log(&consumer);
+                self.failed(Code::ConnectionCheck, consumer.context(), cause)
+            })
+        });
+        checked.await.map_err(|_| panicked())?
+    }
+
+    pub(super) async fn run(self: Arc<Self>, reading: Arc<Reading>) -> Result<()> {
+        loop {
+            let epoch = tokio::select! {
+                epoch = first_epoch(&reading) => epoch,
+                () = reading.stop.requested() => return Ok(()),
+            };
+            let ((sender, ended), source, shared) =
+                (oneshot::channel(), Arc::clone(&self), Arc::clone(&reading));
+            // Nobody joins the thread, because leaving a group that cannot be reached takes longer than a stop may.
+            std::thread::Builder::new()
+                .name("kafka-source".to_owned())
+                .spawn(move || drop(sender.send(reader::run(source, shared, epoch))))
+                .map_err(no_thread)?;
+            if ended.await.map_err(|_| panicked())?? == Ended::Stopped {
+                return Ok(());
+            }
+            tracing::info!(source = %reading.id, "a vnode has restarted, reading again from the committed offsets");
+        }
+    }
+
+    fn failed(&self, code: Code, callbacks: &Callbacks, cause: impl Display) -> Error {
+        let connection =
+            callbacks.connection_error().map(|error| format!("; last connection error: {error}"));
+        let address = self.servers.to_string_lossy();
+        let text = format!(
+            "cannot read from Kafka: address={address} cause={cause}{}",
+            connection.unwrap_or_default()
+        );
+        Error::text(code, text).hint("check the brokers, the topics and the credentials")
+    }
+}
+
+/// Every commit compares the server's epoch with this one.
+async fn first_epoch(reading: &Arc<Reading>) -> WalEpoch {
+    let problem = reading.health.problem();
+    loop {
+        match make_durable(Arc::clone(reading)).await {
+            Ok(epoch) => return epoch,
+            Err(error) => problem.report(&error),
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+async fn make_durable(reading: Arc<Reading>) -> Result<WalEpoch> {
+    let synced = timeout(DURABLE_TIMEOUT, reading.owner.host().make_durable(reading.id)).await;
+    synced.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "syncing the WAL timed out")))
+}
+
+fn no_thread(error: std::io::Error) -> Error {
+    Error::internal(format_args!("cannot start the source's thread: {error}"))
+}

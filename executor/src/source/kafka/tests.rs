@@ -1,0 +1,40 @@
+use model::integration::SinkType;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::source::Client;
+use crate::source::testing::{ID, open};
+
+/// Opening does not connect.
+fn source(keys: &Value) -> Result<Arc<KafkaSource>> {
+    let mut client = json!({"bootstrapServers": "broker.example:9092", "topics": "b, a"});
+    client.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
+    match open(SinkType::Kafka, &json!({"clientConfiguration": client}), &[])?.client {
+        Client::Kafka(source) => Ok(source),
+        Client::Mqtt(_) => panic!("not Kafka"),
+    }
+}
+
+#[test]
+fn the_default_group_names_the_server_and_the_source() {
+    let source = source(&json!({"otherProperties": {"fetch.max.wait.ms": 10}})).unwrap();
+    assert_eq!(source.options.properties["group.id"], format!("tidemark-ff-{ID}"));
+    assert_eq!(source.options.properties["fetch.wait.max.ms"], "10");
+    assert_eq!((source.topics.as_slice(), source.start_ms), (&["a".to_owned(), "b".to_owned()][..], None));
+}
+
+#[test]
+fn properties_that_would_break_delivery_or_read_files_are_refused() {
+    let names = "enable.auto.commit auto.offset.reset isolation.level group.id partition.assignment.strategy \
+        allow.auto.create.topics queued.max.messages.kbytes plugin.library.paths ssl.ca.location acks compression.type";
+    for name in names.split(' ') {
+        let error = source(&json!({"otherProperties": {name: "1"}})).err().unwrap();
+        assert!(error.message().contains(&format!("otherProperties.{name} is not")), "{error}");
+    }
+}
+
+#[test]
+fn a_topic_cannot_be_a_pattern() {
+    let error = source(&json!({"topics": "^.*"})).err().unwrap();
+    assert!(error.code() == Code::IntegrationConfig && error.message().contains("topics must"), "{error}");
+}

@@ -1,0 +1,120 @@
+//! Stores one pack: every message ends as rows or as a dead letter.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use model::dead_letter::{of_cut_source, of_source};
+use model::executor::EventKind;
+use model::source_pack::{Messages, Outcome, Pack};
+use model::{Code, Error, Result};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::backoff::backoff;
+use crate::source::{Counts, Reading};
+
+/// The server may hold a pack for two minutes.
+const CALL_TIMEOUT: Duration = Duration::from_secs(180);
+const RETRY_PAUSE_FIRST: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
+
+pub(super) struct Store {
+    reading: Arc<Reading>,
+    reader: u64,
+    next_sequence: AtomicU64,
+}
+
+/// What remains to be stored of a pack.
+struct Rest {
+    messages: Arc<Messages>,
+    letters: Vec<EventKind>,
+}
+
+impl Store {
+    pub(super) fn new(reading: Arc<Reading>) -> Self {
+        Self { reading, reader: rand::random_range(0..=u64::MAX), next_sequence: AtomicU64::new(0) }
+    }
+
+    /// Returns the task, which ends when all is stored. It sets `has_failed` before its first retry.
+    pub(super) fn start(
+        self: &Arc<Self>,
+        messages: Messages,
+        letters: Vec<EventKind>,
+        has_failed: Arc<AtomicBool>,
+    ) -> JoinSet<()> {
+        let rest = Rest { messages: Arc::new(messages), letters };
+        // The number is taken here, because tasks do not start in order.
+        let (first, mut task) = (self.pack(&rest), JoinSet::new());
+        task.spawn_on(Arc::clone(self).run(first, rest, has_failed), &self.reading.server);
+        task
+    }
+
+    async fn run(self: Arc<Self>, first: Option<Pack>, mut rest: Rest, has_failed: Arc<AtomicBool>) {
+        let Err(mut error) = self.attempt(first, &mut rest).await else { return };
+        has_failed.store(true, Ordering::Relaxed);
+        let (problem, mut pauses) =
+            (self.reading.health.problem(), backoff(RETRY_PAUSE_FIRST..=RETRY_PAUSE_MAX));
+        loop {
+            problem.report(&error);
+            sleep(pauses.next_pause()).await;
+            let Err(next) = self.attempt(self.pack(&rest), &mut rest).await else { return };
+            error = next;
+        }
+    }
+
+    fn pack(&self, rest: &Rest) -> Option<Pack> {
+        (!rest.messages.is_empty()).then(|| Pack {
+            source: self.reading.id,
+            revision: self.reading.revision,
+            reader: self.reader,
+            sequence: self.next_sequence.fetch_add(1, Ordering::Relaxed),
+            messages: Arc::clone(&rest.messages),
+        })
+    }
+
+    /// Takes what it has stored out of `rest`.
+    async fn attempt(&self, pack: Option<Pack>, rest: &mut Rest) -> Result<()> {
+        let (owner, mut counts, mut result) = (&self.reading.owner, Counts::default(), Ok(()));
+        if let Some(pack) = pack {
+            let outcomes = timeout(CALL_TIMEOUT, owner.host().ingest(pack)).await;
+            let outcomes =
+                outcomes.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "a write timed out")));
+            result = outcomes.and_then(|outcomes| self.sort(outcomes, rest, &mut counts));
+            counts.to_retry = if result.is_ok() { 0 } else { rest.messages.len() as u64 };
+        }
+        if !rest.letters.is_empty() {
+            match owner.record(rest.letters.clone()).await {
+                Ok(()) => counts.dead_letters = std::mem::take(&mut rest.letters).len() as u64,
+                Err(error) => result = result.and(Err(error.about("recording dead letters"))),
+            }
+        }
+        owner.count(counts);
+        result
+    }
+
+    /// Leaves the failed messages in `rest`, and makes dead letters of the refused ones.
+    fn sort(&self, outcomes: Vec<Outcome>, rest: &mut Rest, counts: &mut Counts) -> Result<()> {
+        if outcomes.len() != rest.messages.len() {
+            return Err(Error::internal("the server did not answer for each message"));
+        }
+        let (mut failed, mut first_error) = (Vec::new(), None);
+        for (index, outcome) in outcomes.into_iter().enumerate() {
+            match outcome {
+                Outcome::Stored => counts.stored += 1,
+                Outcome::Refused(error) => {
+                    self.reading.owner.failed(&error);
+                    let whole = of_source(&rest.messages, index, &error).ok();
+                    let cut = || Some(of_cut_source(rest.messages.get(index)?, &error));
+                    rest.letters.extend(whole.or_else(cut));
+                }
+                Outcome::Failed(error) => {
+                    failed.push(index);
+                    first_error.get_or_insert(error);
+                }
+            }
+        }
+        rest.messages = Arc::new(rest.messages.select(failed));
+        first_error.map_or(Ok(()), Err)
+    }
+}

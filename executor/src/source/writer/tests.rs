@@ -1,0 +1,65 @@
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::*;
+use crate::source::testing::{Server, reading};
+
+/// The receipt is the payloads.
+fn add(writer: &mut Writer<Vec<&'static str>>, payloads: &[&'static str]) -> bool {
+    for payload in payloads {
+        writer.batch.add(Message { topic: "t", payload: payload.as_bytes(), record: None }, &[]);
+        writer.batch.receipt.push(payload);
+    }
+    writer.submit()
+}
+
+async fn is_held_back(writer: &mut Writer<Vec<&'static str>>) -> bool {
+    timeout(Duration::from_secs(600), writer.stored()).await.is_err()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_message_alone_is_retried_and_holds_back_later_receipts() {
+    let server = Arc::new(Server::default());
+    let (reading, _running) = reading(&server, 2);
+    let mut writer = Writer::new(&reading);
+    server.0.lock().is_disk_full = true;
+    assert!(add(&mut writer, &["a", "late"]) && add(&mut writer, &["b", "c"]));
+    assert!(is_held_back(&mut writer).await);
+    assert!(!add(&mut writer, &["d", "e"]) && writer.batch.is_full(), "reading pauses");
+    assert_eq!(server.0.lock().problem.as_ref().map(Error::code), Some(Code::NoDiskSpace));
+
+    server.0.lock().is_disk_full = false;
+    assert_eq!(writer.stored().await.unwrap(), ["a", "late"]);
+    assert_eq!(writer.stored().await.unwrap(), ["b", "c"]);
+    assert!(writer.submit());
+    assert_eq!(writer.stored().await.unwrap(), ["d", "e"]);
+    let state = server.0.lock();
+    assert_eq!(state.stored, ["a", "b", "c", "late", "d", "e"]);
+    assert!(state.problem.is_none() && writer.is_idle());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pack_is_acknowledged_only_after_its_dead_letters_are_stored() {
+    let server = Arc::new(Server::default());
+    let (reading, _running) = reading(&server, 10);
+    let mut writer = Writer::new(&reading);
+    server.0.lock().refuses_letters = true;
+    assert!(add(&mut writer, &["a", "bad", "b"]));
+    assert!(is_held_back(&mut writer).await);
+
+    server.0.lock().refuses_letters = false;
+    assert_eq!(writer.stored().await.unwrap(), ["a", "bad", "b"]);
+    let state = server.0.lock();
+    assert_eq!((state.stored.len(), state.letters), (2, 1));
+}
+
+#[tokio::test]
+async fn only_large_packs_overlap_and_their_number_is_bounded() {
+    let (reading, _running) = reading(&Arc::default(), 2);
+    let mut writer = Writer::new(&reading);
+    assert!(add(&mut writer, &["a"]), "an idle writer does not wait for a full pack");
+    assert!(!add(&mut writer, &["b"]) && add(&mut writer, &["c"]));
+    let taken = (0..10).take_while(|_| add(&mut writer, &["d", "e"])).count();
+    assert_eq!(2 + taken, Pack::IN_FLIGHT_MAX);
+}
