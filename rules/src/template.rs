@@ -58,6 +58,10 @@ impl Template {
         Self { key: key.to_owned(), pieces }
     }
 
+    pub(crate) fn pieces(&self) -> &[Piece] {
+        &self.pieces
+    }
+
     /// Whether the result depends on the message.
     #[must_use]
     pub fn has_placeholders(&self) -> bool {

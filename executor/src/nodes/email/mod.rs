@@ -19,8 +19,11 @@ use super::Lazy;
 use crate::{Settings, SmtpSecurity};
 
 const SEND_EMAIL: &str = "SEND_EMAIL";
+/// The metadata that lists the recipients which the server has refused.
+const REJECTED_KEY: &str = "rejectedRecipients";
 const SYSTEM_KEY: &str = "useSystemSmtpSettings";
-const SERVER_KEYS: [&str; 9] = [
+const SERVER_KEYS: [&str; 10] = [
+    "helloName",
     "smtpHost",
     "smtpPort",
     "smtpProtocol",
@@ -67,11 +70,16 @@ fn server(fields: &mut Fields) -> Result<Server> {
     let versions = [("TLSv1", false), ("TLSv1.1", false), ("TLSv1.2", false), ("TLSv1.3", true)];
     let needs_1_3 = fields.choice("tlsVersion", &versions)?.unwrap_or(false);
     let ca = fields.text("caCert")?;
-    if ca.as_deref().is_some_and(|pem| smtp::certificate(pem).is_none()) {
+    if ca.as_deref().is_some_and(|pem| smtp::verifier(pem).is_none()) {
         return Err(fields
             .invalid("caCert", "is not valid PEM")
             .hint("give the content of the file, not its path"));
     }
+    let hello_name = fields.text("helloName")?.map(|text| {
+        crate::sink::host_name(&text)
+            .ok_or_else(|| fields.invalid("helloName", "must be a host name or an IP address"))
+    });
+    let hello_name = hello_name.transpose()?;
     let password = fields.text("password")?.unwrap_or_default();
     let timeout_ms = fields.integer("timeout", 0..=3_600_000)?.filter(|ms| *ms > 0).unwrap_or(10_000);
     Ok(Server {
@@ -80,6 +88,7 @@ fn server(fields: &mut Fields) -> Result<Server> {
         security,
         tls_version_min: if needs_1_3 { TlsVersion::Tlsv13 } else { TlsVersion::Tlsv12 },
         ca,
+        hello_name,
         login: fields.text("username")?.map(|username| Credentials::new(username, password)),
         timeout: Duration::from_millis(timeout_ms.into()),
     })
@@ -87,7 +96,7 @@ fn server(fields: &mut Fields) -> Result<Server> {
 
 #[async_trait]
 impl Node for SendEmail {
-    async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
+    async fn process(&self, mut message: Message, cx: &Context<'_>) -> Result<Output> {
         if &*message.kind != SEND_EMAIL {
             let problem = format!("the message type is not {SEND_EMAIL}: type={}", message.kind);
             return Err(Error::with(Code::NodeFailed, problem).hint("put a `to email` node before this one"));
@@ -100,7 +109,18 @@ impl Node for SendEmail {
             let (server, settings) = (self.server.clone(), Arc::clone(&self.settings));
             move || Mailer::open(server.map_or_else(|| Server::of_settings(&settings.smtp), Ok)?, &settings)
         };
-        self.mailer.get(opener).await?.send(email).await?;
+        let rejected = self.mailer.get(opener).await?.send(email).await?;
+        // A failure would be retried, and the other recipients would get the e-mail again.
+        if !rejected.is_empty() {
+            let (chain, node) = (&*cx.node.chain_name, &*cx.node.name);
+            tracing::warn!(
+                chain,
+                node,
+                recipients = rejected.len(),
+                "the mail server refused some recipients"
+            );
+            message.metadata.set(REJECTED_KEY, rejected.join(","));
+        }
         Ok(Output::success(message))
     }
 }

@@ -1,5 +1,7 @@
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use model::Code;
 use model::rules::Message;
 use serde_json::{Value, json};
@@ -11,7 +13,8 @@ use super::{Subject, email, message};
 use crate::Settings;
 use crate::sink::testing::{Authority, closed_address};
 
-/// Answers until QUIT, STARTTLS or the end, and returns what the client has sent. Lines that start with `refused` get 550.
+/// Answers until QUIT, STARTTLS or the end, and returns what the client has sent. Lines that start with `refused` get 550,
+/// and so does the recipient `unknown`. The recipient `later` gets 450.
 async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, has_starttls: bool, refused: &str) -> String {
     let (mut stream, mut transcript, mut is_data) = (BufReader::new(stream), String::new(), false);
     loop {
@@ -24,6 +27,8 @@ async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, has_starttls: boo
         let reply = match line.get(..4).unwrap_or_default() {
             _ if is_data => continue,
             command if command == refused => format!("550 no {line}"),
+            "RCPT" if line.contains("<unknown@") => "550 unknown\r\n".into(),
+            "RCPT" if line.contains("<later@") => "450 later\r\n".into(),
             "EHLO" if has_starttls => "250-test\r\n250 STARTTLS\r\n".into(),
             "EHLO" => "250-test\r\n250 AUTH PLAIN\r\n".into(),
             "DATA" => "354 go\r\n".into(),
@@ -76,6 +81,76 @@ async fn the_system_server_gets_all_recipients_and_no_injected_header() {
         assert!(content.contains(expected), "{expected}: {transcript}");
     }
     assert!(!content.contains("hidden") && !content.contains("\nX-Evil"), "{transcript}");
+}
+
+/// Sends `data` from `a@example.com`.
+async fn sent(configuration: Value, mut data: Value) -> (model::Result<rules::Output>, String) {
+    let (listener, node) = start(configuration).await;
+    data["from"] = "a@example.com".into();
+    tokio::join!(node.process(message(&data)), serve_plain(&listener, "none"))
+}
+
+#[tokio::test]
+async fn the_greeting_names_the_host() {
+    let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let own = crate::sink::host_name(own.trim()).map(|name| (json!({}), name.to_str().into_owned()));
+    let configured = [("a.example.com", "a.example.com"), ("192.0.2.1", "[192.0.2.1]")]
+        .map(|(name, expected)| (json!({"helloName": name}), expected.to_owned()));
+    for (configuration, expected) in configured.into_iter().chain(own) {
+        let (_, transcript) = sent(configuration, json!({"to": "b@example.com"})).await;
+        assert!(transcript.starts_with(&format!("EHLO {expected}\r\n")), "{transcript}");
+    }
+}
+
+#[tokio::test]
+async fn an_unknown_recipient_or_an_empty_entry_does_not_stop_the_others() {
+    let to = r#",unknown@example.com, , "Doe, J" <b@example.com>,"#;
+    let (output, transcript) = sent(json!({}), json!({"to": to})).await;
+    let Ok(rules::Output::Next(passed, _)) = output else { panic!("{output:?}") };
+    assert_eq!(passed.metadata.get("rejectedRecipients"), Some("unknown@example.com"));
+    assert!(transcript.contains("TO:<b@example.com>\r\nDATA"), "{transcript}");
+
+    // Nobody gets it yet, so that a retry repeats nothing.
+    let (output, transcript) = sent(json!({}), json!({"to": "b@example.com, later@example.com"})).await;
+    assert!(output.unwrap_err().message().contains("450") && !transcript.contains("DATA"), "{transcript}");
+}
+
+#[tokio::test]
+async fn no_line_is_too_long_and_the_subject_stays_text() {
+    let to = Vec::from_iter((0..100).map(|n| format!("recipient{n}@example.com"))).join(",");
+    for subject in ["x".repeat(1500), "aö".repeat(1500), "=?utf-8?q?a?=".to_owned()] {
+        let data = json!({"to": to, "subject": subject, "body": "y".repeat(3000)});
+        let (output, transcript) = sent(json!({}), data).await;
+        output.unwrap();
+        assert!(transcript.lines().all(|line| line.len() <= 998), "{transcript}");
+        assert!(transcript.replace("\r\n ", " ").contains(&to.replace(',', ", ")), "{transcript}");
+        let words = transcript
+            .split_whitespace()
+            .filter_map(|word| word.strip_prefix("=?utf-8?b?")?.strip_suffix("?="));
+        let words = words.map(|word| String::from_utf8(STANDARD.decode(word).unwrap()).unwrap());
+        assert_eq!(String::from_iter(words), subject);
+    }
+}
+
+#[tokio::test]
+async fn an_untrusted_server_gets_neither_the_login_nor_the_email() {
+    let authority = Authority::new("ca");
+    for (server, problem) in [
+        (Authority::new("other").server("127.0.0.1", None), "no trusted CA"),
+        (authority.server("mail.example", None), "not valid for name"),
+    ] {
+        let login =
+            json!({"smtpProtocol": "smtps", "caCert": authority.pem(), "username": "u", "password": "p"});
+        let (listener, node) = start(login).await;
+        let (output, transcript) = tokio::join!(node.process(email()), async {
+            let stream = listener.accept().await.unwrap().0;
+            let mut stream = TlsAcceptor::from(Arc::new(server)).accept(stream).await.unwrap();
+            stream.write_all(b"220 test\r\n").await.unwrap();
+            converse(stream, false, "none").await
+        });
+        assert!(output.unwrap_err().message().contains(problem));
+        assert!(transcript.lines().all(|line| line.starts_with("EHLO")), "{transcript}");
+    }
 }
 
 #[tokio::test]

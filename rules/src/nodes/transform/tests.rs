@@ -99,6 +99,24 @@ async fn values_stay_text_in_an_html_email() {
 }
 
 #[tokio::test]
+async fn only_a_placeholder_that_stands_alone_can_add_recipients() {
+    let email = |to: &str| node("to email", json!({"fromTemplate": "a@example.com", "toTemplate": to}));
+    let (data, services) =
+        (r#"{"a":"x@other.example,ops","b":"x@other.example>","q":"\",\\"}"#, TestServices::default());
+    for to in
+        ["$[a]@example.com", "ops@$[a]", "Ops <$[b]>", "b@example.com, $[a] <c@example.com>", "$[a]$[a]"]
+    {
+        email(to).assert_fails(message(data), &services, "would end its address").await;
+    }
+    for (to, expected) in [
+        ("b@example.com, $[a] ,$[a] ", "b@example.com, x@other.example,ops ,x@other.example,ops "),
+        (r#"",$[q]," <b@example.com>"#, r#"",\",\\," <b@example.com>"#),
+    ] {
+        assert_eq!(email(to).output(message(data)).await.data.parse::<Value>().unwrap()["to"], expected);
+    }
+}
+
+#[tokio::test]
 async fn email_addresses_are_strict_and_its_text_is_not() {
     let config = json!({
         "fromTemplate": "a@example.com", "toTemplate": "${to}", "ccTemplate": "", "subjectTemplate": "$[s] ${none}",
@@ -155,11 +173,6 @@ async fn originator_changes_to_a_database_a_table_or_that_of_an_alarm() {
     assert_eq!(change("ALARM_ORIGINATOR").output(message(&data)).await.originator, device("d4"));
     change("ALARM_ORIGINATOR").assert_fails(message("{}"), &services, "not an alarm").await;
 
-    for config in [
-        json!({}),
-        json!({"originatorSource": "RELATED"}),
-        json!({"originatorSource": "ENTITY", "entityType": "ASSET"}),
-    ] {
-        assert_eq!(TestNode::build("change originator", config).err().unwrap().code(), Code::NodeUnsupported);
-    }
+    let dashboard = json!({"originatorSource": "ENTITY", "entityType": "DASHBOARD"});
+    assert_eq!(TestNode::build("change originator", dashboard).err().unwrap().code(), Code::NodeUnsupported);
 }

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use model::Result;
 use model::rules::Message;
+use model::template::Piece;
 use serde_json::{Map, Value};
 
 use crate::nodes::common::config::required_template;
@@ -64,8 +65,58 @@ impl Node for ToEmail {
     }
 }
 
+/// Where a placeholder stands in a list of addresses.
+enum Place {
+    /// It is a whole entry, and may give several addresses.
+    Entry,
+    /// In a quoted name.
+    Quoted,
+    /// It is a part of an address or a name.
+    Part,
+}
+
+/// The place of each placeholder.
+fn places(pieces: &[Piece]) -> Vec<Place> {
+    let (mut places, mut is_entry_empty, mut is_quoted, mut is_escaped) = (Vec::new(), true, false, false);
+    let mut rest = pieces.iter();
+    while let Some(piece) = rest.next() {
+        let Piece::Literal(text) = piece else {
+            let ends_entry = match rest.as_slice() {
+                [] => true,
+                [Piece::Literal(last)] if last.trim().is_empty() => true,
+                [Piece::Literal(next), ..] => next.trim_start().starts_with(','),
+                _ => false,
+            };
+            places.push(match (is_entry_empty && ends_entry, is_quoted && !is_escaped) {
+                (true, _) => Place::Entry,
+                (_, true) => Place::Quoted,
+                _ => Place::Part,
+            });
+            is_entry_empty = false;
+            continue;
+        };
+        for c in text.chars() {
+            is_quoted ^= c == '"' && !is_escaped;
+            is_escaped = c == '\\' && !is_escaped;
+            is_entry_empty = (c == ',' && !is_quoted) || (is_entry_empty && c.is_whitespace());
+        }
+    }
+    places
+}
+
 fn address(template: &Template, message: &Message) -> Result<String> {
-    let text = template.render(message)?;
+    let mut places = places(template.pieces()).into_iter();
+    let text = template.render_with(message, |_, value, text| {
+        match places.next() {
+            Some(Place::Entry) => text.push_str(value),
+            Some(Place::Quoted) => text.push_str(&value.replace('\\', r"\\").replace('"', "\\\"")),
+            _ if value.contains([',', ';', '<', '>', '"', '\\']) => {
+                return Err("has a value that would end its address");
+            }
+            _ => text.push_str(value),
+        }
+        Ok(())
+    })?;
     if text.contains(char::is_control) {
         return Err(template.unusable("has a control character"));
     }
