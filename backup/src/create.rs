@@ -33,6 +33,8 @@ pub struct Created {
     pub backup: Backup,
     /// The size of the objects that it added.
     pub written_bytes: u64,
+    /// Why its lock could not be removed. The backup is complete, but nothing can be pruned until the lock expires.
+    pub lock_error: Option<Error>,
 }
 
 impl Repository {
@@ -72,8 +74,8 @@ impl Repository {
                 self.commit(&created.backup.0, &*lock).await.map(|()| created)
             };
             let created = created.await;
-            lock.release().await;
-            created
+            let lock_error = lock.release().await.err();
+            created.map(|created| Created { lock_error, ..created })
         })
     }
 
@@ -143,7 +145,11 @@ impl Repository {
             }
         }
         let id = BackupId { number, taken_ns: listing.taken_ns };
-        Ok(Created { backup: Backup(Manifest { id, listing: listing.clone(), objects }), written_bytes })
+        Ok(Created {
+            backup: Backup(Manifest { id, listing: listing.clone(), objects }),
+            written_bytes,
+            lock_error: None,
+        })
     }
 
     async fn commit(&self, manifest: &Manifest, lock: &dyn Lock) -> Result<()> {

@@ -46,7 +46,7 @@ pub(crate) fn open(destination: &Path, options: &S3Options) -> Result<Arc<dyn St
             }
             let prefix =
                 object_store::path::Path::parse(prefix).map_err(|cause| invalid(&cause.to_string()))?;
-            Ok(Arc::new(Bucket::new(s3::client(bucket, options)?, prefix, format!("s3://{rest}"))))
+            Ok(Arc::new(Bucket::new(Arc::new(s3::client(bucket, options)?), prefix, format!("s3://{rest}"))))
         }
         Some(("file", Some(_))) => {
             let path = Url::parse(&text).ok().and_then(|url| url.to_file_path().ok());

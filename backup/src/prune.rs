@@ -33,8 +33,8 @@ impl Repository {
         Box::pin(async move {
             let Some(lock) = self.store.try_lock(LockMode::Exclusive).await? else { return Ok(None) };
             let pruned = self.prune_locked(keep, &*lock).await;
-            lock.release().await;
-            pruned.map(Some)
+            let released = lock.release().await;
+            pruned.and_then(|pruned| released.map(|()| Some(pruned)))
         })
     }
 

@@ -1,27 +1,46 @@
 //! Builds the S3 client. Nothing else needs `object_store`'s `aws` feature.
 
+mod client;
+#[cfg(test)]
+mod tests;
+mod transport;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, Error, Result};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
-use object_store::{ClientOptions, ObjectStore, RetryConfig};
+use object_store::client::{HttpConnector, ReqwestConnector};
+use object_store::{ClientOptions, RetryConfig};
 use url::Url;
 
+use self::client::Client;
+use self::transport::{Connector, PATIENCE};
 use crate::destination::S3Options;
 
 /// Several objects are in flight at once, so the library's 30 s would fail on a slow link.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// The library's retries, which also resume a download. They end once those of `transport` have run out.
 const RETRIES_MAX: usize = 7;
 
 /// Checks the options and returns a client for `bucket`. Makes no request.
-pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Arc<dyn ObjectStore>> {
-    let mut builder = AmazonS3Builder::new()
-        .with_client_options(ClientOptions::new().with_timeout(REQUEST_TIMEOUT))
-        .with_retry(RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() });
+pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Client> {
+    client_over(Arc::new(ReqwestConnector::default()), bucket, options)
+}
+
+fn client_over(connector: Arc<dyn HttpConnector>, bucket: &str, options: &S3Options) -> Result<Client> {
+    let mut client_options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT);
+    let mut builder = AmazonS3Builder::new().with_retry(RetryConfig {
+        max_retries: RETRIES_MAX,
+        retry_timeout: PATIENCE,
+        ..RetryConfig::default()
+    });
     for (key, value) in settings(&options.variables)? {
-        builder = builder.with_config(key, value);
+        match key {
+            Key::Client(key) => client_options = client_options.with_config(key, value),
+            _ => builder = builder.with_config(key, value),
+        }
     }
     let configured = |key| builder.get_config_value(&key);
     let has_key = configured(Key::AccessKeyId).is_some() && configured(Key::SecretAccessKey).is_some();
@@ -37,13 +56,12 @@ pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Arc<dyn Object
     let endpoint = options.endpoint.clone().or_else(|| configured(Key::S3Endpoint));
     if let Some(endpoint) = endpoint.or_else(|| configured(Key::Endpoint)) {
         let url = parse_endpoint(&endpoint)?;
-        builder = builder.with_allow_http(url.scheme() == "http");
+        client_options = client_options.with_allow_http(url.scheme() == "http");
         builder = builder.with_config(Key::S3Endpoint, url.as_str().trim_end_matches('/'));
     }
-    match builder.with_bucket_name(bucket).build() {
-        Ok(client) => Ok(Arc::new(client)),
-        Err(cause) => Err(invalid(&cause.to_string()).hint("check the AWS_* environment variables")),
-    }
+    let builder = builder.with_bucket_name(bucket).with_client_options(client_options.clone());
+    Client::new(builder, Connector(connector), client_options)
+        .map_err(|cause| invalid(&cause.to_string()).hint("check the AWS_* environment variables"))
 }
 
 /// The variables that the library knows. An empty one counts as unset.
@@ -86,44 +104,4 @@ pub(crate) const fn is_name_character(c: char) -> bool {
 
 fn invalid(problem: &str) -> Error {
     Error::with(Code::BackupDestination, problem)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn options(variables: &[(&str, &str)]) -> S3Options {
-        let base = [
-            ("AWS_ACCESS_KEY_ID", "test"),
-            ("AWS_SECRET_ACCESS_KEY", "test"),
-            ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
-        ];
-        let variables =
-            base.iter().chain(variables).map(|&(name, value)| (name.to_owned(), value.to_owned()));
-        S3Options { variables: variables.collect(), ..S3Options::default() }
-    }
-
-    #[test]
-    fn bad_settings_are_refused_before_any_request() {
-        for (name, value, expected) in [
-            ("AWS_ACCESS_KEY_ID", "", "no S3 credentials"),
-            ("AWS_SECRET_ACCESS_KEY", "", "no S3 credentials"),
-            ("AWS_SESSION_TOKEN", "a\nb", "AWS_SESSION_TOKEN contains"),
-            ("AWS_REGION", "eu central", "malformed S3 region"),
-            ("AWS_ENDPOINT_URL", "127.0.0.1:1", "malformed S3 endpoint"),
-            ("AWS_ENDPOINT_URL_S3", "http://user:secret@127.0.0.1:1", "malformed S3 endpoint"),
-            ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "perhaps", "perhaps"),
-        ] {
-            let error = client("b", &options(&[(name, value)])).unwrap_err();
-            assert_eq!(error.code(), Code::BackupDestination);
-            assert!(error.message().contains(expected), "{name}: {error}");
-        }
-    }
-
-    #[test]
-    fn surrounding_whitespace_and_unknown_variables_are_ignored() {
-        let options =
-            options(&[("AWS_ACCESS_KEY_ID", "test\r"), ("AWS_PAGER", "less -R"), ("AWS_REGION", "")]);
-        assert_eq!(client("b", &options).unwrap().to_string(), "AmazonS3(b)");
-    }
 }

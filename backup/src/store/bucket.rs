@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
 use model::{Code, Error, Result};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
@@ -22,9 +21,21 @@ const EXCLUSIVE: &str = "exclusive";
 const RENEWAL_PERIOD: Duration = Duration::from_secs(30);
 const LEASE_MS: i64 = 300_000;
 
+/// An object store, with its own ways to write and to delete.
+#[async_trait]
+pub(crate) trait Objects: Send + Sync {
+    /// For reading and listing.
+    fn store(&self) -> &dyn ObjectStore;
+
+    async fn write(&self, path: &Path, payload: PutPayload) -> object_store::Result<()>;
+
+    /// Deletes the objects that exist.
+    async fn remove(&self, paths: Vec<Path>) -> object_store::Result<()>;
+}
+
 #[derive(Clone)]
 pub(crate) struct Bucket {
-    store: Arc<dyn ObjectStore>,
+    objects: Arc<dyn Objects>,
     prefix: Path,
     /// The destination as a URL, without a trailing slash.
     url: String,
@@ -32,8 +43,8 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    pub(crate) fn new(store: Arc<dyn ObjectStore>, prefix: Path, url: String) -> Self {
-        Self { store, prefix, url, lease_ms: LEASE_MS }
+    pub(crate) fn new(objects: Arc<dyn Objects>, prefix: Path, url: String) -> Self {
+        Self { objects, prefix, url, lease_ms: LEASE_MS }
     }
 
     fn path(&self, name: &str) -> Path {
@@ -57,7 +68,7 @@ impl Bucket {
 
     /// Whether a live lease conflicts with the lease `own`. Deletes the expired ones.
     async fn has_conflict(&self, own: &str, mode: LockMode) -> Result<bool> {
-        let listed = self.store.list_with_delimiter(Some(&self.path(LOCKS))).await;
+        let listed = self.objects.store().list_with_delimiter(Some(&self.path(LOCKS))).await;
         let leases = listed.map_err(|cause| self.failed("list", LOCKS, cause))?.objects;
         let own = self.path(own);
         let Some(now) = leases.iter().find(|lease| lease.location == own).map(|lease| lease.last_modified)
@@ -85,7 +96,7 @@ impl Bucket {
     }
 
     async fn check_lease(&self, name: &str) -> Result<()> {
-        match self.store.head(&self.path(name)).await {
+        match self.objects.store().head(&self.path(name)).await {
             Ok(_) => Ok(()),
             Err(object_store::Error::NotFound { .. }) => {
                 let detail =
@@ -115,7 +126,7 @@ impl Store for Bucket {
 
     async fn list(&self, dir: &str) -> Result<Vec<Entry>> {
         let path = self.path(dir);
-        let listed = self.store.list_with_delimiter(Some(&path)).await;
+        let listed = self.objects.store().list_with_delimiter(Some(&path)).await;
         let listed = listed.map_err(|cause| self.failed("list", dir, cause))?;
         let files = listed.objects.into_iter().map(|object| (object.location, Some(object.size)));
         let mut entries = Vec::new();
@@ -129,7 +140,7 @@ impl Store for Bucket {
     }
 
     async fn get(&self, name: &str, bytes_max: u64) -> Result<Option<Bytes>> {
-        let content = match self.store.get(&self.path(name)).await {
+        let content = match self.objects.store().get(&self.path(name)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             Ok(object) if object.meta.size > bytes_max => return Err(self.damaged(name, "too long")),
             Ok(object) => object.bytes().await,
@@ -139,20 +150,16 @@ impl Store for Bucket {
     }
 
     async fn put(&self, name: &str, parts: Vec<Bytes>) -> Result<()> {
-        let written = self.store.put(&self.path(name), PutPayload::from_iter(parts)).await;
-        written.map(drop).map_err(|cause| self.failed("write", name, cause))
+        let written = self.objects.write(&self.path(name), PutPayload::from_iter(parts)).await;
+        written.map_err(|cause| self.failed("write", name, cause))
     }
 
     async fn delete(&self, names: Vec<String>) -> Result<()> {
-        let paths: Vec<_> = names.iter().map(|name| Ok(self.path(name))).collect();
-        let mut results = self.store.delete_stream(stream::iter(paths).boxed());
-        while let Some(result) = results.next().await {
-            match result {
-                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(cause) => return Err(self.failed("delete from", "", cause)),
-            }
-        }
-        Ok(())
+        let removed = self.objects.remove(names.iter().map(|name| self.path(name)).collect()).await;
+        removed.map_err(|cause| {
+            self.failed("delete from", "", cause)
+                .hint("check that the credentials may delete objects under this prefix")
+        })
     }
 
     async fn sync(&self, _dir: &str) -> Result<()> {
@@ -169,8 +176,8 @@ impl Store for Bucket {
         if matches!(conflict, Ok(false)) {
             return Ok(Some(lease));
         }
-        lease.release().await;
-        conflict.map(|_| None)
+        let released = lease.release().await;
+        conflict.and(released).map(|()| None)
     }
 }
 
@@ -186,10 +193,14 @@ impl Lock for Lease {
         self.bucket.check_lease(&self.name).await
     }
 
-    async fn release(self: Box<Self>) {
+    async fn release(self: Box<Self>) -> Result<()> {
         self.renewal.abort();
-        // A lease that cannot be deleted expires.
-        let _ = self.bucket.delete(vec![self.name.clone()]).await;
+        let deleted = self.bucket.delete(vec![self.name.clone()]).await;
+        let (name, seconds) = (&self.name, self.bucket.lease_ms / 1000);
+        deleted.map_err(|error| {
+            let text = format!("the lock {name} stays for {seconds} s: {}", error.message());
+            Error::text(error.code(), text).hint(error.help())
+        })
     }
 }
 

@@ -167,5 +167,7 @@ impl Lock for FileLock {
         Ok(())
     }
 
-    async fn release(self: Box<Self>) {}
+    async fn release(self: Box<Self>) -> Result<()> {
+        Ok(())
+    }
 }

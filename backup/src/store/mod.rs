@@ -60,7 +60,8 @@ pub(crate) trait Lock: Send + Sync {
     /// Fails if the lock has expired and another process has removed it.
     async fn check(&self) -> Result<()>;
 
-    async fn release(self: Box<Self>);
+    /// After a failure, the lock lasts until it expires.
+    async fn release(self: Box<Self>) -> Result<()>;
 }
 
 /// A number that makes a name unique among all processes.

@@ -30,7 +30,8 @@ async fn a_backup_waits_for_pruning() {
         let pruning = repository.store.try_lock(LockMode::Exclusive).await.unwrap().unwrap();
         assert!(repository.store.try_lock(LockMode::Shared).await.unwrap().is_none());
         let server = Server::first();
-        let (created, ()) = tokio::join!(back_up(&repository, &server), pruning.release());
+        let (created, released) = tokio::join!(back_up(&repository, &server), pruning.release());
+        released.unwrap();
         assert_eq!(created.unwrap().backup.id().number, 1);
     }
 }
@@ -48,4 +49,13 @@ async fn a_backup_whose_lease_expired_writes_no_manifest() {
     let error = repository.back_up(stall, Mode::Incremental, &()).await.unwrap_err();
     assert_eq!(error.code(), Code::BackupLocked);
     assert_eq!(repository.ids().await.unwrap(), [first]);
+}
+
+#[tokio::test]
+async fn a_lock_that_cannot_be_deleted_is_reported_and_fails_no_backup() {
+    let repository = repository(bucket_in(Memory { refuses_deletes: true, ..Memory::default() }));
+    let error = back_up(&repository, &Server::first()).await.unwrap().lock_error.unwrap();
+    assert!(error.message().contains("stays for 300 s") && error.message().contains("denied"), "{error}");
+    assert_eq!(restore_newest(&repository).await.unwrap(), Server::first().files);
+    assert!(repository.prune(ONE).await.unwrap_err().message().contains("denied"));
 }

@@ -20,10 +20,11 @@ use futures::{StreamExt as _, stream};
 use model::backup::{File, Listing};
 use model::{Code, Error, Result};
 use object_store::memory::InMemory;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
 use tempfile::TempDir;
 
 use crate::format::{HEADER, MANIFESTS, OBJECTS};
-use crate::store::bucket::Bucket;
+use crate::store::bucket::{Bucket, Objects};
 use crate::store::directory::Directory;
 use crate::store::{LockMode, Store};
 use crate::{BackupId, Created, Extraction, Mode, Repository, Source, Staging};
@@ -88,8 +89,39 @@ fn repository(store: impl Store + 'static) -> Repository {
     Repository { store: Arc::new(store), object_bytes: OBJECT_BYTES }
 }
 
+#[derive(Default)]
+struct Memory {
+    store: InMemory,
+    refuses_deletes: bool,
+}
+
+#[async_trait]
+impl Objects for Memory {
+    fn store(&self) -> &dyn ObjectStore {
+        &self.store
+    }
+
+    async fn write(&self, path: &object_store::path::Path, payload: PutPayload) -> object_store::Result<()> {
+        self.store.put(path, payload).await.map(drop)
+    }
+
+    async fn remove(&self, paths: Vec<object_store::path::Path>) -> object_store::Result<()> {
+        if self.refuses_deletes {
+            return Err(object_store::Error::Generic { store: "memory", source: "denied".into() });
+        }
+        for path in paths {
+            self.store.delete(&path).await?;
+        }
+        Ok(())
+    }
+}
+
 fn bucket() -> Bucket {
-    Bucket::new(Arc::new(InMemory::new()), "some/prefix".into(), "s3://b/some/prefix".to_owned())
+    bucket_in(Memory::default())
+}
+
+fn bucket_in(memory: Memory) -> Bucket {
+    Bucket::new(Arc::new(memory), "some/prefix".into(), "s3://b/some/prefix".to_owned())
 }
 
 /// An empty repository of each kind.
@@ -140,5 +172,5 @@ async fn overwrite(repository: &Repository, name: &str, content: Option<Vec<u8>>
         Some(content) => repository.store.put(name, vec![content.into()]).await.unwrap(),
         None => repository.store.delete(vec![name.to_owned()]).await.unwrap(),
     }
-    lock.release().await;
+    lock.release().await.unwrap();
 }

@@ -35,6 +35,12 @@ pub(super) async fn create(repository: &Repository, args: &BackupArgs) -> Result
 
     // A closed stdout must not prevent pruning.
     let printed = print_line(&summary(&created));
+    match created.lock_error {
+        // Credentials that may only add objects are enough for a backup, but not for pruning.
+        Some(error) if args.keep.is_some() => return Err(error),
+        Some(error) => note(&format!("warning: {error}")),
+        None => {}
+    }
     let Some(keep) = args.keep else { return printed };
     match repository.prune(keep).await? {
         None => note(
