@@ -2,6 +2,7 @@
 
 use model::Result;
 use model::integration::{Integration, IntegrationId, SecretJson, SinkType, StartOffset};
+use model::source::{Inbound, Mapping, PayloadFormat};
 
 use crate::pb::mnode as pb;
 use crate::{FromStored, ToStored, enumeration, invalid, message};
@@ -22,10 +23,14 @@ message!(
         is_backlog_dropped,
         configuration,
         additional_info,
+        inbound,
     }
 );
 message!(StartOffset = pb::StartOffset { topic, vgroup, version });
-enumeration!(SinkType = pb::SinkType { Http, Mqtt, Kafka, Postgresql });
+enumeration!(SinkType = pb::SinkType { Http, Mqtt, Kafka, Postgresql, Redis, Rabbitmq });
+message!(Inbound = pb::Inbound { database, mapping, options, origin_ns, retired_filters });
+message!(Mapping = pb::SourceMapping { stable, table, tags, columns, takes_all_keys, format });
+enumeration!(PayloadFormat = pb::MqttFormat { Json, Text, Csv });
 
 impl ToStored<pb::Integration> for Box<Integration> {
     fn to_stored(&self) -> pb::Integration {

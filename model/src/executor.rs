@@ -161,6 +161,8 @@ pub struct Status {
     pub errors: u64,
     /// Messages sent again since then.
     pub retries: u64,
+    /// The records that a source has still to read, if its broker tells.
+    pub lag: Option<u64>,
 }
 
 /// The state of an enabled integration.
@@ -181,6 +183,8 @@ pub struct Orders {
     pub assigned: Vec<IntegrationId>,
     /// Those of `assigned` that its report lacked, or had at another revision. In order of creation.
     pub definitions: Vec<Integration>,
+    /// Its share of each spread source in `assigned`.
+    pub shares: Vec<(IntegrationId, Share)>,
     /// The checks that its report did not mention.
     pub checks: Vec<(u64, Check)>,
     /// The catalog, if its report had another revision. An executor gets none until queues or chains are first used.
@@ -190,6 +194,15 @@ pub struct Orders {
     pub executors: Vec<String>,
     /// The queues that must not be processed, each with the reason.
     pub paused: Vec<(Uuid, Error)>,
+}
+
+/// The place of an executor among those that run a spread source, in the order of their service ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    /// From 0.
+    pub index: u32,
+    /// The number of those executors.
+    pub count: u32,
 }
 
 /// Asks whether a configuration is usable.
@@ -207,6 +220,21 @@ pub struct Check {
     pub connect: bool,
     /// The time that is left for the answer.
     pub timeout_ms: u32,
+    /// Whether to warn if the delivery strategy is SKIP_ALL. It is set when a new integration names none.
+    pub notes_default_strategy: bool,
+    /// Set if the configuration is a source's.
+    pub source: Option<SourceCheck>,
+}
+
+/// The source that a [`Check`] is about.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct SourceCheck {
+    /// Its id.
+    pub id: IntegrationId,
+    /// As [`Inbound::origin_ns`](crate::source::Inbound::origin_ns), or 0 for a source that is not stored yet.
+    pub origin_ns: i64,
+    /// The source has been dropped, and the executor is only to remove its sessions from the MQTT broker.
+    pub clears_session: bool,
 }
 
 /// An entry in an integration's history.
@@ -224,12 +252,20 @@ pub struct Event {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the fields are the columns of the event tables")]
 pub enum EventKind {
-    /// `event` is CREATED, UPDATED, DELETED, STARTED, STOPPED, FAILED, REINIT or BACKLOG_DROPPED.
+    /// `event` is CREATED, UPDATED, DELETED, STARTED, STOPPED, FAILED, REINIT, RETRY or BACKLOG_DROPPED.
     Lifecycle { event: String, error: Option<String> },
     /// The counts since the last such event.
     Statistics { processed: u64, errors: u64 },
     /// A message failed, or backlog was lost.
     Error { error: String },
-    /// A message was given up. `message` has at most 60,000 bytes.
-    DeadLetter { topic: String, vgroup: u32, version: u64, attempts: u32, error: String, message: String },
+    /// A message was given up. `message` is the text to list. Without a [`body`](crate::dead_letter), it cannot be retried.
+    DeadLetter {
+        topic: String,
+        vgroup: u32,
+        version: u64,
+        attempts: u32,
+        error: String,
+        message: String,
+        body: Option<Vec<u8>>,
+    },
 }

@@ -8,11 +8,12 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Code, Error, Result};
 use crate::ids::VgroupId;
 use crate::mqtt::Filter;
+use crate::source::Inbound;
 
 /// The prefix of an integration's consumer group.
 const GROUP_PREFIX: &str = "_ie.";
 
-/// Forwards topics to a sink.
+/// Forwards topics to a sink or, as a source, writes a broker's messages to tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Integration {
     /// Never changes, also not with the name.
@@ -44,6 +45,54 @@ pub struct Integration {
     pub configuration: SecretJson,
     /// Free JSON text of the user, or empty.
     pub additional_info: String,
+    /// Set for a source, which has no `topics`, `filters` or `start`. An integration never becomes a source, or the reverse.
+    pub inbound: Option<Inbound>,
+}
+
+impl Integration {
+    /// Whether it is a source.
+    #[must_use]
+    pub const fn direction(&self) -> Direction {
+        if self.inbound.is_some() { Direction::Source } else { Direction::Sink }
+    }
+}
+
+/// Which way the messages of an [`Integration`] travel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// To another system. Users know only these as integrations.
+    Sink,
+    /// From a broker.
+    Source,
+}
+
+impl Direction {
+    /// The word in statements.
+    #[must_use]
+    pub const fn keyword(self) -> &'static str {
+        match self {
+            Self::Sink => "INTEGRATION",
+            Self::Source => "SOURCE",
+        }
+    }
+
+    /// The word in messages, routes and commands.
+    #[must_use]
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Sink => "integration",
+            Self::Source => "source",
+        }
+    }
+
+    /// The error for one that does not exist. `which` is its name or id.
+    pub fn missing(self, which: impl fmt::Display) -> Error {
+        match self {
+            Self::Sink => Error::with(Code::IntegrationNotExist, which),
+            Self::Source => Error::text(Code::IntegrationNotExist, format!("source does not exist: {which}"))
+                .hint("SHOW SOURCES lists them"),
+        }
+    }
 }
 
 /// The first version of a vgroup that an integration delivers.
@@ -112,7 +161,7 @@ impl FromStr for IntegrationId {
     }
 }
 
-/// The kind of system that an integration writes to.
+/// The kind of system that an integration writes to, or a source reads from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SinkType {
     /// A webhook.
@@ -123,11 +172,30 @@ pub enum SinkType {
     Kafka,
     /// A PostgreSQL table.
     Postgresql,
+    /// A Redis stream or channel.
+    Redis,
+    /// A RabbitMQ exchange.
+    Rabbitmq,
 }
 
 impl SinkType {
     /// Every type.
-    pub const ALL: [Self; 4] = [Self::Http, Self::Mqtt, Self::Kafka, Self::Postgresql];
+    pub const ALL: [Self; 6] =
+        [Self::Http, Self::Mqtt, Self::Kafka, Self::Postgresql, Self::Redis, Self::Rabbitmq];
+
+    /// The types that a source can have.
+    pub const SOURCES: [Self; 2] = [Self::Mqtt, Self::Kafka];
+
+    /// The type of a source that `text` names, in any case.
+    ///
+    /// # Errors
+    /// [`Code::IntegrationConfig`] unless it is one of [`Self::SOURCES`].
+    pub fn of_source(text: &str) -> Result<Self> {
+        Self::SOURCES.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(text)).ok_or_else(|| {
+            Error::with(Code::IntegrationConfig, format_args!("a source cannot have type={text:.64}"))
+                .hint(format!("use {}", Self::SOURCES.map(Self::name).join(" or ")))
+        })
+    }
 
     /// As SQL and JSON spell it.
     #[must_use]
@@ -137,6 +205,8 @@ impl SinkType {
             Self::Mqtt => "MQTT",
             Self::Kafka => "KAFKA",
             Self::Postgresql => "POSTGRESQL",
+            Self::Redis => "REDIS",
+            Self::Rabbitmq => "RABBITMQ",
         }
     }
 }

@@ -9,6 +9,7 @@ mod backoff;
 pub mod backup;
 mod catalog;
 mod clock;
+pub mod dead_letter;
 mod decimal;
 mod duration;
 mod error;
@@ -31,6 +32,8 @@ mod schema;
 pub mod secret_text;
 pub mod secrets;
 mod server_databases;
+pub mod source;
+pub mod source_pack;
 mod sql_dialect;
 pub mod stream;
 pub mod template;
@@ -65,7 +68,7 @@ pub use retype::{DOUBLE_INTEGER_MAX, TypeCheck};
 pub use schema::{
     ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,
 };
-pub use server_databases::{REJECTED_DATABASE, is_server_database};
+pub use server_databases::{EXECUTOR_DATABASE, REJECTED_DATABASE, is_server_database};
 pub use sql_dialect::SqlDialect;
 pub use time::{Zone, format_timestamp, parse_timestamp};
 pub use time_pattern::TimePattern;

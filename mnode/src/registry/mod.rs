@@ -11,7 +11,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use model::executor::{Orders, Process, Report, RuleReport, Status};
+use model::executor::{Orders, Process, Report, RuleReport, Share, Status};
 use model::integration::{IntegrationId, SinkType};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -198,8 +198,13 @@ impl Registry {
         }
         let mut orders = Orders { checks: self.checks_for(service_id, now_ms), ..Orders::default() };
         for integration in metadata.integrations().filter(|integration| integration.disabled_ms.is_none()) {
-            if self.place(metadata, integration, now_ms).is_ok_and(|owners| owners.contains(&service_id)) {
+            let owners = self.place(metadata, integration, now_ms).unwrap_or_default();
+            if let Some(index) = owners.iter().position(|owner| *owner == service_id) {
                 orders.assigned.push(integration.id);
+                if integration.is_spread && integration.inbound.is_some() {
+                    let [index, count] = [index, owners.len()].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
+                    orders.shares.push((integration.id, Share { index, count }));
+                }
                 if executor.running.get(&integration.id).is_none_or(|s| s.revision != integration.revision) {
                     orders.definitions.push((**integration).clone());
                 }

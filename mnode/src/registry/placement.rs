@@ -14,6 +14,7 @@ pub(super) enum Unassigned<'a> {
     OwnerDisabled { owner: &'a str },
     NoPrivilege { owner: &'a str, topic: &'a str },
     NoMqttGrant { owner: &'a str, filter: &'a Filter },
+    NoWrite { owner: &'a str, database: &'a str },
     NoExecutor(SinkType),
     Settling,
     Stopping { service_id: &'a str },
@@ -28,6 +29,9 @@ impl fmt::Display for Unassigned<'_> {
             }
             Self::NoMqttGrant { owner, filter } => {
                 write!(f, "its owner {owner} lacks MQTT SUBSCRIBE on {filter}")
+            }
+            Self::NoWrite { owner, database } => {
+                write!(f, "its owner {owner} lacks WRITE on database {database}")
             }
             Self::NoExecutor(sink) => write!(f, "no executor for type {sink}"),
             Self::Settling => f.write_str("the new mnode leader is waiting for the executors to report"),
@@ -77,6 +81,11 @@ fn check_owner<'a>(metadata: &Metadata, integration: &'a Integration) -> Result<
     let owner = integration.owner.as_str();
     if !metadata.user(owner).is_some_and(|user| user.enable) {
         return Err(Unassigned::OwnerDisabled { owner });
+    }
+    if let Some(inbound) = &integration.inbound {
+        let (database, privileges) = (inbound.database.as_str(), metadata.privileges(owner));
+        let may_write = privileges.database(database).is_ok_and(|found| privileges.access(found).write);
+        return if may_write { Ok(()) } else { Err(Unassigned::NoWrite { owner, database }) };
     }
     if !integration.filters.is_empty() {
         let refused = integration.filters.iter().find(|filter| !metadata.may_subscribe_mqtt(owner, filter));

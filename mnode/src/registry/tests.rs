@@ -7,7 +7,7 @@ use super::checks::CHECKS_MAX;
 use super::placement::fnv1a;
 use super::*;
 use crate::spec::Grant;
-use crate::state::integration_tests::{Fixture, id, integration};
+use crate::state::integration_tests::{Fixture, id, integration, source, write_on_d};
 use crate::state::{Command, ROOT};
 
 const SESSION_MS: u32 = 6_000;
@@ -23,6 +23,7 @@ pub(crate) fn report(service_id: &str, running: &[IntegrationId]) -> Report {
         processed: 0,
         errors: 0,
         retries: 0,
+        lag: None,
     };
     Report {
         service_id: service_id.into(),
@@ -50,6 +51,8 @@ pub(crate) fn check(timeout_ms: u32) -> Check {
         timeout_ms,
         filters: Vec::new(),
         mqtt_listeners: Vec::new(),
+        notes_default_strategy: false,
+        source: None,
     }
 }
 
@@ -248,6 +251,25 @@ fn an_integration_runs_only_while_its_owner_may_read_its_topics() {
     world.db.run(disable).unwrap();
     assert_eq!(world.assigned("a", &[ODD]), []);
     assert_eq!(world.reasons(), ["its owner ann is disabled"]);
+}
+
+#[test]
+fn a_spread_source_is_shared_while_its_owner_may_write() {
+    let mut world = World::new(&[]);
+    world.db.grant_ann(Grant::CreateIntegration);
+    world.db.grant_ann(write_on_d());
+    world.db.create("ann", source(1, "d")).unwrap();
+    world.db.update("ann", 1, |i| i.is_spread = true).unwrap();
+    let shares = |world: &mut World, service_id: &str| {
+        world.sync(Report { types: vec![SinkType::Mqtt], ..report(service_id, &[]) }).unwrap().orders.shares
+    };
+    assert_eq!(shares(&mut world, "b"), [(ODD, Share { index: 0, count: 1 })]);
+    assert_eq!(shares(&mut world, "a"), [(ODD, Share { index: 0, count: 2 })]);
+    assert_eq!(shares(&mut world, "b"), [(ODD, Share { index: 1, count: 2 })]);
+
+    world.db.revoke_ann(write_on_d());
+    assert!(shares(&mut world, "a").is_empty());
+    assert_eq!(world.reasons(), ["its owner ann lacks WRITE on database d"]);
 }
 
 #[test]

@@ -138,6 +138,7 @@ impl MnodeState {
         self.privileges(by).require_owner(&database.creator)?;
         self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), Error::of(Code::TopicMustDrop))?;
         self.check_database_has_no_stream(by, name)?;
+        self.check_database_has_no_source(name)?;
         // A CREATE that is going well is waited for. Anything else may hang on a damaged vgroup for ever, and dropping
         // the database is the way out of that.
         let going_well = |i: &Intent| i.database == database.info.id && i.can_undo() && !i.undo;

@@ -1,4 +1,5 @@
-//! Integrations: their changes, and the rules for the topics, users and consumer groups that they depend on.
+//! Integrations and sources: their changes, and the rules for the topics, databases, users and consumer groups that they
+//! depend on.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -6,8 +7,9 @@ pub(crate) mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::integration::{Integration, IntegrationId};
+use model::integration::{Integration, IntegrationId, SinkType};
 use model::mqtt::{self, MESSAGES_TOPIC};
+use model::source::Inbound;
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +27,7 @@ const DROPPED_MAX: usize = 1_000;
 pub enum IntegrationChange {
     /// Adds an integration.
     Create {
-        /// The mnode sets `owner`, `created_ms`, `revision` and the time in `disabled_ms`.
+        /// The mnode sets `owner`, `created_ms`, `revision`, the time in `disabled_ms` and a source's `origin_ns`.
         integration: Box<Integration>,
         /// Whether to succeed without a change if the name is taken.
         if_not_exists: bool,
@@ -113,14 +115,14 @@ impl MnodeState {
         if new.revision != stored.revision {
             return Err(changed_meanwhile(stored));
         }
-        if new.sink != stored.sink {
+        if new.sink != stored.sink || new.direction() != stored.direction() {
             return Err(Error::with(Code::IntegrationType, format_args!("type={}", stored.sink)));
         }
         if new.name != stored.name && self.is_integration_name_taken(&new.name) {
             return Err(exists(new));
         }
-        let is_redefined = (&new.configuration, &new.topics, &new.filters, new.is_spread)
-            != (&stored.configuration, &stored.topics, &stored.filters, stored.is_spread);
+        let is_redefined = (&new.configuration, &new.topics, &new.filters, new.is_spread, &new.inbound)
+            != (&stored.configuration, &stored.topics, &stored.filters, stored.is_spread, &stored.inbound);
         if is_redefined || (stored.disabled_ms.is_some() && new.disabled_ms.is_none()) {
             self.require_create_integration(by)?;
         }
@@ -135,6 +137,9 @@ impl MnodeState {
         }
         if new.additional_info.len() > ADDITIONAL_INFO_BYTES_MAX {
             return invalid("additionalInfo", format!("use at most {ADDITIONAL_INFO_BYTES_MAX} bytes"));
+        }
+        if let Some(inbound) = &new.inbound {
+            return self.check_source(by, new, inbound, stored.and_then(|stored| stored.inbound.as_ref()));
         }
         if new.topics.is_empty() || new.topics.iter().collect::<BTreeSet<_>>().len() != new.topics.len() {
             return invalid("configuration.topics", "name at least one topic, and each only once".into());
@@ -166,6 +171,40 @@ impl MnodeState {
         Ok(())
     }
 
+    /// The `stored` database needs no privilege, so that an owner who has lost it can still disable the source.
+    fn check_source(
+        &self,
+        by: &str,
+        new: &Integration,
+        inbound: &Inbound,
+        stored: Option<&Inbound>,
+    ) -> Result<()> {
+        SinkType::of_source(new.sink.name())?;
+        if !new.topics.is_empty() || !new.filters.is_empty() {
+            return Err(Error::internal("a source with topics of this server"));
+        }
+        if stored.is_some_and(|stored| stored.database == inbound.database) {
+            return Ok(());
+        }
+        let name = &inbound.database;
+        if model::is_server_database(name) {
+            return Err(Error::with(Code::IntegrationConfig, format_args!("{name} is a system database"))
+                .hint("write to a database of your own"));
+        }
+        self.writable_database(by, name).map(drop)
+    }
+
+    /// A later database of the same name must not get a source's rows.
+    pub(super) fn check_database_has_no_source(&self, name: &str) -> Result<()> {
+        let refusal = || {
+            Error::with(Code::InvalidOperation, format_args!("database {name} is written by the sources"))
+                .hint("run DROP SOURCE, or ALTER SOURCE .. INTO with another database")
+        };
+        let writes =
+            |source: &Integration| source.inbound.as_ref().is_some_and(|inbound| inbound.database == name);
+        self.refuse_for_integrations(writes, refusal)
+    }
+
     pub(super) fn apply_integration(
         &mut self,
         by: &str,
@@ -173,6 +212,7 @@ impl MnodeState {
         time_ns: i64,
     ) -> Vec<Event> {
         let now_ms = time_ns.div_euclid(1_000_000);
+        let origin_ns = self.origin_ns();
         let mut events = match change {
             IntegrationChange::Create { integration, .. } => {
                 if self.is_integration_name_taken(&integration.name) {
@@ -183,6 +223,7 @@ impl MnodeState {
                     created_ms: now_ms,
                     disabled_ms: integration.disabled_ms.map(|_| now_ms),
                     revision: 1,
+                    inbound: integration.inbound.clone().map(|inbound| Inbound { origin_ns, ..inbound }),
                     ..(**integration).clone()
                 }));
                 Vec::new()
@@ -199,6 +240,9 @@ impl MnodeState {
                     stored.is_backlog_dropped = new.is_backlog_dropped;
                     stored.configuration.clone_from(&new.configuration);
                     stored.additional_info.clone_from(&new.additional_info);
+                    if let (Some(stored), Some(new)) = (&mut stored.inbound, &new.inbound) {
+                        *stored = Inbound { origin_ns: stored.origin_ns, ..new.clone() };
+                    }
                 });
                 self.drop_managed_groups(&new.id.group(), &new.topics, "ALTER INTEGRATION", time_ns)
             }

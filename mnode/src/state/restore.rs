@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::integration::StartOffset;
+use model::integration::{Direction, StartOffset};
 use model::{DatabaseInfo, Epoch, Version, VgroupId};
 
 use super::{Cluster, IntentKind, MnodeState, ROOT};
@@ -21,6 +21,8 @@ const ID_GAP: u64 = 1_000;
 pub struct RestoreChanges {
     /// The integrations that it has disabled.
     pub integrations: Vec<String>,
+    /// The sources that it has disabled.
+    pub sources: Vec<String>,
     /// The rule chains with nodes that call other systems.
     pub outbound_chains: Vec<String>,
     /// The queues that it has disabled because of those chains.
@@ -54,7 +56,8 @@ impl MnodeState {
         self.limit_stream_offsets(ends);
         let (outbound_chains, queues) = self.restore_rules(ends);
         RestoreChanges {
-            integrations: self.disable_integrations(ends, now_ns.div_euclid(1_000_000)),
+            integrations: self.disable_integrations(Direction::Sink, ends, now_ns),
+            sources: self.disable_integrations(Direction::Source, ends, now_ns),
             outbound_chains,
             queues,
             replicated_databases: self.leave_cluster(),
@@ -74,9 +77,18 @@ impl MnodeState {
     }
 
     /// Returns the names of those that were enabled.
-    fn disable_integrations(&mut self, ends: &BTreeMap<VgroupId, Version>, now_ms: i64) -> Vec<String> {
-        let mut names = Vec::new();
-        for integration in self.integrations.iter_mut().map(Arc::make_mut) {
+    fn disable_integrations(
+        &mut self,
+        direction: Direction,
+        ends: &BTreeMap<VgroupId, Version>,
+        now_ns: i64,
+    ) -> Vec<String> {
+        let (mut names, now_ms) = (Vec::new(), now_ns.div_euclid(1_000_000));
+        let selected = self.integrations.iter_mut().filter(|found| found.direction() == direction);
+        for integration in selected.map(Arc::make_mut) {
+            if let Some(inbound) = &mut integration.inbound {
+                inbound.origin_ns = now_ns;
+            }
             // The time is also set for those that were disabled, so that the cleanup leaves their backlog for now.
             if integration.disabled_ms.replace(now_ms).is_none() {
                 names.push(integration.name.clone());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::integration::Direction;
 use model::{Code, DatabaseId, Error, Result, TopicId, Version};
 
 use super::{Command, Event, MnodeState};
@@ -106,11 +107,19 @@ impl MnodeState {
                 if name == ROOT {
                     return Err(Error::text(Code::InvalidOperation, "root cannot be dropped"));
                 }
-                let refusal = || {
-                    Error::with(Code::InvalidOperation, format_args!("user {name} owns the integrations"))
-                        .hint("run DROP INTEGRATION first")
-                };
-                self.refuse_for_integrations(|integration| integration.owner == *name, refusal)?;
+                for direction in [Direction::Sink, Direction::Source] {
+                    let refusal = || {
+                        Error::with(
+                            Code::InvalidOperation,
+                            format_args!("user {name} owns the {}s", direction.noun()),
+                        )
+                        .hint(format!("run DROP {} first", direction.keyword()))
+                    };
+                    self.refuse_for_integrations(
+                        |found| found.owner == *name && found.direction() == direction,
+                        refusal,
+                    )?;
+                }
                 self.check_user_has_no_chain(name)?;
                 self.check_user_has_no_stream(by, name)?;
                 if *if_exists { Ok(()) } else { self.user(name).map(|_| ()) }

@@ -23,11 +23,17 @@ impl RestoreReport {
         vgroups: usize,
         has_groups: bool,
     ) -> Self {
-        let RestoreChanges { integrations, outbound_chains, queues, replicated_databases } = changes;
+        let RestoreChanges { integrations, sources, outbound_chains, queues, replicated_databases } = changes;
         let mut notes = Vec::new();
         for name in integrations {
             notes.push(format!(
                 "integration {name} is disabled; to send again, run: ENABLE INTEGRATION {}",
+                quote_name(name)
+            ));
+        }
+        for name in sources {
+            notes.push(format!(
+                "source {name} is disabled; to read again, run: ENABLE SOURCE {}",
                 quote_name(name)
             ));
         }

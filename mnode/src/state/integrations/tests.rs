@@ -1,11 +1,12 @@
 mod limits_and_privileges;
+mod sources;
 
-use model::integration::{SecretJson, SinkType, StartOffset};
+use model::integration::{SecretJson, StartOffset};
 use model::{ConsumerId, DatabaseOptions, Version, VgroupId};
 
 use super::*;
 use crate::spec::{
-    ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, TopicKind,
+    Access, ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, TopicKind,
     TopicMeta, TopicSpec,
 };
 use crate::state::{
@@ -159,7 +160,17 @@ pub(crate) fn integration(n: u8) -> Integration {
         is_backlog_dropped: false,
         configuration: SecretJson("{}".into()),
         additional_info: String::new(),
+        inbound: None,
     }
+}
+
+pub(crate) fn source(n: u8, database: &str) -> Integration {
+    let inbound = Some(Inbound { database: database.into(), ..Inbound::default() });
+    Integration { sink: SinkType::Mqtt, topics: Vec::new(), inbound, ..integration(n) }
+}
+
+pub(crate) fn write_on_d() -> Grant {
+    Grant::Database { name: Some("d".into()), access: Access { read: false, write: true } }
 }
 
 pub(crate) fn create(integration: Integration) -> IntegrationChange {
