@@ -12,6 +12,7 @@ mod rejected;
 mod rewrite;
 mod rules;
 mod show;
+mod source;
 mod standard;
 mod statement;
 mod stream;
@@ -32,15 +33,16 @@ pub use integration::{
     AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement,
     ShowIntegration,
 };
+pub use model::source::PayloadFormat;
 pub use mqtt::{
-    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat,
-    SessionOwner, ShowMqtt,
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, SessionOwner, ShowMqtt,
 };
 pub use query::{JoinKind, Limit, OrderBy, PartitionBy, Query, Select, SelectItem, SetExpr, TableRef};
 pub use rejected::{REJECTED_TEXT_COLUMNS, RejectedCondition, ShowRejected};
 pub use rewrite::Rewriter;
 pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
 pub use show::{Show, ShowTableKind, ShownTag};
+pub use source::{AlterSource, CreateSource, ShowSource, SourceStatement, SourceTarget};
 pub use standard::StandardQuery;
 pub use standard::span_place;
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};

@@ -4,7 +4,9 @@ use model::VgroupId;
 use model::integration::{SecretJson, SinkType};
 use model::mqtt::Filter;
 
-/// A statement that changes or checks an integration.
+use super::{ShowSource, SourceStatement};
+
+/// A statement that changes or checks an integration or a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IntegrationStatement {
     /// CREATE INTEGRATION name
@@ -51,6 +53,10 @@ pub enum IntegrationStatement {
         /// Name.
         name: String,
     },
+    /// RETRY DEAD LETTERS, with the name of an integration or a source.
+    RetryDeadLetters(String),
+    /// A statement on a source.
+    Source(Box<SourceStatement>),
 }
 
 /// CREATE INTEGRATION name.
@@ -124,7 +130,7 @@ pub enum ShowIntegration {
         /// LIMIT
         limit: Option<u64>,
     },
-    /// SHOW DEAD LETTERS
+    /// SHOW DEAD LETTERS, also of a source.
     DeadLetters {
         /// Name.
         name: String,
@@ -133,4 +139,6 @@ pub enum ShowIntegration {
     },
     /// SHOW EXECUTORS
     Executors,
+    /// A form for sources.
+    Source(ShowSource),
 }

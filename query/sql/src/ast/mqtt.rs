@@ -4,7 +4,7 @@ use std::fmt;
 
 use model::mqtt::Filter;
 
-use super::ObjectName;
+use super::{ObjectName, PayloadFormat};
 
 /// A statement that changes the MQTT catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,17 +89,6 @@ impl fmt::Debug for DeviceToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")
     }
-}
-
-/// The FORMAT of a mapping.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PayloadFormat {
-    /// JSON, the default.
-    Json,
-    /// TEXT
-    Text,
-    /// CSV
-    Csv,
 }
 
 /// The optional word before a grantee's name.

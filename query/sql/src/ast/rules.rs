@@ -15,6 +15,8 @@ pub enum RuleStatement {
     AlterQueue { name: String, change: AlterQueue },
     /// DROP QUEUE
     DropQueue { if_exists: bool, name: String },
+    /// RETRY DEAD LETTERS FROM QUEUE
+    RetryDeadLetters { queue: String },
     /// CREATE RULE CHAIN. Without a name, the chains have those of the file.
     CreateChain { or_replace: bool, name: Option<String>, file: SecretJson, options: Vec<IntegrationSetting> },
     /// ALTER RULE CHAIN .. SET ROOT. Without a queue it is Main.

@@ -12,12 +12,15 @@ use crate::ast::{
 };
 use crate::lexer::{Token, TokenKind};
 
-const VERBS: [&str; 7] = ["CREATE", "ALTER", "DROP", "ENABLE", "DISABLE", "RESTART", "CHECK"];
+pub(super) const VERBS: [&str; 7] = ["CREATE", "ALTER", "DROP", "ENABLE", "DISABLE", "RESTART", "CHECK"];
 const EVENT_TYPES: [&str; 3] = ["LC_EVENT", "STATS", "ERROR"];
 
 impl Parser<'_> {
     /// `None` if the statement is of another kind.
     pub(super) fn integration_statement(&mut self) -> Result<Option<IntegrationStatement>> {
+        if let Some(statement) = self.source_statement()? {
+            return Ok(Some(IntegrationStatement::Source(Box::new(statement))));
+        }
         let Some(verb) = VERBS.into_iter().find(|verb| self.take_words(&[verb, "INTEGRATION"])) else {
             return Ok(None);
         };
@@ -61,12 +64,12 @@ impl Parser<'_> {
             self.expect_word("FROM").map_err(|e| e.hint("write SHOW DEAD LETTERS FROM integration"))?;
             ShowIntegration::DeadLetters { name: self.integration_name()?, limit: self.row_limit()? }
         } else {
-            return Ok(None);
+            return Ok(self.show_source()?.map(ShowIntegration::Source));
         }))
     }
 
-    /// The syntax error at `token`, if the statement may hold the secrets of an integration or a rule chain. That
-    /// includes one whose first words are misspelled.
+    /// The syntax error at `token`, if the statement may hold the secrets of an integration, a source or a rule chain.
+    /// That includes one whose first words are misspelled.
     pub(super) fn redacted_syntax_error(&self, token: Token) -> Option<Error> {
         let starts_secrets = |tokens: &[Token]| match *tokens {
             [first, second, third] if self.may_be_string(third) => {
@@ -78,7 +81,11 @@ impl Parser<'_> {
         };
         let is_integration = matches!(*self.tokens, [verb, noun, ..]
             if self.is_word(noun, "INTEGRATION") && !self.is_word(verb, "SELECT"));
-        if !is_integration && !self.is_about_chain() && !self.tokens.windows(3).any(starts_secrets) {
+        if !is_integration
+            && !self.is_about_source()
+            && !self.is_about_chain()
+            && !self.tokens.windows(3).any(starts_secrets)
+        {
             return None;
         }
         // After the first string or `=`, even a word may be part of a secret whose quotes are wrong.
@@ -163,7 +170,7 @@ impl Parser<'_> {
         }
     }
 
-    fn integration_name(&mut self) -> Result<String> {
+    pub(super) fn integration_name(&mut self) -> Result<String> {
         let (token, name) = (self.peek(), self.name_or_string()?);
         check_name(&name, NameKind::Integration).map_err(|error| self.placed_at(error, token))?;
         Ok(name)
@@ -216,7 +223,11 @@ impl Parser<'_> {
     }
 
     /// `(item, ..)`. Errors get `usage` as their hint.
-    fn list_of<T>(&mut self, usage: &str, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(super) fn list_of<T>(
+        &mut self,
+        usage: &str,
+        item: impl FnMut(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
         let items = self.expect(TokenKind::LeftParen).and_then(|_| self.comma_separated(item));
         let items = items.and_then(|items| self.expect(TokenKind::RightParen).map(|_| items));
         items.map_err(|error| error.hint(usage))

@@ -26,6 +26,7 @@ mod script;
 mod select_list;
 mod set;
 mod show;
+mod source;
 mod standard;
 mod statement;
 mod storage;

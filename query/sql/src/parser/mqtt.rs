@@ -2,15 +2,19 @@
 
 use model::limits::{COLUMNS_MAX, TAGS_MAX};
 use model::mqtt::{Filter, MAPPING_OPTIONS};
+use model::source::Mapping;
 use model::template::{self, Piece};
 use model::{Code, Error, Place, Result};
 
 use super::{NEAR_BYTES_MAX, NameKind, Parser, check_name, clip};
 use crate::ast::{
-    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat,
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, ObjectName, PayloadFormat,
     SessionOwner, ShowMqtt,
 };
 use crate::lexer::{Token, TokenKind};
+
+/// Names from [`MAPPING_OPTIONS`], and their values.
+type Options = Vec<(String, String)>;
 
 const VERBS: [&str; 5] = ["CREATE", "ALTER", "DROP", "GRANT", "REVOKE"];
 const TOKEN_BYTES_MAX: usize = 256;
@@ -147,23 +151,8 @@ impl Parser<'_> {
         self.expect_word("FOR")?;
         let filter = self.mqtt_filter()?;
         self.expect_word("INTO")?;
-        let stable = self.object_name(NameKind::Table)?;
-        self.expect_word("TABLE")?;
-        let table = self.table_template(&filter)?;
-        let template = |parser: &mut Self| parser.mapping_template(&filter);
-        let tags = if self.take_word("TAGS") {
-            self.named_values(TAGS_MAX, &[], None, template)?
-        } else {
-            Vec::new()
-        };
-        self.expect_word("COLUMNS")?;
-        let mut takes_all_keys = false;
-        let columns = self.named_values(COLUMNS_MAX, &tags, Some(&mut takes_all_keys), template)?;
-        let mut options = self.mapping_options()?;
-        let format = if self.take_word("FORMAT") { self.payload_format()? } else { PayloadFormat::Json };
-        if options.is_empty() {
-            options = self.mapping_options()?;
-        }
+        let (stable, Mapping { table, tags, columns, takes_all_keys, format, .. }, options) =
+            self.mapping_clauses(Some(&filter))?;
         Ok(MqttStatement::CreateMapping(CreateMqttMapping {
             if_not_exists,
             name,
@@ -178,9 +167,35 @@ impl Parser<'_> {
         }))
     }
 
+    /// What follows INTO in a mapping or a source. Without a `filter`, the variables of templates are not checked.
+    pub(super) fn mapping_clauses(
+        &mut self,
+        filter: Option<&Filter>,
+    ) -> Result<(ObjectName, Mapping, Options)> {
+        let stable = self.object_name(NameKind::Table)?;
+        self.expect_word("TABLE")?;
+        let table = self.table_template(filter)?;
+        let template = |parser: &mut Self| parser.mapping_template(filter);
+        let tags = if self.take_word("TAGS") {
+            self.named_values(TAGS_MAX, &[], None, template)?
+        } else {
+            Vec::new()
+        };
+        self.expect_word("COLUMNS")?;
+        let mut takes_all_keys = false;
+        let columns = self.named_values(COLUMNS_MAX, &tags, Some(&mut takes_all_keys), template)?;
+        let mut options = self.mapping_options()?;
+        let format = if self.take_word("FORMAT") { self.payload_format()? } else { PayloadFormat::Json };
+        if options.is_empty() {
+            options = self.mapping_options()?;
+        }
+        let mapping = Mapping { stable: stable.name.clone(), table, tags, columns, takes_all_keys, format };
+        Ok((stable, mapping, options))
+    }
+
     /// `[WITH ('option' = 'value', ..)]`
-    fn mapping_options(&mut self) -> Result<Vec<(String, String)>> {
-        let mut options: Vec<(String, String)> = Vec::new();
+    pub(super) fn mapping_options(&mut self) -> Result<Options> {
+        let mut options = Options::new();
         if !self.take_word("WITH") {
             return Ok(options);
         }
@@ -206,10 +221,8 @@ impl Parser<'_> {
     }
 
     fn payload_format(&mut self) -> Result<PayloadFormat> {
-        let formats =
-            [("JSON", PayloadFormat::Json), ("TEXT", PayloadFormat::Text), ("CSV", PayloadFormat::Csv)];
-        let found = formats.into_iter().find(|(word, _)| self.take_word(word));
-        found.map(|(_, format)| format).ok_or_else(|| self.unexpected())
+        let found = PayloadFormat::ALL.into_iter().find(|format| self.take_word(format.name()));
+        found.ok_or_else(|| self.unexpected())
     }
 
     fn drop_mqtt(&mut self) -> Result<MqttStatement> {
@@ -353,11 +366,12 @@ impl Parser<'_> {
     }
 
     /// A template whose variables exist for the topics that `filter` matches.
-    fn mapping_template(&mut self, filter: &Filter) -> Result<String> {
+    fn mapping_template(&mut self, filter: Option<&Filter>) -> Result<String> {
         let token = self.peek();
         let text = self.mqtt_value()?;
         let pieces = template::parse(&text)
             .map_err(|why| self.invalid_at(token, format_args!("the template {why}")))?;
+        let Some(filter) = filter else { return Ok(text) };
         let levels =
             if filter.as_str().ends_with('#') { usize::MAX } else { filter.as_str().split('/').count() };
         for piece in pieces {
@@ -374,7 +388,7 @@ impl Parser<'_> {
         Ok(text)
     }
 
-    fn table_template(&mut self, filter: &Filter) -> Result<String> {
+    fn table_template(&mut self, filter: Option<&Filter>) -> Result<String> {
         let token = self.peek();
         let text = self.mapping_template(filter)?;
         // Its fixed text, with one character for each placeholder.
@@ -395,7 +409,8 @@ impl Parser<'_> {
     }
 
     fn invalid_at(&self, token: Token, what: impl std::fmt::Display) -> Error {
-        Error::with(Code::MqttDefinition, what).at(self.place_of(token))
+        let code = if self.is_about_source() { Code::IntegrationConfig } else { Code::MqttDefinition };
+        Error::with(code, what).at(self.place_of(token))
     }
 
     fn place_of(&self, token: Token) -> Place {

@@ -74,7 +74,7 @@ impl Parser<'_> {
     }
 
     /// Without a name after it, QUEUE is the name of an integration.
-    fn take_dead_letters_of_queue(&mut self) -> bool {
+    pub(super) fn take_dead_letters_of_queue(&mut self) -> bool {
         let is_limit = self.is_word(self.peek_at(4), "LIMIT") && self.peek_at(5).kind == TokenKind::Integer;
         let has_name = !is_limit && !matches!(self.peek_at(4).kind, TokenKind::End | TokenKind::Semicolon);
         has_name && self.take_words(&["DEAD", "LETTERS", "FROM", "QUEUE"])
@@ -111,7 +111,7 @@ impl Parser<'_> {
     }
 
     /// A queue's name keeps its case also without quotes.
-    fn queue_name(&mut self) -> Result<String> {
+    pub(super) fn queue_name(&mut self) -> Result<String> {
         if self.at(TokenKind::Word) {
             let token = self.bump();
             return Ok(self.text_of(token).to_owned());
@@ -129,7 +129,7 @@ impl Parser<'_> {
         id.map_err(|error| error.hint("SHOW ALARMS lists the ids"))
     }
 
-    fn expect_words(&mut self, words: &[&str], usage: &str) -> Result<()> {
+    pub(super) fn expect_words(&mut self, words: &[&str], usage: &str) -> Result<()> {
         words.iter().try_for_each(|word| self.expect_word(word)).map_err(|error| error.hint(usage))
     }
 }

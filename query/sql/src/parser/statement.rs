@@ -3,7 +3,7 @@
 use model::{Result, SqlDialect};
 
 use super::{NameKind, Parser};
-use crate::ast::Statement;
+use crate::ast::{IntegrationStatement, RuleStatement, Statement};
 use crate::lexer::TokenKind;
 
 impl Parser<'_> {
@@ -59,6 +59,7 @@ impl Parser<'_> {
             "COMPACT" => self.compact(),
             "TRIM" => self.trim_database(),
             "RELOAD" => self.reload_topic(),
+            "RETRY" => self.retry_dead_letters(),
             "KILL" => {
                 self.bump();
                 if self.take_word("QUERY") {
@@ -192,6 +193,15 @@ impl Parser<'_> {
         }
         let (name, value) = first.split_once(' ').unwrap_or((&first, ""));
         Ok(Statement::AlterConfig { name: name.into(), value: value.trim().into() })
+    }
+
+    fn retry_dead_letters(&mut self) -> Result<Statement> {
+        self.bump();
+        if self.take_dead_letters_of_queue() {
+            return Ok(Statement::Rules(RuleStatement::RetryDeadLetters { queue: self.queue_name()? }));
+        }
+        self.expect_words(&["DEAD", "LETTERS", "FROM"], "write RETRY DEAD LETTERS FROM [QUEUE] name")?;
+        Ok(Statement::Integration(IntegrationStatement::RetryDeadLetters(self.integration_name()?)))
     }
 
     fn delete(&mut self) -> Result<Statement> {

@@ -11,6 +11,7 @@ mod oracle;
 mod queries;
 mod rejected;
 mod rules;
+mod source;
 mod stream;
 
 use model::{Code, Error};

@@ -25,6 +25,7 @@ pub(super) const DIALECT: &[&str] = &[
     "GRANT READ ON db.* TO u",
     "CREATE TOKEN k FROM USER u TTL 1",
     "CREATE INTEGRATION i TYPE HTTP FROM TOPIC p WITH ('url' = 'x', 'batch' = 1)",
+    "CREATE SOURCE s TYPE KAFKA WITH ('topics' = 'x') INTO d.s TABLE 't${key}' COLUMNS (*) FORMAT JSON",
     "CREATE MQTT MAPPING p FOR 'a/+' INTO db.m TABLE 't' COLUMNS (v = 'x') FORMAT JSON",
     "ALTER QUEUE q SKIP PARTITION 1 TO VERSION 5",
     "REDISTRIBUTE VGROUP 2 DNODE 1 DNODE 3",
