@@ -19,7 +19,7 @@ impl ServiceHooks for Services {
         statement: ServiceStatement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         match statement {
-            ServiceStatement::Integration(statement) => self.integrations.execute(session, *statement),
+            ServiceStatement::Integration(statement) => self.integrations.execute(session, cx, *statement),
             ServiceStatement::ShowIntegration(show) => self.integrations.show(session, cx, show),
             ServiceStatement::Mqtt(statement) => self.mqtt.execute(session, cx, *statement),
             ServiceStatement::ShowMqtt(show) => self.mqtt.show(session, cx, show),

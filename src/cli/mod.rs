@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use model::Error;
-use tool_admin::{BackupArgs, ChainArgs, IntegrationArgs};
+use tool_admin::{BackupArgs, ChainArgs, IntegrationArgs, SourceArgs};
 use tool_bench::BenchArgs;
 use tool_common::{CommandFuture, connect, is_broken_pipe, print_error};
 use tool_demo::DemoArgs;
@@ -84,6 +84,9 @@ enum Command {
     /// Manage integrations, which forward topics to other systems
     #[command(disable_help_flag = true)]
     Integration(IntegrationArgs),
+    /// Manage sources, which read from MQTT brokers and Kafka
+    #[command(disable_help_flag = true)]
+    Source(SourceArgs),
     /// Import, export and test rule chains
     #[command(disable_help_flag = true)]
     Chain(ChainArgs),
@@ -182,6 +185,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
         Command::Restore(args) => block_on(tool_offline::restore(args)),
         Command::Recover(args) => tool_offline::recover(&args),
         Command::Integration(args) => block_on(tool_admin::integration(args)),
+        Command::Source(args) => block_on(tool_admin::source(args)),
         Command::Chain(args) => block_on(tool_admin::chain(args)),
         Command::Demo(args) => block_on(tool_demo::demo(args)),
         Command::Bench(args) => block_on(tool_bench::bench(args)),
@@ -245,6 +249,7 @@ mod tests {
             "integration",
             "integration create",
             "integration events",
+            "source",
             "chain",
             "chain import",
             "chain test",

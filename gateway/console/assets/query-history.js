@@ -11,7 +11,7 @@ const USER = find(".workbench", HTMLElement).dataset["user"];
 const KEY = `tidemark.history.${USER}`;
 const DRAFT_KEY = `tidemark.draft.${USER}`;
 /** The server has not seen a draft, so this is a coarser form of its test for secrets. */
-const SECRET_HINT = /pass|token|crypt|integration|chain|[{]|\b(md5|sha\d*|digest)\b|\bwith\s*[(]/i;
+const SECRET_HINT = /pass|token|crypt|integration|source|chain|[{]|\b(md5|sha\d*|digest)\b|\bwith\s*[(]/i;
 
 const panel = find("#history", HTMLElement);
 const toggle = find("#show-history", HTMLButtonElement);

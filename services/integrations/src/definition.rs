@@ -1,18 +1,22 @@
-//! The part of an integration that its user chooses.
+//! The part of an integration or a source that its user chooses.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use model::integration::{Integration, SecretJson, SinkType};
+use model::integration::{Direction, Integration, SecretJson, SinkType};
 use model::mqtt::{Filter, MESSAGES_TOPIC};
+use model::source::{self, Inbound};
 use model::{Code, Error, Result, secrets};
 use query::ast::IntegrationSource;
 use serde_json::{Map, Value};
 
+use crate::target;
+
+pub(crate) const CLIENT: &str = "clientConfiguration";
 const NAME_BYTES_MAX: usize = 255;
 /// The limit for topics, and for filters.
 const SOURCES_MAX: usize = 256;
-/// The limit for the configuration, for all filters together, and for `additionalInfo`.
+/// The limit for the configuration, for all filters together, for a source's target, and for `additionalInfo`.
 const JSON_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) type Object = Map<String, Value>;
@@ -22,23 +26,32 @@ pub(crate) struct Definition {
     pub name: String,
     pub sink: SinkType,
     pub is_enabled: bool,
-    pub source: IntegrationSource,
+    pub flow: Flow,
     pub configuration: Object,
     pub additional_info: String,
+}
+
+/// The end of the messages' way that is in this server.
+pub(crate) enum Flow {
+    /// What an integration reads.
+    Out(IntegrationSource),
+    /// Where a source writes.
+    In(Inbound),
 }
 
 impl Definition {
     /// Its secrets are masked, as in a definition that a client has read.
     pub fn of(integration: &Integration) -> Result<Self> {
-        let source = match integration.filters.as_slice() {
-            [] => IntegrationSource::Topics(integration.topics.clone()),
-            filters => IntegrationSource::Mqtt(filters.to_vec()),
+        let flow = match (&integration.inbound, integration.filters.as_slice()) {
+            (Some(inbound), _) => Flow::In(inbound.clone()),
+            (None, []) => Flow::Out(IntegrationSource::Topics(integration.topics.clone())),
+            (None, filters) => Flow::Out(IntegrationSource::Mqtt(filters.to_vec())),
         };
         Ok(Self {
             name: integration.name.clone(),
             sink: integration.sink,
             is_enabled: integration.disabled_ms.is_none(),
-            source,
+            flow,
             configuration: masked_configuration(integration)?,
             additional_info: integration.additional_info.clone(),
         })
@@ -46,18 +59,30 @@ impl Definition {
 
     /// The topics that its consumer group reads.
     pub fn topics(&self) -> Vec<String> {
-        match &self.source {
-            IntegrationSource::Topics(topics) => topics.clone(),
-            IntegrationSource::Mqtt(_) => vec![MESSAGES_TOPIC.to_owned()],
+        match &self.flow {
+            Flow::Out(IntegrationSource::Topics(topics)) => topics.clone(),
+            Flow::Out(IntegrationSource::Mqtt(_)) => vec![MESSAGES_TOPIC.to_owned()],
+            Flow::In(_) => Vec::new(),
         }
     }
 
-    /// Empty unless the source is MQTT.
+    /// Empty unless it forwards the messages of the MQTT listener.
     pub fn filters(&self) -> &[Filter] {
-        match &self.source {
-            IntegrationSource::Topics(_) => &[],
-            IntegrationSource::Mqtt(filters) => filters,
+        match &self.flow {
+            Flow::Out(IntegrationSource::Topics(_)) | Flow::In(_) => &[],
+            Flow::Out(IntegrationSource::Mqtt(filters)) => filters,
         }
+    }
+
+    pub const fn inbound(&self) -> Option<&Inbound> {
+        match &self.flow {
+            Flow::Out(_) => None,
+            Flow::In(inbound) => Some(inbound),
+        }
+    }
+
+    pub const fn direction(&self) -> Direction {
+        if self.inbound().is_some() { Direction::Source } else { Direction::Sink }
     }
 
     /// Checks what needs neither the catalog nor an executor, and returns the configuration as it is stored.
@@ -68,13 +93,15 @@ impl Definition {
                 format_args!("expected 1 to {NAME_BYTES_MAX} bytes without control characters"),
             ));
         }
-        match &self.source {
-            IntegrationSource::Topics(topics) => {
+        match &self.flow {
+            Flow::Out(IntegrationSource::Topics(topics)) => {
                 check_sources("configuration.topics", "topic", topics.iter().map(String::as_str))?;
             }
-            IntegrationSource::Mqtt(filters) => {
+            Flow::Out(IntegrationSource::Mqtt(filters)) => {
                 check_sources("configuration.topicFilters", "filter", filters.iter().map(Filter::as_str))?;
             }
+            Flow::In(Inbound { mapping: Some(mapping), .. }) => target::check_variables(self.sink, mapping)?,
+            Flow::In(_) => {}
         }
         self.starts_at_latest()?;
         self.is_spread()?;
@@ -82,6 +109,7 @@ impl Definition {
         for (path, bytes) in [
             ("configuration", text.len()),
             ("configuration.topicFilters", self.filters().iter().map(|filter| filter.as_str().len()).sum()),
+            ("into", self.inbound().map_or(0, |inbound| target::to_sql(inbound).len())),
             ("additionalInfo", self.additional_info.len()),
         ] {
             if bytes > JSON_BYTES_MAX {
@@ -109,7 +137,7 @@ impl Definition {
         spread.ok_or_else(|| invalid("delivery.spread", "expected true or false"))
     }
 
-    fn delivery(&self, key: &str) -> Option<&Value> {
+    pub fn delivery(&self, key: &str) -> Option<&Value> {
         self.configuration.get("delivery")?.get(key).filter(|value| !value.is_null())
     }
 }
@@ -137,6 +165,11 @@ pub(crate) fn configuration_of(integration: &Integration) -> Result<Object> {
     serde_json::from_str(&integration.configuration.0).map_err(|_| {
         Error::internal(format_args!("the stored configuration is not a JSON object: id={}", integration.id))
     })
+}
+
+/// The `topics` or `filters` of a source. An executor has validated them, or will.
+pub(crate) fn client_list(configuration: &Object, key: &str) -> Vec<String> {
+    configuration.get(CLIENT).and_then(|client| client.get(key)).and_then(source::list).unwrap_or_default()
 }
 
 /// An error about the member at a JSON path. `problem` must not quote the value, which may be a secret.

@@ -1,26 +1,57 @@
-//! Creates, changes and drops integrations. Validation comes first, so a refused change leaves no trace.
+//! Creates, changes and drops integrations and sources. Validation comes first, so a refused change leaves no trace.
 
 use engine::Session;
 use engine::service::random_bytes;
 use futures::future::BoxFuture;
 use mnode::IntegrationChange;
-use model::executor::Check;
-use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
+use model::executor::{Check, SourceCheck};
+use model::integration::{Direction, Integration, IntegrationId, SecretJson, SinkType};
 use model::mqtt::Filter;
+use model::source::Inbound;
 use model::{Code, Error, Result, secrets};
 use query::ast::IntegrationSource;
 use routing::MetadataChange;
 
-use crate::definition::{Definition, configuration_of};
+use crate::broker_session::retired_filters;
+use crate::definition::{CLIENT, Definition, Flow, configuration_of, invalid};
 use crate::service::Integrations;
+use crate::target;
 
-const CLIENT: &str = "clientConfiguration";
 /// The members of [`CLIENT`] that decide who can read what the sink sends.
-const DESTINATION: [&str; 7] =
-    ["restEndpointUrl", "host", "port", "ssl", "bootstrapServers", "otherProperties", "credentials/caCert"];
+const DESTINATION: [&str; 8] = [
+    "restEndpointUrl",
+    "host",
+    "port",
+    "ssl",
+    "virtualHost",
+    "bootstrapServers",
+    "otherProperties",
+    "credentials/caCert",
+];
+
+/// How a definition is saved.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SaveOptions {
+    pub if_not_exists: bool,
+    /// Whether the other system must be reachable.
+    pub connect: bool,
+    /// Whether a new integration gets a warning if it relies on SKIP_ALL. The REST API gives none, because its clients
+    /// may take any warning for a mistake.
+    pub notes_defaults: bool,
+}
+
+impl SaveOptions {
+    pub const fn of_statement(if_not_exists: bool, connect: bool) -> Self {
+        Self { if_not_exists, connect, notes_defaults: true }
+    }
+
+    pub fn connecting(connect: bool) -> Self {
+        Self { connect, ..Self::default() }
+    }
+}
 
 impl Integrations {
-    /// Makes the integration's executor start it again.
+    /// Makes the executor of an integration or a source start it again.
     ///
     /// # Errors
     /// If it is missing, disabled or another user's.
@@ -34,14 +65,17 @@ impl Integrations {
             session.check_open()?;
             let stored = self.own_integration_by_id(session, id)?;
             if stored.disabled_ms.is_some() {
-                return Err(Error::with(Code::IntegrationDisabled, &stored.name));
+                let text = format!("{} is disabled: {}", stored.direction().noun(), stored.name);
+                let hint = format!("run ENABLE {}", stored.direction().keyword());
+                return Err(Error::text(Code::IntegrationDisabled, text).hint(hint));
             }
             let unchanged = IntegrationChange::Update(Box::new(Integration::clone(&stored)));
             self.change_integration(session, id, unchanged, "REINIT").await
         })
     }
 
-    /// Drops an integration and its offsets. Its events stay until they expire.
+    /// Drops an integration and its offsets, or a source. Its events stay until they expire. Returns a warning if
+    /// something of it remains in the other system.
     ///
     /// # Errors
     /// If it is missing or another user's.
@@ -50,11 +84,12 @@ impl Integrations {
         &'a self,
         session: &'a Session,
         id: IntegrationId,
-    ) -> BoxFuture<'a, Result<()>> {
+    ) -> BoxFuture<'a, Result<Option<String>>> {
         Box::pin(async move {
             session.check_open()?;
-            self.own_integration_by_id(session, id)?;
-            self.change_integration(session, id, IntegrationChange::Drop { id }, "DELETED").await
+            let stored = self.own_integration_by_id(session, id)?;
+            self.change_integration(session, id, IntegrationChange::Drop { id }, "DELETED").await?;
+            Ok(self.clear_broker_session(&stored).await)
         })
     }
 
@@ -63,10 +98,10 @@ impl Integrations {
         &self,
         session: &Session,
         mut definition: Definition,
-        if_not_exists: bool,
-        connect: bool,
+        options: SaveOptions,
     ) -> Result<(IntegrationId, Vec<String>)> {
         let configuration = self.admit_integration(session, None, &mut definition)?;
+        let if_not_exists = options.if_not_exists;
         let limit = self.engine.limits().integrations.count_max;
         if limit > 0
             && u32::try_from(self.engine.metadata().integrations().count()).unwrap_or(u32::MAX) >= limit
@@ -74,7 +109,7 @@ impl Integrations {
             return Err(Error::with(Code::IntegrationLimit, format_args!("limit={limit}")));
         }
         let id = random_id();
-        let warnings = self.ask_executor(session, id, &definition, &configuration, connect).await?;
+        let warnings = self.ask_executor(session, id, &definition, &configuration, options).await?;
         if !definition.filters().is_empty() {
             // A statement that is bound to fail must not leave the database behind.
             if !if_not_exists && self.engine.metadata().integration(&definition.name).is_some() {
@@ -90,6 +125,7 @@ impl Integrations {
             start: self.engine.latest_offsets(skipped).await?,
             filters: definition.filters().to_vec(),
             is_spread: definition.is_spread()?,
+            inbound: definition.inbound().cloned(),
             name: definition.name,
             sink: definition.sink,
             owner: session.user.to_string(),
@@ -118,7 +154,8 @@ impl Integrations {
         let configuration = self.admit_integration(session, Some(stored), &mut definition)?;
         let mut warnings = Vec::new();
         if connect || configuration != stored.configuration || definition.filters() != stored.filters {
-            warnings = self.ask_executor(session, stored.id, &definition, &configuration, connect).await?;
+            let options = SaveOptions::connecting(connect);
+            warnings = self.ask_executor(session, stored.id, &definition, &configuration, options).await?;
         }
         if stored.filters.is_empty() && !definition.filters().is_empty() {
             self.logs.ensure_mqtt_database().await?;
@@ -134,6 +171,7 @@ impl Integrations {
         let updated = Integration {
             filters: definition.filters().to_vec(),
             is_spread: definition.is_spread()?,
+            inbound: updated_inbound(stored, &definition)?,
             name: definition.name,
             disabled_ms: (!definition.is_enabled)
                 .then(|| stored.disabled_ms.unwrap_or_else(|| self.engine.now_ms())),
@@ -149,7 +187,7 @@ impl Integrations {
         Ok(warnings)
     }
 
-    /// Has an executor connect to the sink, and returns its warnings.
+    /// Has an executor connect to the other system, and returns its warnings.
     pub(crate) async fn check_connection(
         &self,
         session: &Session,
@@ -158,7 +196,7 @@ impl Integrations {
     ) -> Result<Vec<String>> {
         let configuration = self.admit_integration(session, stored, definition)?;
         let id = stored.map_or_else(random_id, |stored| stored.id);
-        self.ask_executor(session, id, definition, &configuration, true).await
+        self.ask_executor(session, id, definition, &configuration, SaveOptions::connecting(true)).await
     }
 
     /// Applies a change and records it as the lifecycle event `event`.
@@ -206,8 +244,39 @@ impl Integrations {
             );
         }
         let configuration = definition.validate()?;
-        self.require_source(session, stored, &definition.source)?;
-        Ok(configuration)
+        match &definition.flow {
+            Flow::Out(source) => self.require_source(session, stored, source)?,
+            Flow::In(inbound) => self.admit_target(session, stored, inbound)?,
+        }
+        self.check_name_is_free(definition).map(|()| configuration)
+    }
+
+    /// The mnode refuses any name that is taken. This explains a name that SHOW does not list, also with IF NOT EXISTS.
+    fn check_name_is_free(&self, definition: &Definition) -> Result<()> {
+        match self.engine.metadata().integration(&definition.name).map(|found| found.direction()) {
+            Some(other) if other != definition.direction() => Err(Error::text(
+                Code::IntegrationExists,
+                format!("{} already exists: {}", other.noun(), definition.name),
+            )
+            .hint("integrations and sources share their names: choose another")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Only a new target is checked, so that a source can still be disabled after its privilege or its table has changed.
+    fn admit_target(&self, session: &Session, stored: Option<&Integration>, inbound: &Inbound) -> Result<()> {
+        if stored.and_then(|stored| stored.inbound.as_ref()).is_some_and(|old| target::is_same(old, inbound))
+        {
+            return Ok(());
+        }
+        let name = &inbound.database;
+        if model::is_server_database(name) {
+            return Err(invalid("into", format_args!("{name} is a system database"))
+                .hint("write to a database of your own"));
+        }
+        self.engine.require_write(session, name)?;
+        let metadata = self.engine.metadata();
+        mappings::check_source(inbound, metadata.catalog().database(name)?, self.engine.time_zone())
     }
 
     /// Only added sources need a privilege, so that an owner who has lost one can still disable the integration.
@@ -249,18 +318,27 @@ impl Integrations {
         id: IntegrationId,
         definition: &Definition,
         configuration: &SecretJson,
-        connect: bool,
+        options: SaveOptions,
     ) -> Result<Vec<String>> {
         // A check can open connections, so it needs the privilege even if nothing is saved.
         self.engine.require_create_integration(session)?;
         let (sink, filters) = (definition.sink, definition.filters());
         let may_loop = sink == SinkType::Mqtt && !filters.is_empty();
+        let source = definition.inbound().map(|inbound| SourceCheck {
+            id,
+            origin_ns: inbound.origin_ns,
+            clears_session: false,
+        });
+        let relies_on_default =
+            definition.direction() == Direction::Sink && definition.delivery("ackStrategy").is_none();
         let check = Check {
             sink,
             configuration: configuration.clone(),
             filters: filters.to_vec(),
             mqtt_listeners: if may_loop { self.relay.listeners().await } else { Vec::new() },
-            connect,
+            connect: options.connect,
+            notes_default_strategy: options.notes_defaults && relies_on_default,
+            source,
             timeout_ms: u32::try_from(self.engine.limits().integrations.check_timeout.as_millis())
                 .unwrap_or(u32::MAX),
         };
@@ -276,6 +354,25 @@ impl Integrations {
         );
         Ok(warnings)
     }
+}
+
+/// The target of `definition` with what the server keeps for a source. `None` for an integration.
+fn updated_inbound(stored: &Integration, definition: &Definition) -> Result<Option<Inbound>> {
+    let (Some(old), Some(new)) = (&stored.inbound, definition.inbound()) else { return Ok(None) };
+    let mut inbound = Inbound { origin_ns: old.origin_ns, ..new.clone() };
+    if stored.sink == SinkType::Mqtt {
+        if stored.is_spread && !definition.is_spread()? {
+            return Err(invalid(
+                "delivery.spread",
+                "cannot be turned off, because the broker has several sessions for it",
+            )
+            .hint("drop the source, which clears them, and create it again"));
+        }
+        let configuration = configuration_of(stored)?;
+        inbound.retired_filters =
+            retired_filters(&old.retired_filters, &configuration, &definition.configuration);
+    }
+    Ok(Some(inbound))
 }
 
 fn random_id() -> IntegrationId {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use engine::{Engine, Session};
+use mappings::SourceWriter;
 use mnode::Metadata;
-use model::integration::{Integration, IntegrationId};
+use model::integration::{Direction, Integration, IntegrationId};
 use model::{Code, Error, Result};
 use routing::relay::MqttRelay;
 use system_logs::SystemLogs;
@@ -15,22 +16,47 @@ pub struct Integrations {
     pub(crate) engine: Arc<Engine>,
     pub(crate) logs: Arc<SystemLogs>,
     pub(crate) relay: Arc<MqttRelay>,
+    pub(crate) sources_writer: Arc<SourceWriter>,
 }
 
 impl Integrations {
     /// `relay` knows the MQTT listeners of the cluster, to which a sink must not publish in a loop.
     #[must_use]
-    pub const fn new(engine: Arc<Engine>, logs: Arc<SystemLogs>, relay: Arc<MqttRelay>) -> Self {
-        Self { engine, logs, relay }
+    pub const fn new(
+        engine: Arc<Engine>,
+        logs: Arc<SystemLogs>,
+        relay: Arc<MqttRelay>,
+        sources_writer: Arc<SourceWriter>,
+    ) -> Self {
+        Self { engine, logs, relay, sources_writer }
     }
 
-    /// The integration called `name`, if the user owns it or is a super user.
+    /// The integration or source called `name`, if the user owns it or is a super user.
     pub(crate) fn own_integration(&self, session: &Session, name: &str) -> Result<Arc<Integration>> {
         let metadata = self.engine.metadata();
         let found = metadata.integration(name).ok_or_else(|| Error::with(Code::IntegrationNotExist, name))?;
         require_owner(&metadata, session, found)
     }
 
+    /// As [`Self::own_integration`], for a statement that says which of the two it means.
+    pub(crate) fn own_named(
+        &self,
+        session: &Session,
+        direction: Direction,
+        name: &str,
+    ) -> Result<Arc<Integration>> {
+        let metadata = self.engine.metadata();
+        let found = metadata.integration(name).ok_or_else(|| direction.missing(name))?;
+        let found = require_owner(&metadata, session, found)?;
+        if found.direction() == direction {
+            return Ok(found);
+        }
+        let hint =
+            format!("for {name}, write {} instead of {}", found.direction().keyword(), direction.keyword());
+        Err(direction.missing(name).hint(hint))
+    }
+
+    /// The integration or source with this id, if the user owns it or is a super user.
     pub(crate) fn own_integration_by_id(
         &self,
         session: &Session,
@@ -42,10 +68,16 @@ impl Integrations {
         require_owner(&metadata, session, found)
     }
 
-    /// In order of creation.
+    /// In order of creation, and without sources.
     pub(crate) fn own_integrations(&self, session: &Session) -> Vec<Arc<Integration>> {
+        self.owned(session, Direction::Sink)
+    }
+
+    /// In order of creation.
+    pub(crate) fn owned(&self, session: &Session, direction: Direction) -> Vec<Arc<Integration>> {
         let metadata = self.engine.metadata();
-        metadata.integrations().filter_map(|found| require_owner(&metadata, session, found).ok()).collect()
+        let all = metadata.integrations().filter(|found| found.direction() == direction);
+        all.filter_map(|found| require_owner(&metadata, session, found).ok()).collect()
     }
 }
 

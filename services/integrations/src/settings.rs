@@ -7,9 +7,8 @@ use model::{Error, Result};
 use query::ast::IntegrationSetting;
 use serde_json::Value;
 
-use crate::definition::{Object, invalid, masked_configuration};
+use crate::definition::{CLIENT, Object, invalid, masked_configuration};
 
-const CLIENT: &str = "clientConfiguration";
 const DELIVERY_KEYS: [&str; 11] = [
     "ackStrategy",
     "retries",
@@ -54,8 +53,10 @@ pub(crate) fn set(configuration: &mut Object, settings: &[IntegrationSetting]) -
 /// Removes each key, and the objects that this leaves empty.
 pub(crate) fn unset(configuration: &mut Object, keys: &[String]) -> Result<()> {
     keys.iter().try_for_each(|key| {
-        remove(configuration, &path_of(key)?)
-            .ok_or_else(|| invalid(key, "the key is not set").hint("SHOW CREATE INTEGRATION lists the keys"))
+        remove(configuration, &path_of(key)?).ok_or_else(|| {
+            invalid(key, "the key is not set")
+                .hint("SHOW CREATE INTEGRATION or SHOW CREATE SOURCE lists the keys")
+        })
     })
 }
 

@@ -1,22 +1,23 @@
-//! SHOW for integrations, their events and their executors.
+//! SHOW for integrations and sources, their events and their executors.
 
 use engine::service::Listing;
 use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
-use model::integration::Integration;
+use model::integration::{Direction, Integration};
 use model::{Result, quote_name, quote_text};
-use query::ast::ShowIntegration;
+use query::ast::{ShowIntegration, ShowSource};
 use serde_json::Value;
-use system_logs::{EventFilter, dead_letters_query, events_query};
+use system_logs::{EventFilter, events_query};
 
 use crate::entity::to_entity;
 use crate::service::Integrations;
 use crate::settings::to_settings;
 use crate::status::Condition;
-use crate::tables::{EXECUTORS, INTEGRATIONS};
+use crate::tables::{EXECUTORS, INTEGRATIONS, SOURCES};
+use crate::target;
 
 impl Integrations {
-    /// Runs SHOW for integrations, their events or their executors.
+    /// Runs SHOW for integrations, sources, their events or their executors.
     #[inline(never)]
     pub fn show<'a>(
         &'a self,
@@ -25,7 +26,18 @@ impl Integrations {
         show: ShowIntegration,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
+            let direction =
+                if matches!(show, ShowIntegration::Source(_)) { Direction::Source } else { Direction::Sink };
+            let find = |name: &str| self.own_named(session, direction, name);
             let (query, count) = match show {
+                ShowIntegration::Source(ShowSource::List { like }) => {
+                    let (listing, rows) = (Listing::of(SOURCES), self.source_rows(session).await?);
+                    return self
+                        .engine
+                        .list_from(session, cx, listing.like("name", like), rows)
+                        .await
+                        .map(Outcome::Rows);
+                }
                 ShowIntegration::List { like } => {
                     let (listing, rows) = (Listing::of(INTEGRATIONS), self.integration_rows(session).await?);
                     return self
@@ -42,22 +54,24 @@ impl Integrations {
                         .await
                         .map(Outcome::Rows);
                 }
-                ShowIntegration::Create(name) => {
-                    let sql = create_sql(&*self.own_integration(session, &name)?)?;
+                ShowIntegration::Create(name) | ShowIntegration::Source(ShowSource::Create(name)) => {
+                    let sql = create_sql(&*find(&name)?)?;
                     return Outcome::text([("name", vec![name]), ("create_sql", vec![sql])]);
                 }
-                ShowIntegration::Json(name) => {
-                    let integration = self.own_integration(session, &name)?;
+                ShowIntegration::Json(name) | ShowIntegration::Source(ShowSource::Json(name)) => {
+                    let integration = find(&name)?;
                     let executors = self.engine.mnode().executors().await?;
                     let entity = to_entity(&integration, &Condition::of(&integration, Some(&executors)))?;
                     return Outcome::text([("json", vec![Value::from(entity).to_string()])]);
                 }
-                ShowIntegration::Events { name, kind, limit } => {
+                ShowIntegration::Events { name, kind, limit }
+                | ShowIntegration::Source(ShowSource::Events { name, kind, limit }) => {
                     let filter = EventFilter { kind, ..EventFilter::default() };
-                    (events_query(self.own_integration(session, &name)?.id, &filter)?, limit)
+                    (events_query(find(&name)?.id, &filter)?, limit)
                 }
                 ShowIntegration::DeadLetters { name, limit } => {
-                    (dead_letters_query(self.own_integration(session, &name)?.id)?, limit)
+                    let id = self.own_integration(session, &name)?.id;
+                    return self.logs.show_dead_letters(cx, id, limit).await;
                 }
             };
             self.logs.show_events(cx, query, count).await
@@ -82,5 +96,10 @@ fn create_sql(integration: &Integration) -> Result<String> {
     };
     let settings = Vec::from_iter(to_settings(integration)?.into_iter().map(setting)).join(", ");
     let with = if settings.is_empty() { settings } else { format!(" WITH ({settings})") };
-    Ok(format!("CREATE INTEGRATION {name} TYPE {sink} FROM {source}{disabled}{with}"))
+    Ok(match &integration.inbound {
+        Some(inbound) => {
+            format!("CREATE SOURCE {name} TYPE {sink}{disabled}{with} {}", target::to_sql(inbound))
+        }
+        None => format!("CREATE INTEGRATION {name} TYPE {sink} FROM {source}{disabled}{with}"),
+    })
 }

@@ -1,25 +1,29 @@
 //! The SQL statements that change or check an integration.
 
-use engine::{Outcome, Session};
+use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
-use model::{Code, Result, Version};
+use model::integration::Direction;
+use model::{Result, Version};
 use query::ast::{AlterIntegration, CreateIntegration, IntegrationStatement};
 
-use crate::definition::{Definition, Object};
+use crate::definition::{Definition, Flow, Object};
 use crate::entity::parse_json;
+use crate::named::unchanged;
+use crate::save::SaveOptions;
 use crate::service::Integrations;
 use crate::settings;
 
 impl Integrations {
-    /// Runs a statement that changes or checks an integration.
+    /// Runs a statement that changes or checks an integration or a source.
     #[inline(never)]
     pub fn execute<'a>(
         &'a self,
         session: &'a Session,
+        cx: &'a StatementContext,
         statement: IntegrationStatement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            let notes = self.integration_notes(session, statement).await?;
+            let notes = self.integration_notes(session, cx, statement).await?;
             Ok(if notes.is_empty() { Outcome::Done } else { Outcome::Noted(notes.join("\n")) })
         })
     }
@@ -28,13 +32,22 @@ impl Integrations {
     async fn integration_notes(
         &self,
         session: &Session,
+        cx: &StatementContext,
         statement: IntegrationStatement,
     ) -> Result<Vec<String>> {
-        let find = |name: &str| self.own_integration(session, name);
+        const SINK: Direction = Direction::Sink;
+        let find = |name: &str| self.own_named(session, SINK, name);
         match statement {
-            IntegrationStatement::Create(create) => self.create_from_sql(session, create).await,
+            IntegrationStatement::Source(statement) => self.source_notes(session, cx, *statement).await,
+            IntegrationStatement::Create(create) => {
+                let options = SaveOptions::of_statement(create.if_not_exists, create.check);
+                self.create_named(session, definition_of(create)?, options).await
+            }
             IntegrationStatement::SaveJson { entity, check } => {
-                self.save_entity(session, parse_json(&entity)?, check).await.map(|(_, warnings)| warnings)
+                let options = SaveOptions::of_statement(false, check);
+                self.save_entity(session, SINK, parse_json(&entity)?, options)
+                    .await
+                    .map(|(_, warnings)| warnings)
             }
             IntegrationStatement::CheckJson(entity) => {
                 self.check_integration(session, parse_json(&entity)?).await
@@ -47,74 +60,46 @@ impl Integrations {
             IntegrationStatement::Skip { name, vgroup, version } => {
                 let stored = find(&name)?;
                 let has_moved = self.skip_backlog(session, &stored, vgroup, version.map(Version)).await?;
-                Ok(if has_moved { Vec::new() } else { unchanged(&name, "has already reached that version") })
+                Ok(if has_moved {
+                    Vec::new()
+                } else {
+                    unchanged(SINK, &name, "has already reached that version")
+                })
             }
-            IntegrationStatement::Enable(name) => self.set_enabled(session, &name, true).await,
-            IntegrationStatement::Disable(name) => self.set_enabled(session, &name, false).await,
-            IntegrationStatement::Restart(name) => {
-                self.restart_integration(session, find(&name)?.id).await.map(|()| Vec::new())
+            IntegrationStatement::Enable(name) => self.set_enabled(session, SINK, &name, true).await,
+            IntegrationStatement::Disable(name) => self.set_enabled(session, SINK, &name, false).await,
+            IntegrationStatement::Restart(name) => self.restart_named(session, SINK, &name).await,
+            IntegrationStatement::RetryDeadLetters(name) => {
+                let id = self.own_integration(session, &name)?.id;
+                Ok(vec![self.retry_dead_letters(session, id).await?.to_string()])
             }
-            IntegrationStatement::Check(name) => {
-                let stored = find(&name)?;
-                self.check_connection(session, Some(&stored), &mut Definition::of(&stored)?).await
-            }
+            IntegrationStatement::Check(name) => self.check_named(session, SINK, &name).await,
             IntegrationStatement::Drop { if_exists, name } => {
-                match async { self.drop_integration(session, find(&name)?.id).await }.await {
-                    Err(error) if !if_exists || error.code() != Code::IntegrationNotExist => Err(error),
-                    _ => Ok(Vec::new()),
-                }
+                self.drop_named(session, SINK, &name, if_exists).await
             }
         }
     }
+}
 
-    async fn create_from_sql(&self, session: &Session, create: CreateIntegration) -> Result<Vec<String>> {
-        let CreateIntegration { if_not_exists, name, sink, source, disabled, check, settings } = create;
-        if if_not_exists && self.own_integration(session, &name).is_ok() {
-            return Ok(unchanged(&name, "exists"));
-        }
-        let mut configuration = Object::new();
-        settings::set(&mut configuration, &settings)?;
-        let definition = Definition {
-            name,
-            sink,
-            is_enabled: !disabled,
-            source,
-            configuration,
-            additional_info: String::new(),
-        };
-        self.create_integration(session, definition, if_not_exists, check).await.map(|(_, warnings)| warnings)
-    }
-
-    async fn set_enabled(&self, session: &Session, name: &str, is_enabled: bool) -> Result<Vec<String>> {
-        let stored = self.own_integration(session, name)?;
-        let definition = Definition::of(&stored)?;
-        if definition.is_enabled == is_enabled {
-            return Ok(unchanged(
-                name,
-                if is_enabled { "is already enabled" } else { "is already disabled" },
-            ));
-        }
-        let mut notes =
-            self.update_integration(session, &stored, Definition { is_enabled, ..definition }, false).await?;
-        if stored.is_backlog_dropped {
-            notes.push(format!(
-                "integration {name} starts with new rows: its backlog expired while it was disabled"
-            ));
-        }
-        Ok(notes)
-    }
+fn definition_of(create: CreateIntegration) -> Result<Definition> {
+    let mut configuration = Object::new();
+    settings::set(&mut configuration, &create.settings)?;
+    Ok(Definition {
+        name: create.name,
+        sink: create.sink,
+        is_enabled: !create.disabled,
+        flow: Flow::Out(create.source),
+        configuration,
+        additional_info: String::new(),
+    })
 }
 
 fn altered(mut definition: Definition, change: AlterIntegration) -> Result<Definition> {
     match change {
         AlterIntegration::Set(settings) => settings::set(&mut definition.configuration, &settings)?,
         AlterIntegration::Unset(keys) => settings::unset(&mut definition.configuration, &keys)?,
-        AlterIntegration::Source(source) => definition.source = source,
+        AlterIntegration::Source(source) => definition.flow = Flow::Out(source),
         AlterIntegration::Rename(name) => definition.name = name,
     }
     Ok(definition)
-}
-
-fn unchanged(name: &str, reason: &str) -> Vec<String> {
-    vec![format!("integration {name} {reason}, nothing was changed")]
 }

@@ -56,6 +56,11 @@ impl<'a> Condition<'a> {
         self.reports.iter().map(|(_, status)| counter(status)).reduce(u64::saturating_add)
     }
 
+    /// The records that a source has still to read, if its executors know.
+    pub fn lag(&self) -> Option<u64> {
+        self.reports.iter().filter_map(|(_, status)| status.lag).reduce(u64::saturating_add)
+    }
+
     /// The service id and error of an executor on which it has failed, or else of any that reports an error.
     fn worst_error(&self) -> Option<(&'a str, &'a Error)> {
         let errors = self.reports.iter().filter(|(_, status)| status.error.is_some());

@@ -1,4 +1,4 @@
-//! The rows of SHOW INTEGRATIONS and SHOW EXECUTORS.
+//! The rows of SHOW INTEGRATIONS, SHOW SOURCES and SHOW EXECUTORS.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,16 @@ use engine::Session;
 use engine::service::{Cell, Kind, SystemTable};
 use mnode::ROOT;
 use model::Result;
-use model::integration::Integration;
+use model::integration::{Direction, Integration, SinkType};
+use model::source::Inbound;
 use query::source::Relation;
 
+use crate::definition::{client_list, masked_configuration};
 use crate::service::Integrations;
 use crate::status::Condition;
 
 pub(crate) const INTEGRATIONS: &str = "integrations";
+pub(crate) const SOURCES: &str = "sources";
 pub(crate) const EXECUTORS: &str = "executors";
 
 impl Integrations {
@@ -62,6 +65,51 @@ impl Integrations {
             ]);
         }
         table.relation(INTEGRATIONS)
+    }
+
+    pub(crate) async fn source_rows(&self, session: &Session) -> Result<Relation> {
+        let mut table = SystemTable::new(&[
+            ("name", Kind::Text),
+            ("id", Kind::Text),
+            ("type", Kind::Text),
+            ("enabled", Kind::Bool),
+            ("state", Kind::Text),
+            ("health", Kind::Text),
+            ("reason", Kind::Text),
+            ("reads", Kind::Text),
+            ("target", Kind::Text),
+            ("executors", Kind::Text),
+            ("lag_records", Kind::Big),
+            ("processed", Kind::Big),
+            ("errors", Kind::Big),
+            ("retries", Kind::Big),
+            ("disabled_since", Kind::Time),
+            ("owner", Kind::Text),
+        ]);
+        let executors = self.engine.mnode().executors().await?;
+        for source in self.owned(session, Direction::Source) {
+            let condition = Condition::of(&source, Some(&executors));
+            let key = if source.sink == SinkType::Mqtt { "filters" } else { "topics" };
+            table.push([
+                source.name.as_str().into(),
+                source.id.to_string().into(),
+                source.sink.name().into(),
+                Cell::Bool(source.disabled_ms.is_none()),
+                condition.state().into(),
+                condition.health().into(),
+                condition.reason().into(),
+                client_list(&masked_configuration(&source)?, key).join(", ").into(),
+                source.inbound.as_ref().map(target).into(),
+                condition.executors().into(),
+                condition.lag().into(),
+                condition.total(|status| status.processed).into(),
+                condition.total(|status| status.errors).into(),
+                condition.total(|status| status.retries).into(),
+                source.disabled_ms.map(Cell::TimeMs).into(),
+                source.owner.as_str().into(),
+            ]);
+        }
+        table.relation(SOURCES)
     }
 
     pub(crate) async fn executor_rows(&self, session: &Session) -> Result<Relation> {
@@ -118,4 +166,12 @@ impl Integrations {
 fn source(integration: &Integration) -> String {
     let filters = Vec::from_iter(integration.filters.iter().map(|filter| filter.as_str()));
     if filters.is_empty() { integration.topics.join(", ") } else { format!("MQTT {}", filters.join(", ")) }
+}
+
+/// The super table, or for line protocol the database.
+fn target(inbound: &Inbound) -> String {
+    match &inbound.mapping {
+        Some(mapping) => format!("{}.{}", inbound.database, mapping.stable),
+        None => inbound.database.clone(),
+    }
 }

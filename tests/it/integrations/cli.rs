@@ -8,7 +8,7 @@ use proto::executor::Body;
 use serde_json::{Value, json};
 
 use super::receiver::Receiver;
-use super::rest::{entity, http};
+use super::rest::{Api, entity, http};
 use super::{Fixture, Session};
 use crate::support::{Server, connect, tidemark, wait_for};
 
@@ -76,11 +76,23 @@ async fn a_file_is_read_as_editors_save_it() {
         ("ö", utf16("ö", u16::to_le_bytes)),
         ("ü", utf16("ü", u16::to_be_bytes)),
     ] {
-        assert_eq!(
-            send_file(&fixture.server, &["create"], bytes),
-            (0, format!("created {name}\n"), String::new())
-        );
+        let (status, stdout, stderr) = send_file(&fixture.server, &["create"], bytes);
+        assert_eq!((status, stdout), (0, format!("created {name}\n")), "{stderr}");
     }
+}
+
+#[tokio::test]
+async fn only_a_new_integration_that_relies_on_skip_all_gets_a_note() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
+    let notes = |entity: Value| send_file(&fixture.server, &["create"], entity.to_string()).2;
+    let note = notes(entity("a", &receiver));
+    assert!(note.starts_with("note: a: ackStrategy is SKIP_ALL") && note.lines().count() == 1, "{note}");
+    assert_eq!(notes(serde_json::from_str(&ok(&fixture.server, &["show", "a"])).unwrap()), "");
+    let mut chosen = entity("b", &receiver);
+    chosen["configuration"]["delivery"] = json!({ "ackStrategy": "SKIP_ALL" });
+    assert_eq!(notes(chosen), "");
+    let saved = Api::of_root(&fixture).ok("POST /api/integration", entity("c", &receiver));
+    assert!(saved.get("warnings").is_none(), "{saved}");
 }
 
 #[tokio::test]

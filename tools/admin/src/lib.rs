@@ -1,8 +1,8 @@
-//! `tidemark backup`, `integration` and `chain`: the commands that manage a running server through the SDK.
+//! `tidemark backup`, `integration`, `source` and `chain`: the commands that manage a running server through the SDK.
 //!
 //! The modules are independent of each other:
 //!
-//! 1. `chain`, `integration`, `backup`: one command each.
+//! 1. `chain`, `integration`, `backup`: one command each. `integration` also serves `source`.
 
 pub mod backup;
 mod chain;
@@ -12,7 +12,7 @@ use tool_common::CommandFuture;
 
 pub use self::backup::BackupArgs;
 pub use self::chain::ChainArgs;
-pub use self::integration::IntegrationArgs;
+pub use self::integration::{IntegrationArgs, SourceArgs};
 
 /// Runs `tidemark backup`.
 #[inline(never)]
@@ -23,7 +23,13 @@ pub fn backup(args: BackupArgs) -> CommandFuture {
 /// Runs `tidemark integration`.
 #[inline(never)]
 pub fn integration(args: IntegrationArgs) -> CommandFuture {
-    Box::pin(integration::run(args))
+    Box::pin(args.run())
+}
+
+/// Runs `tidemark source`.
+#[inline(never)]
+pub fn source(args: SourceArgs) -> CommandFuture {
+    Box::pin(args.run())
 }
 
 /// Runs `tidemark chain`.

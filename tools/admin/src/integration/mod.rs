@@ -1,4 +1,4 @@
-//! `tidemark integration`: runs the SQL statements for integrations, and reads and prints their JSON form.
+//! `tidemark integration` and `tidemark source`: run their SQL statements, and read and print their JSON form.
 
 mod file;
 
@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use client::Connection;
+use model::integration::Direction;
 use model::{Error, Result, quote_text};
 use serde_json::Value;
 use tool_common::connect::ConnectArgs;
@@ -33,42 +34,70 @@ pub struct IntegrationArgs {
     connect: ConnectArgs,
 }
 
+/// `tidemark source`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A FILE holds one JSON object or an array of them, in the shape of the REST API. `-` is stdin.\n\
+                  See docs/sources.md.\n\n\
+                  Examples:\n\
+                  tidemark source create -f plant.json --check\n\
+                  tidemark source events plant --type ERROR --limit 10"
+)]
+pub struct SourceArgs {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+impl IntegrationArgs {
+    pub(super) async fn run(self) -> Result<ExitCode> {
+        run(Direction::Sink, self.command, self.connect).await
+    }
+}
+
+impl SourceArgs {
+    pub(super) async fn run(self) -> Result<ExitCode> {
+        run(Direction::Source, self.command, self.connect).await
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the integrations with their state and lag
+    /// List them with their state and lag
     #[command(disable_help_flag = true)]
     List(Output),
-    /// Print an integration as JSON, with its id and state
+    /// Print one as JSON, with its id and state
     #[command(disable_help_flag = true)]
     Show(Name),
-    /// Print an integration's definition as JSON, to create it elsewhere
+    /// Print a definition as JSON, to create it elsewhere
     #[command(disable_help_flag = true)]
     Export(Name),
-    /// Create the integrations in a file, and update those that have an id
+    /// Create the entries of a file, and update those that have an id
     #[command(disable_help_flag = true)]
     Create {
         #[command(flatten)]
         file: File,
-        /// Save only if the sink can be reached
+        /// Save only if the other system can be reached
         #[arg(long)]
         check: bool,
     },
-    /// Check the integrations in a file and connect to their sinks, without saving them
+    /// Check the entries of a file and their connections, without saving them
     #[command(disable_help_flag = true)]
     Check(File),
-    /// Resume delivery
+    /// Resume one where it stopped
     #[command(disable_help_flag = true)]
     Enable(Name),
-    /// Stop delivery and keep the backlog
+    /// Stop one and keep its position
     #[command(disable_help_flag = true)]
     Disable(Name),
-    /// Stop an integration and start it again
+    /// Stop one and start it again
     #[command(disable_help_flag = true)]
     Restart(Name),
-    /// Delete an integration and its offsets
+    /// Delete one and its position
     #[command(disable_help_flag = true)]
     Drop(Name),
-    /// Print an integration's events, newest first
+    /// Print the events of one, newest first
     #[command(disable_help_flag = true)]
     Events {
         #[command(flatten)]
@@ -86,7 +115,7 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct Name {
-    /// The integration's name
+    /// Its name
     name: String,
 }
 
@@ -110,28 +139,31 @@ struct Output {
     format: Format,
 }
 
-pub(super) async fn run(IntegrationArgs { command, connect }: IntegrationArgs) -> Result<ExitCode> {
+async fn run(direction: Direction, command: Command, connect: ConnectArgs) -> Result<ExitCode> {
+    let keyword = direction.keyword();
     let open = async || connect.connect("", "UTC").await;
     let change = async |verb: &str, name: Name| {
-        let result = open().await?.sql(&format!("{verb} INTEGRATION {}", name.literal())).await?;
+        let result = open().await?.sql(&format!("{verb} {keyword} {}", name.literal())).await?;
         print_notes(&result, "");
         Ok::<_, Error>(())
     };
     match command {
-        Command::List(output) => print_rows(&open().await?, "SHOW INTEGRATIONS", output.format).await?,
-        Command::Show(name) => print_line(&format!("{:#}", entity(&open().await?, &name).await?))?,
-        Command::Export(name) => export(entity(&open().await?, &name).await?)?,
-        Command::Create { file, check } => {
-            return send_file(&connect, &file.path, Action::Save { check }).await;
+        Command::List(output) => {
+            print_rows(&open().await?, &format!("SHOW {keyword}S"), output.format).await?
         }
-        Command::Check(file) => return send_file(&connect, &file.path, Action::Check).await,
+        Command::Show(name) => print_line(&format!("{:#}", entity(&open().await?, direction, &name).await?))?,
+        Command::Export(name) => export(entity(&open().await?, direction, &name).await?)?,
+        Command::Create { file, check } => {
+            return send_file(&connect, direction, &file.path, Action::Save { check }).await;
+        }
+        Command::Check(file) => return send_file(&connect, direction, &file.path, Action::Check).await,
         Command::Enable(name) => change("ENABLE", name).await?,
         Command::Disable(name) => change("DISABLE", name).await?,
         Command::Restart(name) => change("RESTART", name).await?,
         Command::Drop(name) => change("DROP", name).await?,
         Command::Events { name, kind, limit, output } => {
             let kind = kind.map(|kind| format!(" TYPE {kind}")).unwrap_or_default();
-            let statement = format!("SHOW INTEGRATION {} EVENTS{kind} LIMIT {limit}", name.literal());
+            let statement = format!("SHOW {keyword} {} EVENTS{kind} LIMIT {limit}", name.literal());
             print_rows(&open().await?, &statement, output.format).await?;
         }
     }
@@ -146,8 +178,13 @@ enum Action {
 }
 
 /// An entry that the server refuses does not stop the later ones. An unavailable server does.
-async fn send_file(connect: &ConnectArgs, path: &str, action: Action) -> Result<ExitCode> {
-    let entities = file::read(path)?;
+async fn send_file(
+    connect: &ConnectArgs,
+    direction: Direction,
+    path: &str,
+    action: Action,
+) -> Result<ExitCode> {
+    let entities = file::read(path, direction)?;
     let connection = connect.connect("", "UTC").await?;
     let mut status = ExitCode::SUCCESS;
     for (number, entity) in (1_usize..).zip(&entities) {
@@ -158,7 +195,8 @@ async fn send_file(connect: &ConnectArgs, path: &str, action: Action) -> Result<
             Action::Save { check } => ("CREATE", if check { " CHECK" } else { "" }, done),
             Action::Check => ("CHECK", "", "checked"),
         };
-        let statement = format!("{verb} INTEGRATION FROM JSON {}{option}", quote_text(&entity.to_string()));
+        let statement =
+            format!("{verb} {} FROM JSON {}{option}", direction.keyword(), quote_text(&entity.to_string()));
         let locate = |error: Error| error.located(format!("at {path}, entry {number}, name={name}"));
         match connection.sql(&statement).await.map_err(locate) {
             Ok(result) => {
@@ -176,9 +214,9 @@ async fn send_file(connect: &ConnectArgs, path: &str, action: Action) -> Result<
     Ok(status)
 }
 
-async fn entity(connection: &Connection, name: &Name) -> Result<Value> {
-    let rows =
-        connection.sql(&format!("SHOW CREATE INTEGRATION {} AS JSON", name.literal())).await?.rows().await?;
+async fn entity(connection: &Connection, direction: Direction, name: &Name) -> Result<Value> {
+    let statement = format!("SHOW CREATE {} {} AS JSON", direction.keyword(), name.literal());
+    let rows = connection.sql(&statement).await?.rows().await?;
     let row = (&rows).into_iter().next().ok_or_else(|| Error::internal("the server returned no row"))?;
     serde_json::from_str(&row.get::<String>(0)?).map_err(Error::internal)
 }
@@ -189,9 +227,7 @@ fn export(mut entity: Value) -> Result<()> {
     }
     let text = format!("{entity:#}");
     if text.contains("***") {
-        note(
-            "note: secrets are exported as ***; replace them before you create an integration from this file",
-        );
+        note("note: secrets are exported as ***; replace them before you use this file with create");
     }
     print_line(&text)
 }

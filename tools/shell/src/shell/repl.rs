@@ -245,6 +245,7 @@ mod tests {
             "create or replace rule chian from json '{}';",
             "create rule chain c from '{}';",
             "/* new */ check integration from json '{}';",
+            "alter source s set ('otherProperties.sasl.oauthbearer.config' = 'x');",
         ] {
             assert!(holds_secret(line), "{line}");
         }
@@ -252,6 +253,7 @@ mod tests {
             "select passed, token from device;",
             "show create integration i as json;",
             "disable integration i;",
+            "alter table t set tag source = 'x';",
             "alter rule chain c set root;",
             "create mqtt device 'd' into db.s;",
             "create token t from user ann;",
