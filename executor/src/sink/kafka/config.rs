@@ -18,12 +18,14 @@ const CLIENT_ID_PREFIX_BYTES_MAX: usize = 255;
 const TOPIC_BYTES_MAX: usize = 249;
 
 /// librdkafka's defaults that are replaced.
-const DEFAULTS: [(&str, &str); 5] = [
-    // Keys land where Java clients put them.
-    ("partitioner", "murmur2_random"),
+pub(crate) const CONNECTION_DEFAULTS: [(&str, &str); 2] = [
     // Load balancers drop connections that are idle for 4 minutes without telling either side.
     ("connections.max.idle.ms", "230000"),
     ("reconnect.backoff.max.ms", "1000"),
+];
+const PRODUCER_DEFAULTS: [(&str, &str); 3] = [
+    // Keys land where Java clients put them.
+    ("partitioner", "murmur2_random"),
     // A missing topic holds up its pack for this long, and is looked for again at this interval.
     ("topic.metadata.propagation.max.ms", "5000"),
     ("topic.metadata.refresh.interval.ms", "30000"),
@@ -52,6 +54,8 @@ pub(crate) struct ProducerConfig {
     /// How long an attempt waits for delivery reports. It ends before the pack timeout, so that errors have a cause.
     pub(super) report_timeout: Duration,
     pub(super) buffer_bytes: usize,
+    /// Whether a record's timestamp is the time of sending, and not the message's.
+    pub(super) uses_sending_time: bool,
     /// The start of the error for properties that librdkafka refuses.
     pub(super) refusal: Error,
 }
@@ -71,13 +75,18 @@ pub(crate) enum Charset {
 impl ProducerConfig {
     pub(crate) fn parse(fields: &mut Fields, delivery: Delivery) -> Result<Self> {
         let mut properties = basic_properties(fields)?;
-        properties.extend(fields.object("otherProperties", properties::parse)?);
+        properties.extend(
+            fields.object("otherProperties", |fields| properties::parse(fields, properties::PRODUCER))?,
+        );
         let buffer_kib = properties.get("queue.buffering.max.kbytes").and_then(|kib| kib.parse().ok());
         Ok(Self {
             servers: servers(fields)?,
             report_timeout: apply_delivery(fields, delivery, &mut properties)?,
             properties,
             buffer_bytes: buffer_kib.unwrap_or(usize::MAX).saturating_mul(1024),
+            uses_sending_time: fields
+                .choice("recordTime", &[("message", false), ("sending", true)])?
+                .unwrap_or(false),
             refusal: fields.invalid("otherProperties:", ""),
         })
     }
@@ -90,13 +99,7 @@ impl KafkaConfig {
         check_topic(fields, "topic", &topic)?;
         let key =
             fields.text("key")?.map(|text| Template::of_field(fields, "key", &text, context)).transpose()?;
-        let client_id_prefix = fields.text("clientIdPrefix")?.unwrap_or_else(|| "tidemark".to_owned());
-        if client_id_prefix.len() > CLIENT_ID_PREFIX_BYTES_MAX || client_id_prefix.contains(char::is_control)
-        {
-            return Err(
-                fields.invalid("clientIdPrefix", "must have at most 255 bytes and no control characters")
-            );
-        }
+        let client_id_prefix = client_id_prefix(fields)?;
         Ok(Self {
             producer: ProducerConfig::parse(fields, context.delivery)?,
             client_id_prefix,
@@ -118,12 +121,20 @@ pub(crate) fn check_topic(fields: &Fields, key: &str, topic: &Template) -> Resul
     Err(fields.invalid(key, "must have 1 to 249 letters, digits, dots, underscores or hyphens"))
 }
 
-pub(super) fn is_topic(name: &str) -> bool {
+pub(crate) fn client_id_prefix(fields: &mut Fields) -> Result<String> {
+    let prefix = fields.text("clientIdPrefix")?.unwrap_or_else(|| "tidemark".to_owned());
+    if prefix.len() > CLIENT_ID_PREFIX_BYTES_MAX || prefix.contains(char::is_control) {
+        return Err(fields.invalid("clientIdPrefix", "must have at most 255 bytes and no control characters"));
+    }
+    Ok(prefix)
+}
+
+pub(crate) fn is_topic(name: &str) -> bool {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     name.len() <= TOPIC_BYTES_MAX && name.bytes().all(is_legal) && !matches!(name, "" | "." | "..")
 }
 
-fn servers(fields: &mut Fields) -> Result<CString> {
+pub(crate) fn servers(fields: &mut Fields) -> Result<CString> {
     let text = fields.text("bootstrapServers")?.unwrap_or_else(|| "localhost:9092".to_owned());
     let servers: Vec<_> = text.split(',').map(str::trim).collect();
     let is_server = |server: &&str| {
@@ -145,7 +156,8 @@ fn servers(fields: &mut Fields) -> Result<CString> {
 
 /// The properties that have keys of their own, and the defaults.
 fn basic_properties(fields: &mut Fields) -> Result<Properties> {
-    let mut properties = Properties::from(DEFAULTS.map(|(name, value)| (name, value.to_owned())));
+    let defaults = CONNECTION_DEFAULTS.into_iter().chain(PRODUCER_DEFAULTS);
+    let mut properties: Properties = defaults.map(|(name, value)| (name, value.to_owned())).collect();
     let acks = fields.scalar_text("acks")?.unwrap_or_else(|| "all".to_owned());
     if !["0", "1", "-1", "all"].contains(&acks.as_str()) {
         return Err(fields.invalid("acks", "must be one of 0, 1, -1, all"));

@@ -1,5 +1,8 @@
 //! Writes messages to Kafka with librdkafka. A delivery report without an error means delivered.
+//!
+//! A broker accepts or refuses a batch as a whole. The records of a refused batch are therefore sent again one by one.
 
+mod callbacks;
 mod client;
 mod config;
 mod guard;
@@ -9,21 +12,26 @@ mod properties;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use model::{Code, Error, Result};
+use model::{Code, Result};
 use parking_lot::Mutex;
 use rdkafka::error::RDKafkaErrorCode;
 use tokio::sync::mpsc;
 
+pub(crate) use self::callbacks::{Callbacks, Options};
 use self::client::BUFFER_POLL_INTERVAL;
 pub(crate) use self::client::{KafkaClient, Outgoing};
-pub(crate) use self::config::{Charset, KafkaConfig, ProducerConfig, check_topic};
-use self::producer::{Producer, Report, Ticket};
+pub(crate) use self::config::{
+    CONNECTION_DEFAULTS, Charset, KafkaConfig, ProducerConfig, check_topic, client_id_prefix, is_topic,
+    servers,
+};
+pub(crate) use self::guard::bootstrap;
+use self::producer::{Producer, Report, Ticket, is_about_batch};
+pub(crate) use self::properties::{Properties, parse as other_properties};
 use super::{Batching, OpenContext, Results, Sink};
 use crate::envelope::Encoder;
 use crate::item::Item;
@@ -40,7 +48,7 @@ pub(super) struct KafkaSink {
     encoder: Encoder,
     renderer: Renderer,
     /// For each topic and vgroup, the records of an attempt that has ended before their reports came.
-    unreported: Mutex<BTreeMap<(String, u32), Batch>>,
+    unreported: Mutex<BTreeMap<(String, u32, bool), Batch>>,
 }
 
 /// The records of one attempt.
@@ -57,7 +65,8 @@ type ItemId = (u64, usize, usize);
 /// Keeps an unfinished batch for the partition's next attempt, also if this one is cancelled.
 struct Attempt<'a> {
     sink: &'a KafkaSink,
-    partition: (String, u32),
+    /// The topic, the vgroup, and whether the items are retried dead letters, which are sent beside the others.
+    partition: (String, u32, bool),
     batch: Option<Batch>,
 }
 
@@ -83,12 +92,14 @@ impl KafkaSink {
         })
     }
 
+    /// Adds the indexes of the records whose batch was refused to `refused`. They get no result.
     async fn deliver(
         &self,
         producer: &Producer,
         items: &[Item],
         results: &Results,
         batch: &mut Option<Batch>,
+        refused: &mut Vec<usize>,
     ) {
         let mut is_delivered = vec![false; items.len()];
         if let Some(earlier) = batch {
@@ -117,17 +128,40 @@ impl KafkaSink {
         while batch.reports.recv_many(&mut reports, items.len()).await > 0 {
             for (index, result) in reports.drain(..) {
                 is_clean &= result.is_ok();
-                results.set(
-                    index,
-                    result
-                        .map(drop)
-                        .map_err(|code| self.client.refused(producer, Code::DeliveryFailed, code)),
-                );
+                match result {
+                    Ok(_) => results.set(index, Ok(())),
+                    Err(code) if is_about_batch(code) => refused.push(index),
+                    Err(code) => results.set(index, Err(self.client.undelivered(producer, code))),
+                }
             }
         }
         if is_clean {
             producer.clear_connection_error();
         }
+    }
+
+    /// Sends the items at the ascending indexes `refused` again, each in a batch of its own.
+    async fn deliver_unbatched(&self, items: &[Item], refused: &[usize], results: &Results) -> Result<()> {
+        let producer = self.client.unbatched_producer().await?;
+        // A record's timeout runs while it is queued, so only a few are queued at a time.
+        for indexes in refused.chunks(ENCODED_MAX) {
+            let group = Vec::from_iter(indexes.iter().filter_map(|&index| Some((index, items.get(index)?))));
+            let (sender, mut reports) = mpsc::channel(indexes.len());
+            let sending = async {
+                self.enqueue(&producer, group, results, sender).await;
+                while let Some((index, result)) = reports.recv().await {
+                    results.set(
+                        index,
+                        result.map(drop).map_err(|code| self.client.undelivered(&producer, code)),
+                    );
+                }
+            };
+            results.note_progress();
+            let sent = tokio::time::timeout(self.config.producer.report_timeout, sending).await;
+            sent.map_err(|_| self.client.unreported(&producer))?;
+        }
+        producer.clear_connection_error();
+        Ok(())
     }
 
     /// Waits while the producer's buffer is full.
@@ -154,13 +188,13 @@ impl KafkaSink {
                 }
                 let result = loop {
                     let ticket = Ticket { number: index, reports: reports.clone() };
-                    match producer.send(self.record(item, encoded).with_ticket(ticket)) {
+                    match producer.send(self.client.record(&self.outgoing(item, encoded), ticket)) {
                         Err(RDKafkaErrorCode::QueueFull) => tokio::time::sleep(BUFFER_POLL_INTERVAL).await,
                         result => break result,
                     }
                 };
                 let Err(code) = result else { continue };
-                let error = self.client.refused(producer, Code::DeliveryFailed, code);
+                let error = self.client.undelivered(producer, code);
                 results.set(index, Err(error.about(format_args!("topic={}", encoded.topic))));
                 // A retry of this record can succeed, so it must not be overtaken.
                 if self.config.keeps_records && code != RDKafkaErrorCode::MessageSizeTooLarge {
@@ -186,7 +220,7 @@ impl KafkaSink {
         self.client.check_size(&encoded.value)
     }
 
-    fn record<'a>(&'a self, item: &Item, encoded: &'a Encoded) -> Outgoing<'a> {
+    fn outgoing<'a>(&'a self, item: &Item, encoded: &'a Encoded) -> Outgoing<'a> {
         Outgoing {
             topic: &encoded.topic,
             key: encoded.key.as_deref(),
@@ -209,29 +243,30 @@ impl Sink for KafkaSink {
             Ok(producer) => producer,
             Err(error) => return results.set_rest(&Err(error)),
         };
-        let partition = (position.topic.to_owned(), position.vgroup);
+        let partition =
+            (position.topic.to_owned(), position.vgroup, items.first().is_some_and(Item::is_retry));
         let batch = self.unreported.lock().remove(&partition);
         let mut attempt = Attempt { sink: self, partition, batch };
-        let timeout = self.config.producer.report_timeout;
-        if tokio::time::timeout(timeout, self.deliver(&producer, items, results, &mut attempt.batch))
-            .await
-            .is_ok()
-        {
+        let mut refused = Vec::new();
+        let delivering = self.deliver(&producer, items, results, &mut attempt.batch, &mut refused);
+        let is_reported = tokio::time::timeout(self.config.producer.report_timeout, delivering).await.is_ok();
+        if is_reported {
             attempt.batch = None;
-        } else {
+        }
+        refused.sort_unstable();
+        if !refused.is_empty()
+            && let Err(error) = self.deliver_unbatched(items, &refused, results).await
+        {
+            results.set_rest(&Err(error));
+        }
+        if !is_reported {
             results.set_rest(&Err(self.client.unreported(&producer)));
         }
     }
 
     /// Lists the topics, because asking for one could create it.
     async fn check(&self) -> Result<Vec<String>> {
-        self.start().await?;
-        let (producer, timeout) = (self.client.producer().await?, self.check_timeout);
-        let lister = Arc::clone(&producer);
-        let topics = tokio::task::spawn_blocking(move || lister.list_topics(timeout))
-            .await
-            .map_err(Error::internal)?;
-        let topics = topics.map_err(|code| self.client.refused(&producer, Code::ConnectionCheck, code))?;
+        let topics = self.client.check(self.check_timeout).await?;
         let topic = self.config.topic.sample();
         if self.config.topic.has_placeholders() || topics.contains(&topic) {
             return Ok(Vec::new());

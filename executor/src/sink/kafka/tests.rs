@@ -1,6 +1,10 @@
 use std::io;
+use std::sync::Arc;
 
+use model::Error;
 use model::integration::{IntegrationId, SecretJson, SinkType};
+use rdkafka::mocking::MockCluster;
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -10,8 +14,9 @@ use tokio_rustls::TlsAcceptor;
 use super::*;
 use crate::Settings;
 use crate::config::{Config, Input, Metadata};
+use crate::item::testing::reading;
 use crate::sink::SinkConfig;
-use crate::sink::testing::{Authority, closed_address, encrypted_pem};
+use crate::sink::testing::{Authority, closed_address, encrypted_pem, sent};
 
 /// The bootstrap server is a closed port unless `client` names one.
 fn parse(mut client: Value, delivery: &Value) -> Result<KafkaConfig> {
@@ -151,7 +156,7 @@ async fn sasl_ssl_verifies_both_sides() {
                 connections.spawn(serve(stream, tls.clone()));
             }
         }]);
-        let properties = json!({"security.protocol": "SASL_SSL", "sasl.mechanism": "PLAIN",
+        let properties = json!({"security.protocol": "SASL_SSL", "sasl.mechanism": "PLAIN", "enable.idempotence": false,
             "sasl.jaas.config": format!("m required username='ann' password='{password}';"),
             "ssl.truststore.certificates": trusted.pem().replace('\n', "\\n"),
             "ssl.keystore.certificate.chain": certificate.pem().replace('\n', " "),
@@ -169,4 +174,68 @@ async fn sasl_ssl_verifies_both_sides() {
         let error = result.unwrap_err();
         assert!(error.code() == Code::ConnectionCheck && error.message().contains(text), "{error}");
     }
+}
+
+/// Writes to one partition, and waits so that the records of a call share a batch.
+fn batching_sink(servers: String, delivery: &Value) -> KafkaSink {
+    let client = json!({"bootstrapServers": servers, "topic": "t", "linger": 100});
+    open(&parse(client, delivery).unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn one_refused_record_does_not_fail_its_batch() {
+    use RDKafkaRespErr::*;
+
+    let cluster = MockCluster::new(1).unwrap();
+    cluster.create_topic("t", 1, 1).unwrap();
+    let sink = batching_sink(cluster.bootstrap_servers(), &json!({"ackStrategy": "RETRY_ALL"}));
+    sink.start().await.unwrap();
+    let items = vec![reading(None); 4];
+    assert!(sent(&sink, &items).await.iter().all(Result::is_ok));
+    let accepted = RD_KAFKA_RESP_ERR_NO_ERROR;
+    for (refusal, text) in [
+        (RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP, "set recordTime to sending"),
+        (RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE, "MessageSizeTooLarge"),
+        (RD_KAFKA_RESP_ERR_INVALID_RECORD, "InvalidRecord"),
+    ] {
+        // The batch, and then each of its records.
+        cluster.request_errors(RDKafkaApiKey::Produce, &[refusal, accepted, refusal, accepted, accepted]);
+        let results = sent(&sink, &items).await;
+        assert_eq!(Vec::from_iter(results.iter().map(Result::is_ok)), [true, false, true, true]);
+        assert!(format!("{:?}", results[1]).contains(text), "{results:?}");
+    }
+
+    // A rule node's record shares its batch with those of other messages.
+    cluster.request_errors(RDKafkaApiKey::Produce, &[RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP]);
+    let record = Outgoing { topic: "t", key: None, value: b"v", headers: &[], timestamp_ms: 1 };
+    let stored = sink.client.produce(&record, Error::internal).await.unwrap();
+    assert_eq!(stored.offset, 4 + 3 * 3, "no record was stored twice");
+}
+
+#[tokio::test]
+async fn a_denied_producer_id_fails_the_check_and_is_named() {
+    let cluster = MockCluster::new(1).unwrap();
+    cluster.create_topic("t", 1, 1).unwrap();
+    let sink = batching_sink(cluster.bootstrap_servers(), &json!({}));
+    let denied = [RDKafkaRespErr::RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED; 8];
+    cluster.request_errors(RDKafkaApiKey::InitProducerId, &denied);
+    let checked = sink.check().await.unwrap_err();
+    sink.start().await.unwrap();
+    let delivered = sent(&sink, &[reading(None)]).await.remove(0).unwrap_err();
+    for error in [checked, delivered].map(|error| format!("{error:?}")) {
+        assert!(
+            error.contains("Cluster authorization failed") && error.contains("enable.idempotence"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_record_has_the_time_of_its_message_or_of_sending() {
+    let time = |client| {
+        let record = Outgoing { topic: "t", key: None, value: b"v", headers: &[], timestamp_ms: 5 };
+        let ticket = Ticket { number: 0, reports: mpsc::channel(1).0 };
+        open(&parse(client, &json!({})).unwrap()).unwrap().client.record(&record, ticket).timestamp
+    };
+    assert_eq!([time(json!({})), time(json!({"recordTime": "sending"}))], [Some(5), None]);
 }
