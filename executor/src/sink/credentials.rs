@@ -32,17 +32,28 @@ enum Type {
 impl Credentials {
     /// Every type accepts `caCert`, so that a password can be sent to a server with a private CA.
     pub(super) fn parse(fields: &mut Fields) -> Result<Self> {
-        Self::parse_with(fields, KEY_PASSWORD)
+        Self::parse_with(fields, KEY_PASSWORD, &[Type::Certificate], None)
+    }
+
+    /// For a server that can ask for both a password and a client certificate: `basic` takes the certificate too.
+    /// `default_user` makes the user name optional.
+    pub(super) fn parse_for_broker(fields: &mut Fields, default_user: Option<&str>) -> Result<Self> {
+        Self::parse_with(fields, KEY_PASSWORD, &[Type::Certificate, Type::Basic], default_user)
     }
 
     /// The form of a rule node, in which the key's password may be called `password`.
     pub(crate) fn parse_for_node(fields: &mut Fields) -> Result<Self> {
         fields.ignore(&["caCertFileName", "certFileName", "privateKeyFileName"]);
         let password_key = if fields.has(KEY_PASSWORD) { KEY_PASSWORD } else { "password" };
-        Self::parse_with(fields, password_key)
+        Self::parse_with(fields, password_key, &[Type::Certificate], None)
     }
 
-    fn parse_with(fields: &mut Fields, password_key: &str) -> Result<Self> {
+    fn parse_with(
+        fields: &mut Fields,
+        password_key: &str,
+        with_certificate: &[Type],
+        default_user: Option<&str>,
+    ) -> Result<Self> {
         let types = [
             ("anonymous", Type::Anonymous),
             ("basic", Type::Basic),
@@ -50,7 +61,8 @@ impl Credentials {
             ("cert.PEM", Type::Certificate),
         ];
         let kind = fields.choice("type", &types)?;
-        let tls = TlsOptions::parse(fields, (kind == Some(Type::Certificate)).then_some(password_key))?;
+        let has_certificate = kind.is_some_and(|kind| with_certificate.contains(&kind));
+        let tls = TlsOptions::parse(fields, has_certificate.then_some(password_key))?;
         let login = match kind {
             None if !fields.is_empty() => {
                 return Err(fields
@@ -59,7 +71,10 @@ impl Credentials {
             }
             None | Some(Type::Anonymous | Type::Certificate) => None,
             Some(Type::Basic) => Some(Login::Basic {
-                username: fields.required_text("username")?,
+                username: match default_user {
+                    Some(name) => fields.text("username")?.unwrap_or_else(|| name.to_owned()),
+                    None => fields.required_text("username")?,
+                },
                 password: fields.text("password")?.unwrap_or_default(),
             }),
             Some(Type::Bearer) => Some(Login::Bearer { token: fields.required_text("token")? }),

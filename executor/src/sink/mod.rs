@@ -6,10 +6,13 @@ pub(crate) mod credentials;
 pub(crate) mod http;
 pub(crate) mod kafka;
 pub(crate) mod mqtt;
+mod pool;
 mod postgresql;
+mod rabbitmq;
+mod redis;
 #[cfg(test)]
 pub(crate) mod testing;
-mod tls;
+pub(crate) mod tls;
 
 use std::sync::Arc;
 
@@ -24,6 +27,8 @@ use self::http::{HttpConfig, HttpSink};
 use self::kafka::{KafkaConfig, KafkaSink};
 use self::mqtt::{MqttConfig, MqttSink};
 use self::postgresql::{PostgresqlConfig, PostgresqlSink};
+use self::rabbitmq::RabbitmqConfig;
+use self::redis::RedisConfig;
 use crate::Settings;
 use crate::config::{Delivery, Fields, Metadata};
 use crate::item::Item;
@@ -39,6 +44,11 @@ pub(crate) trait Sink: Send + Sync {
     /// larger by default.
     fn is_transactional(&self) -> bool {
         false
+    }
+
+    /// The least default for `packMaxMessages`, if it is [`Batching::Pipelined`].
+    fn pack_messages_min(&self) -> usize {
+        1
     }
 
     /// Delivers items of one partition, and sets the result of each. Calls run concurrently.
@@ -128,6 +138,8 @@ pub(crate) enum SinkConfig {
     Mqtt(Box<MqttConfig>),
     Kafka(Box<KafkaConfig>),
     Postgresql(Box<PostgresqlConfig>),
+    Redis(Box<RedisConfig>),
+    Rabbitmq(Box<RabbitmqConfig>),
 }
 
 impl SinkConfig {
@@ -137,6 +149,8 @@ impl SinkConfig {
             SinkType::Mqtt => Self::Mqtt(MqttConfig::parse(fields, context)?.into()),
             SinkType::Kafka => Self::Kafka(KafkaConfig::parse(fields, context)?.into()),
             SinkType::Postgresql => Self::Postgresql(PostgresqlConfig::parse(fields, context)?.into()),
+            SinkType::Redis => Self::Redis(RedisConfig::parse(fields, context)?.into()),
+            SinkType::Rabbitmq => Self::Rabbitmq(RabbitmqConfig::parse(fields, context)?.into()),
         })
     }
 
@@ -148,6 +162,8 @@ impl SinkConfig {
             Self::Mqtt(config) => Arc::new(MqttSink::open(config, context)?),
             Self::Kafka(config) => Arc::new(KafkaSink::open(config, context)?),
             Self::Postgresql(config) => Arc::new(PostgresqlSink::open(config, context)?),
+            Self::Redis(config) => Arc::new(redis::open(config, context)?),
+            Self::Rabbitmq(config) => Arc::new(rabbitmq::open(config, context)?),
         })
     }
 }

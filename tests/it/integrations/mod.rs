@@ -1,6 +1,7 @@
 //! Integrations that forward topics and MQTT messages to sinks on loopback.
 
 mod cli;
+mod dead_letters;
 mod definition;
 mod delivery;
 pub(crate) mod executors;
@@ -12,9 +13,14 @@ mod mqtt_sink;
 mod mqtt_source;
 #[cfg(target_os = "linux")]
 mod postgresql_sink;
+#[cfg(target_os = "linux")]
+mod rabbitmq_sink;
 pub(crate) mod receiver;
+#[cfg(target_os = "linux")]
+mod redis_sink;
 pub(crate) mod rest;
 mod secrets;
+mod source_api;
 mod sources;
 mod split;
 
@@ -167,6 +173,8 @@ fn sink_keys(sink: &str, port: u16) -> String {
         "HTTP" => format!("'restEndpointUrl' = 'http://127.0.0.1:{port}/'"),
         "MQTT" => format!("{address}, 'clientId' = 'c', 'useMsgTopicName' = false, 'topicName' = 'out'"),
         "KAFKA" => format!("'bootstrapServers' = '127.0.0.1:{port}', 'topic' = 'out'"),
+        "REDIS" => format!("{address}, 'stream' = 'out', {login}"),
+        "RABBITMQ" => format!("{address}, 'routingKey' = 'out', {login}"),
         _ => format!("{address}, 'database' = 'd', 'table' = 'out', {login}"),
     }
 }

@@ -52,6 +52,8 @@ async fn the_secrets_of_every_sink_are_masked_and_survive_an_update() {
         ("MQTT", format!("{}, {basic}, 'credentials.username' = 'u'", sink_keys("MQTT", port))),
         ("KAFKA", format!("{}, {sasl}, 'kafkaHeaders.Api-Key' = 'hush'", sink_keys("KAFKA", port))),
         ("POSTGRESQL", sink_keys("POSTGRESQL", port)),
+        ("REDIS", sink_keys("REDIS", port)),
+        ("RABBITMQ", format!("{}, 'headers.Api-Key' = 'hush'", sink_keys("RABBITMQ", port))),
     ] {
         fixture
             .run(&format!("CREATE INTEGRATION '{sink}' TYPE {sink} FROM TOPIC readings WITH ({keys})"))

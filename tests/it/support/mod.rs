@@ -1,6 +1,8 @@
 //! Starts, kills and asks the real server.
 
 mod binaries;
+#[cfg(target_os = "linux")]
+pub mod brokers;
 mod by_hand;
 mod clients;
 #[cfg(target_os = "linux")]

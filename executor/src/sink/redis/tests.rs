@@ -1,0 +1,77 @@
+use model::Code;
+use model::integration::SinkType;
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+
+use crate::Settings;
+use crate::item::testing::reading;
+use crate::sink::testing::{open_sink, sent};
+
+const PROBE_REFUSED: &str = "-ERR The ID specified in XADD must be greater than 0-0\r\n";
+
+/// Accepts one connection, and answers each of its requests with the next reply. The last one is repeated without end if
+/// `floods`.
+async fn serve(listener: &TcpListener, replies: &[&str], floods: bool) {
+    let (mut stream, _) = listener.accept().await.unwrap();
+    for reply in replies {
+        assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+        stream.write_all(reply.as_bytes()).await.ok();
+    }
+    while floods && stream.write_all(replies.last().unwrap().as_bytes()).await.is_ok() {}
+}
+
+#[tokio::test]
+async fn a_broken_server_only_fails_the_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = json!({"host": "127.0.0.1", "port": listener.local_addr().unwrap().port(), "stream": "s",
+        "credentials": {"type": "basic", "password": "hunter2hunter2"}});
+    let sink = open_sink(SinkType::Redis, &client, &Settings::default()).unwrap();
+    let (nested, line) = ("*1\r\n".repeat(5000), "+".repeat(4096));
+    for (reply, floods, text) in [
+        ("HTTP/1.1 400 Bad Request\r\n\r\n", false, "not in the Redis protocol"),
+        (&nested, false, "not in the Redis protocol"),
+        (&line, true, "too long"),
+        ("$9223372036854775807\r\n", true, "too long"),
+        ("*9223372036854775807\r\n:1\r\n", false, "cause="),
+        ("|-1\r\n", false, "cause="),
+        (":1\r\n", false, "not one that Redis gives"),
+        ("", false, "has ended"),
+        ("-ERR unknown command 'AUTH', with args beginning with: 'hunter2\r\n", false, "unknown command"),
+    ] {
+        let replies = [reply];
+        let (checked, ()) = tokio::join!(sink.check(), serve(&listener, &replies, floods));
+        let error = checked.unwrap_err();
+        assert!(error.code() == Code::ConnectionCheck && error.message().contains(text), "{error}");
+        assert!(!error.message().contains("hunter2"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn an_error_is_about_one_message_or_about_the_server() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for (stream, error, is_outage) in [
+        ("${table}", "WRONGTYPE wrong kind of value", false),
+        ("${table}", "NOPERM this user has no permissions to access one of the keys", false),
+        ("${table}", "NOPERM this user has no permissions to run the 'xadd' command", true),
+        ("${table}", "OOM command not allowed", true),
+        ("${table}", "MOVED 1 other:6379", true),
+        ("s", "ERR the stream has exhausted the last possible ID", false),
+        ("s", "WRONGTYPE wrong kind of value", true),
+        ("s", "READONLY replica", true),
+        ("s", "MISCONF errors writing to the AOF file", true),
+    ] {
+        let client =
+            json!({"host": "127.0.0.1", "port": listener.local_addr().unwrap().port(), "stream": stream});
+        let sink = open_sink(SinkType::Redis, &client, &Settings::default()).unwrap();
+        let pack = format!("$3\r\n1-0\r\n-{error}\r\n$3\r\n1-1\r\n");
+        let mut replies = vec!["+PONG\r\n", PROBE_REFUSED];
+        replies.extend((stream == "s").then_some("+none\r\n"));
+        replies.push(&pack);
+        let items = vec![reading(None); 3];
+        let (results, ()) = tokio::join!(sent(&*sink, &items), serve(&listener, &replies, false));
+        assert!(results[0].is_ok() && results[2].is_ok(), "{results:?}");
+        assert!(results[1].as_ref().unwrap_err().message().contains(error), "{results:?}");
+        assert_eq!(sink.disconnected().unwrap().borrow().is_some(), is_outage, "{error}");
+    }
+}
