@@ -5,8 +5,8 @@ use std::sync::Arc;
 use engine::service::api_token;
 use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
+use mappings::{check_listener_mapping, check_roles};
 use mnode::{Database, MqttAccess, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttMapping};
-use model::template::{self, Piece};
 use model::{Code, Error, Result};
 use query::ast::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, ObjectName, PayloadFormat,
@@ -18,7 +18,6 @@ use routing::MetadataChange;
 use super::token_hash;
 use crate::device_api::is_device_api;
 use crate::service::MqttState;
-use crate::store::time_rules;
 
 impl MqttState {
     /// Runs a statement that changes a device, a mapping, a grant or a session.
@@ -84,7 +83,7 @@ impl MqttState {
             )
             .hint("a device writes to a child table of its own name: choose another name"));
         }
-        check_roles(&database, &stable.name, &tags, &[])?;
+        check_roles(Code::MqttDefinition, &database, &stable.name, &tags, &[])?;
         if let Some(existing) = database.stables.get(&stable.name) {
             let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
             for (tag, text) in &tags {
@@ -137,20 +136,16 @@ impl MqttState {
                 .hint("mappings do not apply to the device API or to topics that start with $"));
         }
         let database = self.mqtt_target(cx, &stable)?;
-        check_roles(&database, &stable.name, &tags, &columns)?;
-        time_rules(&options, self.engine.time_zone())
-            .map_err(|error| Error::with(Code::MqttDefinition, error.message()).hint(error.help()))?;
         let format = match format {
             PayloadFormat::Json => MqttFormat::Json,
             PayloadFormat::Text => MqttFormat::Text,
             PayloadFormat::Csv => MqttFormat::Csv,
         };
-        let (database, stable) = (database.info.name.clone(), stable.name);
         let mapping = MqttMapping {
             name,
             filter,
-            database,
-            stable,
+            database: database.info.name.clone(),
+            stable: stable.name,
             table,
             tags,
             columns,
@@ -159,7 +154,8 @@ impl MqttState {
             takes_all_keys,
             options,
         };
-        check_fields(&mapping).map(|()| MqttChange::CreateMapping { mapping, if_not_exists })
+        check_listener_mapping(&mapping, &database, self.engine.time_zone())?;
+        Ok(MqttChange::CreateMapping { mapping, if_not_exists })
     }
 
     /// The database of the super table that a device or mapping writes to.
@@ -192,53 +188,4 @@ impl MqttState {
 
 fn given_or_generated(token: Option<DeviceToken>) -> String {
     token.map_or_else(api_token, |token| token.0)
-}
-
-/// Checks that no tag is a column of the super table, and no column is a tag.
-fn check_roles(
-    database: &Database,
-    stable: &str,
-    tags: &[(String, String)],
-    columns: &[(String, String)],
-) -> Result<()> {
-    let refuse = |name: &str, role: &str| {
-        Err(Error::with(Code::MqttDefinition, format_args!("{name} is a {role} of the super table"))
-            .hint("DESCRIBE lists its columns and tags"))
-    };
-    let schema = database.stables.get(stable).map(|stable| &stable.schema);
-    // A super table that the store creates starts with the column `ts`.
-    let is_column = |name: &str| schema.map_or(name == "ts", |schema| schema.column(name).is_some());
-    if let Some((name, _)) = tags.iter().find(|(name, _)| is_column(name)) {
-        return refuse(name, "column");
-    }
-    match columns.iter().find(|(name, _)| schema.is_some_and(|schema| schema.tag(name).is_some())) {
-        Some((name, _)) => refuse(name, "tag"),
-        None => Ok(()),
-    }
-}
-
-/// Refuses a mapping that reads a field which its format never has, or that could store no row.
-fn check_fields(mapping: &MqttMapping) -> Result<()> {
-    if mapping.takes_all_keys && mapping.format == MqttFormat::Csv {
-        return Err(Error::with(Code::MqttDefinition, "CSV has no keys for COLUMNS (*)")
-            .hint("name each column, as in COLUMNS (v = '$[0]')"));
-    }
-    if !mapping.takes_all_keys && mapping.columns.iter().all(|(name, _)| name == "ts") {
-        return Err(
-            Error::with(Code::MqttDefinition, "COLUMNS has only ts").hint("add * or a column for a value")
-        );
-    }
-    let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
-    for piece in templates.flat_map(|text| template::parse(text).unwrap_or_default()) {
-        let Piece::Field(path) = piece else { continue };
-        let hint = match mapping.format {
-            MqttFormat::Text if path != "*" => "with FORMAT TEXT, write $[*] for the payload",
-            MqttFormat::Csv if path != "*" && path.parse::<usize>().is_err() => {
-                "with FORMAT CSV, write $[0] for the first cell"
-            }
-            _ => continue,
-        };
-        return Err(Error::with(Code::MqttDefinition, format_args!("unknown field $[{path}]")).hint(hint));
-    }
-    Ok(())
 }

@@ -8,6 +8,7 @@ use engine::RequestMemory;
 use futures::FutureExt as _;
 use ingest::RejectedValue;
 use ingest::messages::Rejections;
+use mappings::{Claims, decoded_bytes};
 use mnode::MqttDevice;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
@@ -15,9 +16,8 @@ use row_writer::{Bound, Receipt, Reservation, Table, is_bad_content};
 
 use super::Store;
 use super::attributes::client_attributes;
-use super::decode::{Decoder, decoded_bytes, document, series_bytes};
+use super::decode::{Decoder, document, series_bytes};
 use super::gateway::Position;
-use super::mapping::Claims;
 use super::publisher::Publisher;
 use super::routes::{Routes, Target, unawaited_response};
 use super::unstored::is_passed_over;
@@ -270,7 +270,8 @@ impl<'a> Batch<'a> {
         if let Decoder::Mapping(mapping) = decoder
             && !claims.is_empty()
         {
-            mapping.settle_names(&store.engine, &claims, &mut bound, rejected).await?;
+            mapping.settle_names(&store.engine, &claims, &mut bound).await?;
+            mapping.rename_tables(&claims, rejected);
         }
         Ok(bound)
     }

@@ -1,7 +1,7 @@
 //! Stores published messages as rows.
 //!
 //! The task of the publishing connection takes its messages in order (`batch`). It picks their tables (`routes`), decodes
-//! them (`decode`, `mapping`), and hands their rows to the [`RowWriter`]. With `ingest = "queue"`, what a device sends goes
+//! them (`decode`), and hands their rows to the [`RowWriter`]. With `ingest = "queue"`, what a device sends goes
 //! to the log of the queue Main (`ingest_queue`). A `gateway` sends for many devices. Persistent
 //! sessions get `copies`.
 
@@ -11,7 +11,6 @@ mod copies;
 mod decode;
 mod gateway;
 mod ingest_queue;
-mod mapping;
 mod publisher;
 mod readings;
 mod retained;
@@ -36,7 +35,6 @@ use system_logs::SystemLogs;
 pub use self::attributes::KnownAttributes;
 use self::batch::Batch;
 use self::gateway::GatewayIndex;
-pub(crate) use self::mapping::time_rules;
 pub use self::publisher::Publisher;
 use self::retained::RetainedTopics;
 use self::routes::{Routes, Target, private_target};

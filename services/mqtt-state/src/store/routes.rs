@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use engine::service::CheckedStable;
+use mappings::Mapping;
 use mnode::{Metadata, MqttDevice};
 use model::{Code, Error, Result, Zone};
 use system_logs::mqtt::{RETAINED, find_messages};
 
-use super::mapping::Mapping;
 use crate::device_api::{ApiTopic, GatewayTopic, SHORT_PREFIX, TopicForm};
 use crate::settings::MqttStoreSettings;
 use crate::trie::FilterTrie;
@@ -103,7 +103,7 @@ impl Routes {
         let (mut mappings, mut mapping_indexes) = (Vec::new(), FilterTrie::default());
         for mapping in metadata.mqtt().mappings() {
             mapping_indexes.insert(&mapping.filter, mappings.len());
-            mappings.push(Mapping::new(Arc::clone(mapping), zone));
+            mappings.push(Mapping::of_listener(mapping, zone));
         }
         let mut integrations = FilterTrie::default();
         for integration in metadata.integrations().filter(|integration| !integration.is_backlog_dropped) {

@@ -1,6 +1,7 @@
 //! Applies a mapping to a message. No payload makes it fail: what cannot become a row is rejected by itself.
 
 mod claims;
+mod envelope;
 mod flatten;
 mod path;
 mod payload;
@@ -10,23 +11,27 @@ mod tests;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use ingest::messages::{Field, MESSAGE_BYTES_MAX, Point, Rejections, Series, bad_payload, check_size};
 use ingest::{Datum, MESSAGE_TIME, RejectedValue, TimeRules};
-use mnode::MqttMapping;
-use model::mqtt::{MAPPING_OPTIONS, Message};
+use mnode::{MqttFormat, MqttMapping};
+use model::mqtt::{Filter, MAPPING_OPTIONS};
+use model::source::{Mapping as Definition, PayloadFormat};
 use model::{Error, Result, Zone};
 use row_writer::Destination;
 
-pub(super) use self::claims::Claims;
+pub use self::claims::Claims;
 use self::claims::SettledNames;
-pub(super) use self::payload::Record;
+pub use self::envelope::Envelope;
+pub use self::payload::{Record, decoded_bytes};
 use self::template::{Missing, Scope, Template};
 
 /// A mapping with its templates parsed.
-pub(super) struct Mapping {
-    definition: Arc<MqttMapping>,
+pub struct Mapping {
+    database: String,
+    definition: Definition,
+    /// They decide which levels of a topic name a plain value.
+    filters: Vec<Filter>,
     table: Template,
     tags: Vec<(String, Template)>,
     columns: Vec<(String, Template)>,
@@ -46,9 +51,36 @@ pub(crate) fn time_rules(options: &[(String, String)], zone: Zone) -> Result<Tim
     TimeRules::parse(unit, named_zone, format, zone)
 }
 
+/// What a mapping of the MQTT listener has in common with that of a source.
+pub(crate) fn definition_of(mapping: &MqttMapping) -> Definition {
+    Definition {
+        stable: mapping.stable.clone(),
+        table: mapping.table.clone(),
+        tags: mapping.tags.clone(),
+        columns: mapping.columns.clone(),
+        takes_all_keys: mapping.takes_all_keys,
+        format: match mapping.format {
+            MqttFormat::Json => PayloadFormat::Json,
+            MqttFormat::Text => PayloadFormat::Text,
+            MqttFormat::Csv => PayloadFormat::Csv,
+        },
+    }
+}
+
 impl Mapping {
-    /// `zone` is the server's.
-    pub fn new(definition: Arc<MqttMapping>, zone: Zone) -> Self {
+    /// Parses a mapping of the MQTT listener. `zone` is the server's.
+    #[must_use]
+    pub fn of_listener(mapping: &MqttMapping, zone: Zone) -> Self {
+        let (filters, time) = (vec![mapping.filter.clone()], time_rules(&mapping.options, zone));
+        Self::new(mapping.database.clone(), definition_of(mapping), filters, time)
+    }
+
+    pub(crate) fn new(
+        database: String,
+        definition: Definition,
+        filters: Vec<Filter>,
+        time: Result<TimeRules>,
+    ) -> Self {
         let parse = |all: &[(String, String)]| {
             Vec::from_iter(all.iter().map(|(name, text)| (name.clone(), Template::new(text))))
         };
@@ -62,15 +94,18 @@ impl Mapping {
             columns,
             reads_arrays,
             named: definition.columns.iter().map(|(name, _)| name.clone()).collect(),
-            time: time_rules(&definition.options, zone),
+            time,
+            database,
+            filters,
             settled: SettledNames::default(),
             definition,
         }
     }
 
+    /// The super table that it writes to.
     pub fn destination(&self) -> Destination<'_> {
         Destination {
-            database: &self.definition.database,
+            database: &self.database,
             stable: &self.definition.stable,
             normal: None,
             adds_columns: true,
@@ -92,7 +127,7 @@ impl Mapping {
     /// The rows of the records that have a value. The caller passes `claims` to [`Self::settle_names`].
     pub fn series<'a>(
         &'a self,
-        message: &'a Message,
+        message: Envelope<'a>,
         records: &'a [Record<'a>],
         claims: &mut Claims,
         rejected: &mut Rejections,
@@ -161,7 +196,7 @@ impl Mapping {
                 flatten::add_keys(document, taken, fields);
             }
             Record::Text(bytes) => {
-                let name = flatten::topic_key(&self.definition.filter, &scope.message.topic);
+                let name = flatten::topic_key(&self.filters, scope.message.topic);
                 fields.extend(name.map(|name| (name.into(), payload::untyped(bytes))));
             }
             Record::Csv { .. } => {}

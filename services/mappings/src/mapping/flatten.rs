@@ -77,9 +77,11 @@ impl<'a> Walk<'a, '_> {
     }
 }
 
-/// The column for a plain value: the levels of its topic that `#` matches, or without `#` the last level.
-pub(super) fn topic_key(filter: &Filter, topic: &str) -> Option<String> {
-    let mut levels = topic.split('/').skip(filter.as_str().matches('/').count());
+/// The column for a plain value: the levels of its topic that `#` matches, or without `#` the last level. The first
+/// filter that matches applies. Without one, it is the whole topic.
+pub(super) fn topic_key(filters: &[Filter], topic: &str) -> Option<String> {
+    let filter = filters.iter().find(|filter| filter.matches(topic));
+    let mut levels = topic.split('/').skip(filter.map_or(0, |filter| filter.as_str().matches('/').count()));
     let mut name = String::new();
     push_key(&mut name, levels.next()?);
     for level in levels {

@@ -1,5 +1,5 @@
 use mnode::MqttFormat::{self, Csv, Json, Text};
-use model::mqtt::Properties;
+use model::mqtt::{Message, Properties};
 
 use super::*;
 
@@ -33,10 +33,11 @@ fn apply_to(definition: &MqttMapping, topic: &str, payload: &[u8]) -> Vec<String
         properties: Properties::default(),
         queued_for: Default::default(),
     };
-    let (mapping, mut rejected) =
-        (Mapping::new(Arc::new(definition.clone()), Zone::UTC), Rejections::default());
+    let (mapping, mut rejected) = (Mapping::of_listener(definition, Zone::UTC), Rejections::default());
     let (records, mut lines) = (mapping.parse(payload, &mut rejected), Vec::new());
-    for series in mapping.series(&message, &records, &mut Claims::default(), &mut rejected) {
+    for series in
+        mapping.series(Envelope::of_listener(&message), &records, &mut Claims::default(), &mut rejected)
+    {
         for point in &series.points {
             let cell = |(name, value): &Field<'_>| format!("{name}={}", value.text().unwrap_or("?"));
             let mut cells = Vec::from_iter(point.fields.iter().map(cell));

@@ -2,19 +2,22 @@
 
 use ingest::Datum;
 use ingest::messages::MESSAGE_BYTES_MAX;
-use model::mqtt::Message;
 use model::template;
 
+use super::envelope::{Envelope, Variable};
 use super::path::Path;
 use super::payload::Record;
+
+/// Most joined values fit this, and so take one allocation.
+const JOINED_BYTES: usize = 32;
 
 /// A parsed template. No two literals are adjacent.
 pub(super) struct Template(pub Vec<Piece>);
 
 pub(super) enum Piece {
     Literal(String),
-    /// `${name}`, with the level that it selects from the topic.
-    Variable(String, Option<usize>),
+    /// `${name}`
+    Variable(String, Variable),
     Field(Path),
 }
 
@@ -23,7 +26,7 @@ pub(super) struct Missing<'a>(pub &'a str);
 
 /// The values of the placeholders for one record.
 pub(super) struct Scope<'a, 'b> {
-    pub message: &'a Message,
+    pub message: Envelope<'a>,
     pub record: &'a Record<'a>,
     /// The size of all values of the message so far. Beyond the limit, every placeholder is missing.
     pub bytes: &'b mut usize,
@@ -35,8 +38,8 @@ impl Template {
         let pieces = template::parse(text).unwrap_or_default().into_iter().map(|piece| match piece {
             template::Piece::Literal(text) => Piece::Literal(text),
             template::Piece::Variable(name) => {
-                let level = template::topic_level(&name);
-                Piece::Variable(name, level)
+                let variable = Variable::new(&name);
+                Piece::Variable(name, variable)
             }
             template::Piece::Field(path) => Piece::Field(Path::new(path)),
         });
@@ -57,7 +60,7 @@ impl Template {
         scope: &mut Scope<'a, '_>,
         on_end: &mut dyn FnMut(usize),
     ) -> Result<String, Missing<'a>> {
-        let mut joined = String::new();
+        let mut joined = String::with_capacity(JOINED_BYTES);
         for piece in &self.0 {
             let value = scope.value(piece);
             joined.push_str(value.as_ref().and_then(Datum::text).ok_or_else(|| Missing(piece.text()))?);
@@ -111,15 +114,12 @@ impl<'a> Scope<'a, '_> {
         *self.bytes += size_of::<Datum<'_>>() + value.text().map_or(0, str::len);
     }
 
-    /// Topics and client ids are names, so their columns are text even if the first one looks like a number.
     fn value(&mut self, piece: &'a Piece) -> Option<Datum<'a>> {
         let (message, record) = (self.message, self.record);
         let value = match piece {
             _ if self.is_full() => return None,
             Piece::Literal(text) => Datum::Untyped(text.into()),
-            Piece::Variable(_, Some(level)) => Datum::Label(message.topic.split('/').nth(*level)?.into()),
-            Piece::Variable(name, None) if name == "topic" => Datum::Label(message.topic.as_str().into()),
-            Piece::Variable(..) => Datum::Label((*message.client_id).into()),
+            Piece::Variable(_, variable) => message.value(variable)?,
             Piece::Field(path) => record.field(path)?,
         };
         self.count(&value);

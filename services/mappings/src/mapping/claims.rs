@@ -25,7 +25,7 @@ const SETTLED_MAX: usize = 100_000;
 
 /// The ambiguous names of a message that this node has not settled, by the name with the hash. Their series have that one.
 #[derive(Default)]
-pub(in crate::store) struct Claims(BTreeMap<String, Claim>);
+pub struct Claims(BTreeMap<String, Claim>);
 
 struct Claim {
     name: String,
@@ -46,6 +46,8 @@ struct Settled {
 }
 
 impl Claims {
+    /// Whether no name needs to be settled.
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -97,13 +99,15 @@ impl Mapping {
     }
 
     /// Gives the plain name to the rows of each claim that is the first to use it.
+    ///
+    /// # Errors
+    /// A table cannot be looked up or created now.
     #[inline(never)]
     pub fn settle_names<'a>(
         &'a self,
         engine: &'a Engine,
         claims: &'a Claims,
         all: &'a mut [Bound],
-        rejected: &'a mut Rejections,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             for bound in all {
@@ -117,13 +121,17 @@ impl Mapping {
                     bound.child.name.clone_from(&claim.name);
                 }
             }
-            rejected.rename_tables(&|table| {
-                let claim = claims.0.get(table)?;
-                let has_plain_name = self.settled.has_plain_name(&claim.name, &claim.ends, claim.time_ns);
-                (has_plain_name != Some(false)).then(|| claim.name.clone())
-            });
             Ok(())
         })
+    }
+
+    /// Gives the rejected values the names that [`Self::settle_names`] has chosen for their tables.
+    pub fn rename_tables(&self, claims: &Claims, rejected: &mut Rejections) {
+        rejected.rename_tables(&|table| {
+            let claim = claims.0.get(table)?;
+            let has_plain_name = self.settled.has_plain_name(&claim.name, &claim.ends, claim.time_ns);
+            (has_plain_name != Some(false)).then(|| claim.name.clone())
+        });
     }
 
     /// Whether the table with the plain name is that of `claim`. Creates it if it is missing.

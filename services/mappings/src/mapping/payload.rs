@@ -5,16 +5,24 @@ use std::borrow::Cow;
 use csv::{ByteRecord, ReaderBuilder};
 use ingest::Datum;
 use ingest::messages::{MESSAGE_ROWS_MAX, Rejections, bad_payload, check_size, json};
-use mnode::MqttFormat;
+use model::source::PayloadFormat;
 use serde_json::Value as Json;
 
 use super::path::Path;
 
 /// The part of a payload that becomes one row.
-pub(in crate::store) enum Record<'a> {
+pub enum Record<'a> {
+    /// A JSON value.
     Json(Json),
+    /// A whole payload.
     Text(&'a [u8]),
-    Csv { line: &'a [u8], cells: ByteRecord },
+    /// A record of CSV.
+    Csv {
+        /// Without its line break.
+        line: &'a [u8],
+        /// Without their quotes.
+        cells: ByteRecord,
+    },
 }
 
 impl Record<'_> {
@@ -45,17 +53,17 @@ pub(super) fn untyped(bytes: &[u8]) -> Datum<'_> {
 
 /// `reads_arrays` says that an array with other items than objects is one record.
 pub(super) fn records<'a>(
-    format: MqttFormat,
+    format: PayloadFormat,
     reads_arrays: bool,
     payload: &'a [u8],
     rejected: &mut Rejections,
 ) -> Vec<Record<'a>> {
     let mut records = match format {
-        MqttFormat::Text => return vec![Record::Text(payload)],
+        PayloadFormat::Text => return vec![Record::Text(payload)],
         // It clears a retained message.
         _ if payload.is_empty() => return Vec::new(),
-        MqttFormat::Json => json_records(payload, reads_arrays, rejected),
-        MqttFormat::Csv => csv_records(payload, rejected),
+        PayloadFormat::Json => json_records(payload, reads_arrays, rejected),
+        PayloadFormat::Csv => csv_records(payload, rejected),
     };
     if let (Some(first), Err(error)) =
         (records.get(MESSAGE_ROWS_MAX), check_size("rows", records.len(), MESSAGE_ROWS_MAX))
@@ -128,4 +136,18 @@ fn is_well_quoted(line: &[u8], cells: &ByteRecord) -> bool {
         Some(after.strip_prefix(b",").unwrap_or(after))
     });
     rest.is_some_and(<[u8]>::is_empty)
+}
+
+/// An estimate of the memory that a payload takes as a document, as series and as rows together.
+#[must_use]
+pub fn decoded_bytes(payload: &[u8]) -> usize {
+    /// A node of a `BTreeMap`.
+    const OBJECT_BYTES: usize = 640;
+    const ITEM_BYTES: usize = 128;
+    let objects = payload.iter().filter(|byte| **byte == b'{').count();
+    let items = payload
+        .iter()
+        .filter(|byte| matches!(**byte, b':' | b',' | b'=' | b';' | b'[' | b'\n' | b'\r'))
+        .count();
+    3 * payload.len() + objects * OBJECT_BYTES + items * ITEM_BYTES
 }

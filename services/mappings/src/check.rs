@@ -1,0 +1,97 @@
+//! Refuses a definition that could not store its messages.
+
+use mnode::{Database, MqttMapping};
+use model::source::{Inbound, Mapping, PayloadFormat};
+use model::template::{self, Piece};
+use model::{Code, Error, Result, Zone};
+
+use crate::mapping::{definition_of, time_rules};
+
+/// Checks a mapping of the MQTT listener against its `database`. `zone` is the server's.
+///
+/// # Errors
+/// [`Code::MqttDefinition`].
+pub fn check_listener_mapping(mapping: &MqttMapping, database: &Database, zone: Zone) -> Result<()> {
+    check(Code::MqttDefinition, Some(&definition_of(mapping)), &mapping.options, database, zone)
+}
+
+/// Checks the target and the mapping of a source against its `database`. `zone` is the server's.
+///
+/// # Errors
+/// [`Code::IntegrationConfig`].
+pub fn check_source(inbound: &Inbound, database: &Database, zone: Zone) -> Result<()> {
+    check_source_database(&inbound.database)?;
+    check(Code::IntegrationConfig, inbound.mapping.as_ref(), &inbound.options, database, zone)
+}
+
+pub(crate) fn check_source_database(name: &str) -> Result<()> {
+    if !model::is_server_database(name) {
+        return Ok(());
+    }
+    Err(Error::with(Code::IntegrationConfig, format_args!("{name} is a system database"))
+        .hint("write to a database of your own"))
+}
+
+fn check(
+    code: Code,
+    mapping: Option<&Mapping>,
+    options: &[(String, String)],
+    database: &Database,
+    zone: Zone,
+) -> Result<()> {
+    time_rules(options, zone).map_err(|error| Error::with(code, error.message()).hint(error.help()))?;
+    let Some(mapping) = mapping else { return Ok(()) };
+    check_roles(code, database, &mapping.stable, &mapping.tags, &mapping.columns)?;
+    check_fields(code, mapping)
+}
+
+/// Checks that no tag is a column of the super table, and no column is a tag.
+///
+/// # Errors
+/// With `code`, for the first that is.
+pub fn check_roles(
+    code: Code,
+    database: &Database,
+    stable: &str,
+    tags: &[(String, String)],
+    columns: &[(String, String)],
+) -> Result<()> {
+    let refuse = |name: &str, role: &str| {
+        Err(Error::with(code, format_args!("{name} is a {role} of the super table"))
+            .hint("DESCRIBE lists its columns and tags"))
+    };
+    let schema = database.stables.get(stable).map(|stable| &stable.schema);
+    // A super table that the store creates starts with the column `ts`.
+    let is_column = |name: &str| schema.map_or(name == "ts", |schema| schema.column(name).is_some());
+    if let Some((name, _)) = tags.iter().find(|(name, _)| is_column(name)) {
+        return refuse(name, "column");
+    }
+    match columns.iter().find(|(name, _)| schema.is_some_and(|schema| schema.tag(name).is_some())) {
+        Some((name, _)) => refuse(name, "tag"),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a mapping that reads a field which its format never has, or that could store no row.
+fn check_fields(code: Code, mapping: &Mapping) -> Result<()> {
+    if mapping.takes_all_keys && mapping.format == PayloadFormat::Csv {
+        return Err(Error::with(code, "CSV has no keys for COLUMNS (*)")
+            .hint("name each column, as in COLUMNS (v = '$[0]')"));
+    }
+    if !mapping.takes_all_keys && mapping.columns.iter().all(|(name, _)| name == "ts") {
+        return Err(Error::with(code, "COLUMNS has only ts").hint("add * or a column for a value"));
+    }
+    let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
+    for piece in templates.flat_map(|text| template::parse(text).unwrap_or_default()) {
+        let Piece::Field(path) = piece else { continue };
+        let hint = match mapping.format {
+            PayloadFormat::Text if path != "*" => "with FORMAT TEXT, write $[*] for the payload",
+            PayloadFormat::Csv if path != "*" && path.parse::<usize>().is_err() => {
+                "with FORMAT CSV, write $[0] for the first cell"
+            }
+            _ => continue,
+        };
+        return Err(Error::with(code, format_args!("unknown field $[{path}]")).hint(hint));
+    }
+    Ok(())
+}
