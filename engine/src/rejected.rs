@@ -13,11 +13,14 @@ pub enum IngestProtocol {
     OpenTsdb,
     /// Prometheus remote write.
     Prometheus,
+    /// A message that a source has read from a broker.
+    Source,
 }
 
 impl IngestProtocol {
     /// Every protocol.
-    pub const ALL: [Self; 5] = [Self::Mqtt, Self::RuleChain, Self::Line, Self::OpenTsdb, Self::Prometheus];
+    pub const ALL: [Self; 6] =
+        [Self::Mqtt, Self::RuleChain, Self::Line, Self::OpenTsdb, Self::Prometheus, Self::Source];
 
     /// Its name in the log and in metrics.
     pub const fn name(self) -> &'static str {
@@ -27,6 +30,7 @@ impl IngestProtocol {
             Self::Line => "line",
             Self::OpenTsdb => "opentsdb",
             Self::Prometheus => "prometheus",
+            Self::Source => "source",
         }
     }
 }
@@ -40,13 +44,13 @@ pub struct RejectedSource<'a> {
     pub database: &'a str,
     /// The child table if it is known, or else the super table.
     pub table: &'a str,
-    /// The user who sent it, or who owns the rule chain.
+    /// The user who sent it, or who owns the rule chain or the source.
     pub user: &'a str,
     /// The MQTT device, or the originator of a rule message.
     pub device: &'a str,
-    /// The MQTT client identifier, or the name of the rule chain.
+    /// The MQTT client identifier, or the name of the rule chain or the source.
     pub client: &'a str,
-    /// The MQTT topic.
+    /// The MQTT or Kafka topic.
     pub topic: &'a str,
 }
 

@@ -9,12 +9,15 @@ use model::{Code, ColumnId, DataType, Error, Precision, Result, StableInfo, Vgro
 use proto::write::{TableName, TableRun, WriteBlock};
 
 use super::cache::Target;
-use super::chunk::{Chunk, ChunkContext, Series, SeriesTable, UncachedSeries};
+use super::chunk::{Chunk, ChunkContext, GENERATED_TICK, Series, SeriesTable, UncachedSeries};
 use super::measurement::Measurement;
 use super::point::PointError;
 use super::rejections::Rejections;
-use super::rows::{Cells, RowValues, fixed_array};
+use super::rows::{Cells, Row, RowValues, fixed_array};
 use super::series::name_taken;
+
+/// The least distance between generated timestamps, so that programs that read microseconds can tell them apart.
+const GENERATED_STEP_NS: i64 = 1_000;
 
 /// What a chunk writes.
 #[derive(Debug)]
@@ -23,6 +26,8 @@ pub struct ChunkPlan {
     pub parts: Vec<VgroupPart>,
     /// The points that are not written.
     pub rejections: Rejections,
+    /// The tables that get rows with generated timestamps, and how many.
+    pub generated: Vec<(String, usize)>,
 }
 
 /// The rows of a chunk for one vgroup.
@@ -32,6 +37,8 @@ pub struct VgroupPart {
     pub vgroup: VgroupId,
     /// Two rows have the same table and timestamp only if one could not hold their values.
     pub blocks: Vec<WriteBlock>,
+    /// The ascending indexes of the blocks whose timestamps are only proposals, which the vgroup's leader makes unique.
+    pub generated: Vec<usize>,
     /// The numbers of the points, in no order.
     pub points: Vec<usize>,
 }
@@ -51,13 +58,20 @@ impl Chunk {
         let database = &self.context.database;
         let mut parts: Vec<_> =
             database.vgroups.iter().map(|&vgroup| VgroupPart { vgroup, ..VgroupPart::default() }).collect();
-        let mut blocks: HashMap<_, BlockRows> = HashMap::new();
+        // By vgroup, round and layout. The rows of round 0 have their final timestamps.
+        let mut blocks: HashMap<(usize, u32, usize), BlockRows> = HashMap::new();
+        let mut generated = Vec::new();
         for rows in self.rows.chunk_by(|a, b| (a.owner, a.tick) == (b.owner, b.tick)) {
             let [earlier @ .., last] = rows else { continue };
             let Table { measurement, target } = &tables[last.owner];
             parts[target.vgroup_index].points.extend(rows.iter().map(|row| row.point));
+            if last.tick == GENERATED_TICK {
+                add_generated(&self.context, target, rows, &mut blocks);
+                generated.push((target.table.name.clone(), rows.len()));
+                continue;
+            }
             let mut push = |values: RowValues| {
-                blocks.entry((target.vgroup_index, values.layout)).or_default().push(
+                blocks.entry((target.vgroup_index, 0, values.layout)).or_default().push(
                     &target.table,
                     last.tick,
                     values,
@@ -71,15 +85,17 @@ impl Chunk {
             }
         }
         let cells = &self.cells;
-        let blocks = blocks
-            .into_iter()
-            .map(|((slot, layout), rows)| ((slot, cells.layout(layout).measurement, layout), rows));
-        for ((slot, measurement, layout), rows) in BTreeMap::from_iter(blocks) {
+        let blocks = blocks.into_iter().map(|((slot, round, layout), rows)| {
+            ((slot, round, cells.layout(layout).measurement, layout), rows)
+        });
+        for ((slot, round, measurement, layout), rows) in BTreeMap::from_iter(blocks) {
             let stable = stable_of(&self.measurements[measurement])?;
-            parts[slot].blocks.push(rows.finish(stable, cells, layout, database.options.precision)?);
+            let part = &mut parts[slot];
+            part.generated.extend((round > 0).then_some(part.blocks.len()));
+            part.blocks.push(rows.finish(stable, cells, layout, database.options.precision)?);
         }
         parts.retain(|part| !part.blocks.is_empty());
-        Ok(ChunkPlan { parts, rejections: self.rejections })
+        Ok(ChunkPlan { parts, rejections: self.rejections, generated })
     }
 
     /// Makes each row refer to its table instead of its series, and rejects the rows that have none.
@@ -108,6 +124,29 @@ impl Chunk {
             table.is_ok()
         });
         tables.list
+    }
+}
+
+/// Proposes rising timestamps for the rows of one table. The leader assigns them block by block, so a change of columns
+/// starts a later round, which keeps the rows in order.
+fn add_generated(
+    context: &ChunkContext,
+    target: &Target,
+    rows: &[Row],
+    blocks: &mut HashMap<(usize, u32, usize), BlockRows>,
+) {
+    let precision = context.database.options.precision;
+    let (mut tick, step) =
+        (precision.ticks_from_ns(context.now_ns), precision.ticks_from_ns(GENERATED_STEP_NS).max(1));
+    for (round, run) in (1..).zip(rows.chunk_by(|a, b| a.values.layout == b.values.layout)) {
+        for Row { values, .. } in run {
+            blocks.entry((target.vgroup_index, round, values.layout)).or_default().push(
+                &target.table,
+                tick,
+                *values,
+            );
+            tick = tick.saturating_add(step);
+        }
     }
 }
 

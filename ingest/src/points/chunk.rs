@@ -30,6 +30,9 @@ const WIDE_FACTOR_MAX: usize = 4;
 /// The most tag values in the answers to one batch of lookups. A table comes with all tags of its super table.
 const LOOKUP_VALUES_MAX: usize = 64 << 10;
 
+/// The tick of a row that is to get a timestamp of its own. It is before the KEEP of every database.
+pub(super) const GENERATED_TICK: i64 = i64::MIN;
+
 type FindStable = dyn Fn(&str) -> Option<FoundStable> + Send + Sync;
 
 /// What points are checked against.
@@ -108,6 +111,8 @@ pub struct Chunk {
     bytes: usize,
     schema_bytes: usize,
     is_server_timed: bool,
+    /// Whether each point without a timestamp gets one of its own. Otherwise they all get the time of the request.
+    pub(super) generates_times: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -293,6 +298,7 @@ impl Chunk {
         measurement.note_placeholders(fields, &mut self.notes);
         if let Some(values) = measurement.push_row(layout, fields, &mut self.cells).map_err(at_time)? {
             self.is_server_timed |= time_ns.is_none();
+            let tick = if time_ns.is_none() && self.generates_times { GENERATED_TICK } else { tick };
             self.rows.push(Row { tick, owner, values, point: self.points, offset });
         }
         Ok(())
@@ -410,6 +416,7 @@ impl Chunk {
             bytes: 0,
             schema_bytes: 0,
             is_server_timed: false,
+            generates_times: false,
         }
     }
 

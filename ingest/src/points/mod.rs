@@ -17,7 +17,7 @@ mod series;
 pub use blocks::{ChunkPlan, VgroupPart};
 pub use cache::SeriesCache;
 pub use chunk::{Chunk, ChunkContext, SeriesId};
-pub use decode::{Cursor, Decoder, LinePrecision, Protocol};
+pub use decode::{Cursor, Decoder, LineMessages, LinePrecision, Protocol, Sender};
 pub use point::{Field, PointError, PointResult};
 pub use rejections::Rejections;
 

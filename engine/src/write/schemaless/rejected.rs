@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ingest::RejectedValue;
-use ingest::points::{Decoder, PointError, Rejections};
+use ingest::points::{Decoder, PointError, Rejections, Sender};
 use model::{Code, Error};
 
 use super::request::RejectedPoint;
@@ -32,6 +32,7 @@ impl<'a> PointLog<'a> {
 
     /// Logs rejected points with their text. The samples of a Prometheus series get one entry for each reason.
     pub fn points(&mut self, errors: &[PointError]) {
+        self.decoder.note_rejected(errors);
         for error in errors.chunk_by(is_alike).filter_map(<[_]>::first) {
             if !self.count_entry() {
                 continue;
@@ -39,11 +40,12 @@ impl<'a> PointLog<'a> {
             let (value, point) = (error.value(), self.decoder.excerpt(error.offset()));
             if value.key.is_empty() || point.len() < LONG_POINT_BYTES {
                 self.record(
+                    error.offset(),
                     error.table(),
                     &RejectedValue::new(&value.key, point.as_bytes(), value.reason.clone()),
                 );
             } else {
-                self.record(error.table(), value);
+                self.record(error.offset(), error.table(), value);
             }
         }
     }
@@ -52,7 +54,7 @@ impl<'a> PointLog<'a> {
     pub fn values(&mut self, notes: &[PointError]) {
         for note in notes {
             if self.count_entry() {
-                self.record(note.table(), note.value());
+                self.record(note.offset(), note.table(), note.value());
             }
         }
     }
@@ -62,7 +64,7 @@ impl<'a> PointLog<'a> {
         if self.entries > ENTRIES_MAX {
             let text = format!("more values are rejected: count={}", self.entries - ENTRIES_MAX);
             let reason = Error::text(Code::LineFormat, text).hint("see the entries before this one");
-            self.record("", &RejectedValue::new("", &[], reason));
+            self.record(0, "", &RejectedValue::new("", &[], reason));
         }
     }
 
@@ -72,14 +74,17 @@ impl<'a> PointLog<'a> {
         self.entries <= ENTRIES_MAX
     }
 
-    fn record(&self, table: &str, value: &RejectedValue) {
+    fn record(&self, offset: usize, table: &str, value: &RejectedValue) {
+        let sender = self.decoder.sender(offset);
         let protocol = match self.decoder.protocol() {
+            _ if sender.is_some() => IngestProtocol::Source,
             "line" => IngestProtocol::Line,
             "telnet" | "json" => IngestProtocol::OpenTsdb,
             _ => IngestProtocol::Prometheus,
         };
-        let source =
-            RejectedSource { table, user: self.user, ..RejectedSource::new(protocol, &self.database) };
+        let Sender { source: client, topic } = sender.unwrap_or_default();
+        let unknown = RejectedSource::new(protocol, &self.database);
+        let source = RejectedSource { table, user: self.user, client, topic, ..unknown };
         self.engine.record_rejected(&source, value);
     }
 }

@@ -76,6 +76,8 @@ pub struct SchemalessOutcome {
     pub rejected: u64,
     /// The first invalid points.
     pub errors: Vec<RejectedPoint>,
+    /// The tables and the numbers of their rows that got a timestamp of their own, if the decoder has asked for that.
+    pub generated: Vec<(String, usize)>,
 }
 
 /// An invalid point.

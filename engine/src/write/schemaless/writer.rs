@@ -44,6 +44,7 @@ pub(super) struct Writer<'a> {
     rejections: Rejections,
     log: PointLog<'a>,
     is_server_timed: bool,
+    generated: Vec<(String, usize)>,
     /// The points before it have been read ahead.
     read_to: Cursor,
     refused: Arc<BTreeMap<String, Error>>,
@@ -67,6 +68,7 @@ impl<'a> Writer<'a> {
             accepted: 0,
             rejections: Rejections::default(),
             is_server_timed: false,
+            generated: Vec::new(),
             read_to: Cursor::default(),
             refused: Arc::default(),
         }
@@ -82,7 +84,13 @@ impl<'a> Writer<'a> {
         let (rejected, errors) = (self.rejections.count(), self.take_errors().await?);
         let written =
             self.outcomes.finish(if self.is_server_timed { Retry::ServerTimedRows } else { Retry::Rows })?;
-        Ok(SchemalessOutcome { written, accepted: self.accepted, rejected, errors })
+        Ok(SchemalessOutcome {
+            written,
+            accepted: self.accepted,
+            rejected,
+            errors,
+            generated: self.generated,
+        })
     }
 
     async fn write_chunks(&mut self) -> Result<()> {
@@ -189,6 +197,7 @@ impl<'a> Writer<'a> {
         let layout = Arc::clone(chunk.database());
         let plan = self.compute(move || chunk.into_plan()).await??;
         self.reject(plan.rejections).await?;
+        self.generated.extend(plan.generated);
         self.send(&layout, plan.parts).await
     }
 
@@ -237,9 +246,9 @@ impl<'a> Writer<'a> {
         let vnodes = parts.iter().map(|part| self.engine.route_part(layout, part.vgroup));
         let vnodes = vnodes.collect::<Result<Vec<_>>>()?;
         let mut started = Vec::with_capacity(parts.len());
-        for (vnode, VgroupPart { vgroup, blocks, points }) in vnodes.into_iter().zip(parts) {
+        for (vnode, VgroupPart { vgroup, blocks, generated, points }) in vnodes.into_iter().zip(parts) {
             let request = WriteRequest {
-                generated: Vec::new(),
+                generated,
                 blocks,
                 replicated: self.session.origin.is_replication(),
                 mark: 0,

@@ -15,19 +15,24 @@ use crate::points::point::{Field, PointError, PointResult};
 use crate::value::Scalar;
 
 pub(super) fn read(text: &[u8], from: usize, times: LineTimes, chunk: &mut Chunk) -> Option<usize> {
-    let mut parser = LineParser { times, tags: Vec::new(), fields: Vec::new() };
+    let mut parser = LineParser::new(times);
     read_lines(text, from, chunk, |reader, chunk| parser.line(reader, chunk))
 }
 
 /// Its buffers are reused from line to line.
-struct LineParser<'a> {
+pub(super) struct LineParser<'a> {
     times: LineTimes,
     tags: Vec<Field<'a>>,
     fields: Vec<Field<'a>>,
 }
 
 impl<'a> LineParser<'a> {
-    fn line(&mut self, reader: &mut Reader<'a>, chunk: &mut Chunk) -> PointResult<()> {
+    pub const fn new(times: LineTimes) -> Self {
+        Self { times, tags: Vec::new(), fields: Vec::new() }
+    }
+
+    #[inline]
+    pub fn line(&mut self, reader: &mut Reader<'a>, chunk: &mut Chunk) -> PointResult<()> {
         let start = *reader;
         let mut added = self.add(reader, chunk, false);
         // A repeated field is rare, so it is looked for only after it has failed its point.

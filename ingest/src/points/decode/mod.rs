@@ -2,6 +2,7 @@
 
 mod json;
 mod line;
+mod line_messages;
 mod names;
 mod reader;
 mod telnet;
@@ -11,12 +12,15 @@ mod value;
 use bytes::Bytes;
 use model::{Error, Place, Result, TimeUnit};
 
+pub use self::line_messages::LineMessages;
 pub use self::time::LinePrecision;
 use self::time::LineTimes;
 use super::chunk::Chunk;
+use super::point::PointError;
 
 /// The most that an excerpt shows of a point.
 const EXCERPT_BYTES_MAX: usize = 1_024;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads the points of one request. Reading again from a cursor must give the same points.
 pub trait Decoder: Send + Sync {
@@ -37,6 +41,23 @@ pub trait Decoder: Send + Sync {
 
     /// The start of the point that an error's byte offset is in, as text.
     fn excerpt(&self, offset: usize) -> String;
+
+    /// Where the point at a byte offset came from, if a source has read it.
+    fn sender(&self, _offset: usize) -> Option<Sender<'_>> {
+        None
+    }
+
+    /// Learns of the points that are rejected for good, of each once.
+    fn note_rejected(&self, _errors: &[PointError]) {}
+}
+
+/// The origin of a point, for the rejected log.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sender<'a> {
+    /// The name of the source.
+    pub source: &'a str,
+    /// The topic of the message.
+    pub topic: &'a str,
 }
 
 /// A position between two points. The default is the start of the request.
@@ -66,7 +87,6 @@ pub enum Protocol {
 impl Protocol {
     /// The decoder of a request.
     pub fn decoder(self, body: Bytes) -> impl Decoder + 'static {
-        const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
         let body = if body.starts_with(BYTE_ORDER_MARK) { body.slice(BYTE_ORDER_MARK.len()..) } else { body };
         TextDecoder { protocol: self, body }
     }
