@@ -34,6 +34,47 @@ impl Connection {
         })
     }
 
+    /// Sends the encoded pack of a source and returns the encoded outcomes of its messages.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn ingest_pack(&self, pack: Body) -> BoxFuture<'_, Result<Body>> {
+        Box::pin(async move {
+            self.call(Repeat::IfNotExecuted, |session| {
+                let request = session.request(pack.clone());
+                async move { session.executor().ingest(request).await.map(tonic::Response::into_inner) }
+            })
+            .await
+        })
+    }
+
+    /// Sends the encoded id of a source, and returns the encoded WAL epoch once the source's rows are durable.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn make_source_durable(&self, source: Body) -> BoxFuture<'_, Result<Body>> {
+        Box::pin(async move {
+            self.call(Repeat::Always, |session| {
+                let request = session.request(source.clone());
+                async move { session.executor().make_durable(request).await.map(tonic::Response::into_inner) }
+            })
+            .await
+        })
+    }
+
+    /// Makes an encoded call about dead letters.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn retry_dead_letters(&self, call: Body) -> BoxFuture<'_, Result<Body>> {
+        Box::pin(async move {
+            self.call(Repeat::IfNotExecuted, |session| {
+                let request = session.request(call.clone());
+                async move {
+                    session.executor().retry_dead_letters(request).await.map(tonic::Response::into_inner)
+                }
+            })
+            .await
+        })
+    }
+
     /// Records encoded events.
     #[doc(hidden)]
     #[inline(never)]

@@ -1,7 +1,7 @@
 //! Builds an engine together with the services that run on it: MQTT, rule chains, integrations and streams.
 //!
 //! Each service is a crate of its own that holds the engine, and none depends on another. They share `row_writer`, which
-//! writes their rows, and `system_logs`. This crate only connects them, and re-exports what a protocol adapter needs.
+//! writes their rows, `mappings` and `system_logs`. This crate only connects them, and re-exports what a protocol adapter needs.
 
 mod hooks;
 mod services;
@@ -19,7 +19,7 @@ pub use rule_state::{
     AlarmCount, AlarmFilter, ChainSnapshot, ImportOptions, ImportedChain, ListedAlarm, NodeEdit, RuleState,
 };
 pub use streams::StreamSupervisor;
-pub use system_logs::{EventFilter, EventPage};
+pub use system_logs::{EventFilter, EventPage, Retry};
 
 pub use self::services::{ServiceSettings, Services};
 pub use self::statistics::Statistics;

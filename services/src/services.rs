@@ -6,6 +6,7 @@ use std::time::Duration;
 use engine::{Engine, Limits, SqlSettings};
 use futures::future::BoxFuture;
 use integrations::Integrations;
+use mappings::SourceWriter;
 use model::rules::ChainCompiler;
 use model::{Clock as _, Result};
 use mqtt_state::{MqttState, MqttStoreSettings};
@@ -56,8 +57,8 @@ impl Services {
     pub fn new(components: Components, limits: &Limits, settings: ServiceSettings) -> Result<Arc<Self>> {
         let (relay, leaders) = (Arc::clone(&components.mqtt_relay), Arc::clone(&components.leaders));
         let engine = Engine::with_settings(components, limits, settings.sql)?;
-        let logs = Arc::new(SystemLogs::new(engine.clone()));
         let writer = Arc::new(RowWriter::new(engine.clone(), settings.mqtt.ingest(engine.time_zone())));
+        let logs = Arc::new(SystemLogs::new(engine.clone(), writer.clone()));
         let mqtt = MqttState::new(
             engine.clone(),
             logs.clone(),
@@ -66,7 +67,8 @@ impl Services {
             leaders.clone(),
             settings.mqtt,
         );
-        let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone());
+        let sources = Arc::new(SourceWriter::new(engine.clone(), writer.clone()));
+        let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone(), sources);
         let rules =
             RuleState::new(engine.clone(), logs.clone(), writer, relay, leaders, settings.chain_compiler);
         let services = Arc::new(Self {

@@ -41,6 +41,33 @@ impl executor_server::Executor for ExecutorService {
         reply(recorded.await.map(|()| Body::default()))
     }
 
+    async fn ingest(&self, request: Request<Body>) -> Reply<Body> {
+        refuse_if_stopping(&self.0.engine)?;
+        let session = session(&self.0.engine, &request)?;
+        let stored = async {
+            let pack = decode_body(&request.into_inner())?;
+            encode_body(&self.0.integrations.ingest(&session, pack).await?)
+        };
+        reply(stored.await)
+    }
+
+    async fn make_durable(&self, request: Request<Body>) -> Reply<Body> {
+        let session = session(&self.0.engine, &request)?;
+        let synced = async {
+            encode_body(&self.0.integrations.make_durable(&session, decode_body(request.get_ref())?).await?)
+        };
+        reply(synced.await)
+    }
+
+    async fn retry_dead_letters(&self, request: Request<Body>) -> Reply<Body> {
+        refuse_if_stopping(&self.0.engine)?;
+        let session = session(&self.0.engine, &request)?;
+        let answered = async {
+            encode_body(&self.0.integrations.executor_retry(&session, decode_body(request.get_ref())?).await?)
+        };
+        reply(answered.await)
+    }
+
     async fn call_rules(&self, request: Request<Body>) -> Reply<Body> {
         refuse_if_stopping(&self.0.engine)?;
         let session = session(&self.0.engine, &request)?;

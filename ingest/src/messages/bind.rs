@@ -61,7 +61,7 @@ fn bytes_of(value: &Value) -> usize {
         }
 }
 
-/// Binds the series of one message. Its results hold only if `needed` has not changed.
+/// Binds the series of one message, or of several in turn. Its results hold only if `needed` has not changed.
 pub struct Binder<'a> {
     /// The schema that the values need.
     pub needed: NeededSchema,
@@ -102,6 +102,12 @@ impl<'a> Binder<'a> {
             }
         }
         (!rows.is_empty()).then(|| ChildRows { name: table.to_owned(), tags, rows })
+    }
+
+    /// Returns what the current message has lost, and gives the next one its own size limit.
+    pub fn end_message(&mut self) -> Rejections {
+        self.bytes = 0;
+        std::mem::take(&mut self.rejected)
     }
 
     /// The fields that can be stored as tags of `table`.

@@ -49,6 +49,13 @@ impl Rejections {
         }
     }
 
+    /// Replaces the reason of each entry.
+    pub fn map_reasons(&mut self, new_reason: &dyn Fn(&Error) -> Error) {
+        for (_, value) in &mut self.entries {
+            value.reason = new_reason(&value.reason);
+        }
+    }
+
     /// Whether it has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()

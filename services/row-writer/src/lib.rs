@@ -1,6 +1,6 @@
 //! Writes the rows of many callers as one request for each vgroup.
 //!
-//! MQTT and rule chains share it. It has queues, server timestamps and blocks; the rules for values, names and schemas are
+//! MQTT, sources and rule chains share it. It has queues, server timestamps and blocks; the rules for values, names and schemas are
 //! those of `ingest`. It knows no topics and authorizes nothing. Its errors and metrics have the names of MQTT, which are
 //! part of the released interface.
 //!
@@ -22,7 +22,7 @@ pub use bound::{Bound, device_series, normal_owner};
 pub use chains::{ChainTable, SchemaOwner, Telemetry, device_originator};
 pub use receipt::{Receipt, Stored, Ticket, is_bad_content};
 pub use settings::IngestSettings;
-pub use writer::{Destination, Reservation, RowWriter, SavedTags, Table, is_child_of, named_tags};
+pub use writer::{Binding, Destination, Reservation, RowWriter, SavedTags, Table, is_child_of, named_tags};
 
 #[cfg(test)]
 mod tests {

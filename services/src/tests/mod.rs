@@ -1,6 +1,7 @@
 //! The services on the engine of a single node, without a socket.
 
 mod alarms;
+mod dead_letters;
 mod ignored_rows;
 mod integrations;
 mod mappings;
@@ -13,6 +14,10 @@ mod resends;
 mod rule_calls;
 mod session_catalog;
 mod session_queues;
+mod source_lines;
+mod source_packs;
+mod source_power_loss;
+mod source_statements;
 mod streams;
 
 use std::sync::Arc;
@@ -45,7 +50,15 @@ impl Fixture {
     }
 
     async fn with(edit: impl FnOnce(&mut routing::Components)) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        Self::open(tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk), edit).await.populated().await
+    }
+
+    /// Opens what `dir` holds, and creates nothing.
+    async fn open(
+        dir: tempfile::TempDir,
+        disk: Arc<dyn wal::Disk>,
+        edit: impl FnOnce(&mut routing::Components),
+    ) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -55,14 +68,10 @@ impl Fixture {
             blocking_threads: 4,
             integrations: IntegrationLimits::default(),
         };
-        let node = LocalNode::open(
-            DataDir::open(dir.path()).unwrap(),
-            Arc::new(wal::StdDisk),
-            Arc::default(),
-            limits.storage_bytes(),
-        )
-        .await
-        .unwrap();
+        let node =
+            LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, Arc::default(), limits.storage_bytes())
+                .await
+                .unwrap();
         let settings = ServiceSettings {
             chain_compiler: Arc::new(NoFiles),
             mqtt: MqttStoreSettings::default(),
@@ -73,11 +82,14 @@ impl Fixture {
         let services = Services::new(components, &limits, settings).unwrap();
         let engine = Arc::clone(&services.engine);
         let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
-        let fixture = Self { engine, services, root, _node: node, _dir: dir };
-        fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
-        fixture.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
-        fixture.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
-        fixture
+        Self { engine, services, root, _node: node, _dir: dir }
+    }
+
+    async fn populated(self) -> Self {
+        self.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
+        self.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+        self.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
+        self
     }
 
     async fn sql(&self, sql: &str) -> Vec<String> {

@@ -8,8 +8,11 @@ use client::{Consumer, ConsumerConfig};
 use engine::{IntegrationLimits, Session};
 use executor::{Executor, Host, Settings};
 use model::Result;
+use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
+use model::integration::IntegrationId;
 use model::rules::{Reply, Request};
+use model::source_pack::{Outcome, Pack, WalEpoch};
 use services::Services;
 
 /// The dnode id makes the default service id unique in the cluster, and stable for a data directory.
@@ -31,6 +34,8 @@ pub(in crate::server) fn limits(settings: &Settings) -> IntegrationLimits {
         check_timeout: Duration::from_secs(settings.check_timeout_sec),
         cleanup_period: Duration::from_secs(settings.cleanup_period_sec),
         cleanup_ttl: ttl_sec.map(Duration::from_secs),
+        dead_letters_ttl: Duration::from_secs(settings.dead_letters_ttl_sec),
+        dead_letters_bytes_max: settings.dead_letters_max_bytes,
     }
 }
 
@@ -51,8 +56,20 @@ impl Host for EngineHost {
         self.services.integrations.record_events(&self.session, events).await
     }
 
+    async fn retry_dead_letters(&self, call: RetryCall) -> Result<RetryPage> {
+        self.services.integrations.executor_retry(&self.session, call).await
+    }
+
     async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
         self.services.rules.rule_calls(&self.session, requests).await
+    }
+
+    async fn ingest(&self, pack: Pack) -> Result<Vec<Outcome>> {
+        self.services.integrations.ingest(&self.session, pack).await
+    }
+
+    async fn make_durable(&self, source: IntegrationId) -> Result<WalEpoch> {
+        self.services.integrations.make_durable(&self.session, source).await
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

@@ -9,8 +9,11 @@ use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig};
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
 use grpc::{decode_body, encode_body};
+use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{EXECUTOR_USER, Event, Orders, Report};
+use model::integration::IntegrationId;
 use model::rules::{Reply, Request};
+use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{Code, Error, Result};
 use node::cluster::ClusterSecret;
 use rand::Rng as _;
@@ -114,8 +117,20 @@ impl Host for RemoteHost {
         self.connection.record_events(encode_body(&events)?).await
     }
 
+    async fn retry_dead_letters(&self, call: RetryCall) -> Result<RetryPage> {
+        decode_body(&self.connection.retry_dead_letters(encode_body(&call)?).await?)
+    }
+
     async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
         decode_body(&self.connection.call_rules(encode_body(&requests)?).await?)
+    }
+
+    async fn ingest(&self, pack: Pack) -> Result<Vec<Outcome>> {
+        decode_body(&self.connection.ingest_pack(encode_body(&pack)?).await?)
+    }
+
+    async fn make_durable(&self, source: IntegrationId) -> Result<WalEpoch> {
+        decode_body(&self.connection.make_source_durable(encode_body(&source)?).await?)
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

@@ -105,6 +105,9 @@ impl Fence {
     /// Takes the place of a stream's id in the fence of the mnode's orders.
     pub(crate) const ORDERS: u64 = u64::MAX;
 
+    /// Belongs to no stream and refuses nothing. Setting it only makes the applied records durable.
+    pub const SYNC: Self = Self { stream: u64::MAX - 1, epoch: 0 };
+
     /// Refuses the orders that the mnode issued before it had applied `version`.
     pub(crate) const fn of_orders(version: Version) -> Self {
         Self { stream: Self::ORDERS, epoch: version.0 }

@@ -54,6 +54,14 @@ impl Checked {
     }
 }
 
+/// The result of [`RowWriter::try_bind`].
+pub enum Binding {
+    /// The super table takes these rows as it is.
+    Ready(Vec<Bound>),
+    /// The caller passes this to [`RowWriter::extend`], and binds again.
+    Extend(Box<NeededSchema>),
+}
+
 enum Plan {
     /// `None` if there is nothing to store.
     Ready(Option<Checked>),
@@ -75,6 +83,55 @@ impl RowWriter {
         Ok(match self.plan(to, &mut |binder| bind_all(binder, series, &mut children), rejected)? {
             Plan::Ready(checked) => Some(bounds(checked, children)),
             Plan::Extend(_) => None,
+        })
+    }
+
+    /// Checks the rows of several messages against one schema. `pass` binds them, and takes what each has lost from the
+    /// binder.
+    ///
+    /// # Errors
+    /// The database does not exist.
+    pub fn try_bind(
+        &self,
+        to: &Destination<'_>,
+        pass: &mut (dyn FnMut(&mut Binder<'_>) -> Vec<ChildRows> + Send),
+    ) -> Result<Binding> {
+        let mut children = Vec::new();
+        let mut has_rows = |binder: &mut Binder<'_>| {
+            children = pass(binder);
+            !children.is_empty()
+        };
+        Ok(match self.plan(to, &mut has_rows, &mut Rejections::default())? {
+            Plan::Ready(checked) => Binding::Ready(bounds(checked, children)),
+            Plan::Extend(needed) => Binding::Extend(needed),
+        })
+    }
+
+    /// Makes the schema change that a pass needs. `attempt` counts the earlier changes for the same rows.
+    ///
+    /// # Errors
+    /// As [`Self::bind`], and [`Code::Conflict`] after too many attempts.
+    #[inline(never)]
+    pub fn extend<'a>(
+        &'a self,
+        database: &'a str,
+        needed: &'a NeededSchema,
+        attempt: u32,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if attempt >= ATTEMPTS_MAX {
+                let stable = needed.name();
+                return Err(Error::with(
+                    Code::Conflict,
+                    format!("the schema keeps changing: stable={stable}"),
+                ));
+            }
+            if attempt > 1 {
+                tokio::time::sleep(RETRY_STEP * attempt).await;
+            }
+            let session = self.engine.executor_session();
+            let refusal = self.engine.extend_schemas(&session, database, &[needed]).await?.pop();
+            refusal.transpose().map(drop).map_err(as_bad_content)
         })
     }
 
@@ -104,23 +161,18 @@ impl RowWriter {
         pass: Pass<'_>,
         rejected: &mut Rejections,
     ) -> Result<Option<Checked>> {
-        let mut normal = to.normal.cloned();
-        for attempt in 0..ATTEMPTS_MAX {
+        let (mut normal, mut attempt) = (to.normal.cloned(), 0);
+        loop {
             let needed = match self.plan(&Destination { normal: normal.as_ref(), ..*to }, pass, rejected)? {
                 Plan::Ready(checked) => return Ok(checked),
                 Plan::Extend(needed) => needed,
             };
-            if attempt > 1 {
-                tokio::time::sleep(RETRY_STEP * attempt).await;
-            }
-            let session = self.engine.executor_session();
-            let refusal = self.engine.extend_schemas(&session, to.database, &[&*needed]).await?.pop();
-            refusal.transpose().map_err(as_bad_content)?;
+            self.extend(to.database, &needed, attempt).await?;
+            attempt += 1;
             if normal.is_some() {
                 normal = Some(self.normal_table(to).await?);
             }
         }
-        Err(Error::with(Code::Conflict, format_args!("the schema keeps changing: stable={}", to.stable)))
     }
 
     async fn normal_table(&self, to: &Destination<'_>) -> Result<Arc<StableInfo>> {

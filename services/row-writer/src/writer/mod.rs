@@ -18,7 +18,7 @@ use engine::{Engine, RejectedSource};
 use ingest::messages::{Rejections, bad_payload};
 use ingest::{RejectedValue, TimeRules};
 
-pub use self::bind::Destination;
+pub use self::bind::{Binding, Destination};
 pub use self::lane::Reservation;
 use self::tables::Tables;
 pub use self::tables::{Table, is_child_of};

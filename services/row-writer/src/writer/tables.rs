@@ -174,9 +174,31 @@ impl RowWriter {
     /// Waits until the rows can get timestamps within [`LEAD_MAX_NS`] of the clock.
     async fn limit_lead(&self, table: &Table, precision: Precision, rows: &[Row]) {
         let untimed = rows.iter().filter(|row| row.tick.is_none()).count();
-        if untimed == 0 {
-            return;
+        if untimed > 0 {
+            self.admit_untimed(table, precision, untimed).await;
         }
+    }
+
+    /// Counts `rows` that got generated timestamps without this writer, and waits while their table is too far ahead of
+    /// the clock.
+    ///
+    /// # Errors
+    /// The database has no vgroups.
+    #[inline(never)]
+    pub fn pace<'a>(
+        &'a self,
+        database: &'a DatabaseInfo,
+        name: &'a str,
+        rows: usize,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let table = self.cached_table(database, name)?;
+            self.admit_untimed(&table, database.options.precision, rows).await;
+            Ok(())
+        })
+    }
+
+    async fn admit_untimed(&self, table: &Table, precision: Precision, untimed: usize) {
         let nodes = self.engine.metadata().dnodes().count();
         let admission = table.times.admit(untimed, nodes, precision, self.elapsed_ns());
         if !admission.wait.is_zero() {

@@ -1,0 +1,163 @@
+//! Stores the packs that executors have read from brokers.
+//!
+//! Packs are decoded in parallel, and queue their rows in the `order` in which they were read. Messages with a mapping go
+//! through the [`RowWriter`] (`mapped`), and line protocol through the engine's writer of points (`lines`).
+
+mod durable;
+mod lines;
+mod mapped;
+mod order;
+mod slice;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use engine::Engine;
+use engine::service::writable;
+use futures::future::BoxFuture;
+use mnode::{Metadata, User};
+use model::integration::{Integration, IntegrationId};
+use model::mqtt::Filter;
+use model::source::{Inbound, list};
+use model::source_pack::{Messages, Outcome, Pack};
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
+use row_writer::RowWriter;
+use serde_json::Value as Json;
+
+use self::mapped::{MappedPack, MappedSource};
+use self::order::{Readers, Turn};
+use crate::check::check_source_database;
+use crate::mapping::{Mapping, time_rules};
+
+/// Writes for all sources on one node, with the privileges of their owners. Its callers check who may send packs.
+pub struct SourceWriter {
+    engine: Arc<Engine>,
+    writer: Arc<RowWriter>,
+    mappings: Mutex<BTreeMap<IntegrationId, Arc<MappedSource>>>,
+    readers: Readers,
+}
+
+impl SourceWriter {
+    /// `writer` is the node's only one.
+    #[must_use]
+    pub fn new(engine: Arc<Engine>, writer: Arc<RowWriter>) -> Self {
+        Self { engine, writer, mappings: Mutex::default(), readers: Readers::default() }
+    }
+
+    /// Stores a pack by the current mapping of its source, and returns one outcome for each message.
+    ///
+    /// # Errors
+    /// The source is gone, its owner may not write, or the write has failed. Some rows may have been stored then.
+    #[inline(never)]
+    pub fn write(&self, pack: Pack) -> BoxFuture<'_, Result<Vec<Outcome>>> {
+        let turn = self.readers.turn(pack.reader, pack.sequence);
+        Box::pin(self.store(pack.source, pack.revision, pack.messages, turn))
+    }
+
+    /// Like [`Self::write`], for messages that were given up before. Their rows are durable when it returns.
+    ///
+    /// # Errors
+    /// As [`Self::write`] and [`Self::make_durable`].
+    #[inline(never)]
+    pub fn write_again(
+        &self,
+        source: IntegrationId,
+        messages: Messages,
+    ) -> BoxFuture<'_, Result<Vec<Outcome>>> {
+        Box::pin(async move {
+            let epoch = self.make_durable(source).await?;
+            let outcomes = self.store(source, 0, Arc::new(messages), Turn::unordered()).await?;
+            if self.make_durable(source).await? != epoch {
+                return Err(Error::text(Code::OutcomeUnknown, "a node has restarted during the write"));
+            }
+            Ok(outcomes)
+        })
+    }
+
+    async fn store(
+        &self,
+        id: IntegrationId,
+        revision: u64,
+        messages: Arc<Messages>,
+        turn: Turn,
+    ) -> Result<Vec<Outcome>> {
+        let admission = self.engine.cache().admit().await?;
+        let metadata = self.engine.metadata();
+        let (source, inbound, owner) = match authorize(&metadata, id, revision) {
+            Ok(found) => found,
+            Err(error) => return Err(admission.explain(error).await),
+        };
+        let Some(mapped) = self.mapped_source(&metadata, source, inbound)? else {
+            let session = self.engine.owner_session(&source.owner, owner.credential_version);
+            return self.write_lines(&session, &source.name, inbound, messages, turn).await;
+        };
+        Ok(MappedPack::new(&self.engine, &self.writer, mapped, messages).write(turn).await)
+    }
+
+    /// The parsed mapping of a source. `None` for line protocol.
+    fn mapped_source(
+        &self,
+        metadata: &Metadata,
+        source: &Arc<Integration>,
+        inbound: &Inbound,
+    ) -> Result<Option<Arc<MappedSource>>> {
+        let Some(definition) = &inbound.mapping else { return Ok(None) };
+        let mut all = self.mappings.lock();
+        if let Some(known) = all.get(&source.id).filter(|known| known.stored.revision == source.revision) {
+            return Ok(Some(Arc::clone(known)));
+        }
+        // This node may lack the time zone, which is not the fault of the messages.
+        let time = time_rules(&inbound.options, self.engine.time_zone())?;
+        let mapping = Mapping::new(inbound.database.clone(), definition.clone(), filters(source), Ok(time));
+        let mapped = Arc::new(MappedSource { stored: Arc::clone(source), mapping });
+        all.retain(|id, _| metadata.integration_by_id(*id).is_some());
+        all.insert(source.id, Arc::clone(&mapped));
+        Ok(Some(mapped))
+    }
+}
+
+impl fmt::Debug for SourceWriter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SourceWriter").finish_non_exhaustive()
+    }
+}
+
+fn find(metadata: &Metadata, id: IntegrationId) -> Result<(&Arc<Integration>, &Inbound)> {
+    let found = metadata.integration_by_id(id).and_then(|source| Some((source, source.inbound.as_ref()?)));
+    found.ok_or_else(|| {
+        Error::text(Code::IntegrationNotExist, format!("source does not exist: id={id}"))
+            .hint("SHOW SOURCES lists them")
+    })
+}
+
+/// The source, if it has at least this `revision` and its owner may write to its database.
+fn authorize(
+    metadata: &Metadata,
+    id: IntegrationId,
+    revision: u64,
+) -> Result<(&Arc<Integration>, &Inbound, &User)> {
+    let (source, inbound) = find(metadata, id)?;
+    if source.revision < revision {
+        return Err(Error::text(Code::Conflict, "this node has yet to learn of the source's last change"));
+    }
+    check_source_database(&inbound.database)?;
+    let owner = metadata.user(&source.owner).ok_or_else(|| Error::with(Code::UserNotExist, &source.owner))?;
+    if !owner.enable {
+        return Err(Error::with(Code::UserDisabled, &source.owner));
+    }
+    writable(metadata, &source.owner, &inbound.database)?;
+    Ok((source, inbound, owner))
+}
+
+/// The topic filters of an MQTT source, without the prefix of a shared subscription.
+fn filters(source: &Integration) -> Vec<Filter> {
+    let configuration: Json = serde_json::from_str(&source.configuration.0).unwrap_or_default();
+    let texts = configuration.pointer("/clientConfiguration/filters").and_then(list).unwrap_or_default();
+    let parse = |text: &String| {
+        let shared = text.strip_prefix("$share/").and_then(|rest| rest.split_once('/'));
+        shared.map_or(text.as_str(), |(_, filter)| filter).parse().ok()
+    };
+    texts.iter().filter_map(parse).collect()
+}

@@ -1,0 +1,101 @@
+//! Turns consecutive messages into rows, with one check of the schema and one job for each table.
+
+use std::ops::Range;
+
+use hashbrown::HashMap;
+use ingest::messages::{Binder, ChildRows, Rejections};
+use model::source_pack::Messages;
+
+use crate::mapping::{Claims, Envelope, Mapping};
+
+/// A slice takes no further message once its rows and rejected values have this size. Templates can make many rows of a
+/// short payload.
+const SLICE_BYTES: usize = 4 << 20;
+/// An estimate of the memory of a rejected value, without its text.
+const REJECTED_BYTES: usize = 512;
+
+/// What a pass over some messages has found, besides their rows.
+#[derive(Default)]
+pub(super) struct Slice {
+    /// The index behind its last message.
+    pub end: usize,
+    /// In the order of the messages.
+    pub links: Vec<Link>,
+    pub losses: Vec<Loss>,
+    pub claims: Claims,
+}
+
+/// Says that a message has rows for a table.
+#[derive(Clone, Copy)]
+pub(super) struct Link {
+    pub message: usize,
+    /// Among the tables of the slice.
+    pub table: usize,
+}
+
+/// A message that has lost values, or that is not empty and gives no row.
+pub(super) struct Loss {
+    pub message: usize,
+    pub has_rows: bool,
+    pub rejected: Rejections,
+}
+
+impl Slice {
+    /// Binds the messages in `range`, or only the first ones. Returns the rows by table, each in the order of the messages.
+    pub fn bind(
+        &mut self,
+        binder: &mut Binder<'_>,
+        mapping: &Mapping,
+        messages: &Messages,
+        range: Range<usize>,
+        received_ns: i64,
+    ) -> Vec<ChildRows> {
+        let (mut tables, mut bytes) = (Tables::default(), 0);
+        self.links.reserve(range.len());
+        for index in range {
+            self.end = index + 1;
+            let Some(message) = messages.get(index) else { continue };
+            let (mut rejected, links) = (Rejections::default(), self.links.len());
+            let records = mapping.parse(message.payload, &mut rejected);
+            let envelope = Envelope::of_source(messages, index, message.topic, received_ns);
+            for series in mapping.series(envelope, &records, &mut self.claims, &mut rejected) {
+                if let Some(child) = binder.bind(&series) {
+                    bytes += child.bytes();
+                    self.links.push(Link { message: index, table: tables.add(child) });
+                }
+            }
+            rejected.append(binder.end_message());
+            let has_rows = self.links.len() > links;
+            // An empty message clears a retained one.
+            let is_whole = if has_rows { rejected.is_empty() } else { message.payload.is_empty() };
+            if !is_whole {
+                bytes +=
+                    rejected.entries().iter().map(|(_, it)| REJECTED_BYTES + it.value.len()).sum::<usize>();
+                self.losses.push(Loss { message: index, has_rows, rejected });
+            }
+            if bytes >= SLICE_BYTES {
+                break;
+            }
+        }
+        tables.rows
+    }
+}
+
+#[derive(Default)]
+struct Tables {
+    rows: Vec<ChildRows>,
+    by_name: HashMap<String, usize>,
+}
+
+impl Tables {
+    /// Returns the table's index. Its first rows give it its tags.
+    fn add(&mut self, mut child: ChildRows) -> usize {
+        let next = self.rows.len();
+        let index = *self.by_name.entry_ref(child.name.as_str()).or_insert(next);
+        match self.rows.get_mut(index) {
+            Some(table) => table.rows.append(&mut child.rows),
+            None => self.rows.push(child),
+        }
+        index
+    }
+}
