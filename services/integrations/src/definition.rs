@@ -100,7 +100,9 @@ impl Definition {
             Flow::Out(IntegrationSource::Mqtt(filters)) => {
                 check_sources("configuration.topicFilters", "filter", filters.iter().map(Filter::as_str))?;
             }
-            Flow::In(Inbound { mapping: Some(mapping), .. }) => target::check_variables(self.sink, mapping)?,
+            Flow::In(Inbound { mapping: Some(mapping), .. }) => {
+                target::check_variables(self.sink, &client_list(&self.configuration, "filters"), mapping)?;
+            }
             Flow::In(_) => {}
         }
         self.starts_at_latest()?;

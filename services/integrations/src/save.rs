@@ -343,7 +343,9 @@ impl Integrations {
                 .unwrap_or(u32::MAX),
         };
         let mut warnings = tokio::select! {
-            warnings = self.engine.mnode().check_integration(id, check) => warnings?,
+            warnings = self.engine.mnode().check_integration(id, check) => {
+                warnings.map_err(|error| with_own_page(error, definition.direction()))?
+            }
             () = self.engine.shutting_down() => return Err(Error::of(Code::ShuttingDown)),
         };
         let reserved = filters.iter().map(Filter::as_str).filter(|filter| filter.starts_with('$'));
@@ -373,6 +375,16 @@ fn updated_inbound(stored: &Integration, definition: &Definition) -> Result<Opti
             retired_filters(&old.retired_filters, &configuration, &definition.configuration);
     }
     Ok(Some(inbound))
+}
+
+/// The default hint of an invalid key names the pages of sinks.
+fn with_own_page(error: Error, direction: Direction) -> Error {
+    let has_default_hint = error.help() == Error::of(Code::IntegrationConfig).help();
+    if has_default_hint && direction == Direction::Source {
+        error.hint("docs/sources lists the keys")
+    } else {
+        error
+    }
 }
 
 fn random_id() -> IntegrationId {

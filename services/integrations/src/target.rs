@@ -142,14 +142,15 @@ fn take_options(members: &mut Map<String, Value>) -> Result<Vec<(String, String)
     pairs.ok_or_else(|| invalid("into.options", "expected an object of strings"))
 }
 
-/// Refuses a variable that the messages of this type do not have.
-pub(crate) fn check_variables(kind: SinkType, mapping: &Mapping) -> Result<()> {
+/// Refuses a variable that no message of this type, or of these MQTT `filters`, has.
+pub(crate) fn check_variables(kind: SinkType, filters: &[String], mapping: &Mapping) -> Result<()> {
+    let levels = filters.iter().map(String::as_str).map(levels_of).max().unwrap_or(usize::MAX);
     let is_known = |name: &str| match kind {
         SinkType::Kafka => {
             KAFKA_VARIABLES.contains(&name)
                 || name.strip_prefix("header.").is_some_and(|name| !name.is_empty())
         }
-        _ => name == "topic" || template::topic_level(name).is_some(),
+        _ => name == "topic" || template::topic_level(name).is_some_and(|level| level < levels),
     };
     let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
     for piece in templates.flat_map(|text| template::parse(text).unwrap_or_default()) {
@@ -160,13 +161,20 @@ pub(crate) fn check_variables(kind: SinkType, mapping: &Mapping) -> Result<()> {
                 SinkType::Kafka => {
                     "${topic}, ${key}, ${partition}, ${offset}, ${timestamp} or ${header.NAME}"
                 }
-                _ => "${topic} or ${topic[n]}",
+                _ => "${topic} or ${topic[n]} with a level of the filters, counted from 0",
             };
             return Err(invalid("into", &format!("unknown variable ${{{name}}}"))
                 .hint(format!("use {variables}, or $[field] for the payload")));
         }
     }
     Ok(())
+}
+
+/// The most levels in a topic that `filter` matches.
+fn levels_of(filter: &str) -> usize {
+    let shared = filter.strip_prefix("$share/").and_then(|rest| rest.split_once('/'));
+    let filter = shared.map_or(filter, |(_group, filter)| filter);
+    if filter.ends_with('#') { usize::MAX } else { filter.split('/').count() }
 }
 
 fn invalid(path: &str, problem: &str) -> Error {
@@ -220,15 +228,17 @@ mod tests {
 
     #[test]
     fn each_type_has_its_own_variables() {
+        let filters = ["a", "$share/g/a/+/c"].map(String::from);
         for (table, of_mqtt, of_kafka) in [
             ("${topic}", true, true),
             ("${topic[2]}", true, false),
+            ("${topic[3]}", false, false),
             ("${key}${partition}${offset}${timestamp}${header.a.b}", false, true),
             ("${clientId}", false, false),
             ("${header.}", false, false),
         ] {
             let mapping = Mapping { table: table.into(), ..Mapping::default() };
-            let is_valid = SinkType::SOURCES.map(|kind| check_variables(kind, &mapping).is_ok());
+            let is_valid = SinkType::SOURCES.map(|kind| check_variables(kind, &filters, &mapping).is_ok());
             assert_eq!(is_valid, [of_mqtt, of_kafka], "{table}");
         }
     }
