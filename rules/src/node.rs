@@ -36,6 +36,11 @@ pub trait Node: Send + Sync {
         None
     }
 
+    /// What an import says about it, because it does less than in ThingsBoard or needs something set up.
+    fn caveat(&self) -> Option<String> {
+        None
+    }
+
     /// Whether it can tell the event about an alarm from a reading.
     fn checks_type(&self) -> bool {
         false

@@ -4,6 +4,7 @@ mod attribute_events;
 mod delete_attributes;
 mod geofencing;
 mod math;
+mod pass_on;
 mod persistence;
 mod rpc_reply;
 mod rpc_request;
@@ -38,4 +39,24 @@ pub(crate) const TYPES: &[NodeType] = &[
     },
     NodeType { class: "rpc.TbSendRPCRequestNode", alias: "rpc call request", build: rpc_request::build },
     NodeType { class: "rpc.TbSendRPCReplyNode", alias: "rpc call reply", build: rpc_reply::build },
+    NodeType {
+        class: "profile.TbDeviceProfileNode",
+        alias: "device profile",
+        build: pass_on::device_profile,
+    },
+    NodeType {
+        class: "telemetry.TbCalculatedFieldsNode",
+        alias: "calculated fields",
+        build: pass_on::calculated_fields,
+    },
+    NodeType {
+        class: "transaction.TbSynchronizationBeginNode",
+        alias: "synchronization start",
+        build: pass_on::synchronization,
+    },
+    NodeType {
+        class: "transaction.TbSynchronizationEndNode",
+        alias: "synchronization end",
+        build: pass_on::synchronization,
+    },
 ];

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::rules::{Call, Device, EntityType, HistoryQuery, Originator, Point, Reply, Scope};
+use model::rules::{Call, Device, EntityType, HistoryQuery, Message, Originator, Point, Reply, Scope};
 use model::{Error, Result};
 use serde_json::Value;
 
@@ -14,6 +14,21 @@ pub(crate) fn require_device(originator: &Originator) -> Result<()> {
         return Ok(());
     }
     Err(failed(format_args!("the originator is not a device: type={}", originator.entity.name())))
+}
+
+/// The database of a message. A generator has none, and its messages name one in the metadata `db`.
+pub(crate) fn database(message: &Message) -> Result<&str> {
+    let own = Some(message.originator.database.as_str()).filter(|name| !name.is_empty());
+    own.or(message.metadata.get("db")).ok_or_else(|| {
+        failed("the originator has no database")
+            .hint("set the metadata db, or name a table as database.table")
+    })
+}
+
+/// The [`database`] of a message as an originator.
+pub(crate) fn tenant(message: &Message) -> Result<Originator> {
+    let name = database(message)?.to_owned();
+    Ok(Originator { entity: EntityType::Tenant, database: name.clone(), name, stable: String::new() })
 }
 
 pub(crate) async fn find_device(cx: &Context<'_>, database: &str, name: &str) -> Result<Option<Box<Device>>> {

@@ -1,11 +1,13 @@
-//! `originator attributes`: adds tags and the latest values of columns.
+//! `originator attributes` and `related device attributes`: add tags and the latest values of columns.
 
 use async_trait::async_trait;
 use model::Result;
+use model::fields::Fields;
 use model::rules::{Message, Scope};
 
 use crate::nodes::common::config::{Part, flag, scope_name, templates};
 use crate::nodes::common::data::{self, failed, render_keys};
+use crate::nodes::common::relation::Relation;
 use crate::nodes::common::storage;
 use crate::{Context, Node, Output, Setup, Template};
 
@@ -17,6 +19,8 @@ const SCOPES: [(&str, Scope, &str); 3] = [
 ];
 
 struct Attributes {
+    /// Without one, it reads the originator itself.
+    relation: Option<Relation>,
     /// In the order of [`SCOPES`].
     names: Vec<Vec<Template>>,
     latest: Vec<Template>,
@@ -26,8 +30,17 @@ struct Attributes {
 }
 
 pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
-    let config = &mut *setup.config;
+    read(setup.config, None)
+}
+
+pub(super) fn build_for_related(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
+    let relation = Relation::read(setup.config, "deviceRelationsQuery")?;
+    read(setup.config, Some(relation))
+}
+
+fn read(config: &mut Fields, relation: Option<Relation>) -> Result<Box<dyn Node>> {
     Ok(Box::new(Attributes {
+        relation,
         names: SCOPES.iter().map(|(key, ..)| templates(config, key)).collect::<Result<_>>()?,
         latest: templates(config, "latestTsKeyNames")?,
         fails_if_absent: flag(config, "tellFailureIfAbsent", true)?,
@@ -39,7 +52,13 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 #[async_trait]
 impl Node for Attributes {
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
-        let (originator, columns) = (&message.originator, render_keys(&self.latest, &message)?);
+        let related = match &self.relation {
+            // Boxed, so that the future of the usual case stays small.
+            Some(relation) => Some(Box::pin(relation.follow(cx, &message.originator)).await?),
+            None => None,
+        };
+        let originator = related.as_ref().map_or(&message.originator, |table| &table.originator);
+        let columns = render_keys(&self.latest, &message)?;
         let has_names = self.names.iter().any(|names| !names.is_empty());
         let device = async { if has_names { storage::device(cx, originator).await } else { Ok(None) } };
         let (device, points) =
@@ -69,5 +88,9 @@ impl Node for Attributes {
         let error =
             failed(format_args!("the originator has no value for some keys: keys={}", absent.join(",")));
         Ok(Output::Failure(message, error.hint("store them, or set tellFailureIfAbsent to false")))
+    }
+
+    fn caveat(&self) -> Option<String> {
+        self.relation.as_ref().map(Relation::caveat)
     }
 }

@@ -3,7 +3,11 @@
 mod attributes;
 mod delta;
 mod fields;
+mod related;
+#[cfg(test)]
+mod related_tests;
 mod telemetry;
+mod tenant;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +30,22 @@ pub(crate) const TYPES: &[NodeType] = &[
     },
     NodeType { class: "metadata.TbGetTelemetryNode", alias: "originator telemetry", build: telemetry::build },
     NodeType { class: "metadata.CalculateDeltaNode", alias: "calculate delta", build: delta::build },
+    NodeType {
+        class: "metadata.TbGetRelatedAttributeNode",
+        alias: "related entity data",
+        build: related::build,
+    },
+    NodeType {
+        class: "metadata.TbGetDeviceAttrNode",
+        alias: "related device attributes",
+        build: attributes::build_for_related,
+    },
+    NodeType {
+        class: "metadata.TbGetCustomerAttributeNode",
+        alias: "customer attributes",
+        build: related::build_for_customer,
+    },
+    NodeType { class: "metadata.TbGetTenantDetailsNode", alias: "tenant details", build: tenant::build },
 ];
 
 fn fetch_to(config: &mut Fields) -> Result<Part> {

@@ -70,7 +70,9 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
         node.is_descending =
             choice_or_blank(config, "orderBy", &[("ASC", false), ("DESC", true)])?.unwrap_or(false);
         node.aggregation = choice_or_blank(config, "aggregation", &AGGREGATIONS)?.flatten();
-        node.limit = config.integer("limit", 2..=POINTS_MAX)?.unwrap_or(POINTS_MAX);
+        // Old exports have 0 for the default.
+        node.limit =
+            config.integer("limit", 0..=POINTS_MAX)?.filter(|limit| *limit > 0).unwrap_or(POINTS_MAX);
     }
     config.ignore(&["orderBy", "aggregation", "limit"]);
     Ok(Box::new(node))

@@ -99,8 +99,8 @@ async fn telemetry_reads_a_range() {
     );
     all.assert_fails(message(r#"{"a":9,"b":5}"#), &services, "ends before it starts").await;
     all.assert_fails(message(r#"{"a":"x","b":5}"#), &services, "not an integer").await;
-    let config = json!({"latestTsKeyNames": ["t"], "fetchMode": "ALL", "limit": 1});
-    assert!(refusal("originator telemetry", config).contains("limit must be an integer from 2 to 1000"));
+    let config = json!({"latestTsKeyNames": ["t"], "fetchMode": "ALL", "limit": 1001});
+    assert!(refusal("originator telemetry", config).contains("limit must be an integer from 0 to 1000"));
 }
 
 /// A table whose column `n` has these timestamps and values.

@@ -3,39 +3,53 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::rules::{Alarm, EntityType, Message, Originator};
+use model::rules::{Alarm, Message, Originator};
 use model::{Code, Error, Result};
 
 use crate::nodes::common::config::required_template;
 use crate::nodes::common::data::{self, failed};
-use crate::nodes::common::storage::find_device;
+use crate::nodes::common::relation::Relation;
+use crate::nodes::common::storage::{database, find_device, tenant};
 use crate::{Context, Node, Output, Setup, Template};
+
+const NAME_KEY: &str = "entityNamePattern";
 
 enum ChangeOriginator {
     Database,
     Table(Template),
+    Related(Relation),
     OfAlarm,
 }
 
 pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
     let config = &mut *setup.config;
-    let unsupported = |what: &str| {
-        Error::with(Code::NodeUnsupported, format_args!("change originator with {what}"))
-            .hint("use TENANT, ALARM_ORIGINATOR, or ENTITY with a DEVICE; or import with --unsupported stub")
-    };
     let key = "originatorSource";
     let names = ["TENANT", "ENTITY", "ALARM_ORIGINATOR", "CUSTOMER", "RELATED"].map(|name| (name, name));
     let node = match config.choice(key, &names)?.unwrap_or("CUSTOMER") {
         "TENANT" => ChangeOriginator::Database,
         "ALARM_ORIGINATOR" => ChangeOriginator::OfAlarm,
         "ENTITY" => match config.text("entityType")?.as_deref() {
-            None | Some("DEVICE") => ChangeOriginator::Table(required_template(config, "entityNamePattern")?),
+            None | Some("DEVICE") => ChangeOriginator::Table(required_template(config, NAME_KEY)?),
             Some("TENANT") => ChangeOriginator::Database,
-            Some(other) => return Err(unsupported(&format!("entityType {other}"))),
+            Some("ASSET") => {
+                config.warn(
+                    "entityType",
+                    "is ASSET, so a table of that name must exist, and it counts as a DEVICE",
+                );
+                ChangeOriginator::Table(required_template(config, NAME_KEY)?)
+            }
+            Some(other) => {
+                return Err(Error::with(
+                    Code::NodeUnsupported,
+                    format_args!("change originator with entityType {other}"),
+                )
+                .hint("use DEVICE with the name of a table"));
+            }
         },
-        other => return Err(unsupported(&format!("{key} {other}"))),
+        "RELATED" => ChangeOriginator::Related(Relation::read(config, "relationsQuery")?),
+        _ => ChangeOriginator::Related(Relation::customer()),
     };
-    config.ignore(&["entityType", "entityNamePattern", "relationsQuery"]);
+    config.ignore(&["entityType", NAME_KEY, "relationsQuery"]);
     Ok(Box::new(node))
 }
 
@@ -43,11 +57,8 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 impl Node for ChangeOriginator {
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
         let originator = match self {
-            Self::Database => {
-                let name = database(&message).ok_or_else(no_database)?.to_owned();
-                let entity = EntityType::Tenant;
-                Arc::new(Originator { entity, database: name.clone(), name, stable: String::new() })
-            }
+            Self::Database => Arc::new(tenant(&message)?),
+            Self::Related(relation) => relation.follow(cx, &message.originator).await?.originator,
             Self::Table(name) => table(&name.render(&message)?, &message, cx).await?,
             Self::OfAlarm => {
                 let originator = Alarm::originator_in(&data::parse(&message)?);
@@ -56,19 +67,17 @@ impl Node for ChangeOriginator {
         };
         Ok(Output::success(message.with_originator(originator)))
     }
-}
 
-fn database(message: &Message) -> Option<&str> {
-    Some(message.originator.database.as_str()).filter(|name| !name.is_empty()).or(message.metadata.get("db"))
-}
-
-fn no_database() -> Error {
-    failed("the originator has no database").hint("set the metadata db, or name a table as database.table")
+    fn caveat(&self) -> Option<String> {
+        if let Self::Related(relation) = self { Some(relation.caveat()) } else { None }
+    }
 }
 
 async fn table(name: &str, message: &Message, cx: &Context<'_>) -> Result<Arc<Originator>> {
-    let found = database(message).map(|database| (database, name)).or_else(|| name.split_once('.'));
-    let (database, name) = found.ok_or_else(no_database)?;
+    let (database, name) = match database(message) {
+        Ok(database) => (database, name),
+        Err(error) => name.split_once('.').ok_or(error)?,
+    };
     let device = find_device(cx, database, name).await?;
     let missing =
         || failed(format_args!("the new originator does not exist: database={database} table={name}"));
