@@ -1,5 +1,6 @@
 //! Catalogs and files for the tests of routing and importing.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,8 +63,18 @@ pub(crate) fn catalog() -> RuleCatalog {
 
 /// An import by `ann` that overwrites.
 pub(crate) fn import_of(catalog: &RuleCatalog) -> Import<'_> {
+    static NO_LINKS: BTreeMap<String, String> = BTreeMap::new();
     let seed = catalog.chains.len() as u64;
-    Import { catalog, user: "ann", name: None, overwrites: true, stubs_unsupported: false, now_ns: 0, seed }
+    Import {
+        catalog,
+        user: "ann",
+        name: None,
+        overwrites: true,
+        stubs_unsupported: false,
+        links: &NO_LINKS,
+        now_ns: 0,
+        seed,
+    }
 }
 
 pub(crate) fn node_json(name: &str, kind: &str, configuration: Value) -> Value {

@@ -18,7 +18,7 @@ mod testing;
 
 pub use chain::{BackgroundNode, Chains, NodeTiming, NodeTypes};
 pub use context::{Context, NodeInfo, Services};
-pub use file::Compiler;
+pub use file::{Compiler, join_files};
 pub use node::{Background, FAILURE, Node, NodeType, Output, SUCCESS, Setup};
 pub use route::{Failure, Outcome, Progress};
 pub use script::ScriptSettings;

@@ -36,6 +36,7 @@ async fn run_file(file: &Value, readings: &[(&str, i64, &str)]) -> Report {
         name: None,
         overwrites: false,
         stubs_unsupported: false,
+        links: &std::collections::BTreeMap::new(),
         now_ns: 0,
         seed: 0,
     };

@@ -1,5 +1,7 @@
 //! The routes of rule chains.
 
+use std::collections::BTreeMap;
+
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Path, State};
@@ -60,10 +62,16 @@ async fn save_metadata(
     body: Body,
 ) -> Reply {
     // ThingsBoard's clients send `updateRelated`, which has no effect here.
-    let stubs = stubs_unsupported(&Params::only(&uri, &["unsupported", "updateRelated"])?)?;
+    let params = Params::only(&uri, &["unsupported", "updateRelated"])?;
+    // Those clients show no warnings, so a stub must be asked for.
+    let is_strict = strictness(&params)?.unwrap_or(true);
     let metadata = read_entity(&gateway, &headers, body).await?;
-    let id = gateway.services.rules.save_chain_metadata(&session, metadata, stubs).await?;
-    Ok(ok(&gateway.services.rules.chain_parts(&session, id).await?.1))
+    let saved = gateway.services.rules.save_chain_metadata(&session, metadata, is_strict).await?;
+    let mut metadata = gateway.services.rules.chain_parts(&session, saved.id).await?.1;
+    if let Some(members) = metadata.as_object_mut().filter(|_| !saved.warnings.is_empty()) {
+        members.insert("warnings".to_owned(), saved.warnings.into());
+    }
+    Ok(ok(&metadata))
 }
 
 async fn set_root(
@@ -109,11 +117,12 @@ async fn import(
     headers: HeaderMap,
     body: Body,
 ) -> Reply {
-    let params = Params::only(&uri, &["overwrite", "root", "queue", "unsupported"])?;
+    let params = Params::only(&uri, &["overwrite", "root", "queue", "unsupported", "link"])?;
     let options = ImportOptions {
         name: None,
         overwrites: params.flag("overwrite")?,
-        stubs_unsupported: stubs_unsupported(&params)?,
+        is_strict: strictness(&params)?.unwrap_or(false),
+        links: links(&params)?,
         root_of: params.get("queue").or(params.flag("root")?.then_some(MAIN)).map(str::to_owned),
     };
     // The body holds its share of the request memory until the import has ended.
@@ -157,7 +166,17 @@ async fn test_script(
     Ok(ok(&serde_json::from_str(&result).map_err(Error::internal)?))
 }
 
-fn stubs_unsupported(params: &Params) -> Result<bool> {
-    let stubs = |text: &str| matches!(text, "error" | "stub").then_some(text == "stub");
-    params.parse("unsupported", "error or stub", stubs).map(Option::unwrap_or_default)
+fn strictness(params: &Params) -> Result<Option<bool>> {
+    let is_strict = |text: &str| matches!(text, "error" | "stub").then_some(text == "error");
+    params.parse("unsupported", "error or stub", is_strict)
+}
+
+fn links(params: &Params) -> Result<BTreeMap<String, String>> {
+    let link = |(_, text): (&str, &str)| {
+        let (id, target) = text.split_once('=').ok_or_else(|| {
+            Error::with(Code::InvalidParameters, format!("link={text}")).hint("write link=ID=NAME")
+        })?;
+        Ok((id.to_owned(), target.to_owned()))
+    };
+    params.pairs().filter(|(name, _)| *name == "link").map(link).collect()
 }

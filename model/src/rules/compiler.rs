@@ -1,5 +1,6 @@
 //! What the server needs to know about the content of rule chain files.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use super::{Chain, NodeId, RuleCatalog, Uuid};
@@ -12,7 +13,7 @@ pub const DEFAULT_CHAIN: &str = include_str!("default_chain.json");
 
 /// Reads and writes rule chain files. Its methods may block.
 pub trait ChainCompiler: Debug + Send + Sync {
-    /// Parses a file and initializes all of its nodes, without using the network.
+    /// Parses a file, or a JSON array of files, and initializes all nodes, without using the network.
     ///
     /// # Errors
     /// All problems of the file. There is at least one.
@@ -48,8 +49,11 @@ pub struct Import<'a> {
     pub name: Option<&'a str>,
     /// Whether a chain replaces the one with its name, and keeps that one's id, owner and masked secrets.
     pub overwrites: bool,
-    /// Whether a node of an unsupported type is accepted, and sends every message to Failure.
+    /// Whether an unsupported node, an unresolved link and a missing queue are warnings instead of problems.
     pub stubs_unsupported: bool,
+    /// What ids of another server stand for here: a chain, or the originator of a generator. A key may also be the
+    /// name of the node that has the id.
+    pub links: &'a BTreeMap<String, String>,
     /// For the creation time and the ids.
     pub now_ns: i64,
     /// For the ids.
@@ -61,7 +65,7 @@ pub struct Import<'a> {
 pub struct Imported {
     /// In the order of the file. The catalog sets their revisions.
     pub chains: Vec<Chain>,
-    /// The chain that the option `root` applies to: the only one, or the only one that the file marks as root.
+    /// The chain that the option `root` applies to: the only one, or the one that the others belong to.
     pub root: Option<Uuid>,
     /// Each names its node.
     pub warnings: Vec<String>,

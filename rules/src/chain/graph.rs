@@ -7,6 +7,7 @@ use model::fields::Fields;
 use model::rules::{Chain, NodeId, Uuid};
 use model::{Code, Error, Result};
 
+use super::foreign::is_foreign;
 use super::stats::NodeStats;
 use super::{DebugSettings, NodeTypes};
 use crate::context::NodeInfo;
@@ -119,7 +120,11 @@ pub(crate) fn build_node(
     config.ignore(&["queueName", "version"]);
     match types.build(&node.kind, info, &mut config, node.version) {
         Ok(built) => {
-            Ok((built, config.finish().iter().map(|warning| format!("{node}: {warning}")).collect()))
+            let warnings = built.caveat().into_iter().chain(config.finish());
+            Ok((built, warnings.map(|warning| format!("{node}: {warning}")).collect()))
+        }
+        Err(error) if error.code() == Code::NodeConfig && is_foreign(&node.config) => {
+            Err(node.blame(&Error::relayed(Code::NodeUnsupported, error.message()).hint(error.help())))
         }
         Err(error) => Err(node.blame(&error)),
     }

@@ -1,6 +1,7 @@
 //! The chains of a catalog, with their nodes built.
 
 mod debug;
+mod foreign;
 mod graph;
 mod stats;
 mod types;

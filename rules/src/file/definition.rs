@@ -15,7 +15,7 @@ use crate::context::NodeInfo;
 const NODES_MAX: usize = 1_000;
 const CONNECTIONS_MAX: usize = 10_000;
 /// The longest name of a chain, a node or a relation.
-const NAME_BYTES_MAX: usize = 255;
+pub(super) const NAME_BYTES_MAX: usize = 255;
 
 /// The content of a chain. After a problem, it lacks the faulty nodes and connections.
 pub(crate) struct Definition {
@@ -47,6 +47,8 @@ pub(crate) struct Connection {
 #[derive(Default)]
 pub(super) struct Findings {
     pub problems: Vec<Error>,
+    /// The warnings about nodes that have become stubs. They are listed first.
+    pub stubs: Vec<String>,
     pub warnings: Vec<String>,
 }
 
@@ -54,6 +56,22 @@ impl Findings {
     /// The value, or `None` after noting the problem.
     pub(super) fn check<T>(&mut self, result: Result<T>) -> Option<T> {
         result.map_err(|problem| self.problems.push(problem)).ok()
+    }
+
+    /// Adds the findings about one of several chains.
+    pub(super) fn append(&mut self, other: Self, chain: Option<&str>) {
+        let place = chain.map(|name| format!("in chain {name}"));
+        let warning = |text: String| match &place {
+            Some(place) => format!("{place}: {text}"),
+            None => text,
+        };
+        let problem = |error: Error| match &place {
+            Some(place) => error.about(place),
+            None => error,
+        };
+        self.problems.extend(other.problems.into_iter().map(problem));
+        self.stubs.extend(other.stubs.into_iter().map(warning));
+        self.warnings.extend(other.warnings.into_iter().map(warning));
     }
 
     /// Reads each object of an array.
@@ -117,7 +135,7 @@ impl NodeDefinition {
         let config = match fields.value("configuration") {
             Some(Value::Object(config)) => config,
             Some(_) => return Err(fields.invalid("configuration", "must be an object")),
-            None => return Err(fields.invalid("configuration", "is required; use {} for the defaults")),
+            None => Object::new(),
         };
         let old_queue_name = match config.get("queueName") {
             None | Some(Value::Null) => None,

@@ -4,23 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::fields::Fields;
 use model::integration::SecretJson;
-use model::rules::{Chain, Import, Imported, NodeId, Uuid};
+use model::rules::{Chain, Import, Imported, MAIN, NodeId, Uuid};
 use model::{Code, Error, Result, secrets};
 use serde_json::Value;
 
-use super::definition::{self, Definition, Findings, NodeDefinition};
+use super::definition::{self, Definition, Findings, NAME_BYTES_MAX, NodeDefinition};
+use super::guess::Candidate;
+use super::links::{self, Link, Mappings, Target};
 use super::references::References;
 use super::shapes::{self, Document, EXTERNAL_ID, id_text, malformed};
 use super::{Object, limits};
 use crate::chain::{NodeTypes, build_node};
 use crate::context::NodeInfo;
 use crate::node::{FAILURE, Node};
-use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY};
+use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY, UNRESOLVED_KEY};
+use crate::nodes::generator;
 
-/// The limit for the listed problems, and for the listed warnings.
-const LISTED_MAX: usize = 100;
-/// Many root chains of ThingsBoard start with a `device profile` node.
-const SKIP_FIRST: &str = "it is the first node, so set firstNodeIndex to the node behind it";
+const PROBLEMS_MAX: usize = 100;
+const WARNINGS_MAX: usize = 1_000;
+const SKIP_FIRST: &str = "it is the first node, so replace it or set firstNodeIndex to another";
+/// ThingsBoard's UI exports its root chain with `"root": false`, so the default name is all that marks it.
+const ROOT_NAME: &str = "Root Rule Chain";
 /// The members of a configuration that decide who can read what its node sends.
 const DESTINATION: [&str; 11] = [
     "restEndpointUrlPattern",
@@ -46,9 +50,12 @@ pub(super) enum Missing {
 /// A chain of the file that has its name and its id.
 struct Entry<'a> {
     document: Document,
+    definition: Definition,
+    findings: Findings,
     id: Uuid,
     name: String,
     is_root: bool,
+    has_foreign_id: bool,
     replaced: Option<&'a Chain>,
 }
 
@@ -57,6 +64,9 @@ struct Importer<'a> {
     types: &'a NodeTypes,
     missing: Missing,
     references: References<'a>,
+    mappings: Mappings<'a>,
+    /// The chains of the file so far.
+    names: BTreeMap<String, Uuid>,
 }
 
 pub(super) fn run(
@@ -73,46 +83,48 @@ pub(super) fn run(
         all.problems
             .push(malformed("a name was given, but the file has several chains").hint("omit the name"));
     }
-    let mut importer =
-        Importer { import, types, missing, references: References::new(import.catalog, import.user) };
-    let mut entries: Vec<Entry<'_>> = Vec::new();
-    for (number, document) in (0..).zip(documents) {
-        let entry = importer.identify(document, import.name.filter(|_| !is_bulk), number, &mut all);
-        if !entry.name.is_empty() && entries.iter().any(|earlier| earlier.name == entry.name) {
-            let path = &entry.document.header_path;
-            all.problems.push(malformed(format_args!("{path}.name is also the name of an earlier chain")));
-        }
-        entries.push(entry);
-    }
-    let mut roots = entries.iter().filter(|entry| entry.is_root || !is_bulk).map(|entry| entry.id);
-    let root = roots.next().filter(|_| roots.next().is_none());
+    let (references, mappings) = (References::new(import.catalog, import.user), Mappings::new(import.links));
+    let mut importer = Importer { import, types, missing, references, mappings, names: BTreeMap::new() };
+    let name = import.name.filter(|_| !is_bulk);
+    let mut entries =
+        Vec::from_iter((0..).zip(documents).map(|(number, document)| importer.read(document, name, number)));
+    importer.link(&mut entries);
+    importer.map_originators(&mut entries);
+    let marked = Vec::from_iter(entries.iter().filter(|entry| entry.is_root).map(|entry| entry.id));
     let mut chains = Vec::new();
-    for entry in entries {
-        let mut own = Findings::default();
-        let chain = importer.chain(entry, &mut own);
-        if is_bulk {
-            let place = format!("in chain \"{}\"", chain.name);
-            own.problems = own.problems.into_iter().map(|problem| problem.about(&place)).collect();
-            own.warnings = own.warnings.iter().map(|warning| format!("{warning} {place}")).collect();
-        }
-        all.problems.extend(own.problems);
-        all.warnings.extend(own.warnings);
+    for (number, entry) in (1_usize..).zip(entries) {
+        let (chain, findings) = importer.chain(entry);
+        let label = if chain.name.is_empty() { number.to_string() } else { format!("\"{}\"", chain.name) };
+        all.append(findings, is_bulk.then_some(label.as_str()));
         chains.push(chain);
     }
     all.check(limits::check_total(&chains));
-    if all.problems.is_empty() {
-        return Ok(Imported {
-            chains,
-            root,
-            warnings: cut(all.warnings, |rest| format!("{rest} more warnings")),
-        });
+    if !all.problems.is_empty() {
+        return Err(cut(all.problems, PROBLEMS_MAX, |rest| malformed(format_args!("{rest} more problems"))));
     }
-    Err(cut(all.problems, |rest| malformed(format_args!("{rest} more problems"))))
+    let unused = importer.mappings.unused();
+    let mut warnings =
+        Vec::from_iter(unused.map(|key| format!("the link {key} matches no rule chain node or generator")));
+    warnings.extend(all.stubs.into_iter().chain(all.warnings));
+    let warnings = cut(warnings, WARNINGS_MAX, |rest| format!("{rest} more warnings"));
+    Ok(Imported { root: root(&chains, &marked), chains, warnings })
 }
 
-fn cut<T>(mut items: Vec<T>, summary: impl FnOnce(usize) -> T) -> Vec<T> {
-    if items.len() > LISTED_MAX {
-        let rest = items.split_off(LISTED_MAX).len();
+/// The chain that is marked as the root, or else the only one that no other enters, or else the one with that name.
+fn root(chains: &[Chain], marked: &[Uuid]) -> Option<Uuid> {
+    let only = |ids: &[Uuid]| ids.first().copied().filter(|_| ids.len() == 1);
+    if !marked.is_empty() {
+        return only(marked);
+    }
+    let entered =
+        BTreeSet::from_iter(chains.iter().flat_map(|chain| chain.calls.iter().filter(|id| **id != chain.id)));
+    let outer = Vec::from_iter(chains.iter().map(|chain| chain.id).filter(|id| !entered.contains(id)));
+    only(&outer).or_else(|| chains.iter().find(|chain| chain.name == ROOT_NAME).map(|chain| chain.id))
+}
+
+fn cut<T>(mut items: Vec<T>, max: usize, summary: impl FnOnce(usize) -> T) -> Vec<T> {
+    if items.len() > max {
+        let rest = items.split_off(max).len();
         items.push(summary(rest));
     }
     items
@@ -120,34 +132,67 @@ fn cut<T>(mut items: Vec<T>, summary: impl FnOnce(usize) -> T) -> Vec<T> {
 
 impl<'a> Importer<'a> {
     /// After a problem the name may be empty. The nodes are still checked.
-    fn identify(
-        &mut self,
-        document: Document,
-        name: Option<&str>,
-        number: u16,
-        all: &mut Findings,
-    ) -> Entry<'a> {
-        let mut header = document.header.clone();
-        header.extend(name.map(|name| ("name".to_owned(), name.into())));
-        let mut fields = Fields::new(Code::ChainFile, document.header_path.clone(), header);
-        let name = all.check(definition::name(&mut fields, "name")).unwrap_or_default();
-        all.check(
-            fields
-                .choice("type", &[("CORE", ())])
-                .map_err(|error| error.hint("EDGE chains are not supported")),
-        );
-        let is_root = all.check(fields.boolean("root")).flatten().unwrap_or(false);
+    fn read(&mut self, mut document: Document, name: Option<&str>, number: u16) -> Entry<'a> {
+        let mut findings = Findings::default();
+        let (name, is_root) = self.read_header(&document, name, &mut findings);
         let existing =
             self.import.catalog.chains.iter().find(|chain| chain.name == name).map(AsRef::<Chain>::as_ref);
         if existing.is_some() && !self.import.overwrites {
             let error = Error::with(Code::RuleExists, format_args!("chain={name}"));
-            all.problems
-                .push(error.hint("replace it with --overwrite or CREATE OR REPLACE, or use another name"));
+            let hint = "replace it with --overwrite or CREATE OR REPLACE, or use another name";
+            findings.problems.push(error.hint(hint));
         }
         let replaced = existing.filter(|_| self.import.overwrites);
         let id = replaced.map_or_else(|| self.new_id(number), |replaced| replaced.id);
+        if let Some(key) = document.foreign_ids().find(|key| self.references.find_imported(key).is_some()) {
+            findings
+                .warnings
+                .push(format!("an earlier chain has the same id, and gets the links to it: id={key}"));
+        }
         self.references.add(document.foreign_ids().chain([name.as_str()]), id);
-        Entry { document, id, name, is_root, replaced }
+        self.names.insert(name.clone(), id);
+
+        let has_foreign_id = document.foreign_ids().next().is_some();
+        let external_id = external_id(&document, id, replaced);
+        document.remove_foreign_members();
+        document.header.extend(external_id.map(|id| (EXTERNAL_ID.to_owned(), id.into())));
+        document.header.insert("name".to_owned(), name.as_str().into());
+        document.header.insert("type".to_owned(), "CORE".into());
+        document.upgrade_chain_connections(&mut findings.problems);
+        let definition = Definition::parse(&document, &mut findings);
+        Entry { document, definition, findings, id, name, is_root, has_foreign_id, replaced }
+    }
+
+    /// The chain's name, which no earlier chain of the file has, and whether it is marked as the root.
+    fn read_header(
+        &self,
+        document: &Document,
+        name: Option<&str>,
+        findings: &mut Findings,
+    ) -> (String, bool) {
+        let mut header = document.header.clone();
+        header.extend(name.map(|name| ("name".to_owned(), name.into())));
+        let mut fields = Fields::new(Code::ChainFile, document.header_path.clone(), header);
+        let named = definition::name(&mut fields, "name");
+        let named = named.map_err(|error| error.hint("set it in the file, or give one with --name"));
+        let mut name = findings.check(named).unwrap_or_default();
+        if findings.check(fields.choice("type", &[("CORE", false), ("EDGE", true)])) == Some(Some(true)) {
+            let path = &document.header_path;
+            findings
+                .warnings
+                .push(format!("{path}.type is EDGE, but it runs on this server like any other chain"));
+        }
+        if !name.is_empty() && self.names.contains_key(&name) {
+            let stem =
+                name.get(..name.floor_char_boundary(NAME_BYTES_MAX - " (1000)".len())).unwrap_or_default();
+            let mut numbered = (2..=self.names.len() + 1).map(|number| format!("{stem} ({number})"));
+            let free = numbered.find(|name| !self.names.contains_key(name)).unwrap_or_default();
+            findings.warnings.push(format!(
+                "it is renamed, because an earlier chain is called \"{name}\" and gets the links to that name"
+            ));
+            name = free;
+        }
+        (name, findings.check(fields.boolean("root")).flatten().unwrap_or(false))
     }
 
     fn new_id(&self, number: u16) -> Uuid {
@@ -156,30 +201,78 @@ impl<'a> Importer<'a> {
         Uuid::at(self.import.now_ns, [c, d, e, f, g, h, i, j, a, b])
     }
 
-    fn chain(&self, entry: Entry<'_>, findings: &mut Findings) -> Chain {
-        let Entry { mut document, id, name, replaced, .. } = entry;
-        let external_id = external_id(&document, id, replaced);
-        document.remove_foreign_members();
-        document.header.extend(external_id.map(|id| (EXTERNAL_ID.to_owned(), id.into())));
-        document.header.insert("name".to_owned(), name.as_str().into());
-        document.header.insert("type".to_owned(), "CORE".into());
-        document.upgrade_chain_connections(&mut findings.problems);
+    /// Replaces the target of each `rule chain` node with an id of the catalog, or makes the node a stub.
+    fn link(&mut self, entries: &mut [Entry<'_>]) {
+        let mut all = Vec::new();
+        for Entry { id, definition, .. } in &*entries {
+            let nodes =
+                definition.nodes.iter().filter(|node| self.types.class(&node.kind) == RULE_CHAIN_CLASS);
+            all.extend(nodes.filter_map(|node| Link::of(*id, node, &definition.connections)));
+        }
+        // A chain that has an id is not the one with another id.
+        let open =
+            entries.iter().filter(|entry| !entry.has_foreign_id && !entry.is_root && entry.name != ROOT_NAME);
+        let callers = BTreeSet::from_iter(all.iter().map(|link| link.caller));
+        let candidates =
+            open.map(|entry| Candidate::new(entry.id, &entry.name, callers.contains(&entry.id))).collect();
+        let targets = links::resolve(&all, &self.references, &mut self.mappings, candidates);
+        for (link, target) in all.iter().zip(targets) {
+            let Some(Entry { definition, findings, .. }) =
+                entries.iter_mut().find(|entry| entry.id == link.caller)
+            else {
+                continue;
+            };
+            let Some(node) = definition.nodes.iter_mut().find(|node| node.index == link.index) else {
+                continue;
+            };
+            target.store(link, node);
+            let key = &link.key;
+            match target {
+                Target::Guessed(id) => findings.warnings.push(format!(
+                    "{node}: no chain has the id {key}, so it enters the chain \"{}\"; choose another with --link {key}=NAME",
+                    self.name_of(id)
+                )),
+                Target::Mismapped(name) => {
+                    let text = format!("the chain that it is linked to does not exist: chain={name}");
+                    let error = Error::text(Code::RuleNotExist, text).hint("names are case-sensitive");
+                    self.report_missing(node.blame(&error), findings);
+                }
+                Target::Named(_) | Target::Unresolved => {}
+            }
+        }
+    }
 
-        let mut definition = Definition::parse(&document, findings);
+    fn name_of(&self, id: Uuid) -> &str {
+        let imported = self.names.iter().find(|(_, own)| **own == id).map(|(name, _)| name);
+        imported.or_else(|| Some(&self.import.catalog.chain(id)?.name)).map_or("", String::as_str)
+    }
+
+    fn map_originators(&mut self, entries: &mut [Entry<'_>]) {
+        let nodes = entries.iter_mut().flat_map(|entry| &mut entry.definition.nodes);
+        for node in nodes.filter(|node| self.types.class(&node.kind) == generator::CLASS) {
+            let id = id_text(node.config.get(generator::ID_KEY)).unwrap_or(&node.name);
+            if let Some(target) = self.mappings.take(id, &node.name).filter(|target| !target.is_empty()) {
+                generator::set_originator(&mut node.config, target);
+            }
+        }
+    }
+
+    fn chain(&self, entry: Entry<'_>) -> (Chain, Findings) {
+        let Entry { mut document, mut definition, mut findings, id, name, replaced, .. } = entry;
         let ids = definition.node_ids(id, self.types);
         let stored = replaced.map(|replaced| self.configurations(replaced)).unwrap_or_default();
         let mut calls = BTreeSet::new();
         for (node, id) in definition.nodes.iter_mut().zip(ids) {
             if self.types.class(&node.kind) == RULE_CHAIN_CLASS {
-                calls.extend(self.resolve_target(node, findings));
+                calls.extend(id_text(node.config.get(TARGET_KEY)).and_then(|id| id.parse::<Uuid>().ok()));
             } else if self.types.has_secrets(&node.kind) {
-                self.restore_secrets(node, stored.get(&id), replaced, findings);
+                self.restore_secrets(node, stored.get(&id), replaced, &mut findings);
             }
             let own = definition.connections.iter().filter(|connection| connection.from == node.index);
             let mut relations = BTreeSet::from_iter(own.map(|connection| connection.relation.as_str()));
             relations.retain(|relation| !relation.eq_ignore_ascii_case(FAILURE));
             let is_first = definition.first == Some(node.index);
-            self.check_node(node, &node.info(id, &name), &relations, is_first, findings);
+            self.check_node(node, &node.info(id, &name), &relations, is_first, &mut findings);
         }
         for (stored, node) in document.nodes_mut().zip(definition.nodes) {
             stored.insert("configuration".to_owned(), Value::Object(node.config));
@@ -188,7 +281,7 @@ impl<'a> Importer<'a> {
         findings.check(limits::check_depth(&document));
         let document = document.to_string();
         findings.check(limits::check_document(&document));
-        Chain {
+        let chain = Chain {
             id,
             name,
             owner: replaced.map_or(self.import.user, |replaced| &replaced.owner).to_owned(),
@@ -196,7 +289,8 @@ impl<'a> Importer<'a> {
             revision: 0,
             document: SecretJson(document),
             calls: calls.into_iter().collect(),
-        }
+        };
+        (chain, findings)
     }
 
     /// `relations` are the types of the node's connections, without Failure.
@@ -208,56 +302,57 @@ impl<'a> Importer<'a> {
         is_first: bool,
         findings: &mut Findings,
     ) {
-        let blocks_chain = is_first && !relations.is_empty();
         match build_node(node, info, self.types) {
             Ok((built, warnings)) => {
                 findings.warnings.extend(warnings);
                 findings.warnings.extend(unused_relations(node, built.as_ref(), relations));
             }
-            Err(error) if error.code() == Code::NodeUnsupported && self.import.stubs_unsupported => {
-                let mut warning = format!("{}; it sends every message to Failure", error.message());
-                if blocks_chain {
-                    warning = format!("{warning}; {SKIP_FIRST}");
-                }
-                return findings.warnings.push(warning);
-            }
-            Err(error) if error.code() == Code::NodeUnsupported && blocks_chain => {
-                findings
-                    .problems
-                    .push(error.hint(format!("{SKIP_FIRST}, and import with --unsupported stub")));
+            Err(error) if error.code() == Code::NodeUnsupported => {
+                return self.report_stub(node, error, is_first && !relations.is_empty(), findings);
             }
             Err(error) => findings.problems.push(error),
         }
-        if let Some(queue) =
-            node.queue_name.as_deref().filter(|queue| self.import.catalog.queue(queue).is_none())
-        {
-            let error = Error::text(Code::RuleNotExist, format!("queue does not exist: queueName={queue}"));
-            self.report_missing(node.blame(&error.hint("create it with CREATE QUEUE")), findings);
+        let Some(queue) = node.queue_name.as_deref().filter(|name| self.import.catalog.queue(name).is_none())
+        else {
+            return;
+        };
+        let error = Error::text(Code::RuleNotExist, format!("queue does not exist: queueName={queue}"));
+        let problem = node.blame(&error.hint("create it with CREATE QUEUE"));
+        if self.import.stubs_unsupported && self.missing == Missing::Error {
+            findings.warnings.push(format!(
+                "{}; it uses {MAIN} until you {}",
+                problem.message(),
+                problem.help()
+            ));
+        } else {
+            self.report_missing(problem, findings);
         }
     }
 
-    /// Replaces the target of a `rule chain` node with an id of the catalog.
-    fn resolve_target(&self, node: &mut NodeDefinition, findings: &mut Findings) -> Option<Uuid> {
-        let key = id_text(node.config.get(TARGET_KEY)).filter(|key| !key.is_empty())?;
-        let mut found = self.references.find(key);
-        // An export from the UI has no id of its own, and its callers are usually named after it.
-        if found.is_none() && key.parse::<Uuid>().is_ok() {
-            found = self.references.find(&node.name);
-            if found.is_some() {
-                findings.warnings.push(format!(
-                    "{node}: no chain has the id {key}, so it enters the chain \"{}\"",
-                    node.name
-                ));
-            }
+    /// Reports a node that cannot run here. `blocks_chain` says that every message meets it first.
+    fn report_stub(&self, node: &NodeDefinition, error: Error, blocks_chain: bool, findings: &mut Findings) {
+        let class = self.types.class(&node.kind);
+        let is_link = class == RULE_CHAIN_CLASS && node.config.contains_key(UNRESOLVED_KEY);
+        let is_unchecked = is_link && self.missing == Missing::Warning;
+        if !self.import.stubs_unsupported && !is_unchecked {
+            return findings.problems.push(match (is_link, blocks_chain) {
+                (true, _) => Error::relayed(Code::RuleNotExist, error.message()).hint(error.help()),
+                (false, true) => {
+                    let hint = format!("{}; {SKIP_FIRST}", error.help());
+                    error.hint(hint)
+                }
+                (false, false) => error,
+            });
         }
-        if found.is_none() {
-            let error = Error::text(Code::RuleNotExist, format!("chain does not exist: {TARGET_KEY}={key}"))
-                .hint(format!("import that chain first; {TARGET_KEY} may also be its name"));
-            self.report_missing(node.blame(&error), findings);
-        }
-        let id = found.unwrap_or_default();
-        node.config.insert(TARGET_KEY.to_owned(), id.to_string().into());
-        Some(id)
+        let start = if is_unchecked { "not checked against a server: " } else { "" };
+        let effect =
+            if class == generator::CLASS { "makes no messages" } else { "sends every message to Failure" };
+        let remedy = match error.help() {
+            help if help != Error::of(Code::NodeUnsupported).help() => format!("; {help}"),
+            _ if blocks_chain => format!("; {SKIP_FIRST}"),
+            _ => String::new(),
+        };
+        findings.stubs.push(format!("{start}{}; it is a stub that {effect}{remedy}", error.message()));
     }
 
     fn configurations(&self, chain: &Chain) -> BTreeMap<NodeId, Object> {

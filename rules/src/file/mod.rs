@@ -3,8 +3,12 @@
 //! A chain is stored in the shape of a single export. Its nodes stay as they came, in any configuration version.
 
 mod definition;
+mod guess;
 mod import;
 mod limits;
+mod links;
+#[cfg(test)]
+mod links_tests;
 mod references;
 mod shapes;
 #[cfg(test)]
@@ -16,6 +20,7 @@ use serde_json::{Map, Value, json};
 
 pub(crate) use self::definition::{Definition, NodeDefinition};
 use self::shapes::Document;
+pub use self::shapes::join_files;
 use crate::chain::NodeTypes;
 
 type Object = Map<String, Value>;
@@ -34,7 +39,7 @@ impl Compiler {
     }
 
     /// Like [`ChainCompiler::import`], for a file that will not be stored. It only warns of what a server may have and
-    /// the catalog lacks: a queue, a chain, or the value of a masked secret.
+    /// the catalog lacks: a queue, a chain, or the value of a masked secret. A link to such a chain is a stub.
     ///
     /// # Errors
     /// All other problems of the file.

@@ -22,9 +22,16 @@ impl<'a> References<'a> {
         Self { catalog, user, in_file: BTreeMap::new(), by_external_id: OnceCell::new() }
     }
 
-    /// Adds a chain of the file.
+    /// Adds a chain of the file. Of chains with the same key, the first one counts.
     pub(super) fn add<'k>(&mut self, keys: impl Iterator<Item = &'k str>, id: Uuid) {
-        self.in_file.extend(keys.map(|key| (key.to_owned(), id)));
+        for key in keys {
+            self.in_file.entry(key.to_owned()).or_insert(id);
+        }
+    }
+
+    /// Like [`Self::find`], among the chains of the file.
+    pub(super) fn find_imported(&self, key: &str) -> Option<Uuid> {
+        self.in_file.get(key).copied()
     }
 
     /// `key` is an id or a name.
@@ -38,7 +45,7 @@ impl<'a> References<'a> {
                 .map(|chain| chain.id)
         };
         let external = || self.by_external_id.get_or_init(|| self.external_ids()).get(key).copied();
-        self.in_file.get(key).copied().or_else(stored).or_else(external)
+        self.find_imported(key).or_else(stored).or_else(external)
     }
 
     fn external_ids(&self) -> BTreeMap<String, Uuid> {

@@ -1,4 +1,4 @@
-//! Splits a file of any of the three shapes into one document for each chain.
+//! Splits a file of any shape, or an array of files, into one document for each chain.
 
 use std::fmt::Display;
 
@@ -13,6 +13,10 @@ use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY};
 /// The member of a stored header with the id that the chain had in its file.
 pub(super) const EXTERNAL_ID: &str = "externalId";
 const CHAINS_MAX: usize = 1_000;
+/// The start of the name of a node that stands for an entry of `ruleChainConnections`. A number follows.
+const UPGRADED_NAME: &str = "Rule chain ";
+/// The members of a header, for a file that has them beside its nodes.
+const HEADER_KEYS: [&str; 7] = ["id", "name", "type", "root", "debugMode", "configuration", "additionalInfo"];
 /// The members that belong to the server that has exported a chain or a node.
 const FOREIGN_KEYS: [&str; 8] =
     ["id", EXTERNAL_ID, "tenantId", "createdTime", "version", "firstRuleNodeId", "ruleChainId", "root"];
@@ -35,21 +39,74 @@ pub(super) fn id_text(value: Option<&Value>) -> Option<&str> {
     value.and_then(|value| value.get("id").unwrap_or(value).as_str())
 }
 
+/// Whether a node has the name that [`Document::upgrade_chain_connections`] gives.
+pub(super) fn is_upgraded_connection(name: &str) -> bool {
+    name.strip_prefix(UPGRADED_NAME).is_some_and(|number| number.parse::<usize>().is_ok())
+}
+
+/// Makes one text for an import from files, each with the name that errors give it.
+///
+/// # Errors
+/// A file is not JSON, or has none of the shapes of a rule chain file.
+pub fn join_files(files: &[(&str, String)]) -> Result<String> {
+    let read = |(name, text): &(&str, String)| {
+        let checked = parse(text).and_then(|json| split_json(json.clone()).map(|_| json));
+        checked.map_err(|error| error.located(format!("in {name}")))
+    };
+    let mut all = Vec::new();
+    for file in files {
+        match read(file)? {
+            Value::Array(files) => all.extend(files),
+            file => all.push(file),
+        }
+    }
+    Ok(Value::Array(all).to_string())
+}
+
 /// The chains of `file`. A problem of its outline ends the import, because the chains cannot be told apart.
 pub(super) fn split(file: &str) -> Result<Vec<Document>> {
-    let json = serde_json::from_str(file.trim_start_matches('\u{feff}'));
-    let mut root = match json.map_err(|error| malformed(format_args!("not valid JSON: {error}")))? {
+    split_json(parse(file)?)
+}
+
+fn parse(file: &str) -> Result<Value> {
+    serde_json::from_str(file.trim_start_matches('\u{feff}'))
+        .map_err(|error| malformed(format_args!("not valid JSON: {error}")))
+}
+
+fn split_json(json: Value) -> Result<Vec<Document>> {
+    let files = match json {
+        Value::Array(files) if !files.is_empty() => files,
+        file => return split_one(file),
+    };
+    let mut documents = Vec::new();
+    for (number, file) in (1_usize..).zip(files) {
+        documents.extend(split_one(file).map_err(|error| error.about(format_args!("in file {number}")))?);
+        if documents.len() > CHAINS_MAX {
+            return Err(Error::with(
+                Code::RuleLimit,
+                format_args!("the files have more than {CHAINS_MAX} chains"),
+            ));
+        }
+    }
+    Ok(documents)
+}
+
+fn split_one(file: Value) -> Result<Vec<Document>> {
+    let mut root = match file {
         Value::Object(root) => root,
         _ => Object::new(),
     };
+    if root.contains_key("nodes") && !root.contains_key("ruleChain") {
+        return Ok(vec![Document::of_metadata(root)]);
+    }
     if root.contains_key("ruleChains") {
         return split_bulk(array(&mut root, "ruleChains")?, array(&mut root, "metadata")?);
     }
     let shapes = [("ruleChain", "metadata"), ("entity", "metaData")];
-    let (header, metadata) = shapes
-        .into_iter()
-        .find(|(header, _)| root.contains_key(*header))
-        .ok_or_else(|| malformed("expected an object with the member ruleChain, ruleChains or entity"))?;
+    let (header, metadata) =
+        shapes.into_iter().find(|(header, _)| root.contains_key(*header)).ok_or_else(|| {
+            malformed("expected an object with the member ruleChain, ruleChains, entity or nodes")
+        })?;
     Ok(vec![Document::new(
         (header.to_owned(), root.remove(header)),
         (metadata.to_owned(), root.remove(metadata)),
@@ -95,6 +152,15 @@ impl Document {
         };
         let ((header_path, header), (metadata_path, metadata)) = (object(header)?, object(metadata)?);
         Ok(Self { header, metadata, header_path, metadata_path })
+    }
+
+    /// A chain's metadata alone, as the REST API returns it. It has no name unless somebody has added one.
+    fn of_metadata(mut metadata: Object) -> Self {
+        let mut header = Object::from_iter(HEADER_KEYS.iter().filter_map(|key| metadata.remove_entry(*key)));
+        if let Some(id) = metadata.get("ruleChainId") {
+            header.entry("id").or_insert_with(|| id.clone());
+        }
+        Self { header, metadata, header_path: "ruleChain".to_owned(), metadata_path: "metadata".to_owned() }
     }
 
     pub(super) fn of_stored(chain: &Chain) -> Result<Self> {
@@ -146,7 +212,7 @@ impl Document {
             };
             let node = json!({
                 "type": format!("{CLASS_PREFIX}{RULE_CHAIN_CLASS}"),
-                "name": format!("Rule chain {}", index + 1),
+                "name": format!("{UPGRADED_NAME}{}", index + 1),
                 "configuration": {TARGET_KEY: target},
                 "additionalInfo": entry.get("additionalInfo"),
             });

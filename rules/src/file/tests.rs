@@ -8,11 +8,11 @@ use crate::fixtures::{catalog, chain_file, import_of, node_json, types};
 
 const FOREIGN: &str = "11111111-2222-3333-4444-555555555555";
 
-fn compiler() -> Compiler {
+pub(super) fn compiler() -> Compiler {
     Compiler::new(types())
 }
 
-fn store(catalog: &mut RuleCatalog, file: &Value) -> Imported {
+pub(super) fn store(catalog: &mut RuleCatalog, file: &Value) -> Imported {
     let import = Import { stubs_unsupported: true, ..import_of(catalog) };
     let imported = compiler().import(&file.to_string(), &import).unwrap();
     catalog.chains.retain(|old| imported.chains.iter().all(|new| new.id != old.id));
@@ -20,20 +20,20 @@ fn store(catalog: &mut RuleCatalog, file: &Value) -> Imported {
     imported
 }
 
-fn problems(file: &Value, import: &Import<'_>) -> Vec<(Code, String)> {
+pub(super) fn problems(file: &Value, import: &Import<'_>) -> Vec<(Code, String)> {
     let problems = compiler().import(&file.to_string(), import).unwrap_err();
     problems.iter().map(|problem| (problem.code(), problem.message().to_owned())).collect()
 }
 
-fn exported(catalog: &RuleCatalog, chain: &Chain) -> Value {
+pub(super) fn exported(catalog: &RuleCatalog, chain: &Chain) -> Value {
     serde_json::from_str(&compiler().export(chain, catalog).unwrap()).unwrap()
 }
 
-fn caller(name: &str, node: &str, target: &str) -> Value {
+pub(super) fn caller(name: &str, node: &str, target: &str) -> Value {
     chain_file(name, [node_json(node, "rule chain", json!({"ruleChainId": target}))], &[])
 }
 
-fn acknowledging(name: &str) -> Value {
+pub(super) fn acknowledging(name: &str) -> Value {
     chain_file(name, [node_json("ack", "acknowledge", json!({}))], &[])
 }
 
@@ -120,7 +120,7 @@ fn all_problems_are_listed_with_their_places() {
         node_json("Nowhere", "checkpoint", json!({})),
     ];
     let mut file = chain_file("a", nodes, &[(0, "Success", 5)]);
-    file["ruleChain"]["type"] = "EDGE".into();
+    file["ruleChain"]["type"] = "OTHER".into();
     let found = problems(&file, &import_of(&catalog()));
     let expected = [
         (Code::ChainFile, "ruleChain.type"),
@@ -196,8 +196,8 @@ fn a_connection_that_no_message_can_follow_gets_a_warning() {
 
 #[test]
 fn an_unsupported_first_node_is_to_be_skipped() {
-    let profile = node_json("p", "profile.TbDeviceProfileNode", json!({}));
-    let mut file = chain_file("a", [profile, node_json("a", "acknowledge", json!({}))], &[(0, "Success", 1)]);
+    let sms = node_json("s", "sms.TbSendSmsNode", json!({}));
+    let mut file = chain_file("a", [sms, node_json("a", "acknowledge", json!({}))], &[(0, "Success", 1)]);
     let problems = compiler().import(&file.to_string(), &import_of(&catalog())).unwrap_err();
     assert!(problems[0].help().contains("firstNodeIndex"));
     assert!(store(&mut catalog(), &file).warnings[0].contains("firstNodeIndex"));

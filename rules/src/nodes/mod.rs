@@ -11,6 +11,7 @@ mod timed;
 mod transform;
 
 pub(crate) use self::common::geofence::is_inside;
+pub(crate) use self::timed::generator;
 use crate::node::NodeType;
 
 /// The types of each module.

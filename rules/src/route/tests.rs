@@ -124,6 +124,22 @@ async fn a_failure_fails_the_message_unless_it_is_connected() {
     assert_eq!(chosen.run().await.failure(), ("a", "x", Code::NodeFailed));
     let stub = World::of([node_json("sms", "sms.TbSendSmsNode", json!({}))], &[]);
     assert_eq!(stub.run().await.failure(), ("a", "sms", Code::NodeUnsupported));
+    let unresolved = World::of(
+        [node_json("call", "rule chain", json!({"ruleChainId": "gone"})), plain("y")],
+        &[(0, "Failure", 1)],
+    );
+    let trace = unresolved.run().await;
+    assert!(
+        matches!(&trace.calls[0], Call::Device { database: error, .. } if error.contains("ruleChainId=gone"))
+    );
+}
+
+#[tokio::test]
+async fn nodes_without_their_side_effect_pass_the_message_on() {
+    for kind in ["device profile", "calculated fields", "synchronization start", "synchronization end"] {
+        let nodes = [node_json("first", kind, json!({})), plain("y"), plain("alarm")];
+        assert_eq!(World::of(nodes, &[(0, S, 1), (0, "Alarm Created", 2)]).run().await.succeeded(), "y");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -127,7 +127,10 @@ async fn a_bad_file_lists_all_problems_and_stores_nothing() {
         let [chains, metadata] =
             ["ruleChain", "metadata"].map(|key| parts.clone().map(|part| part[key].clone()));
         let file = json!({"ruleChains": chains, "metadata": metadata});
-        format!("CREATE RULE CHAIN FROM JSON {} WITH ('root' = true)", literal(&file.to_string()))
+        format!(
+            "CREATE RULE CHAIN FROM JSON {} WITH ('root' = true, 'unsupported' = 'error')",
+            literal(&file.to_string())
+        )
     };
     let error = fixture.error(&bulk(&bad)).await.to_string();
     assert!(

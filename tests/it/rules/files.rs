@@ -16,7 +16,8 @@ async fn a_bad_file_lists_all_problems_and_stores_nothing() {
         .node("wait", "delay.TbMsgDelayNode", json!({"periodInSeconds": "soon"}))
         .node("hot?", "filter.TbJsFilterNode", json!({"scriptLang": "TBEL", "tbelScript": "return (1 +;"}));
     for command in ["import", "validate"] {
-        let (status, _, stderr) = with_file(server, command, bad.json().to_string(), &[]);
+        let (status, _, stderr) =
+            with_file(server, command, bad.json().to_string(), &["--unsupported", "error"]);
         let problems = Vec::from_iter(stderr.lines().filter(|line| line.starts_with("error[")));
         assert_eq!((status, problems.len()), (1, 3), "{stderr}");
         let first = "error[0x7121]: rule node \"Send SMS\" (nodes[0], org.thingsboard.rule.engine.sms.TbSendSmsNode) is not";
@@ -26,9 +27,41 @@ async fn a_bad_file_lists_all_problems_and_stores_nothing() {
     }
     assert!(!ok(server, &["list"]).contains("Texts"));
 
-    let (status, stdout, stderr) =
-        with_file(server, "import", unsupported.json().to_string(), &["--unsupported", "stub"]);
+    let (status, stdout, stderr) = with_file(server, "import", unsupported.json().to_string(), &[]);
     assert!(status == 0 && stdout == "imported Texts\n" && stderr.starts_with("warning: "), "{stderr}");
+}
+
+#[tokio::test]
+async fn files_are_linked_and_a_root_chain_that_starts_with_a_device_profile_works() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
+    let server = &fixture.server;
+    let id = |n: u8| format!("00000000-0000-4000-8000-00000000000{n}");
+    let enter =
+        |chain: Chain, name, n| chain.node(name, "flow.TbRuleChainInputNode", json!({"ruleChainId": id(n)}));
+    let root = Chain::new("Root").node("profile", "profile.TbDeviceProfileNode", json!({}));
+    let root = enter(enter(root, "lost", 1), "to middle", 2).link("profile", "Success", "lost").link(
+        "lost",
+        "Failure",
+        "to middle",
+    );
+    let chains =
+        [Chain::new("Hook").post("post", &receiver.url()), enter(Chain::new("Middle"), "last", 3), root];
+    let paths = chains.map(|chain| {
+        let file = chain.json();
+        let path = server.scratch().join(file["ruleChain"]["name"].as_str().unwrap());
+        std::fs::write(&path, file.to_string()).unwrap();
+        path.to_str().unwrap().to_owned()
+    });
+    fixture.create_queue("q", "", &Chain::new("Old")).await;
+    let link = format!("{}=Hook", id(3));
+    let args = ["import", &paths[0], &paths[1], &paths[2], "--link", &link, "--root", "--queue", "q"];
+    let (status, stdout, stderr) = chain(server, &args);
+    assert_eq!((status, stdout.as_str()), (0, "imported Hook\nimported Middle\nimported Root\n"), "{stderr}");
+    let parts = ["it is a stub", "enters the chain \"Middle\"", "are not run"];
+    assert!(stderr.lines().count() == 3 && parts.iter().all(|part| stderr.contains(part)), "{stderr}");
+    fixture.write(0..1).await;
+    fixture.await_queue("q", "successful", 1).await;
+    assert_eq!(receiver.accepted().len(), 1);
 }
 
 #[tokio::test]

@@ -12,8 +12,13 @@ pub(super) const TYPE: NodeType = NodeType { class: "flow.TbCheckpointNode", ali
 struct Checkpoint;
 
 fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
-    if setup.info.queue_name.is_none() {
-        return Err(Error::with(Code::NodeConfig, "queueName is required"));
+    // ThingsBoard 3.4.0 exports the queue's id instead of its name.
+    match (&setup.info.queue_name, setup.config.value("queueId")) {
+        (Some(_), _) => {}
+        (None, Some(_)) => setup
+            .config
+            .warn("queueId", "is of another server, so the message stays in its queue; set queueName"),
+        (None, None) => return Err(Error::with(Code::NodeConfig, "queueName is required")),
     }
     Ok(Box::new(Checkpoint))
 }

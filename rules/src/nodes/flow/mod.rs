@@ -6,7 +6,7 @@ mod output;
 mod rule_chain;
 mod stub;
 
-pub(crate) use self::rule_chain::{CLASS as RULE_CHAIN_CLASS, TARGET_KEY};
+pub(crate) use self::rule_chain::{CLASS as RULE_CHAIN_CLASS, TARGET_KEY, UNRESOLVED_KEY};
 pub(crate) use self::stub::Stub;
 use crate::node::NodeType;
 

@@ -1,8 +1,8 @@
 //! `rule chain`: the message enters another chain.
 
 use async_trait::async_trait;
-use model::Result;
 use model::rules::{Message, Uuid};
+use model::{Code, Error, Result};
 
 use crate::context::Context;
 use crate::node::{Node, NodeType, Output, Setup};
@@ -10,6 +10,8 @@ use crate::node::{Node, NodeType, Output, Setup};
 pub(crate) const CLASS: &str = "flow.TbRuleChainInputNode";
 /// The member with the chain to enter. The import replaces a name or a foreign id with the catalog's id.
 pub(crate) const TARGET_KEY: &str = "ruleChainId";
+/// Holds the target in place of [`TARGET_KEY`] if the import has found no such chain.
+pub(crate) const UNRESOLVED_KEY: &str = "unresolvedRuleChainId";
 const DEFAULT_KEY: &str = "forwardMsgToDefaultRuleChain";
 
 pub(super) const TYPE: NodeType = NodeType { class: CLASS, alias: "rule chain", build };
@@ -18,6 +20,10 @@ struct Enter(Uuid);
 
 fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
     let config = &mut *setup.config;
+    if let Some(key) = config.text(UNRESOLVED_KEY)? {
+        return Err(Error::text(Code::NodeUnsupported, format!("chain does not exist: {TARGET_KEY}={key}"))
+            .hint(format!("import that chain together with this one, or name it with --link {key}=NAME")));
+    }
     if config.boolean(DEFAULT_KEY)? == Some(true) {
         config.warn(DEFAULT_KEY, "has no effect, because a super table has no default chain");
     }

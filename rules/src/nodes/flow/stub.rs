@@ -13,6 +13,6 @@ pub(crate) struct Stub(pub Error);
 #[async_trait]
 impl Node for Stub {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
-        Ok(Output::Failure(message, self.0.clone().hint("remove or replace the node")))
+        Ok(Output::Failure(message, self.0.clone().hint("remove, replace or configure the node")))
     }
 }

@@ -11,6 +11,7 @@ use model::fields::Fields;
 use model::rules::{Call, EntityType, HeldCall, Message, Metadata, Originator, Reply, Uuid};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use super::held::call;
 use super::{SECONDS_MAX, now_ms, own_originator, retrying};
@@ -18,7 +19,9 @@ use crate::context::Context;
 use crate::node::{Background, FAILURE, Node, Output, SUCCESS, Setup};
 use crate::script::{Change, Script, Signature};
 
-const ID_KEY: &str = "originatorId";
+pub(crate) const CLASS: &str = "debug.TbMsgGeneratorNode";
+pub(crate) const ID_KEY: &str = "originatorId";
+const TYPE_KEY: &str = "originatorType";
 const DEFAULT_SCRIPT: &str =
     "return {msg: {temp: 42, humidity: 77}, metadata: {data: 40}, msgType: 'POST_TELEMETRY_REQUEST'};";
 /// The most JSON that a message may take, so that it fits into the saved state and into a queue.
@@ -58,22 +61,38 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 }
 
 fn source(config: &mut Fields) -> Result<Source> {
-    let types = [EntityType::RuleNode, EntityType::RuleChain, EntityType::Tenant, EntityType::Device];
-    let entity = config.choice("originatorType", &types.map(|entity| (entity.name(), entity)))?;
+    let kind = config.text(TYPE_KEY)?.unwrap_or_else(|| EntityType::RuleNode.name().to_owned());
+    let entity = EntityType::ALL.into_iter().find(|entity| entity.name().eq_ignore_ascii_case(&kind));
     let id = config.text(ID_KEY)?;
+    let is_foreign = id.as_ref().is_some_and(|id| id.parse::<Uuid>().is_ok());
     Ok(match (entity, id) {
+        (Some(EntityType::RuleNode), _) => Source::Node,
         (Some(EntityType::RuleChain), _) => Source::Chain,
+        (Some(EntityType::Tenant), Some(id)) if !is_foreign => Source::Database(id),
+        (Some(EntityType::Tenant), _) | (_, None) => {
+            config.warn(ID_KEY, "names no database or table, so the node itself is the originator");
+            Source::Node
+        }
+        (_, Some(id)) if is_foreign => {
+            let text = format!("the originator belongs to another server: {TYPE_KEY}={kind} {ID_KEY}={id}");
+            return Err(Error::text(Code::NodeUnsupported, text)
+                .hint(format!("name a table with --link {id}=DATABASE.TABLE")));
+        }
         (Some(EntityType::Device), Some(id)) => {
             let names = id.split_once('.').ok_or_else(|| config.invalid(ID_KEY, "must be database.table"))?;
             Source::Table { database: names.0.to_owned(), name: names.1.to_owned() }
         }
-        (Some(EntityType::Tenant), Some(id)) if id.parse::<Uuid>().is_err() => Source::Database(id),
-        (Some(EntityType::Tenant | EntityType::Device), _) => {
-            config.warn(ID_KEY, "names no database or table, so the node itself is the originator");
-            Source::Node
-        }
-        _ => Source::Node,
+        _ => return Err(config.invalid(TYPE_KEY, "must be one of RULE_NODE, RULE_CHAIN, TENANT, DEVICE")),
     })
+}
+
+/// Makes `target` the originator in a configuration: a `database.table`, or a database in place of a tenant.
+pub(crate) fn set_originator(config: &mut Map<String, Value>, target: &str) {
+    let is_tenant = config.get(TYPE_KEY).and_then(Value::as_str) == Some(EntityType::Tenant.name());
+    if !is_tenant || target.contains('.') {
+        config.insert(TYPE_KEY.to_owned(), EntityType::Device.name().into());
+    }
+    config.insert(ID_KEY.to_owned(), target.into());
 }
 
 #[async_trait]

@@ -2,7 +2,7 @@
 
 mod deduplication;
 mod delay;
-mod generator;
+pub(crate) mod generator;
 mod held;
 mod message_count;
 #[cfg(test)]
@@ -25,7 +25,7 @@ pub(crate) const TYPES: &[NodeType] = &[
         alias: "deduplication",
         build: deduplication::build,
     },
-    NodeType { class: "debug.TbMsgGeneratorNode", alias: "generator", build: generator::build },
+    NodeType { class: generator::CLASS, alias: "generator", build: generator::build },
     NodeType { class: "action.TbMsgCountNode", alias: "message count", build: message_count::build },
 ];
 

@@ -216,10 +216,7 @@ fn invalid_configurations_are_refused_at_import() {
         ("deduplication", json!({"strategy": "ALL"})),
         ("delay", json!({"useMetadataPeriodInSecondsPatterns": true})),
         ("generator", json!({"periodInSeconds": 0})),
-        (
-            "generator",
-            json!({"originatorType": "DEVICE", "originatorId": "13814000-1dd2-11b2-8080-808080808080"}),
-        ),
+        ("generator", json!({"originatorType": "DEVICE", "originatorId": "boiler"})),
     ];
     for (kind, config) in configs {
         assert_eq!(TestNode::build(kind, config).err().unwrap().code(), Code::NodeConfig);

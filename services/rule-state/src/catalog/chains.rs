@@ -1,5 +1,6 @@
 //! Imports, exports and drops rule chains.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,9 +32,11 @@ pub struct ImportOptions {
     pub name: Option<String>,
     /// Whether a chain replaces the one with its name.
     pub overwrites: bool,
-    /// Whether a node of an unsupported type is accepted, and fails every message.
-    pub stubs_unsupported: bool,
-    /// The queue whose root chain the file's only chain, or the one that it marks as root, becomes.
+    /// Whether an unsupported node, an unresolved link or a missing queue fails the import. Otherwise it is a warning.
+    pub is_strict: bool,
+    /// What ids of another server stand for here: a chain, or the originator of a generator.
+    pub links: BTreeMap<String, String>,
+    /// The queue whose root chain the file's only chain, or the one that the others belong to, becomes.
     pub root_of: Option<String>,
 }
 
@@ -59,18 +62,23 @@ impl ImportOptions {
             (Some(true), None) => Some(MAIN.to_owned()),
             (_, queue) => queue,
         };
-        let stubs_unsupported =
-            fields.choice("unsupported", &[("error", false), ("stub", true)])? == Some(true);
+        let is_strict = fields.choice("unsupported", &[("error", true), ("stub", false)])? == Some(true);
+        let links =
+            fields.text("links")?.map(|json| serde_json::from_str(&json)).transpose().map_err(|_| {
+                fields
+                    .invalid("links", "must be a JSON object of strings")
+                    .hint(r#"write 'links' = '{"ID": "NAME"}'"#)
+            })?;
         if !fields.is_empty() {
             return Err(Error::with(Code::InvalidParameters, "unknown key in WITH")
-                .hint("use 'root', 'queue' and 'unsupported'"));
+                .hint("use 'root', 'queue', 'unsupported' and 'links'"));
         }
-        Ok(Self { root_of, stubs_unsupported, ..Self::default() })
+        Ok(Self { root_of, is_strict, links: links.unwrap_or_default(), ..Self::default() })
     }
 }
 
 impl RuleState {
-    /// Saves all chains of a file, or none.
+    /// Saves all chains of a file or of a JSON array of files, or none.
     ///
     /// # Errors
     /// One error that lists the file's problems, or a missing privilege.
@@ -100,9 +108,10 @@ impl RuleState {
         let (user, now_ns) = (session.user.to_string(), self.engine.clock().now_ns());
         let seed = random_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
         let compile = move |compiler: &dyn ChainCompiler| {
-            let ImportOptions { name, overwrites, stubs_unsupported, .. } = options;
+            let ImportOptions { name, overwrites, is_strict, links, .. } = options;
+            let (stubs_unsupported, links) = (!is_strict, &links);
             let (catalog, user, name) = (&catalog, user.as_str(), name.as_deref());
-            let import = Import { catalog, user, name, overwrites, stubs_unsupported, now_ns, seed };
+            let import = Import { catalog, user, name, overwrites, stubs_unsupported, links, now_ns, seed };
             let mut imported = compiler.import(&file, &import).map_err(join_problems)?;
             let root = |queue| imported.root.map(|chain| RootChain { queue, chain }).ok_or_else(no_root);
             let root = queue.map(|queue| root(queue.id)).transpose()?;
@@ -225,8 +234,8 @@ fn check_sizes(file: &str, name: Option<&str>) -> Result<()> {
 }
 
 fn no_root() -> Error {
-    Error::with(Code::ChainFile, "exactly one of ruleChains must have \"root\": true")
-        .hint("mark one, or import the file first and then set the root chain")
+    Error::with(Code::ChainFile, "it is not clear which of the chains is the root chain")
+        .hint("set \"root\": true in exactly one, or import them first and then set the root chain")
 }
 
 /// One error with the code of the first problem, and a line for each.

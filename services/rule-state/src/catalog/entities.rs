@@ -8,7 +8,7 @@ use model::rules::{Chain, MAIN, Queue, RuleCatalog, Uuid};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
 
-use super::{ImportOptions, Object, to_properties};
+use super::{ImportOptions, ImportedChain, Object, to_properties};
 use crate::service::RuleState;
 
 impl RuleState {
@@ -128,7 +128,7 @@ impl RuleState {
                 catalog.chains.retain(|chain| chain.id != id);
                 catalog.chains.insert(0, Arc::new(Chain { name: name.to_owned(), ..Chain::clone(&stored) }));
                 // The nodes stay as they are, including any stubs.
-                options = ImportOptions { overwrites: true, stubs_unsupported: true, ..options };
+                options.overwrites = true;
             }
             let file = json!({"ruleChain": entity, "metadata": metadata}).to_string();
             let saved = self.import_into(session, catalog, file, options).await?;
@@ -136,7 +136,7 @@ impl RuleState {
         })
     }
 
-    /// Replaces the nodes of the chain `ruleChainId`. Returns its id.
+    /// Replaces the nodes of the chain `ruleChainId`.
     ///
     /// # Errors
     /// As [`Self::import_chains`].
@@ -145,17 +145,20 @@ impl RuleState {
         &'a self,
         session: &'a Session,
         metadata: Value,
-        stubs_unsupported: bool,
-    ) -> BoxFuture<'a, Result<Uuid>> {
+        is_strict: bool,
+    ) -> BoxFuture<'a, Result<ImportedChain>> {
         Box::pin(async move {
             let mut metadata = into_object(metadata, Code::ChainFile)?;
             let id = take_id(&mut metadata, "ruleChainId")?;
             let id = id.ok_or_else(|| Error::with(Code::ChainFile, "ruleChainId is required"))?;
+            // A client may send back the response to its last change.
+            metadata.remove("warnings");
             let stored = self.own_chain_by_id(session, id)?;
             let file =
                 json!({"ruleChain": self.exported_parts(&stored).await?.0, "metadata": metadata}).to_string();
-            let options = ImportOptions { overwrites: true, stubs_unsupported, ..ImportOptions::default() };
-            self.import_chains(session, file, options).await.map(|_| id)
+            let options = ImportOptions { overwrites: true, is_strict, ..ImportOptions::default() };
+            let saved = self.import_chains(session, file, options).await?.pop();
+            saved.ok_or_else(|| Error::internal("the import saved no chain"))
         })
     }
 

@@ -1,5 +1,6 @@
 //! The nodes of one chain: reads their counters, and changes the configuration of one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::Session;
@@ -125,15 +126,24 @@ fn compile_edit(
     *place.ok_or_else(|| Error::with(Code::RuleNotExist, format_args!("nodes[{}]", edit.index)))? =
         edit.configuration.into();
     let after = document.to_string();
+    let links = &BTreeMap::new();
     let import = |file: &str, stubs_unsupported| {
         // The time and the seed are only for new chains.
-        let import =
-            Import { catalog, user, name: None, overwrites: true, stubs_unsupported, now_ns: 0, seed: 0 };
+        let import = Import {
+            catalog,
+            user,
+            name: None,
+            overwrites: true,
+            stubs_unsupported,
+            links,
+            now_ns: 0,
+            seed: 0,
+        };
         compiler.import(file, &import)
     };
     let unsupported = match import(&after, false) {
         Ok(imported) => return Ok(imported),
-        Err(problems) => problems.into_iter().filter(|problem| problem.code() == Code::NodeUnsupported),
+        Err(problems) => problems.into_iter(),
     };
     // Existing stubs stay, but the change must not turn a working node into one.
     let imported = import(&after, true).map_err(join_problems)?;

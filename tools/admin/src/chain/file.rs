@@ -1,5 +1,6 @@
-//! Reads a chain file, and checks it without storing it.
+//! Reads chain files, and checks them without storing them.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -11,28 +12,50 @@ use tool_common::{note, print_error, text_file};
 
 #[derive(Debug, Args)]
 pub(super) struct FileArgs {
-    /// JSON file; `-` is stdin
-    #[arg(value_name = "FILE")]
-    path: String,
-    /// What an unsupported node becomes
-    #[arg(long, value_name = "ACTION", value_parser = ["error", "stub"], default_value = "error")]
+    /// JSON files, which may link to each other; `-` is stdin
+    #[arg(value_name = "FILE", required = true)]
+    paths: Vec<String>,
+    /// What an unsupported node or an unresolved link becomes
+    #[arg(long, value_name = "ACTION", value_parser = ["error", "stub"], default_value = "stub")]
     pub unsupported: String,
+    /// Map an id of another server, or the node that has it, to a chain or to a generator's DATABASE.TABLE
+    #[arg(long = "link", value_name = "ID=NAME", value_parser = parse_link)]
+    links: Vec<(String, String)>,
+}
+
+fn parse_link(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(id, name)| (id.to_owned(), name.to_owned())).ok_or("write ID=NAME")
 }
 
 impl FileArgs {
+    /// The text of the only file, or an array of all.
     pub(super) fn read(&self) -> Result<String> {
-        text_file::read(&self.path, Code::ChainFile, "check the path")
+        let read = |path: &str| text_file::read(path, Code::ChainFile, "check the path");
+        if let [only] = self.paths.as_slice() {
+            return read(only);
+        }
+        let files = self.paths.iter().map(|path| Ok((text_file::name(path), read(path)?)));
+        rules::join_files(&files.collect::<Result<Vec<_>>>()?)
+    }
+
+    pub(super) fn links(&self) -> BTreeMap<String, String> {
+        self.links.iter().cloned().collect()
     }
 
     pub(super) fn check(&self, text: &str, catalog: &RuleCatalog) -> Result<Imported, Vec<Error>> {
-        check(text, catalog, self.unsupported == "stub")
+        check(text, catalog, self.unsupported == "stub", &self.links())
     }
 
     /// Prints the problems or the warnings of a check.
     pub(super) fn report(&self, checked: Result<Imported, Vec<Error>>) -> Option<Imported> {
         let print_problems = |problems: Vec<Error>| {
-            let place = format!("in {}", text_file::name(&self.path));
-            problems.into_iter().for_each(|problem| print_error(&problem.located(&place), false));
+            for problem in problems {
+                match self.paths.as_slice() {
+                    [only] => print_error(&problem.located(format!("in {}", text_file::name(only))), false),
+                    // Each problem names its chain.
+                    _ => print_error(&problem, false),
+                }
+            }
         };
         let imported = checked.map_err(print_problems).ok()?;
         imported.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
@@ -45,9 +68,18 @@ pub(super) fn check(
     text: &str,
     catalog: &RuleCatalog,
     stubs_unsupported: bool,
+    links: &BTreeMap<String, String>,
 ) -> Result<Imported, Vec<Error>> {
-    let import =
-        Import { catalog, user: "", name: None, overwrites: true, stubs_unsupported, now_ns: 0, seed: 0 };
+    let import = Import {
+        catalog,
+        user: "",
+        name: None,
+        overwrites: true,
+        stubs_unsupported,
+        links,
+        now_ns: 0,
+        seed: 0,
+    };
     executor::compiler(&Settings::default()).check(text, &import)
 }
 

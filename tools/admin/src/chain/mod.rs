@@ -24,7 +24,8 @@ use self::file::FileArgs;
     after_help = "A FILE is a rule chain export of ThingsBoard. `-` is stdin. See docs/rule-chains.md.\n\n\
                         Examples:\n\
                         tidemark chain test alarms.json --topic readings\n\
-                        tidemark chain import alarms.json --root"
+                        tidemark chain import alarms.json --root\n\
+                        tidemark chain import exported/*.json"
 )]
 pub struct ChainArgs {
     #[command(subcommand)]
@@ -35,10 +36,10 @@ pub struct ChainArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Create the chains in a file
+    /// Create the chains in files, and link them
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
-    /// List the problems of a file, without a server
+    /// List the problems of files, without a server
     #[command(disable_help_flag = true)]
     Validate(FileArgs),
     /// List the chains with their state
@@ -129,6 +130,11 @@ async fn import(args: &ImportArgs, connect: &ConnectArgs) -> Result<ExitCode> {
     let name = args.name.as_deref().map(quote_text).unwrap_or_default();
     let mut options = format!("'root' = {}, 'unsupported' = '{}'", args.root, args.file.unsupported);
     options.extend(args.queue.as_deref().map(|queue| format!(", 'queue' = {}", quote_text(queue))));
+    let links = args.file.links();
+    if !links.is_empty() {
+        let json = serde_json::to_string(&links).map_err(Error::internal)?;
+        options = format!("{options}, 'links' = {}", quote_text(&json));
+    }
     let statement = format!("{verb} RULE CHAIN {name} FROM JSON {file} WITH ({options})");
     let rows = match connect.connect("", "UTC").await?.sql(&statement).await {
         // It has a line for each problem of the file.

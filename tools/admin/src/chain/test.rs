@@ -39,12 +39,8 @@ pub(super) struct TestArgs {
 pub(super) async fn run(args: &TestArgs, connect: &ConnectArgs) -> Result<ExitCode> {
     let text = args.file.read()?;
     let connection = connect.connect("", "UTC").await?;
-    let mut catalog = file::empty_catalog();
-    let mut checked = args.file.check(&text, &catalog);
-    if checked.as_ref().is_ok_and(|imported| missing_chain(&imported.chains).is_some()) {
-        catalog.chains = stored_chains(&connection).await?;
-        checked = args.file.check(&text, &catalog);
-    }
+    let catalog = RuleCatalog { chains: stored_chains(&connection).await?, ..file::empty_catalog() };
+    let checked = args.file.check(&text, &catalog);
     let Some(Imported { mut chains, root, .. }) = args.file.report(checked) else {
         return Ok(ExitCode::FAILURE);
     };
@@ -82,7 +78,10 @@ fn missing_chain(chains: &[Chain]) -> Option<Uuid> {
 
 /// The names and ids of the server's chains, without their documents.
 async fn stored_chains(connection: &Connection) -> Result<Vec<Arc<Chain>>> {
-    let rows = connection.sql("SHOW RULE CHAINS").await?.rows().await?;
+    let rows = match connection.sql("SHOW RULE CHAINS").await {
+        Err(error) if error.code() == Code::NoPrivilege => return Ok(Vec::new()),
+        result => result?.rows().await?,
+    };
     let chain = |row: client::Row<'_>| {
         Ok(Arc::new(Chain {
             id: row.by_name::<String>("id")?.parse()?,
@@ -104,10 +103,11 @@ async fn load(connection: &Connection, catalog: &RuleCatalog, id: Uuid) -> Resul
             "a rule chain node enters a chain that is not in the file or on the server",
         )
     })?;
-    let loaded = match file::check(&super::export(connection, &stored.name).await?, catalog, true) {
-        Ok(imported) => imported.chains.into_iter().find(|chain| chain.id == id).map(Ok),
-        Err(problems) => problems.into_iter().next().map(Err),
-    };
+    let loaded =
+        match file::check(&super::export(connection, &stored.name).await?, catalog, true, &BTreeMap::new()) {
+            Ok(imported) => imported.chains.into_iter().find(|chain| chain.id == id).map(Ok),
+            Err(problems) => problems.into_iter().next().map(Err),
+        };
     let loaded = loaded.unwrap_or_else(|| Err(Error::of(Code::RuleNotExist)));
     loaded.map_err(|error| error.about(format_args!("in chain \"{}\"", stored.name)))
 }
