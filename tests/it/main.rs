@@ -68,6 +68,8 @@ mod security;
 mod seek_by_time;
 mod shell;
 mod snapshot_mode;
+#[cfg(target_os = "linux")]
+mod sources;
 mod spill;
 mod sql_cases;
 mod standard_sql;
