@@ -75,7 +75,6 @@ async fn what_was_made_durable_survives_a_power_loss_and_the_epoch_reveals_the_r
         assert_eq!(restarted.sql("SELECT COUNT(*) FROM m WHERE v < 200").await, ["200"], "seed {seed}");
         assert_eq!(restarted.sql("SHOW DEAD LETTERS FROM k").await.len(), 1, "seed {seed}");
         assert_ne!(make_durable(&restarted, &reader).await, epoch);
-        println!("seed {seed}: rows left of 400: {:?}", restarted.sql("SELECT COUNT(*) FROM m").await);
     }
 }
 
