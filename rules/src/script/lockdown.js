@@ -10,4 +10,6 @@
   }
   const names = ['eval', 'performance', 'queueMicrotask', 'Atomics', 'SharedArrayBuffer', 'FinalizationRegistry'];
   for (const name of names) delete globalThis[name];
+  // These ignore their arguments. A script that names one gets those of intl.js.
+  for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString']) Date.prototype[name] = undefined;
 })();

@@ -1,6 +1,11 @@
 //! Runs the JavaScript and TBEL scripts of nodes, within limits and without I/O.
 
 mod cache;
+mod calendar;
+mod heap;
+mod json;
+mod numbers;
+mod preempt;
 mod result;
 mod sandbox;
 mod settings;
@@ -119,7 +124,8 @@ impl Script {
             Language::Tbel => tbel::translate(source, parameters).map(|(js, library)| (js, Some(library)))?,
         };
         let reads = parameters.map(|name| may_read(source, name));
-        let program = Arc::new(Program { function, library, reads, limits: *limits });
+        let has_intl = library.is_none() && (source.contains("toLocale") || source.contains("Intl"));
+        let program = Arc::new(Program { function, library, has_intl, reads, limits: *limits });
         Sandbox::new(&program)?;
         Ok(Self { program, faults: AtomicU32::new(0), refused_until: Mutex::new(None) })
     }

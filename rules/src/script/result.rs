@@ -5,18 +5,20 @@ use std::sync::Arc;
 
 use model::Error;
 use model::rules::{MESSAGE_TYPE_BYTES_MAX, Message, Metadata};
-use rquickjs::{Ctx, Value};
+use rquickjs::Value;
 
 use super::failed;
-use super::sandbox::parse_data;
+use super::json::{Parser, Writer, has_long_digit_run, member};
+use super::preempt::interruptible;
 
 /// The most messages or relations that one call may return.
 const ITEMS_MAX: u32 = 10_000;
-/// An integer with this many digits may not fit a JavaScript number.
-const INEXACT_DIGITS: usize = 16;
 
 /// A type that a node expects from its script.
 pub(crate) trait ScriptResult: Sized {
+    /// Whether numbers of the message can be in it.
+    const HAS_NUMBERS: bool = true;
+
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable>;
 }
 
@@ -36,15 +38,21 @@ impl From<rquickjs::Error> for Unreadable {
 
 /// Copies text out of the engine, up to the size limit of one result.
 pub(crate) struct Reader<'a, 'js> {
-    ctx: &'a Ctx<'js>,
+    parser: Parser<'a, 'js>,
+    writer: Writer<'js>,
     input: &'a Message,
     chars_max: u32,
     chars: usize,
 }
 
 impl<'a, 'js> Reader<'a, 'js> {
-    pub(super) const fn new(ctx: &'a Ctx<'js>, input: &'a Message, chars_max: u32) -> Self {
-        Self { ctx, input, chars_max, chars: 0 }
+    pub(super) const fn new(
+        parser: Parser<'a, 'js>,
+        writer: Writer<'js>,
+        input: &'a Message,
+        chars_max: u32,
+    ) -> Self {
+        Self { parser, writer, input, chars_max, chars: 0 }
     }
 
     fn text(&mut self, string: &rquickjs::String<'js>) -> Result<String, Unreadable> {
@@ -60,8 +68,8 @@ impl<'a, 'js> Reader<'a, 'js> {
     }
 
     /// `None` for a value that JSON cannot express, such as `undefined`.
-    fn json(&mut self, value: Value<'js>) -> Result<Option<String>, Unreadable> {
-        self.ctx.json_stringify(value)?.map(|json| self.text(&json)).transpose()
+    fn json(&mut self, value: &Value<'js>) -> Result<Option<String>, Unreadable> {
+        self.writer.write(value)?.map(|json| self.text(&json)).transpose()
     }
 
     /// Reads each element of an array, or else the value itself.
@@ -82,30 +90,29 @@ impl<'a, 'js> Reader<'a, 'js> {
         }
         (0..)
             .take_while(|index: &u32| f64::from(*index) < len)
-            .map(|index| read(array.get(index)?, self))
+            .map(|index| read(interruptible(|| array.get(index))?, self))
             .collect()
     }
 
     /// Whether `json` is the input's data, spelled as JavaScript spells it. The original text is then kept, because
-    /// it may be a stored row, have integers that JavaScript rounds, or not be JSON.
+    /// it may be a stored row, have digits that JavaScript rounds, or not be JSON.
     fn is_input(&self, json: &str) -> Result<bool, Unreadable> {
         let Message { data, is_stored, .. } = self.input;
         if json == &**data {
             return Ok(true);
         }
-        let has_long_number =
-            || data.split(|c: char| !c.is_ascii_digit()).any(|run| run.len() >= INEXACT_DIGITS);
-        if !(*is_stored || json.starts_with('"') || has_long_number()) {
+        if !(*is_stored || json.starts_with('"') || has_long_digit_run(data)) {
             return Ok(false);
         }
-        let respelled = self.ctx.json_stringify(parse_data(self.ctx, data)?)?;
+        let (value, writer) = self.parser.parse(data)?;
+        let respelled = writer.write(&value)?;
         Ok(respelled.map(|text| text.to_string()).transpose()?.is_some_and(|text| text == json))
     }
 }
 
 fn wrong_type(value: &Value<'_>, expected: &str) -> Unreadable {
     let found = match value.type_name() {
-        "int" | "float" => "number",
+        "int" | "float" | "big_int" => "number",
         "bool" => "boolean",
         "constructor" => "function",
         other => other,
@@ -123,6 +130,8 @@ fn parse<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, Unreadable> {
 }
 
 impl ScriptResult for bool {
+    const HAS_NUMBERS: bool = false;
+
     fn read<'js>(value: Value<'js>, _: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         value.as_bool().ok_or_else(|| wrong_type(&value, "a boolean"))
     }
@@ -133,14 +142,14 @@ impl ScriptResult for String {
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         match value.as_string() {
             Some(string) => reader.text(string),
-            None => reader.json(value.clone())?.ok_or_else(|| wrong_type(&value, "a string")),
+            None => reader.json(&value)?.ok_or_else(|| wrong_type(&value, "a string")),
         }
     }
 }
 
 impl ScriptResult for serde_json::Value {
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
-        parse(&reader.json(value.clone())?.ok_or_else(|| wrong_type(&value, "a JSON value"))?)
+        parse(&reader.json(&value)?.ok_or_else(|| wrong_type(&value, "a JSON value"))?)
     }
 }
 
@@ -149,6 +158,8 @@ impl ScriptResult for serde_json::Value {
 pub(crate) struct Relations(pub(crate) Vec<String>);
 
 impl ScriptResult for Relations {
+    const HAS_NUMBERS: bool = false;
+
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         let mut names = reader.items(value, |item, reader| {
             reader.text(item.as_string().ok_or_else(|| wrong_type(&item, "a string or an array of strings"))?)
@@ -184,12 +195,12 @@ impl ScriptResult for Change {
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         let object = value.as_object().filter(|_| is_map(&value));
         let object = object.ok_or_else(|| wrong_type(&value, "an object with msg, metadata and msgType"))?;
-        let data = match reader.json(object.get("msg")?)? {
+        let data = match reader.json(&member(object, "msg")?)? {
             Some(json) if !reader.is_input(&json)? => Some(json),
             _ => None,
         };
-        let metadata = read_metadata(object.get("metadata")?, reader)?;
-        Ok(Self { data, metadata, kind: read_kind(&object.get("msgType")?, reader)? })
+        let metadata = read_metadata(&member(object, "metadata")?, reader)?;
+        Ok(Self { data, metadata, kind: read_kind(&member(object, "msgType")?, reader)? })
     }
 }
 
@@ -206,14 +217,14 @@ impl ScriptResult for Vec<Change> {
 }
 
 fn read_metadata<'js>(
-    value: Value<'js>,
+    value: &Value<'js>,
     reader: &mut Reader<'_, 'js>,
 ) -> Result<Option<Metadata>, Unreadable> {
     if value.is_undefined() || value.is_null() {
         return Ok(None);
     }
-    if !is_map(&value) {
-        return Err(wrong_type(&value, "an object as metadata"));
+    if !is_map(value) {
+        return Err(wrong_type(value, "an object as metadata"));
     }
     let pairs: BTreeMap<String, serde_json::Value> = parse(&reader.json(value)?.unwrap_or_default())?;
     Ok(Some(metadata_of(pairs)))
@@ -224,6 +235,10 @@ pub(super) fn metadata_of(pairs: impl IntoIterator<Item = (String, serde_json::V
     let texts = pairs.into_iter().filter_map(|(key, value)| match value {
         serde_json::Value::Null => None,
         serde_json::Value::String(text) => Some((key, text)),
+        // A time that TBEL has computed as a double must still be read as `ts`.
+        serde_json::Value::Number(number) => {
+            Some((key, number.to_string().trim_end_matches(".0").to_owned()))
+        }
         other => Some((key, other.to_string())),
     });
     texts.collect()

@@ -1,35 +1,35 @@
 //! One script in a QuickJS runtime of its own, so that it shares neither globals nor memory with another.
 
 use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use model::rules::Message;
 use model::{Code, Error, Result};
-use rquickjs::context::EvalOptions;
 use rquickjs::object::Property;
-use rquickjs::{Coerced, Context, Ctx, FromJs, Function, Object, Persistent, Runtime, Value};
-use rustix::time::{ClockId, clock_gettime};
+use rquickjs::{Coerced, Context, Ctx, FromJs, Function, Object, Persistent, Value};
 
+use super::heap::Heap;
+use super::json::{Numbers, Parser, Writer, text_member};
+use super::preempt::interruptible;
 use super::result::{Reader, ScriptResult, Unreadable};
 use super::tbel::Library;
-use super::{ScriptSettings, failed};
+use super::{ScriptSettings, calendar, failed};
 
-/// A quarter of a thread's stack. QuickJS counts it from where the runtime was created.
-const STACK_BYTES: usize = 512 << 10;
 /// A sandbox whose script keeps more than this between calls is replaced.
 const RETAINED_BYTES_MAX: usize = 256 << 10;
-/// The limit while a script is compiled. The longest script that the settings allow needs less.
-const COMPILE_BYTES_MAX: usize = 64 << 20;
-/// The script's file name in stack traces.
-const FILE: &str = "<script>";
+/// Compiling may take this long, even if a call may not.
+const COMPILE_TIME_MIN: Duration = Duration::from_millis(500);
+/// The file name that `eval` gives the script in stack traces.
+const FILE: &str = "<input>";
 
 /// What a sandbox is built from.
 pub(super) struct Program {
-    /// A JavaScript function expression. Its second line is the script's first.
+    /// JavaScript whose value is a function. Its second line is the script's first.
     pub(super) function: String,
     /// Present for a translated TBEL script.
     pub(super) library: Option<Library>,
+    /// Whether it is JavaScript that may format a date for a locale.
+    pub(super) has_intl: bool,
     /// Which of the three arguments it may read.
     pub(super) reads: [bool; 3],
     pub(super) limits: ScriptSettings,
@@ -45,7 +45,7 @@ pub(super) enum Failure {
 
 /// A compiled script. The fields are dropped in this order.
 pub(super) struct Sandbox {
-    function: Persistent<Function<'static>>,
+    functions: Functions,
     context: Context,
     heap: Heap,
     /// The memory in use before the first call.
@@ -54,53 +54,86 @@ pub(super) struct Sandbox {
     has_faulted: Cell<bool>,
 }
 
+#[derive(Clone)]
+struct Functions {
+    script: Persistent<Function<'static>>,
+    /// See [`Parser::support`].
+    support: Persistent<Function<'static>>,
+}
+
+impl Program {
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(self.limits.timeout_ms.into())
+    }
+}
+
 impl Sandbox {
     pub(super) fn new(program: &Program) -> Result<Self> {
         let internal = |error| Error::internal(format_args!("cannot start the script engine: {error}"));
-        let heap = Heap::new(program).map_err(internal)?;
+        let has_rust_functions = program.has_intl || program.library.is_some_and(Library::has_rust_functions);
+        let heap = Heap::new(has_rust_functions).map_err(internal)?;
         let context = Context::full(&heap.runtime).map_err(internal)?;
-        let function = context.with(|ctx| {
-            let function = load(&ctx, program).map(|function| Persistent::save(&ctx, function));
-            function.map_err(|error| {
-                Error::with(Code::ScriptSyntax, Thrown::catch(&ctx, &error).describe(program))
-            })
-        })?;
+        let functions = context.with(|ctx| {
+            let compile =
+                || load(&ctx, program).map_err(|error| Thrown::catch(&ctx, &error).describe(program));
+            let loaded = heap.run(&ctx, program.timeout().max(COMPILE_TIME_MIN), compile);
+            loaded.unwrap_or_else(|| Err("compiling it takes too long".to_owned()))
+        });
+        let functions = functions.map_err(|problem| Error::with(Code::ScriptSyntax, problem))?;
         let base_bytes = usize::try_from(heap.runtime.memory_usage().malloc_size).unwrap_or(0);
         let call_bytes = program.limits.max_memory_bytes as usize;
         heap.runtime.set_memory_limit(base_bytes + call_bytes);
         // Otherwise unreachable cycles could count as retained memory.
         heap.runtime.set_gc_threshold(base_bytes + RETAINED_BYTES_MAX / 4);
-        Ok(Self { function, context, heap, base_bytes, call_bytes, has_faulted: Cell::new(false) })
+        Ok(Self { functions, context, heap, base_bytes, call_bytes, has_faulted: Cell::new(false) })
     }
 
     pub(super) fn call<T: ScriptResult>(&self, program: &Program, message: &Message) -> Result<T, Failure> {
-        self.heap.timer.reset();
-        self.context.with(|ctx| {
-            // The sender chooses the arguments, so a failure here does not count against the script.
-            let [data, metadata, kind] = arguments(&ctx, program, message).map_err(|error| {
-                let problem = Thrown::catch(&ctx, &error).text;
-                Failure::Exception(failed(format_args!("cannot pass the message to it: {problem}")))
-            })?;
-            let value = self.function.clone().restore(&ctx).and_then(|function| match program.library {
+        let outcome = self
+            .context
+            .with(|ctx| self.heap.run(&ctx, program.timeout(), || self.evaluate(&ctx, program, message)));
+        outcome.unwrap_or_else(|| {
+            self.has_faulted.set(true);
+            let error = failed(format_args!("it ran longer than {} ms", program.limits.timeout_ms));
+            Err(Failure::Fault(error.hint("look for an endless loop, or raise executor.script.timeout_ms")))
+        })
+    }
+
+    fn evaluate<T: ScriptResult>(
+        &self,
+        ctx: &Ctx<'_>,
+        program: &Program,
+        message: &Message,
+    ) -> Result<T, Failure> {
+        let numbers = match program.library {
+            Some(library) => Numbers::Typed { has_division: library.has_division },
+            None if T::HAS_NUMBERS => Numbers::Restored,
+            None => Numbers::Rounded,
+        };
+        let parser = Parser { ctx, numbers, support: &self.functions.support };
+        // The sender chooses the arguments, so a failure here does not count against the script.
+        let ([data, metadata, kind], writer) = arguments(parser, program, message).map_err(|error| {
+            let problem = Thrown::catch(ctx, &error).text;
+            Failure::Exception(failed(format_args!("cannot pass the message to it: {problem}")))
+        })?;
+        let value = self.functions.script.clone().restore(ctx).and_then(|function| {
+            interruptible(|| match program.library {
                 Some(_) => function.call((data, metadata, kind, message.data.contains("null"))),
                 None => function.call((data, metadata, kind)),
-            });
-            let mut reader = Reader::new(&ctx, message, program.limits.max_result_chars);
-            match value.map_err(Into::into).and_then(|value| T::read(value, &mut reader)) {
-                Ok(result) => Ok(result),
-                Err(Unreadable::Invalid(error)) => Err(Failure::Exception(error)),
-                Err(Unreadable::Engine(error)) => Err(self.failure(&ctx, program, &error)),
-            }
-        })
+            })
+        });
+        let mut reader = Reader::new(parser, writer, message, program.limits.max_result_chars);
+        match value.map_err(Into::into).and_then(|value| T::read(value, &mut reader)) {
+            Ok(result) => Ok(result),
+            Err(Unreadable::Invalid(error)) => Err(Failure::Exception(error)),
+            Err(Unreadable::Engine(error)) => Err(self.failure(ctx, program, &error)),
+        }
     }
 
     fn failure(&self, ctx: &Ctx<'_>, program: &Program, error: &rquickjs::Error) -> Failure {
         let thrown = Thrown::catch(ctx, error);
-        let ScriptSettings { timeout_ms, max_memory_bytes, .. } = program.limits;
-        let fault = if self.heap.timer.has_expired.get() {
-            failed(format_args!("it ran longer than {timeout_ms} ms"))
-                .hint("look for an endless loop, or raise executor.script.timeout_ms")
-        } else if thrown.kind == ThrownKind::Null {
+        let max_memory_bytes = program.limits.max_memory_bytes;
+        let fault = if thrown.kind == ThrownKind::Null {
             failed(format_args!("it threw null, or it needs more than {max_memory_bytes} bytes of memory")).hint(
                 "throw an Error instead of null; otherwise build smaller values, or raise executor.script.max_memory_bytes",
             )
@@ -134,47 +167,51 @@ impl Sandbox {
     }
 }
 
-fn load<'js>(ctx: &Ctx<'js>, program: &Program) -> rquickjs::Result<Function<'js>> {
-    match &program.library {
-        Some(library) => library.install(ctx)?,
-        None => ctx.eval(include_str!("lockdown.js"))?,
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        if self.heap.is_abandoned() {
+            // With one more reference, the functions are never freed.
+            std::mem::forget(self.functions.clone());
+        }
     }
-    let mut options = EvalOptions::default();
-    options.strict = program.library.is_some();
-    options.filename = Some(FILE.to_owned());
-    ctx.eval_with_options(program.function.as_str(), options)
 }
 
-fn arguments<'js>(ctx: &Ctx<'js>, program: &Program, message: &Message) -> rquickjs::Result<[Value<'js>; 3]> {
-    let [reads_data, reads_metadata, reads_kind] = program.reads;
+fn load<'js>(ctx: &Ctx<'js>, program: &Program) -> rquickjs::Result<Functions> {
+    // Unlike `Ctx::eval`, a call of this function is interruptible.
+    let eval: Function<'js> = ctx.globals().get("eval")?;
+    let support: Function<'js> = match program.library {
+        Some(library) => library.install(ctx)?,
+        None => {
+            ctx.eval::<(), _>(include_str!("lockdown.js"))?;
+            ctx.eval(include_str!("integers.js"))?
+        }
+    };
+    if program.has_intl {
+        ctx.eval::<Function<'js>, _>(include_str!("intl.js"))?.call::<_, ()>((calendar::load(ctx)?,))?;
+    }
+    let script = interruptible(|| eval.call::<_, Function<'js>>((program.function.as_str(),)))?;
+    Ok(Functions { script: Persistent::save(ctx, script), support: Persistent::save(ctx, support) })
+}
+
+fn arguments<'js>(
+    parser: Parser<'_, 'js>,
+    program: &Program,
+    message: &Message,
+) -> rquickjs::Result<([Value<'js>; 3], Writer<'js>)> {
+    let (ctx, [reads_data, reads_metadata, reads_kind]) = (parser.ctx, program.reads);
     let unread = || Value::new_undefined(ctx.clone());
-    let data = if reads_data { parse_data(ctx, &message.data)? } else { unread() };
+    let (data, writer) =
+        if reads_data { parser.parse(&message.data)? } else { (unread(), Writer::default()) };
     let kind = if reads_kind { string(ctx, &message.kind)? } else { unread() };
     if !reads_metadata {
-        return Ok([data, unread(), kind]);
+        return Ok(([data, unread(), kind], writer));
     }
     let metadata = Object::new(ctx.clone())?;
     for (key, value) in message.metadata.iter() {
         // An assignment would lose the key `__proto__`.
         metadata.prop(key, Property::from(value).writable().enumerable().configurable())?;
     }
-    Ok([data, metadata.into_value(), kind])
-}
-
-/// The value of JSON data, and otherwise its text.
-pub(super) fn parse_data<'js>(ctx: &Ctx<'js>, data: &str) -> rquickjs::Result<Value<'js>> {
-    // The spare byte is for the terminator that rquickjs appends.
-    let mut bytes = Vec::with_capacity(data.len() + 1);
-    bytes.extend_from_slice(data.as_bytes());
-    match ctx.json_parse(bytes) {
-        Err(rquickjs::Error::InvalidString(_)) => string(ctx, data),
-        Err(rquickjs::Error::Exception) => {
-            let thrown = ctx.catch();
-            let name = thrown.as_object().and_then(|error| error.get::<_, String>("name").ok());
-            if name.as_deref() == Some("SyntaxError") { string(ctx, data) } else { Err(ctx.throw(thrown)) }
-        }
-        other => other,
-    }
+    Ok(([data, metadata.into_value(), kind], writer))
 }
 
 fn string<'js>(ctx: &Ctx<'js>, text: &str) -> rquickjs::Result<Value<'js>> {
@@ -209,8 +246,9 @@ impl Thrown {
             None if value.is_null() => ThrownKind::Null,
             None => ThrownKind::Other,
         };
-        let stack = value.as_object().and_then(|error| error.get::<_, String>("stack").ok());
-        let text = Coerced::<String>::from_js(ctx, value).map(|text| text.0);
+        let stack = value.as_object().and_then(|error| text_member(error, "stack"));
+        let text = interruptible(|| Coerced::<rquickjs::String<'_>>::from_js(ctx, value));
+        let text = text.and_then(|text| text.0.to_string());
         // Both conversions can run the script's code, which can throw again.
         ctx.catch();
         let place = stack.and_then(|stack| {
@@ -231,76 +269,10 @@ impl Thrown {
     }
 }
 
-/// Limits the CPU time of a call. Wall time would fail good scripts on an overloaded or suspended machine.
-struct Timer {
-    limit: Duration,
-    /// Set when QuickJS first polls the timer, so most calls read no clock.
-    deadline: Cell<Option<Duration>>,
-    has_expired: Cell<bool>,
-}
-
-impl Timer {
-    fn reset(&self) {
-        self.deadline.set(None);
-        self.has_expired.set(false);
-    }
-
-    fn poll(&self) -> bool {
-        let now = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-        let deadline = self.deadline.get().unwrap_or(now + self.limit);
-        self.deadline.set(Some(deadline));
-        self.has_expired.set(self.has_expired.get() || now >= deadline);
-        self.has_expired.get()
-    }
-}
-
-/// A runtime. It must outlive its contexts.
-struct Heap {
-    runtime: Runtime,
-    timer: Rc<Timer>,
-    /// The objects that rquickjs itself holds.
-    own_objects: i64,
-}
-
-impl Heap {
-    fn new(program: &Program) -> rquickjs::Result<Self> {
-        let runtime = Runtime::new()?;
-        runtime.set_max_stack_size(STACK_BYTES);
-        runtime.set_memory_limit(COMPILE_BYTES_MAX);
-        let limit = Duration::from_millis(program.limits.timeout_ms.into());
-        let timer = Rc::new(Timer { limit, deadline: Cell::new(None), has_expired: Cell::new(false) });
-        let polled = Rc::clone(&timer);
-        runtime.set_interrupt_handler(Some(Box::new(move || polled.poll())));
-        if program.library.is_some_and(|library| library.has_geofencing) {
-            // rquickjs keeps the context of a runtime's first Rust function for ever. That must not be the script's.
-            Context::base(&runtime)?.with(|ctx| Function::new(ctx, || ()).map(drop))?;
-        }
-        runtime.run_gc();
-        let own_objects = runtime.memory_usage().obj_count;
-        Ok(Self { runtime, timer, own_objects })
-    }
-}
-
-impl Drop for Heap {
-    fn drop(&mut self) {
-        // Promise jobs hold objects and cannot be discarded. Without time and memory they fail, and queue no others.
-        self.timer.has_expired.set(true);
-        self.runtime.set_memory_limit(1);
-        while !matches!(
-            self.runtime.execute_pending_job().map_err(|job| job.0.with(|ctx| drop(ctx.catch()))),
-            Ok(false)
-        ) {}
-        self.runtime.run_gc();
-        // QuickJS aborts the process when it frees a runtime with a leaked object, and its paths for running out of
-        // memory may leak one. This also runs while a thread exits, when logging is not safe.
-        if self.runtime.memory_usage().obj_count > self.own_objects {
-            std::mem::forget(self.runtime.clone());
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::rc::Rc;
+
     use super::*;
     use crate::script::{Language, Script, Signature};
     use crate::testing::message;
@@ -324,6 +296,24 @@ mod tests {
             let timer = Rc::downgrade(&sandbox.heap.timer);
             drop(sandbox);
             assert_eq!(timer.strong_count(), 0, "{source}");
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn the_memory_of_abandoned_calls_is_released() {
+        let source = "kept = 'x'.repeat(1e5); return new Array(2e9).join('');";
+        let limits = ScriptSettings { timeout_ms: 1, ..ScriptSettings::default() };
+        let program =
+            Script::compile(source, Language::JavaScript, Signature::Message, &limits).unwrap().program;
+        for _ in 0..20 {
+            let sandbox = Sandbox::new(&program).unwrap();
+            assert!(matches!(sandbox.call::<bool>(&program, &message("{}")), Err(Failure::Fault(_))));
+            assert!(sandbox.heap.is_abandoned() && !sandbox.is_reusable());
+            let blocks = sandbox.heap.blocks.clone();
+            assert!(blocks.count() > 0);
+            drop(sandbox);
+            assert_eq!(blocks.count(), 0);
         }
     }
 }

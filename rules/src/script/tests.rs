@@ -49,6 +49,92 @@ fn limits_stop_a_call_and_the_next_one_works() {
     }
 }
 
+/// Each of these would take from seconds to hours.
+#[cfg(target_os = "linux")]
+#[test]
+fn built_in_functions_are_stopped_at_the_time_limit() {
+    let limits = ScriptSettings { timeout_ms: 10, ..ScriptSettings::default() };
+    for slow in [
+        "new Array(2e9).join('')",
+        "Array.prototype.reverse.call({length: 2 ** 50})",
+        "`${1n << 1000000n}`",
+        "'a'.repeat(2e6).indexOf('a'.repeat(1e6) + 'b')",
+        "Array(2e5).fill('a'.repeat(1e6)).sort()",
+        "for (var a = 'a'.repeat(2e6), b = 'a'.repeat(2e6);;) a < b",
+        "for (;;) try { 'a'.repeat(2e6).toUpperCase(); } catch {}",
+        "try { new Array(2e9).join(''); } catch { return 1; }",
+        "return {get x() { return new Array(2e9).join(''); }}",
+        "throw {toString() { return new Array(2e9).join(''); }}",
+    ] {
+        let script = js_with(&format!("if (msg.slow) {{ {slow}; }} return 'quick';"), limits).unwrap();
+        assert_has(&problem::<Value>(&script, r#"{"slow":true}"#), "longer than 10 ms");
+        assert_eq!(script.call::<Value>(&message("{}")).unwrap(), "quick", "{slow}");
+    }
+    let escaped = js_with("}); new Array(2e9).join(''); (function () {", limits);
+    assert_has(escaped.err().unwrap().message(), "takes too long");
+}
+
+#[test]
+fn large_integers_keep_their_digits() {
+    let data = r#"{"id":8944500102198304826,"a":[{"n":9007199254740993},{"n":9007199254740992}],"f":0.12345678901234566}"#;
+    let changed =
+        |source: &str| js(source).call::<Change>(&message(data)).map(|change| change.apply(message(data)));
+    let added = changed("msg.v = 1; return {msg, metadata: {id: msg.id}};").unwrap();
+    assert_eq!(*added.data, data.replace("566}", r#"566,"v":1}"#));
+    assert_eq!(added.metadata.get("id"), Some("8944500102198304826"));
+    let moved = changed("return {msg: [msg.id, msg.a.reverse(), typeof msg.id]};").unwrap();
+    assert_eq!(
+        &*moved.data,
+        r#"[8944500102198304826,[{"n":9007199254740992},{"n":9007199254740993}],"number"]"#
+    );
+    assert_has(changed("return {msg: {which: msg.a[0].n}};").unwrap_err().message(), "several integers");
+
+    let source = "msg.v = 1; metadata.ts = Math.floor(msg.id / 1e7); return {msg: msg, metadata: metadata};";
+    let tbel =
+        Script::compile(source, Language::Tbel, Signature::Message, &ScriptSettings::default()).unwrap();
+    let output = tbel.call::<Change>(&message(data)).unwrap().apply(message(data));
+    assert_eq!((&output.data, output.metadata.get("ts")), (&added.data, Some("894450010219")));
+}
+
+#[test]
+fn dates_are_written_for_a_locale_and_a_zone() {
+    let at_noon =
+        |expression: &str| js(&format!("var d = new Date('2026-01-01T12:00:00Z'); return {expression};"));
+    for (expression, expected) in [
+        ("d.toLocaleTimeString('en-GB', {timeZone: 'America/Sao_Paulo'})", "09:00:00"),
+        ("d.toLocaleString('en-US', {timeZone: 'Asia/Kolkata'})", "1/1/2026, 5:30:00 PM"),
+        ("d.toLocaleString('sv-SE', {timeZone: 'Pacific/Auckland'})", "2026-01-02 01:00:00"),
+        (
+            "d.toLocaleDateString('de', {timeZone: 'UTC', day: '2-digit', month: '2-digit', year: 'numeric'})",
+            "01.01.2026",
+        ),
+        (
+            "d.toLocaleString('en-US', {timeZone: 'UTC', dateStyle: 'long', timeStyle: 'short'})",
+            "January 1, 2026 at 12:00 PM",
+        ),
+        ("String(new Date(d.toLocaleString('en-US', {timeZone: 'Asia/Tokyo'})).getHours())", "21"),
+        (
+            "new Intl.DateTimeFormat('en-US', {timeZone: 'Europe/Berlin', hour: 'numeric', hour12: false}).format(+d + 180 * 864e5)",
+            "14",
+        ),
+        (
+            "Intl.DateTimeFormat('en', {timeZone: 'Asia/Tokyo', weekday: 'short'}).formatToParts(d)[0].value",
+            "Thu",
+        ),
+    ] {
+        assert_eq!(at_noon(expression).call::<String>(&message("")).unwrap(), expected, "{expression}");
+    }
+    for (expression, expected) in [
+        ("d.toLocaleString('en-US', {timeZone: 'Mars/Olympus'})", "unknown time zone"),
+        ("d.toLocaleString('th-TH')", "the locale th-TH is not supported"),
+        ("d.toLocaleString('de', {month: 'long'})", "not supported"),
+        ("d.toLocaleString('en', {timeZone: 'Asia/Tokyo', timeZoneName: 'long'})", "not supported"),
+        ("d['toLoc' + 'aleString']('en', {timeZone: 'Asia/Tokyo'})", "not a function"),
+    ] {
+        assert_has(&problem::<String>(&at_noon(expression), ""), expected);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn three_consecutive_faults_refuse_one_script_for_a_minute() {
     let (script, other) = (js(FAULTY), js(FAULTY));

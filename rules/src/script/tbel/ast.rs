@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Position;
+use super::types::Type;
 
 /// The script or one of its functions.
 pub(super) struct Function<'a> {
@@ -63,7 +64,7 @@ pub(super) enum Kind<'a> {
     /// As JavaScript spells it.
     Literal {
         text: String,
-        is_long: bool,
+        kind: Type,
     },
     Name(&'a str),
     List(Vec<Expression<'a>>),
@@ -138,10 +139,6 @@ impl Operator {
             operator("~=", 13, "$matches"),
         ];
         ALL.iter().find(|operator| operator.symbol == symbol)
-    }
-
-    pub(super) fn is_shift(&self) -> bool {
-        matches!(self.symbol, "<<" | ">>" | ">>>")
     }
 }
 

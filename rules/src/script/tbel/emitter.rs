@@ -7,16 +7,16 @@ use model::Result;
 use super::Position;
 use super::ast::{Access, Block, Expression, Function, Kind, Operator, Statement, Variable};
 use super::library::Library;
+use super::types::{Inference, Type};
 
 pub(super) fn emit(script: &Function<'_>) -> Result<(String, Library)> {
-    let mut emitter =
-        Emitter { out: String::new(), line: 0, scopes: Vec::new(), library: Library::default() };
+    let mut emitter = Emitter::default();
     let data = script.parameters.first().unwrap_or(&"");
     let parameters = parameters(script);
     emitter.write(format!("(function({parameters}, $hasNull) {{ if ($hasNull) $dropNulls(v_{data}); "));
     emitter.body(script)?;
     emitter.write("})");
-    Ok((emitter.out, emitter.library))
+    Ok((format!("'use strict'; {}{}", emitter.checks, emitter.out), emitter.library))
 }
 
 fn parameters(function: &Function<'_>) -> String {
@@ -38,11 +38,16 @@ struct Scope<'a> {
     functions: BTreeSet<&'a str>,
 }
 
+#[derive(Default)]
 struct Emitter<'a> {
     out: String,
+    /// Statements that run when the script is compiled.
+    checks: String,
     /// The line of the script that the output has reached.
     line: usize,
     scopes: Vec<Scope<'a>>,
+    /// Of the function that is being written.
+    types: Inference<'a>,
     library: Library,
 }
 
@@ -70,7 +75,9 @@ impl<'a> Emitter<'a> {
         }
         let variables = locals.iter().chain(&function.parameters).map(|name| (*name, None)).collect();
         self.scopes.push(Scope { variables, functions: names.functions.clone() });
+        let outer = std::mem::replace(&mut self.types, Inference::new(&function.parameters));
         self.statements(&function.body, true)?;
+        self.types = outer;
         self.write(" return null; ");
         self.scopes.pop();
         Ok(())
@@ -137,10 +144,14 @@ impl<'a> Emitter<'a> {
     }
 
     fn declaration(&mut self, (name, kind): Variable<'a>, value: Option<&Expression<'a>>) -> Result<String> {
-        let value = match value {
-            Some(value) => self.value(value)?,
-            None => "null".to_owned(),
+        let (value, inferred) = match value {
+            Some(value) => (self.value(value)?, self.types.of(value)),
+            None => ("null".to_owned(), Type::Unknown),
         };
+        match kind {
+            Some(kind) => self.types.declare(name, Type::named(kind)),
+            None => self.types.assign(name, inferred),
+        }
         if let Some(slot) = self.scopes.iter_mut().rev().find_map(|scope| scope.variables.get_mut(name)) {
             *slot = kind;
         }
@@ -154,6 +165,7 @@ impl<'a> Emitter<'a> {
         body: &Block<'a>,
     ) -> Result<()> {
         let (items, item) = (self.value(items)?, converted(kind, "$item".to_owned()));
+        self.types.declare(name, Type::Unknown);
         self.scopes.push(Scope { variables: [(name, kind)].into(), ..Scope::default() });
         self.block(format!("for (const $item of $items({items})) {{ let v_{name} = {item};"), body, false)?;
         self.write("}");
@@ -191,6 +203,7 @@ impl<'a> Emitter<'a> {
     fn value(&mut self, expression: &Expression<'a>) -> Result<String> {
         let at = expression.at;
         Ok(match &*expression.kind {
+            Kind::Literal { text, kind: Type::Double } if !text.contains('.') => format!("$double({text})"),
             Kind::Literal { text, .. } => text.clone(),
             Kind::Name(name) if self.variable(name).is_some() => format!("v_{name}"),
             Kind::Name(name) => return Err(at.error(format_args!("unknown variable `{name}`"))),
@@ -212,13 +225,15 @@ impl<'a> Emitter<'a> {
             Kind::Cast(kind, operand) => converted(Some(kind), self.value(operand)?),
             Kind::Unary("!", operand) => format!("(!{})", self.condition(operand)?),
             Kind::Unary("~", operand) => format!("$xor({}, -1)", self.value(operand)?),
-            Kind::Unary(sign, operand) => format!("({sign}$number({}))", self.value(operand)?),
+            Kind::Unary("-", operand) => format!("$negate({})", self.value(operand)?),
+            Kind::Unary(_, operand) => format!("$typed({})", self.value(operand)?),
             Kind::Binary(Operator { function: logical @ ("&&" | "||"), .. }, left, right) => {
                 format!("({} {logical} {})", self.condition(left)?, self.condition(right)?)
             }
             Kind::Binary(operator, left, right) => {
                 let text = self.value(left)?;
-                self.operation(operator, left, &text, right)?
+                let is_whole = operator.symbol == "/" && self.types.is_whole_division(left, right);
+                self.operation(if is_whole { "$quotient" } else { operator.function }, &text, right)?
             }
             Kind::Conditional([condition, then, otherwise]) => {
                 format!(
@@ -234,30 +249,33 @@ impl<'a> Emitter<'a> {
         })
     }
 
-    /// `text` is the value of `left`.
-    fn operation(
-        &mut self,
-        operator: &Operator,
-        left: &Expression<'a>,
-        text: &str,
-        right: &Expression<'a>,
-    ) -> Result<String> {
-        let width = if operator.is_shift() && self.is_long(left) { ", true" } else { "" };
-        Ok(format!("{}({text}, {}{width})", operator.function, self.value(right)?))
+    /// `function` is the library's function for a binary operator.
+    fn operation(&mut self, function: &str, left: &str, right: &Expression<'a>) -> Result<String> {
+        // Beside a double, the type of the other operand does not matter.
+        if let Kind::Literal { text, kind: Type::Double } = &*right.kind {
+            match function {
+                "$lt" | "$le" | "$gt" | "$ge" | "$eq" | "$ne" => {
+                    return Ok(format!("{function}({left}, {text})"));
+                }
+                "$sub" => return Ok(format!("$double($number({left}) - {text})")),
+                "$mul" => return Ok(format!("$double($number({left}) * {text})")),
+                "$div" | "$quotient" => return Ok(format!("$double($number({left}) / {text})")),
+                _ => {}
+            }
+        }
+        self.library.has_division |= matches!(function, "$div" | "$quotient");
+        if function == "$matches" {
+            self.pattern(right);
+        }
+        Ok(format!("{function}({left}, {})", self.value(right)?))
     }
 
-    /// Whether the value has Java's type `long` even if it is small. A shift of it uses 64 bits.
-    fn is_long(&self, expression: &Expression<'a>) -> bool {
-        match &*expression.kind {
-            Kind::Literal { is_long, .. } => *is_long,
-            Kind::Name(name) => self.variable(name) == Some(Some("long")),
-            Kind::Call(name, _) => name.ends_with("Long"),
-            Kind::Cast(kind, _) => *kind == "long",
-            Kind::Unary(_, operand) => self.is_long(operand),
-            Kind::Binary(operator, left, right) => {
-                self.is_long(left) || !operator.is_shift() && self.is_long(right)
-            }
-            _ => false,
+    /// Notes a regular expression. A literal one is checked now, so that it does not fail each message.
+    fn pattern(&mut self, pattern: &Expression<'a>) {
+        self.library.has_patterns = true;
+        if let Kind::Literal { text, kind: Type::Text } = &*pattern.kind {
+            let Position { line, column } = pattern.at;
+            self.checks += &format!("$checkPattern({text}, {line}, {column}); ");
         }
     }
 
@@ -291,10 +309,18 @@ impl<'a> Emitter<'a> {
         };
         value = guard(value);
         value = match access {
-            Access::Member(name) => format!("$member({value}, \"{name}\")"),
+            Access::Member(name) => {
+                self.library.allow_getter(name);
+                format!("$member({value}, \"{name}\")")
+            }
             Access::Index(index) => format!("$index({value}, {})", self.value(index)?),
             Access::Method(name, arguments) => {
                 self.library.require_method(name, arguments.len(), expression.at)?;
+                if let ("matches" | "split" | "replaceAll" | "replaceFirst", Some(pattern)) =
+                    (*name, arguments.first())
+                {
+                    self.pattern(pattern);
+                }
                 format!("$invoke({value}, \"{name}\", [{}])", self.values(arguments)?)
             }
         };
@@ -311,11 +337,13 @@ impl<'a> Emitter<'a> {
     ) -> Result<String> {
         let old = if let Kind::Name(_) = *target.kind { self.value(target)? } else { "$old".to_owned() };
         let new = match operator {
-            Some(operator) => self.operation(operator, target, &old, value)?,
+            Some(operator) => self.operation(operator.function, &old, value)?,
             None => self.value(value)?,
         };
         let (container, key) = match &*target.kind {
             Kind::Name(name) => {
+                let inferred = if operator.is_some() { Type::Unknown } else { self.types.of(value) };
+                self.types.assign(name, inferred);
                 let assigned = format!("({old} = {})", converted(self.variable(name).flatten(), new));
                 return Ok(if is_postfix { format!("[{old}, {assigned}][0]") } else { assigned });
             }

@@ -6,6 +6,7 @@ use super::Position;
 use super::ast::{Access, Expression, Kind, Operator, type_of};
 use super::lexer::Token;
 use super::parser::Parser;
+use super::types::Type;
 
 /// The most levels of an expression. Each operator of a chain such as `a + b + c` is one.
 const HEIGHT_MAX: usize = 150;
@@ -37,8 +38,8 @@ impl<'a> Expression<'a> {
     }
 }
 
-fn literal<'a>(text: impl Into<String>) -> Kind<'a> {
-    Kind::Literal { text: text.into(), is_long: false }
+fn literal<'a>(text: impl Into<String>, kind: Type) -> Kind<'a> {
+    Kind::Literal { text: text.into(), kind }
 }
 
 impl<'a> Parser<'a> {
@@ -81,7 +82,8 @@ impl<'a> Parser<'a> {
         is_postfix: bool,
     ) -> Result<Expression<'a>> {
         // Unlike an addition, a subtraction never concatenates.
-        let step = Expression::new(literal(if symbol == "++" { "-1" } else { "1" }), target.at)?;
+        let step =
+            Expression::new(literal(if symbol == "++" { "-1" } else { "1" }, Type::BoxedInt), target.at)?;
         self.assignment(target, Operator::of("-"), step, is_postfix)
     }
 
@@ -171,10 +173,12 @@ impl<'a> Parser<'a> {
 
     fn constant(&mut self) -> Option<Kind<'a>> {
         let kind = match self.peek(0) {
-            Token::Number { value, is_long } => Kind::Literal { text: value.to_string(), is_long: *is_long },
-            Token::Text(text) => literal(text),
-            Token::Word(word @ ("true" | "false")) => literal(*word),
-            Token::Word("null" | "nil") => literal("null"),
+            Token::Int(value) => literal(value.to_string(), Type::BoxedInt),
+            Token::Long(value) => literal(format!("{value}n"), Type::BoxedLong),
+            Token::Double(value) => literal(value.to_string(), Type::Double),
+            Token::Text(text) => literal(text, Type::Text),
+            Token::Word(word @ ("true" | "false")) => literal(*word, Type::Unknown),
+            Token::Word("null" | "nil") => literal("null", Type::Unknown),
             _ => return None,
         };
         self.skip(1);
@@ -184,7 +188,9 @@ impl<'a> Parser<'a> {
     fn entry(&mut self) -> Result<(String, Expression<'a>)> {
         let key = match self.peek(0) {
             Token::Word(word) => format!("\"{word}\""),
-            Token::Number { value, .. } => value.to_string(),
+            Token::Int(value) => value.to_string(),
+            Token::Long(value) => format!("{value}n"),
+            Token::Double(value) => value.to_string(),
             Token::Text(text) => text.clone(),
             _ => return Err(self.unexpected("a key")),
         };

@@ -2,7 +2,7 @@
 // library.rs reads each name and its parameters from the lines of the form `  name: (parameters) =>`.
 
 function $byte(x) {
-  const value = typeof x === 'string' ? $parseInteger(x, 0, 32) : x;
+  const value = typeof x === 'string' ? $parseInteger(x, 0, 32) : $isInt(x) ? x : $isWhole(x) && Number(x);
   return $isInt(value) && value >= -128 && value <= 255 ? value : $fail('expected a byte, from -128 to 255');
 }
 
@@ -51,10 +51,7 @@ function $radix(text, radix) {
   return chosen;
 }
 
-function $safeInteger(big) {
-  if (!Number.isSafeInteger(Number(big))) $fail('the integer is beyond 2^53; keep it as text, or parse it as a double');
-  return Number(big);
-}
+const $ofWidth = (big, bits) => (bits === 32 ? Number(big) : big);
 
 function $strictInteger(text, radix, bits) {
   const [, sign, digits] = /^([+-]?)(\w+)$/.exec(text) ?? $fail('the text is not an integer');
@@ -66,14 +63,14 @@ function $strictInteger(text, radix, bits) {
     if (value >> 64n) break;
   }
   if (sign === '-') value = -value;
-  return BigInt.asIntN(bits, value) === value ? $safeInteger(value) : $fail(`the integer does not fit ${bits} bits`);
+  return BigInt.asIntN(bits, value) === value ? $ofWidth(value, bits) : $fail(`the integer does not fit ${bits} bits`);
 }
 
 function $parseInteger(text, radix, bits) {
   if ($isBlank(text)) return null;
   const [digits, chosen] = [$digits(text), $radix(text, radix)];
   // Binary digits of the full width are a two's complement.
-  if (chosen === 2 && digits.length === bits) return $safeInteger(BigInt.asIntN(bits, BigInt(`0b${digits}`)));
+  if (chosen === 2 && digits.length === bits) return $ofWidth(BigInt.asIntN(bits, BigInt(`0b${digits}`)), bits);
   return $strictInteger(digits, chosen, bits);
 }
 
@@ -88,14 +85,14 @@ function $view(bytes, offset, length, isBigEndian, width) {
 }
 
 const $notNaN = (x) => (Number.isNaN(x) ? $fail('the bytes are not a number') : x);
-const $real = (view) => (view.byteLength === 4 ? $float(view.getFloat32(0)) : view.getFloat64(0));
+const $real = (view) => (view.byteLength === 4 ? $float(view.getFloat32(0)) : $double(view.getFloat64(0)));
 
 // Hexadecimal digits are the bits of an IEEE 754 value of `width` bytes.
 function $parseReal(text, radix, width) {
   if ($isBlank(text)) return null;
   if ($radix(text, radix) === 16) return $real($view($fromHex(text), 0, $fromHex(text).length, true, width));
   const value = $DECIMAL.test($digits(text)) ? Number($digits(text)) : $fail('the text is not a number');
-  return width === 4 ? $float(value) : value;
+  return width === 4 ? $float(value) : $double(value);
 }
 
 // Rounds the decimal digits, with halves away from zero.
@@ -104,9 +101,9 @@ function $round(x, places) {
     const [mantissa, exponent] = value.toExponential().split('e');
     return Number(`${mantissa}e${Number(exponent) + by}`);
   };
-  if (!Number.isFinite($number(x))) $fail('expected a finite number');
-  const scaled = shift(Math.abs(x), $integer(places));
-  return scaled >= 2 ** 53 ? Number(x) : Math.sign(x) * shift(Math.round(scaled), -places);
+  if (!Number.isFinite(x)) $fail('expected a finite number');
+  const scaled = shift(Math.abs(x), places);
+  return scaled >= 2 ** 53 ? x : Math.sign(x) * shift(Math.round(scaled), -places) + 0;
 }
 
 // A negative number keeps one leading FF byte.
@@ -133,13 +130,28 @@ function $flatten(x, path, excluded, hasPathInKey, flat) {
   return flat;
 }
 
+// Text without an offset is in the process's zone.
 function $date(x) {
-  const hasZone = typeof x === 'string' && /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(x);
-  const date = new Date(typeof x === 'number' || hasZone ? x : NaN);
-  return Number.isNaN(date.getTime()) ? $fail('a date needs milliseconds, or ISO 8601 text with a zone') : date;
+  const isIso = typeof x === 'string' && /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d)?$/.test(x);
+  const date = new Date($isNumber(x) ? Number(x) : isIso ? x.replace(' ', 'T') : NaN);
+  return Number.isNaN(date.getTime()) ? $fail('a date needs milliseconds, or a date and time in ISO 8601') : date;
 }
 
-const $parseJson = (text) => (text == null ? null : $dropNulls(JSON.parse($string(text))));
+function $revive(key, value, { source }) {
+  if (typeof value === 'number') return $literal(source);
+  return value === null && key !== '' && !$isList(this) ? undefined : value;
+}
+
+// The result is a long if either value is one and the other is an int.
+function $extreme(left, right, isFirst) {
+  const [a, b] = [$typed(left), $typed(right)];
+  if (a !== a || b !== b) return NaN;
+  const x = isFirst(a, b) ? a : b;
+  return typeof a === typeof b || !$isIntegral(a) || !$isIntegral(b) ? x : BigInt(x);
+}
+
+const $rounded = (x) => (x < 2 ** 53 && x > -(2 ** 53) ? BigInt(Math.round(x)) : $toLong($double(x)));
+const $parseJson = (text) => (text == null ? null : JSON.parse($string(text), $revive));
 const $pad = (x) => ($string(x).length === 1 ? String(x) : $fail('expected one character'));
 
 const $helpers = {
@@ -178,7 +190,9 @@ const $helpers = {
   parseBytesToInt: (bytes, offset = 0, length = null, isBigEndian = true) =>
     $view($bytes(bytes), offset, length, isBigEndian, 4).getInt32(0),
   parseBytesToLong: (bytes, offset = 0, length = null, isBigEndian = true) =>
-    $safeInteger($view($bytes(bytes), offset, length, isBigEndian, 8).getBigInt64(0)),
+    $view($bytes(bytes), offset, length, isBigEndian, 8).getBigInt64(0),
+  parseBytesToUnsignedInt: (bytes, offset = 0, length = null, isBigEndian = true) =>
+    BigInt($view($bytes(bytes), offset, length, isBigEndian, 4).getUint32(0)),
   parseBytesToFloat: (bytes, offset = 0, length = null, isBigEndian = true) =>
     $notNaN($real($view($bytes(bytes), offset, length, isBigEndian, 4))),
   parseBytesToDouble: (bytes, offset = 0, length = null, isBigEndian = true) =>
@@ -186,13 +200,13 @@ const $helpers = {
   parseBytesIntToFloat: (bytes, offset = 0, length = null, isBigEndian = true) =>
     $float($view($bytes(bytes), offset, length, isBigEndian, 4).getUint32(0)),
   parseBytesLongToDouble: (bytes, offset = 0, length = null, isBigEndian = true) =>
-    Number($view($bytes(bytes), offset, length, isBigEndian, 8).getBigUint64(0)),
+    $double(Number($view($bytes(bytes), offset, length, isBigEndian, 8).getBigUint64(0))),
   intToHex: (x, isBigEndian = true, hasPrefix = false, length = null) =>
     $integerToHex(x, isBigEndian, hasPrefix, length, 8),
   longToHex: (x, isBigEndian = true, hasPrefix = false, length = null) =>
     $integerToHex(x, isBigEndian, hasPrefix, length, 16),
-  toFixed: (x, places) => $round(x, places),
-  toInt: (x) => $round(x, 0) | 0,
+  toFixed: (x, places) => $double($round($number(x), $integer(places))),
+  toInt: (x) => $round($number(x), 0) | 0,
   isNaN: (x) => Number.isNaN($number(x)),
   isBinary: (text) => $radixIf(/^[01]+$/, text, 2),
   isOctal: (text) => $radixIf(/^[0-7]+$/, text, 8),
@@ -211,8 +225,8 @@ const $helpers = {
   isInsideCircle: (latitude, longitude, perimeter) =>
     $isInside(true, $number(latitude), $number(longitude), $string(perimeter)),
   raiseError: (message) => $fail($text(message)),
-  Date: (time = Date.now()) => $date(time),
-  'Date.now': () => Date.now(),
+  Date: (time = Date.now(), ...more) => (more.length > 0 ? $dateOf(time, more) : $date(time)),
+  'Date.now': () => BigInt(Date.now()),
   'JSON.parse': (text) => $parseJson(text),
   'JSON.stringify': (x) => JSON.stringify(x ?? null),
   'String.valueOf': (x) => $text(x),
@@ -221,30 +235,32 @@ const $helpers = {
   'Integer.MAX_VALUE': () => 2 ** 31 - 1,
   'Integer.MIN_VALUE': () => -(2 ** 31),
   'Long.parseLong': (text, radix = 10) => $strictInteger($string(text), $integer(radix), 64),
+  'Long.MAX_VALUE': () => $LONG_MAX,
+  'Long.MIN_VALUE': () => $LONG_MIN,
   'Float.parseFloat': (text) => $float($number($string(text).trim())),
-  'Double.parseDouble': (text) => $number($string(text).trim()),
+  'Double.parseDouble': (text) => $double($number($string(text).trim())),
   'Math.PI': () => Math.PI,
   'Math.E': () => Math.E,
-  'Math.random': () => Math.random(),
-  'Math.abs': (x) => Math.abs($number(x)),
-  'Math.signum': (x) => Math.sign($number(x)),
-  'Math.round': (x) => Math.round($number(x)),
-  'Math.floor': (x) => Math.floor($number(x)),
-  'Math.ceil': (x) => Math.ceil($number(x)),
-  'Math.min': (a, b) => Math.min($number(a), $number(b)),
-  'Math.max': (a, b) => Math.max($number(a), $number(b)),
-  'Math.pow': (a, b) => $pow(a, b),
-  'Math.sqrt': (x) => Math.sqrt($number(x)),
-  'Math.exp': (x) => Math.exp($number(x)),
-  'Math.log': (x) => Math.log($number(x)),
-  'Math.log10': (x) => Math.log10($number(x)),
-  'Math.sin': (x) => Math.sin($number(x)),
-  'Math.cos': (x) => Math.cos($number(x)),
-  'Math.tan': (x) => Math.tan($number(x)),
-  'Math.asin': (x) => Math.asin($number(x)),
-  'Math.acos': (x) => Math.acos($number(x)),
-  'Math.atan': (x) => Math.atan($number(x)),
-  'Math.atan2': (y, x) => Math.atan2($number(y), $number(x)),
-  'Math.toRadians': (x) => $number(x) * (Math.PI / 180),
-  'Math.toDegrees': (x) => $number(x) * (180 / Math.PI),
+  'Math.random': () => $double(Math.random()),
+  'Math.abs': (x) => (typeof x === 'number' && x > -(2 ** 31) ? Math.abs(x) : $typed(x) < 0 ? $negate(x) : $typed(x)),
+  'Math.signum': (x) => $double(Math.sign($number(x))),
+  'Math.round': (x) => (typeof x === 'bigint' ? x : $rounded($number(x))),
+  'Math.floor': (x) => $double(Math.floor($number(x))),
+  'Math.ceil': (x) => $double(Math.ceil($number(x))),
+  'Math.min': (a, b) => $extreme(a, b, $le),
+  'Math.max': (a, b) => $extreme(a, b, $ge),
+  'Math.pow': (a, b) => $double($number(a) ** $number(b)),
+  'Math.sqrt': (x) => $double(Math.sqrt($number(x))),
+  'Math.exp': (x) => $double(Math.exp($number(x))),
+  'Math.log': (x) => $double(Math.log($number(x))),
+  'Math.log10': (x) => $double(Math.log10($number(x))),
+  'Math.sin': (x) => $double(Math.sin($number(x))),
+  'Math.cos': (x) => $double(Math.cos($number(x))),
+  'Math.tan': (x) => $double(Math.tan($number(x))),
+  'Math.asin': (x) => $double(Math.asin($number(x))),
+  'Math.acos': (x) => $double(Math.acos($number(x))),
+  'Math.atan': (x) => $double(Math.atan($number(x))),
+  'Math.atan2': (y, x) => $double(Math.atan2($number(y), $number(x))),
+  'Math.toRadians': (x) => $double($number(x) * (Math.PI / 180)),
+  'Math.toDegrees': (x) => $double($number(x) * (180 / Math.PI)),
 };

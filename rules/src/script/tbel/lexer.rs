@@ -17,10 +17,9 @@ const SYMBOLS: &[&str] = &[
 pub(super) enum Token<'a> {
     Word(&'a str),
     Symbol(&'static str),
-    Number {
-        value: f64,
-        is_long: bool,
-    },
+    Int(i32),
+    Long(i64),
+    Double(f64),
     /// A string, as a JavaScript literal.
     Text(String),
     End,
@@ -31,7 +30,7 @@ impl fmt::Display for Token<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(text) | Self::Symbol(text) => write!(f, "`{text}`"),
-            Self::Number { .. } => f.write_str("a number"),
+            Self::Int(_) | Self::Long(_) | Self::Double(_) => f.write_str("a number"),
             Self::Text(_) => f.write_str("a string"),
             Self::End => f.write_str("the end of the script"),
         }
@@ -125,28 +124,24 @@ impl<'a> Lexer<'a> {
         };
         let text = self.advance(bytes.iter().enumerate().take_while(|item| continues(*item)).count());
         let digits = text.strip_suffix(['l', 'L']).unwrap_or(text);
-        let is_long = digits.len() < text.len();
-        let integer = |digits, radix| match u64::from_str_radix(digits, radix).ok() {
-            Some(value) if value.leading_zeros() + value.trailing_zeros() < 64 - f64::MANTISSA_DIGITS => {
-                Err(at.unsupported("an integer of more than 53 significant bits"))
-            }
-            value => Ok(value.map(|value| value as f64)),
+        let integer = |value: i64| match i32::try_from(value) {
+            Ok(int) if digits.len() == text.len() => Token::Int(int),
+            _ => Token::Long(value),
         };
-        let value = if is_hex {
-            // MVEL reads this one literal as a negative integer.
-            if text == "0x80000000" {
-                Some(f64::from(i32::MIN))
-            } else {
-                integer(digits.get(2..).unwrap_or(""), 16)?
+        let token = match digits {
+            // MVEL reads these two literals as negative numbers.
+            "0x80000000" if digits == text => Some(Token::Int(i32::MIN)),
+            "0x8000000000000000" => Some(Token::Long(i64::MIN)),
+            _ if is_hex => i64::from_str_radix(digits.get(2..).unwrap_or(""), 16).ok().map(integer),
+            _ if digits.bytes().all(|byte| byte.is_ascii_digit()) => {
+                i64::from_str_radix(digits, if digits.starts_with('0') { 8 } else { 10 }).ok().map(integer)
             }
-        } else if digits.bytes().all(|byte| byte.is_ascii_digit()) {
-            integer(digits, if digits.starts_with('0') { 8 } else { 10 })?
-        } else {
-            text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text).parse().ok()
+            _ => {
+                let value = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text).parse::<f64>().ok();
+                value.filter(|value| value.is_finite()).map(Token::Double)
+            }
         };
-        let value =
-            value.filter(|value| value.is_finite()).ok_or_else(|| at.unsupported("this form of number"))?;
-        Ok(Token::Number { value, is_long })
+        token.ok_or_else(|| at.unsupported("this form of number"))
     }
 
     fn text(&mut self, quote: char) -> Result<Token<'a>> {

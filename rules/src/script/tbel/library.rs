@@ -5,50 +5,90 @@ use rquickjs::{Ctx, Exception, Function};
 
 use super::Position;
 use crate::nodes::is_inside;
+use crate::script::calendar;
+use crate::script::preempt::uninterruptible;
 
+const NUMBERS: &str = include_str!("numbers.js");
 const OPERATORS: &str = include_str!("operators.js");
 const METHODS: &str = include_str!("methods.js");
 const HELPERS: &str = include_str!("helpers.js");
+const PATTERNS: &str = include_str!("patterns.js");
+const DATES: &str = include_str!("dates.js");
 
 /// The parts of the library that one script needs. Each costs memory in every sandbox of the script.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Library {
     has_methods: bool,
     has_helpers: bool,
-    /// Whether it has a function that is written in Rust.
-    pub(crate) has_geofencing: bool,
+    has_geofencing: bool,
+    /// Whether it reads or writes local time in a zone.
+    has_calendar: bool,
+    pub(super) has_patterns: bool,
+    /// Whether the script divides.
+    pub(crate) has_division: bool,
 }
 
 impl Library {
     pub(super) fn require_method(&mut self, name: &str, arguments: usize, at: Position) -> Result<()> {
+        let needs_calendar = definitions(DATES).any(|(defined, _)| defined == name);
         self.has_methods = true;
+        self.has_calendar |= needs_calendar;
         // The first parameter is the target.
-        check(METHODS, "method", name, arguments + 1, at)
+        check(if needs_calendar { DATES } else { METHODS }, "method", name, arguments + 1, at)
+    }
+
+    /// A method without parameters can be called like a member: `text.trim`.
+    pub(super) fn allow_getter(&mut self, name: &str) {
+        self.has_methods |= definitions(METHODS).any(|definition| definition == (name, "self"));
     }
 
     pub(super) fn require_helper(&mut self, name: &str, arguments: usize, at: Position) -> Result<()> {
         self.has_helpers = true;
         self.has_geofencing |= name.starts_with("isInside");
+        // For members such as `date.time`.
+        self.has_methods |= name == "Date";
+        self.has_calendar |= name == "Date" && arguments > 1;
         check(HELPERS, "function", name, arguments, at)
     }
 
-    pub(crate) fn install(self, ctx: &Ctx<'_>) -> rquickjs::Result<()> {
-        for (source, is_needed) in
-            [(OPERATORS, true), (METHODS, self.has_methods), (HELPERS, self.has_helpers)]
-        {
+    pub(crate) const fn has_rust_functions(self) -> bool {
+        self.has_geofencing || self.has_calendar
+    }
+
+    /// Returns the function that gives the text of a JSON number its type.
+    pub(crate) fn install<'js>(self, ctx: &Ctx<'js>) -> rquickjs::Result<Function<'js>> {
+        if self.has_geofencing {
+            ctx.globals().set("$isInside", Function::new(ctx.clone(), is_within)?)?;
+        }
+        if self.has_calendar {
+            ctx.globals().set("$calendar", calendar::load(ctx)?)?;
+        }
+        for (source, is_needed) in [
+            (NUMBERS, true),
+            (OPERATORS, true),
+            (METHODS, self.has_methods),
+            (HELPERS, self.has_helpers),
+            (PATTERNS, self.has_patterns),
+            (DATES, self.has_calendar),
+        ] {
             if is_needed {
                 ctx.eval::<(), _>(source)?;
             }
         }
-        if self.has_geofencing {
-            let function = |ctx: Ctx<'_>, is_circle: bool, latitude: f64, longitude: f64, json: String| {
-                let verdict = is_inside(latitude, longitude, &json, is_circle);
-                verdict.map_err(|error| Exception::throw_message(&ctx, error.message()))
-            };
-            ctx.globals().set("$isInside", Function::new(ctx.clone(), function)?)?;
-        }
-        Ok(())
+        ctx.globals().get("$literal")
     }
+}
+
+fn is_within(
+    is_circle: bool,
+    latitude: f64,
+    longitude: f64,
+    json: rquickjs::String<'_>,
+) -> rquickjs::Result<bool> {
+    uninterruptible(|| {
+        let verdict = is_inside(latitude, longitude, &json.to_string()?, is_circle);
+        verdict.map_err(|error| Exception::throw_message(json.ctx(), error.message()))
+    })
 }
 
 /// Checks that `source` defines `name` with parameters for this many arguments.

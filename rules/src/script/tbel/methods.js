@@ -10,7 +10,7 @@ const $compare = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
 // Sorts strings as text, and anything else as numbers.
 function $sort(items, isAscending, keyOf) {
-  const key = items.every((item) => typeof keyOf(item) === 'string') ? keyOf : (item) => $number(keyOf(item));
+  const key = items.every((item) => typeof keyOf(item) === 'string') ? keyOf : (item) => $plain($typed(keyOf(item)));
   const sign = $test(isAscending) ? 1 : -1;
   return items.sort((a, b) => sign * $compare(key(a), key(b)));
 }
@@ -47,7 +47,7 @@ function $insert(list, values, itemsOf) {
 }
 
 function $remove(list, x) {
-  if (Number.isInteger(x)) return list.splice($position(x, list.length), 1)[0];
+  if ($isWhole(x)) return list.splice($position(x, list.length), 1)[0];
   const at = list.findIndex((item) => $same(item, x));
   return at >= 0 && list.splice(at, 1).length > 0;
 }
@@ -57,33 +57,12 @@ function $substring(text, start, end) {
   return text.slice($position(start, last + 1), last);
 }
 
-// Java's split: groups are not included, and without a limit, empty parts at the end are dropped.
-function $split(text, pattern, limit) {
-  const parts = [];
-  let start = 0;
-  for (const match of text.matchAll($regex(pattern, 'g'))) {
-    if (limit > 0 && parts.length === limit - 1) break;
-    if (match.index === 0 && match[0] === '') continue;
-    parts.push(text.slice(start, match.index));
-    start = match.index + match[0].length;
-  }
-  parts.push(text.slice(start));
-  while (limit === 0 && text !== '' && parts.at(-1) === '') parts.pop();
-  return parts;
-}
-
-// Converts Java's replacement syntax.
-const $replacement = (text) =>
-  $string(text).replace(/\\(.)|\$0|\$\{(\w+)\}/gs, (_, escaped, name) =>
-    name ? `$<${name}>` : escaped === '$' ? '$$' : (escaped ?? '$&'));
-const $needle = (x) => (typeof x === 'number' ? String.fromCodePoint(x) : $string(x));
+const $needle = (x) => ($isNumber(x) ? String.fromCodePoint($integer(x)) : $string(x));
 
 const $anyMethods = {
   toString: (self) => $text(self),
   equals: (self, other) => $same(self, other),
 };
-
-const $methods = {};
 
 $methods.map = {
   get: (self, key) => $index(self, key),
@@ -163,8 +142,8 @@ $methods.string = {
   concat: (self, other) => self + $string(other),
   repeat: (self, count) => self.repeat($integer(count)),
   replace: (self, part, replacement) => self.replaceAll($string(part), () => $string(replacement)),
-  replaceAll: (self, pattern, replacement) => self.replace($regex(pattern, 'g'), $replacement(replacement)),
-  replaceFirst: (self, pattern, replacement) => self.replace($regex(pattern), $replacement(replacement)),
+  replaceAll: (self, pattern, replacement) => self.replace($regex(pattern, 'all'), $replacement(replacement)),
+  replaceFirst: (self, pattern, replacement) => self.replace($regex(pattern, 'first'), $replacement(replacement)),
   matches: (self, pattern) => $matches(self, pattern),
   split: (self, pattern, limit = 0) => $split(self, pattern, $integer(limit)),
 };
@@ -172,13 +151,31 @@ $methods.string = {
 $methods.number = {
   intValue: (self) => $convert('int', self),
   longValue: (self) => $convert('long', self),
-  floatValue: (self) => $float(self),
-  doubleValue: (self) => self,
+  floatValue: (self) => $float(Number(self)),
+  doubleValue: (self) => $double(Number(self)),
 };
+
+const $addSeconds = (date, seconds) => void date.setTime(date.getTime() + 1000 * seconds);
+
+// A day that the new month lacks becomes its last day.
+function $addMonths(date, months) {
+  const day = date.getUTCDate();
+  date.setUTCMonth(date.getUTCMonth() + months + 1, 0);
+  date.setUTCDate(Math.min(day, date.getUTCDate()));
+}
 
 // Months start at 1, and the days of the week go from Monday, 1, to Sunday, 7.
 $methods.date = {
-  getTime: (self) => self.getTime(),
+  getTime: (self) => BigInt(self.getTime()),
+  valueOf: (self) => BigInt(self.getTime()),
+  setTime: (self, time) => void self.setTime($integer(time)),
+  addYears: (self, years) => $addMonths(self, 12 * $integer(years)),
+  addMonths: (self, months) => $addMonths(self, $integer(months)),
+  addWeeks: (self, weeks) => $addSeconds(self, 604800 * $integer(weeks)),
+  addDays: (self, days) => $addSeconds(self, 86400 * $integer(days)),
+  addHours: (self, hours) => $addSeconds(self, 3600 * $integer(hours)),
+  addMinutes: (self, minutes) => $addSeconds(self, 60 * $integer(minutes)),
+  addSeconds: (self, seconds) => $addSeconds(self, $integer(seconds)),
   toISOString: (self) => $isoText(self),
   getUTCFullYear: (self) => self.getUTCFullYear(),
   getUTCMonth: (self) => self.getUTCMonth() + 1,
@@ -187,6 +184,7 @@ $methods.date = {
   getUTCHours: (self) => self.getUTCHours(),
   getUTCMinutes: (self) => self.getUTCMinutes(),
   getUTCSeconds: (self) => self.getUTCSeconds(),
+  getUTCMilliseconds: (self) => self.getUTCMilliseconds(),
   getFullYear: (self) => self.getFullYear(),
   getMonth: (self) => self.getMonth() + 1,
   getDate: (self) => self.getDate(),
@@ -194,4 +192,5 @@ $methods.date = {
   getHours: (self) => self.getHours(),
   getMinutes: (self) => self.getMinutes(),
   getSeconds: (self) => self.getSeconds(),
+  getMilliseconds: (self) => self.getMilliseconds(),
 };

@@ -11,6 +11,7 @@ mod library;
 mod parser;
 #[cfg(test)]
 mod tests;
+mod types;
 
 use std::fmt::Display;
 
@@ -18,7 +19,7 @@ use model::{Code, Error, Result};
 
 pub(super) use self::library::Library;
 
-/// A JavaScript function expression for `source`, and the library that it needs. A statement on line n of `source`
+/// JavaScript whose value is the function for `source`, and the library that it needs. A statement on line n of `source`
 /// is on line n + 1. The function's fourth argument tells whether its first may contain a null.
 pub(super) fn translate(source: &str, parameters: [&str; 3]) -> Result<(String, Library)> {
     let script = parser::Parser::new(lexer::tokenize(source)?).script(parameters)?;

@@ -1,4 +1,4 @@
-// TBEL's operators, members and conversions. A map is an object, a list is an array, and undefined counts as null.
+// TBEL's members, comparisons and conversions. A map is an object, a list is an array, and undefined counts as null.
 
 class $Entry {
   constructor(key, value) {
@@ -7,13 +7,16 @@ class $Entry {
   }
 }
 
+// By the kind of value. methods.js fills it.
+const $methods = {};
 const $isList = Array.isArray;
 const $isMap = (x) => typeof x === 'object' && x !== null && Object.getPrototypeOf(x) === Object.prototype;
 
 function $kind(x) {
   if (x == null) return 'null';
-  if (typeof x !== 'object') return typeof x;
-  return $isList(x) ? 'list' : x instanceof Date ? 'date' : x instanceof $Entry ? 'entry' : 'map';
+  if (typeof x !== 'object') return typeof x === 'bigint' ? 'number' : typeof x;
+  if ($isList(x)) return 'list';
+  return x instanceof $Whole ? 'number' : x instanceof Date ? 'date' : x instanceof $Entry ? 'entry' : 'map';
 }
 
 function $fail(problem) {
@@ -22,12 +25,8 @@ function $fail(problem) {
 
 const $wrongType = (x, expected) => $fail(`expected ${expected}, found ${$kind(x)}`);
 const $test = (x) => (typeof x === 'boolean' ? x : $wrongType(x, 'a boolean'));
-const $isNumeric = (x) =>
-  typeof x === 'number' || (typeof x === 'string' && /^-?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/.test(x));
-const $number = (x) => (typeof x === 'number' ? x : $isNumeric(x) ? Number(x) : $wrongType(x, 'a number'));
-const $integer = (x) => (Number.isInteger($number(x)) ? Number(x) : $fail('expected an integer'));
 const $list = (x) => ($isList(x) ? x : $wrongType(x, 'a list'));
-const $string = (x) => (x == null || typeof x === 'object' ? $wrongType(x, 'a string') : String(x));
+const $string = (x) => (x == null || typeof $plain(x) === 'object' ? $wrongType(x, 'a string') : String(x));
 const $entries = (map) => Object.keys(map).map((key) => new $Entry(key, map[key]));
 const $isoText = (date) => date.toISOString().replace('.000Z', 'Z');
 Date.prototype.toJSON = function () {
@@ -36,6 +35,7 @@ Date.prototype.toJSON = function () {
 
 // Java's toString.
 function $text(x) {
+  if (typeof x === 'string') return x;
   switch ($kind(x)) {
     case 'null': return 'null';
     case 'list': return `[${x.map($text).join(', ')}]`;
@@ -46,43 +46,34 @@ function $text(x) {
   }
 }
 
-// The shortest decimal that identifies the 32-bit float, as Java prints it.
-function $float(x) {
-  const exact = Math.fround(x);
-  for (let digits = 1; digits <= 9; digits++) {
-    const short = Number(exact.toPrecision(digits));
-    if (Math.fround(short) === exact) return short;
-  }
-  return exact;
-}
-
 function $truth(x) {
   if (typeof x === 'string') return !['false', 'no', 'off', '0', ''].includes(x.toLowerCase());
-  return typeof x === 'number' ? x > 0 : $test(x);
+  return $kind(x) === 'number' ? x > 0 : $test(x);
 }
 
 function $convert(type, x) {
   if (x == null) return null;
   switch (type) {
-    case 'byte': return ($number(x) << 24) >> 24;
-    case 'short': return ($number(x) << 16) >> 16;
-    case 'int': return $number(x) | 0;
-    case 'long': return Math.trunc($number(x));
+    case 'byte': return ($toInt(x) << 24) >> 24;
+    case 'short': return ($toInt(x) << 16) >> 16;
+    case 'int': return $toInt(x);
+    case 'long': return $toLong(x);
     case 'float': return $float($number(x));
-    case 'double': return $number(x);
+    case 'double': return $double($number(x));
     case 'boolean': return $truth(x);
     case 'string': return $text(x);
     default: return x;
   }
 }
 
-// Java's equals.
+// Java's equals, except that the type of a number does not count.
 function $same(a, b) {
   if (a === b) return true;
   const kind = $kind(a);
   if (kind !== $kind(b)) return false;
   switch (kind) {
     case 'null': return true;
+    case 'number': return $plain(a) == $plain(b);
     case 'date': return a.getTime() === b.getTime();
     case 'list': return a.length === b.length && a.every((item, i) => $same(item, b[i]));
     case 'map':
@@ -95,65 +86,49 @@ function $same(a, b) {
 }
 
 function $eq(a, b) {
+  if (a === b) return true;
   if (a == null || b == null) return a == null && b == null;
-  if (typeof a === typeof b) return a === b || (typeof a === 'object' && $same(a, b));
+  if (typeof a === typeof b) return typeof a === 'object' && $same(a, b);
   if (typeof a === 'boolean' || typeof b === 'boolean') return $truth(a) === $truth(b);
-  return $isNumeric(a) && $isNumeric(b) && Number(a) === Number(b);
+  return $isNumeric(a) && $isNumeric(b) && $plain($typed(a)) == $plain($typed(b));
 }
 
-// Whether JavaScript's comparison applies. Every comparison with null is false.
-function $ordered(a, b) {
-  if (a == null || b == null) return false;
-  if (typeof a === typeof b ? typeof a !== 'object' : $isNumeric(a) && $isNumeric(b)) return true;
-  return $fail(`cannot compare ${$kind(a)} with ${$kind(b)}`);
-}
-
-function $add(a, b) {
-  if (typeof a === 'number' && typeof b === 'number') return a + b;
-  return $isList(a) ? a.concat($isList(b) ? b : [b]) : $text(a) + $text(b);
+// Below, at or above 0. It is NaN for null, so that every comparison is false.
+function $order(a, b) {
+  if (a == null || b == null) return NaN;
+  a = a[$VALUE] ?? a;
+  b = b[$VALUE] ?? b;
+  if (typeof a !== typeof b || typeof a === 'object') {
+    if (!$isNumeric(a) || !$isNumeric(b)) $fail(`cannot compare ${$kind(a)} with ${$kind(b)}`);
+    a = $plain($typed(a));
+    b = $plain($typed(b));
+  }
+  return a < b ? -1 : a > b ? 1 : a == b ? 0 : NaN;
 }
 
 const $ne = (a, b) => !$eq(a, b);
-const $lt = (a, b) => $ordered(a, b) && a < b;
-const $le = (a, b) => $ordered(a, b) && a <= b;
-const $gt = (a, b) => $ordered(a, b) && a > b;
-const $ge = (a, b) => $ordered(a, b) && a >= b;
-const $sub = (a, b) => $number(a) - $number(b);
-const $mul = (a, b) => $number(a) * $number(b);
-const $div = (a, b) => $number(a) / $number(b);
-const $mod = (a, b) => $number(a) % $number(b);
-const $pow = (a, b) => $number(a) ** $number(b);
+const $lt = (a, b) => (typeof a === 'number' && typeof b === 'number' ? a < b : $order(a, b) < 0);
+const $le = (a, b) => (typeof a === 'number' && typeof b === 'number' ? a <= b : $order(a, b) <= 0);
+const $gt = (a, b) => (typeof a === 'number' && typeof b === 'number' ? a > b : $order(a, b) > 0);
+const $ge = (a, b) => (typeof a === 'number' && typeof b === 'number' ? a >= b : $order(a, b) >= 0);
 
-// Bit operations use 32 bits, unless an operand is a long.
-const $isInt = (x) => (x | 0) === x;
-const $big = (x) => BigInt($integer(x));
-function $long(big) {
-  const value = BigInt.asIntN(64, big);
-  return BigInt(Number(value)) === value ? Number(value) : $fail('the result would lose bits beyond 2^53');
+function $add(a, b) {
+  if (typeof a === 'number' && typeof b === 'number') {
+    const sum = a + b;
+    if ((sum | 0) === sum ? (a | 0) === a : !$isInteger(sum)) return sum;
+  } else if (typeof a === 'string') {
+    return a + $text(b);
+  } else if (!$isNumber(a) || !$isNumber(b)) {
+    return $isList(a) ? a.concat($isList(b) ? b : [b]) : $text(a) + $text(b);
+  }
+  return $arithmetic(a, b, $sum);
 }
-const $and = (a, b) => ($isInt(a) && $isInt(b) ? a & b : $long($big(a) & $big(b)));
-const $or = (a, b) => ($isInt(a) && $isInt(b) ? a | b : $long($big(a) | $big(b)));
-const $xor = (a, b) => ($isInt(a) && $isInt(b) ? a ^ b : $long($big(a) ^ $big(b)));
-const $shl = (a, b, isLong) => (!isLong && $isInt(a) ? a << $integer(b) : $long($big(a) << ($big(b) & 63n)));
-const $shr = (a, b, isLong) => (!isLong && $isInt(a) ? a >> $integer(b) : $long($big(a) >> ($big(b) & 63n)));
-const $ushr = (a, b, isLong) =>
-  !isLong && $isInt(a) ? (a >>> $integer(b)) | 0 : $long(BigInt.asUintN(64, $big(a)) >> ($big(b) & 63n));
 
 function $contains(whole, part) {
   if (typeof whole === 'string') return whole.includes($text(part));
   return $isList(whole) ? whole.some((item) => $same(item, part)) : $isMap(whole) && Object.hasOwn(whole, part);
 }
 
-// Refuses Java syntax to which JavaScript would give another meaning.
-function $regex(pattern, flags) {
-  const source = $string(pattern);
-  if (/\\[AEGHPQRVXZaehpvz]|\[[^\]]*(&&|\[)/.test(source.replace(/\\[^A-Za-z]/g, '.'))) {
-    $fail('the regular expression uses syntax that only Java has');
-  }
-  return new RegExp(source, flags);
-}
-
-const $matches = (text, pattern) => $regex(`^(?:${$string(pattern)})$`).test($text(text));
 const $unlessNull = (x, rest) => (x == null ? null : rest(x));
 const $get = (map, key) => (Object.hasOwn(map, key) ? map[key] : null);
 
@@ -163,14 +138,21 @@ function $position(index, end) {
   return position >= 0 && position < end ? position : $fail(`index ${position} is out of bounds`);
 }
 
+const $MAP_GETTERS = { __proto__: null, keys: Object.keys, keySet: Object.keys, values: Object.values, entrySet: $entries };
+
+// A member can also be a method without parameters: `text.trim`, or `date.time` for getTime().
 function $member(x, name) {
   if (typeof x === 'object' && x !== null && Object.hasOwn(x, name)) return x[name];
-  if ($isMap(x)) return name === 'size' ? Object.keys(x).length : null;
-  if ($isList(x) || typeof x === 'string') {
-    if (name === 'length' || name === 'size') return x.length;
-    if (name === 'empty') return x.length === 0;
+  const isMap = $isMap(x);
+  if (name === 'size' || name === 'empty' || name === 'isEmpty' || (name === 'length' && !isMap)) {
+    const size = isMap ? Object.keys(x).length : $isList(x) || typeof x === 'string' ? x.length : null;
+    if (size !== null) return name === 'size' || name === 'length' ? size : size === 0;
   }
-  return $fail(`cannot read ${name} of ${$kind(x)}`);
+  if (isMap) return $MAP_GETTERS[name]?.(x) ?? null;
+  const methods = $methods[$kind(x)] ?? {};
+  const getter = $get(methods, `get${name[0].toUpperCase()}${name.slice(1)}`) ?? $get(methods, name);
+  if (getter?.length === 1) return getter(x) ?? null;
+  return name === 'toString' && x != null ? $text(x) : $fail(`cannot read ${name} of ${$kind(x)}`);
 }
 
 function $index(x, key) {
@@ -183,6 +165,7 @@ function $assign(x, key, value) {
   if ($isList(x)) return (x[$position(key, x.length)] = value);
   if (!$isMap(x)) $wrongType(x, 'a list or a map');
   if (value == null) delete x[$text(key)];
+  else if (typeof key === 'string' && key !== '__proto__') x[key] = value;
   else Object.defineProperty(x, $text(key), { value, writable: true, enumerable: true, configurable: true });
   return value;
 }
@@ -202,7 +185,7 @@ function $map(keysAndValues) {
 function $dropNulls(root) {
   for (const pending = [root]; pending.length > 0; ) {
     const x = pending.pop();
-    if (typeof x !== 'object' || x === null) continue;
+    if (typeof x !== 'object' || x === null || x instanceof $Whole) continue;
     for (const key of Object.keys(x)) {
       if (x[key] === null && !$isList(x)) delete x[key];
       else pending.push(x[key]);
@@ -218,5 +201,5 @@ function* $count(last) {
 function $items(x) {
   if ($isList(x)) return x;
   if (typeof x === 'string') return x.split('');
-  return $isMap(x) ? $entries(x) : Number.isInteger(x) ? $count(x) : $wrongType(x, 'a list or a map');
+  return $isMap(x) ? $entries(x) : $isWhole(x) ? $count(Number(x)) : $wrongType(x, 'a list or a map');
 }

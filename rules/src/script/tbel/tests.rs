@@ -12,8 +12,13 @@ fn compile(source: &str, language: Language) -> Result<Script> {
 }
 
 fn run(source: &str, language: Language) -> Result<Value> {
-    let mut input = message(r#"{"t":25,"list":[3,1,2],"map":{"b":2,"a":1},"keys":"k","nothing":null}"#);
+    run_on(r#"{"t":25,"list":[3,1,2],"map":{"b":2,"a":1},"keys":"k","nothing":null}"#, source, language)
+}
+
+fn run_on(data: &str, source: &str, language: Language) -> Result<Value> {
+    let mut input = message(data);
     input.metadata.set("limit", "20");
+    input.metadata.set("ts", "1711846800123");
     compile(source, language)?.call(&input)
 }
 
@@ -24,6 +29,20 @@ fn assert_twins(rows: &[(&str, &str)]) {
         let expected = run(&format!("return {js};"), Language::JavaScript).unwrap();
         let found = run(tbel, Language::Tbel);
         (found.as_ref().ok() != Some(&expected))
+            .then(|| format!("{tbel}\n  gave {found:?}\n  not {expected}"))
+    }));
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+const NUMBERS: &str = r#"{"ts":1711846800123,"t":25,"d":2.5,"w":21.0,"e":3e9,"big":8944500102198304826,
+    "huge":12345678901234567891,"in":{"a\"b":[0,[-1711846800123]]},"twice":{"x":1e10},"twice":7}"#;
+
+/// Each row is a TBEL script that gets [`NUMBERS`], and the JSON of its result.
+#[track_caller]
+fn assert_values(rows: &[(&str, &str)]) {
+    let wrong = Vec::from_iter(rows.iter().filter_map(|(tbel, expected)| {
+        let found = run_on(NUMBERS, tbel, Language::Tbel).map(|value| value.to_string());
+        (found.as_deref().ok() != Some(*expected))
             .then(|| format!("{tbel}\n  gave {found:?}\n  not {expected}"))
     }));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -129,6 +148,160 @@ fn operators_follow_mvel() {
         ("msg.t += 1; msg.list[0]++; [msg.t--, msg['t'], msg.list[0]]", "[26, 25, 4]"),
         (r#"'\u00e9\n"\\\'😀'"#, r#"'é\n"\\\'😀'"#),
     ]);
+}
+
+/// The expected values are those of TBEL 1.2.4.
+#[test]
+fn the_types_of_the_operands_decide_a_division() {
+    assert_values(&[
+        (
+            "[msg.ts / 1000, msg.ts / 60000 * 60000, (msg.ts / 3600000) % 24 == 1]",
+            "[1711846800,1711846800000,true]",
+        ),
+        (
+            "[msg.ts / 1000.0, msg.ts / 1000L, msg.ts / (120 / 2)]",
+            "[1711846800.123,1711846800.123,28530780002.05]",
+        ),
+        (
+            "[msg.ts / 1000 / 60, (msg.ts - 1711846700000) / 1000, -msg.ts / 1000]",
+            "[28530780,100,-1711846800]",
+        ),
+        (
+            "[msg.t / 2, msg.t / 2L, 7 / 2, msg.w / 2, msg.e / 2048, msg.t * 1000000000 / 7]",
+            "[12.5,12,3.5,10.5,1464843.75,3571428571]",
+        ),
+        (
+            "[7L / msg.w * 3, metadata.ts / 1000, metadata.limit / 3, metadata.limit / 8.0]",
+            "[1,1711846800,6,2.5]",
+        ),
+        ("function f(a, b) { a / b } x = msg.ts; x /= 1000; [f(7, 2), f(7L, 2), x]", "[3.5,3,1711846800]"),
+        (
+            "[Math.round(msg.d * 100.3) / 100, Math.round(msg.d * 100.3) / 100.0, Math.floor(msg.t) / 2]",
+            "[2,2.51,12.5]",
+        ),
+        (
+            "[new Date(msg.ts).getTime() / 1000, parseLong('7') / 2, (double) msg.ts / 1000]",
+            "[1711846800,3,1711846800.123]",
+        ),
+        ("var x = 7; [x / 2, (x + 2) / 2, x / msg.t, x / 2.0, (msg.t & 255) / 2]", "[3,4,0.28,3.5,12]"),
+        (
+            "int x = 7; int y = 2; l = [1, 2, 3]; [x / 2, x / y, msg.t / l.size(), parseInt('7') / 2]",
+            "[3,3.5,8,3]",
+        ),
+        (
+            "m = JSON.parse('[1711846800123, 1000.0]'); [m[0] / 1000, m[0] / m[1]]",
+            "[1711846800,1711846800.123]",
+        ),
+        ("[msg['in']['a\"b'][1][0] / 1000, msg.twice / 2]", "[-1711846800,3.5]"),
+    ]);
+    let whole_message = run_on("1711846800123", "msg / 1000", Language::Tbel);
+    assert_eq!(whole_message.unwrap(), 1_711_846_800);
+}
+
+#[test]
+fn longs_keep_all_their_digits() {
+    assert_values(&[
+        (
+            "[msg.big, msg.huge, '' + msg.big]",
+            r#"[8944500102198304826,12345678901234567891,"8944500102198304826"]"#,
+        ),
+        (
+            "[msg.big + 1L, msg.big % 10L, msg.big & 255, msg.big >> 8]",
+            "[8944500102198304827,6,58,34939453524212128]",
+        ),
+        (
+            "[msg.big == 8944500102198304827L, msg.big > 8944500102198304825L, msg.ts == metadata.ts]",
+            "[false,true,true]",
+        ),
+        ("[msg.ts * 1000000, (1L << 60) | 1]", "[1711846800123000000,1152921504606846977]"),
+        (
+            "[parseLong('9007199254740993'), parseBytesToLong(hexToBytes('7000000000000001')) & 1]",
+            "[9007199254740993,1]",
+        ),
+        (
+            "[longToHex(0x7FFFFFFFFFFFFFFFL), JSON.stringify([msg.big])]",
+            r#"["7FFFFFFFFFFFFFFF","[8944500102198304826]"]"#,
+        ),
+        (
+            "[msg.e, msg.w, '' + msg.w / 3, msg.ts.intValue(), msg.e.intValue()]",
+            r#"[3000000000.0,21,"7",-1845150981,2147483647]"#,
+        ),
+    ]);
+}
+
+#[test]
+fn a_getter_can_be_written_as_a_member() {
+    assert_twins(&[
+        (
+            "m = msg.map; [m.keys, m.values, m.keySet, m.size, m.empty, m.length]",
+            "[['b', 'a'], [2, 1], ['b', 'a'], 2, false, null]",
+        ),
+        ("r = []; foreach (e : msg.map.entrySet) { r.add(e.key) } r", "['b', 'a']"),
+        ("[' a '.trim, msg.keys.toUpperCase, msg.t.toString, new Date(5).time]", "['a', 'K', '25', 5]"),
+    ]);
+}
+
+#[test]
+fn regular_expressions_are_those_of_java() {
+    assert_twins(&[
+        (
+            "['AB' ~= '(?i)ab', 'aB'.matches('a(?i)b'), 'AB'.matches('a(?i)b'), 'aB'.matches('((?i)a)b')]",
+            "[true, true, false, false]",
+        ),
+        ("['É'.matches('(?i)é'), 'É'.matches('(?iu)é'), 'X'.matches('(?i)[^a-z]')]", "[false, true, false]"),
+        (
+            r"['a\nb'.matches('a.b'), 'a\nb'.matches('(?s)a.b'), 'a\nb'.replaceAll('(?m)^', '>')]",
+            r"[false, true, '>a\n>b']",
+        ),
+        (
+            r"['a'.matches('\\p{Alpha}'), 'é'.matches('\\p{L}'), 'a.'.split('\\Q.\\E'), 'ab'.matches('(?x) a b # c')]",
+            "[true, true, ['a'], true]",
+        ),
+        (
+            r"['a\n'.replaceAll('a$', 'b'), '\u00a0'.matches('\\s'), 'a-]'.matches('[\\w-]+]')]",
+            r"['b\n', false, true]",
+        ),
+    ]);
+}
+
+#[test]
+fn dates_are_written_and_read_in_a_named_zone() {
+    let noon = |call: &str| format!("new Date('2026-01-01T12:00:00Z').{call}");
+    assert_twins(&[
+        (&noon("toLocaleTimeString('en-GB', 'America/Sao_Paulo')"), "'09:00:00'"),
+        (&noon("toLocaleString('en-US', 'America/New_York')"), "'1/1/26, 7:00:00 AM'"),
+        (&noon("toLocaleString('uk-UA', 'GMT+13')"), "'02.01.26, 01:00:00'"),
+        (
+            &noon(r#"toLocaleDateString('en-US', '{"timeZone": "UTC", "dateStyle": "full"}')"#),
+            "'Thursday, January 1, 2026'",
+        ),
+        (
+            &noon(
+                r#"toLocaleString('th', JSON.stringify({timeZone: 'Asia/Kolkata', pattern: "yyyy-MM-dd'T'HH:mm:ss.SSSXXX"}))"#,
+            ),
+            "'2026-01-01T17:30:00.000+05:30'",
+        ),
+        ("new Date(2026, 7, 1, 12, 0, 'Europe/Berlin')", "'2026-07-01T10:00:00Z'"),
+        ("new Date(2026, 3, 29, 2, 30, 'Europe/Berlin')", "'2026-03-29T01:30:00Z'"),
+        (
+            "new Date('02:15:30 PM, Sun 10/09/2022', 'hh:mm:ss a, EEE M/d/uuuu', 'en-US', 'America/New_York')",
+            "'2022-10-09T18:15:30Z'",
+        ),
+        ("new Date('20260101 1200+02', 'yyyyMMdd HHmmX')", "'2026-01-01T10:00:00Z'"),
+        ("d = new Date('2026-01-31T00:00:00Z'); d.addMonths(1); d.addHours(-1); d", "'2026-02-27T23:00:00Z'"),
+    ]);
+    assert_errors(
+        Code::ScriptFailed,
+        &[
+            (&noon("toLocaleString('en-US', 'Mars/Olympus')"), "unknown time zone Mars/Olympus"),
+            (&noon("toLocaleString('en-US', '+03:00')"), "GMT+03:00"),
+            (&noon("toLocaleString('th', 'UTC')"), "give a pattern"),
+            (&noon(r#"toLocaleString('de', '{"pattern": "MMMM"}')"#), "no words for the month"),
+            (&noon(r#"toLocaleString('en', '{"pattern": "z"}')"#), "letter z"),
+            ("new Date(2026, 2, 30, 'UTC')", "no such date"),
+            ("new Date('1.2.2026', 'd.M.y')", "time of day"),
+        ],
+    );
 }
 
 #[test]
@@ -261,11 +434,10 @@ fn failures_at_run_time_name_the_line() {
             ("msg.toUnmodifiable().put('a', 1)", "TypeError"),
             ("parseInt('12x')", "Error"),
             ("parseHexToInt('FFFFFFFF')", "does not fit"),
-            ("parseLong('9007199254740993')", "beyond 2^53"),
-            ("parseBytesToLong(hexToBytes('7000000000000001')) & 1", "beyond 2^53"),
-            ("(1L << 60) | 1", "beyond 2^53"),
+            ("Long.MAX_VALUE * 2", "does not fit a long"),
+            ("7L / 0", "division by zero"),
             ("isInsidePolygon(1, 1, 'x')", "perimeter"),
-            (r"'a'.matches('\\p{Alpha}')", "only Java"),
+            ("'a'.matches('a+' + '+')", "only Java"),
             ("t = 'abc'; while (true) { t += t }", "memory"),
         ],
     );
@@ -292,7 +464,9 @@ fn untranslatable_scripts_are_refused_with_line_and_column() {
             ("a = 1\nb = 2", "line 2, column 1: expected `;`"),
             ("'abc", "not closed"),
             ("1B", "this form of number"),
-            ("1 & 0x7FFFFFFFFFFFFFFFL", "column 5: an integer of more than 53 significant bits"),
+            ("1 & 0xFFFFFFFFFFFFFFFFL", "column 5: this form of number"),
+            ("\nmsg.keys ~= 'a++'", "line 2, column 13: the regular expression has a possessive quantifier"),
+            ("'a'.split('(')", "line 1, column 11: invalid regular expression"),
             ("1 = 2", "can be assigned"),
             ("\nbreak;", "line 2"),
             (&"(".repeat(40_000), "nested more than"),
@@ -309,7 +483,8 @@ fn untranslatable_scripts_are_refused_with_line_and_column() {
 fn the_manual_lists_every_function_and_method() {
     let manual = include_str!("../../../../docs/rule-scripts.md");
     let words = Vec::from_iter(manual.split(|c: char| !c.is_alphanumeric() && c != '_'));
-    let names = definitions(include_str!("helpers.js")).chain(definitions(include_str!("methods.js")));
+    let sources = [include_str!("helpers.js"), include_str!("methods.js"), include_str!("dates.js")];
+    let names = sources.into_iter().flat_map(definitions);
     let missing = names.flat_map(|(name, _)| name.split('.')).filter(|name| !words.contains(name));
     assert_eq!(Vec::from_iter(missing), [""; 0]);
 }

@@ -1,0 +1,26 @@
+//! Local time in a named zone, for both languages.
+
+use model::Zone;
+use rquickjs::{Ctx, Function, Object};
+
+use super::preempt::uninterruptible;
+
+/// No zone has a longer name.
+const NAME_BYTES_MAX: usize = 64;
+
+/// The object that `calendar.js` describes.
+pub(super) fn load<'js>(ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
+    let create: Function<'js> = ctx.eval(include_str!("calendar.js"))?;
+    create.call((Function::new(ctx.clone(), zone_offset)?,))
+}
+
+/// Seconds east of UTC at an instant, or with `is_local` at a wall-clock time. `None` for an unknown zone.
+fn zone_offset(name: rquickjs::String<'_>, seconds: i64, is_local: bool) -> Option<i32> {
+    uninterruptible(|| {
+        let name = name.to_string().ok().filter(|name| name.len() <= NAME_BYTES_MAX)?;
+        Some(match Zone::parse(&name)? {
+            Zone::Named(zone) if is_local => zone.offset_at_local(seconds),
+            zone => zone.offset_at(seconds),
+        })
+    })
+}

@@ -1,0 +1,185 @@
+// TBEL's numbers and their operators.
+//
+// An int is a number that fits 32 bits, and a long is a BigInt. A double is any other number, unless it is whole: then
+// it is a $Whole, so that `ts / 1000.0` differs from `ts / 1000`. A float is the double with the same decimal digits.
+
+// A key that no map has.
+const $VALUE = Symbol();
+
+class $Whole {
+  constructor(value) {
+    this[$VALUE] = value;
+  }
+  valueOf() {
+    return this[$VALUE];
+  }
+  toString() {
+    return String(this[$VALUE]);
+  }
+  // Without its fraction, the next script would read a large one as a long.
+  toJSON() {
+    const x = this[$VALUE];
+    return (x | 0) === x || Math.abs(x) >= 1e21 ? x : JSON.rawJSON(`${x}.0`);
+  }
+}
+
+BigInt.prototype.toJSON = function () {
+  const x = Number(this);
+  return Number.isSafeInteger(x) ? x : JSON.rawJSON(String(this));
+};
+
+const $isInteger = Number.isInteger;
+const $double = (x) => ($isInteger(x) ? new $Whole(x) : x);
+const $plain = (x) => x?.[$VALUE] ?? x;
+const $isInt = (x) => typeof x === 'number' && (x | 0) === x;
+const $isIntegral = (x) => (typeof x === 'number' ? (x | 0) === x : typeof x === 'bigint');
+const $isNumber = (x) => typeof x === 'number' || typeof x === 'bigint' || x?.[$VALUE] !== undefined;
+const $isWhole = (x) => $isIntegral(x) || x instanceof $Whole;
+const $isNumeric = (x) => (typeof x === 'string' ? /^-?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/.test(x) : $isNumber(x));
+const $number = (x) =>
+  typeof x === 'number' ? x : (x?.[$VALUE] ?? ($isNumeric(x) ? Number(x) : $wrongType(x, 'a number')));
+const $integer = (x) => ($isInt(x) ? x : Number.isInteger($number(x)) ? Number(x) : $fail('expected an integer'));
+
+// The number that a text spells.
+function $literal(text) {
+  const x = Number(text);
+  if (!$isInteger(x)) return x;
+  if (text.includes('.') || text.includes('e') || text.includes('E')) return new $Whole(x);
+  return (x | 0) === x ? x | 0 : BigInt(text);
+}
+
+const $typed = (x) => (typeof x === 'number' || $isNumber(x) ? x : $isNumeric(x) ? $literal(x) : $wrongType(x, 'a number'));
+
+// The shortest decimal that identifies the 32-bit float, as Java prints it.
+function $float(x) {
+  const exact = Math.fround(x);
+  for (let digits = 1; digits <= 9; digits++) {
+    const short = Number(exact.toPrecision(digits));
+    if (Math.fround(short) === exact) return $double(short);
+  }
+  return exact;
+}
+
+// Java's casts: an integer loses its high bits, and a double stops at the end of the range.
+function $toInt(value) {
+  if ($isInt(value)) return value;
+  const x = $typed(value);
+  return typeof x === 'bigint' ? Number(BigInt.asIntN(32, x)) : Math.max(-(2 ** 31), Math.min(x, 2 ** 31 - 1)) | 0;
+}
+
+function $toLong(value) {
+  const x = $plain($typed(value));
+  if (typeof x === 'bigint') return BigInt.asIntN(64, x);
+  return x >= 2 ** 63 ? $LONG_MAX : BigInt(Math.trunc(Math.max(x, -(2 ** 63))) || 0);
+}
+
+const $LONG_MAX = 2n ** 63n - 1n;
+const $LONG_MIN = -(2n ** 63n);
+const $isLong = (big) => big <= $LONG_MAX && big >= $LONG_MIN;
+
+// `operate` takes two numbers or two BigInts. Integers are exact, and two ints give a long if they must.
+function $arithmetic(left, right, operate) {
+  const a = typeof left === 'number' || typeof left === 'bigint' ? left : $typed(left);
+  const b = typeof right === 'number' || typeof right === 'bigint' ? right : $typed(right);
+  if (typeof a === 'object' || typeof b === 'object') return $double(operate($number(a), $number(b)));
+  if ((typeof a === 'number' && (a | 0) !== a) || (typeof b === 'number' && (b | 0) !== b)) {
+    return $double(operate(Number(a), Number(b)));
+  }
+  if (typeof a === 'number' && typeof b === 'number') {
+    const x = operate(a, b);
+    if ((x | 0) === x) return x | 0;
+  }
+  const exact = operate(typeof a === 'number' ? BigInt(a) : a, typeof b === 'number' ? BigInt(b) : b);
+  // A message can have integers of any size.
+  return $isLong(exact) || !$isLong(a) || !$isLong(b) ? exact : $fail('the result does not fit a long; use (double)');
+}
+
+const $sum = (a, b) => a + b;
+const $difference = (a, b) => a - b;
+const $product = (a, b) => a * b;
+const $remainder = (a, b) => a % b;
+
+function $sub(a, b) {
+  if (typeof a === 'number' && typeof b === 'number') {
+    const x = a - b;
+    if ((x | 0) === x ? (a | 0) === a : !$isInteger(x)) return x;
+  }
+  return $arithmetic(a, b, $difference);
+}
+
+function $mul(a, b) {
+  if (typeof a === 'number' && typeof b === 'number') {
+    const x = a * b;
+    if ((a | 0) !== a || (b | 0) !== b) return $isInteger(x) ? new $Whole(x) : x;
+    if ((x | 0) === x) return x | 0;
+  }
+  return $arithmetic(a, b, $product);
+}
+
+function $mod(a, b) {
+  if (typeof a === 'number' && typeof b === 'number' && (a | 0) === a && (b | 0) === b && b !== 0) return (a % b) | 0;
+  return $arithmetic(a, b, $remainder);
+}
+
+// Drops the fraction if both values are integers.
+function $quotient(a, b) {
+  if (!$isIntegral(a) || !$isIntegral(b)) return $div(a, b);
+  if (b == 0) $fail('division by zero');
+  return typeof a === 'number' && typeof b === 'number' ? (a / b) | 0 : BigInt(a) / BigInt(b);
+}
+
+// Two ints or two longs keep the fraction. An int and a long drop it, and so do an integer and a text.
+function $div(a, b) {
+  if (typeof a === 'number' && typeof b === 'number') {
+    const x = a / b;
+    return $isInteger(x) ? new $Whole(x) : x;
+  }
+  if (typeof a === 'bigint' && typeof b === 'number' && (b | 0) === b && b !== 0) return a / BigInt(b);
+  if (typeof a !== typeof b && typeof a !== 'object' && typeof b !== 'object') {
+    if ($isIntegral(a) && $isIntegral(b)) return $quotient(a, b);
+    if ($isIntegral(a) || $isIntegral(b)) {
+      const [x, y] = [$typed(a), $typed(b)];
+      if ($isIntegral(x) && $isIntegral(y)) return $quotient(x, y);
+      if (typeof a === 'string' || typeof b === 'string') {
+        const whole = $toLong($double(Number(x) / Number(y)));
+        return typeof a === 'bigint' || typeof b === 'bigint' ? whole : $literal(String(whole));
+      }
+    }
+  }
+  return $double($number(a) / $number(b));
+}
+
+function $pow(left, right) {
+  const [a, b] = [$typed(left), $typed(right)];
+  const x = Number(a) ** Number(b);
+  if (!$isIntegral(a) || !$isIntegral(b) || b < 0) return $double(x);
+  if (typeof a === 'number' && typeof b === 'number') return (x | 0) === x ? x : $double(x);
+  return Math.abs(x) < 2 ** 63 ? BigInt(a) ** BigInt(b) : $double(x);
+}
+
+const $negate = (x) => (typeof x === 'number' && x !== 0 && x > -(2 ** 31) ? -x : $mul(x, -1));
+
+// Bit operations use 32 bits, unless an operand is a long. A whole double counts as the integer with its value.
+const $bits = (x) => (typeof x === 'bigint' ? x : $isIntegral($typed(x)) ? $typed(x) : $literal(String($integer(x))));
+const $big = (x) => BigInt($bits(x));
+
+function $bitwise(left, right, operate) {
+  const [a, b] = [$bits(left), $bits(right)];
+  return typeof a === 'number' && typeof b === 'number' ? operate(a, b) : operate(BigInt(a), BigInt(b));
+}
+
+function $shift(left, right, ofInt, ofLong) {
+  const [a, count] = [$bits(left), $big(right) & 63n];
+  return typeof a === 'number' ? ofInt(a, Number(count)) : BigInt.asIntN(64, ofLong(a, count));
+}
+
+const $areInts = (a, b) => typeof a === 'number' && typeof b === 'number' && (a | 0) === a && (b | 0) === b;
+const $left = (a, b) => a << b;
+const $right = (a, b) => a >> b;
+const $and = (a, b) => ($areInts(a, b) ? a & b : $bitwise(a, b, (x, y) => x & y));
+const $or = (a, b) => ($areInts(a, b) ? a | b : $bitwise(a, b, (x, y) => x | y));
+const $xor = (a, b) => ($areInts(a, b) ? a ^ b : $bitwise(a, b, (x, y) => x ^ y));
+const $shl = (a, b) => ($areInts(a, b) ? a << b : $shift(a, b, $left, $left));
+const $shr = (a, b) => ($areInts(a, b) ? a >> b : $shift(a, b, $right, $right));
+const $ushr = (a, b) =>
+  $areInts(a, b) ? (a >>> b) | 0 : $shift(a, b, (x, n) => (x >>> n) | 0, (x, n) => BigInt.asUintN(64, x) >> n);
