@@ -1,13 +1,19 @@
 //! The web console, in headless Chromium.
 
+use std::ffi::OsStr;
 use std::path::Path;
 
+use crate::support::mosquitto::Mosquitto;
 use crate::support::{Server, pytest_in_browser};
 
 fn browse(page: &str) {
+    browse_with(page, &[]);
+}
+
+fn browse_with(page: &str, more: &[(&str, &OsStr)]) {
     let screenshots = Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots");
     let variables = [("TIDEMARK_TEST_SCREENSHOTS", screenshots.as_os_str())];
-    pytest_in_browser(&Server::start(), &format!("console/test_{page}.py"), &variables);
+    pytest_in_browser(&Server::start(), &format!("console/test_{page}.py"), &[&variables[..], more].concat());
 }
 
 #[test]
@@ -36,8 +42,9 @@ fn topics() {
 }
 
 #[test]
-fn integrations() {
-    browse("integrations");
+fn integrations_and_sources() {
+    let broker = Mosquitto::start();
+    browse_with("integrations", &[("TIDEMARK_TEST_BROKER_PORT", OsStr::new(&broker.port().to_string()))]);
 }
 
 #[test]

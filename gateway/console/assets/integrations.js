@@ -1,4 +1,4 @@
-// The form of an integration: conditional fields, lists, stored secrets and the field that an error names.
+// The form of an integration or a source: conditional fields, lists, stored secrets and the field that an error names.
 
 import { find } from "./dom.js";
 

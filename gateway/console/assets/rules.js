@@ -1,4 +1,4 @@
-// The rules pages: reads a chosen chain file, and puts the cursor at an error in the node editor.
+// The rules pages: reads the chosen chain files, and puts the cursor at an error in the node editor.
 
 import { errorNotice, find } from "./dom.js";
 
@@ -50,15 +50,23 @@ function handleImport(form) {
   // Otherwise choosing the same file again, after correcting it, would be no change.
   chooser.addEventListener("click", () => (chooser.value = ""));
   chooser.addEventListener("change", async () => {
-    const file = chooser.files?.[0];
-    if (!file) return;
+    const files = [...(chooser.files ?? [])];
+    if (files.length === 0) return;
     text.value = "";
     output.replaceChildren();
-    try {
-      text.value = await readText(file, Number(chooser.dataset["bytesMax"]));
-    } catch (error) {
-      output.append(errorNotice(`Cannot read ${file.name}: ${error instanceof Error ? error.message : error}`));
+    const texts = [];
+    for (const file of files) {
+      try {
+        const json = await readText(file, Number(chooser.dataset["bytesMax"]));
+        // The server could name only a place in the joined text.
+        if (files.length > 1) JSON.parse(json);
+        texts.push(json);
+      } catch (error) {
+        output.append(errorNotice(`Cannot read ${file.name}: ${error instanceof Error ? error.message : error}`));
+        return;
+      }
     }
+    text.value = texts.length > 1 ? `[${texts.join(",\n")}]` : texts.join("");
   });
 }
 

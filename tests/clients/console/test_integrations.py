@@ -1,6 +1,7 @@
-"""The Integrations pages. Every sink is a loopback port that the test has bound."""
+"""The Integrations and Sources pages. Every sink is a loopback port that the test has bound."""
 
 import base64
+import os
 import queue
 import re
 import socket
@@ -11,6 +12,7 @@ from urllib.parse import urlencode
 
 import pytest
 import requests
+from paho.mqtt import publish
 from playwright.sync_api import expect
 
 ROOT = ("root", "taosdata")
@@ -118,6 +120,10 @@ def test_an_http_integration_from_creation_to_deletion(page, sql, topic, receive
     expect(field(page, "Token")).to_be_hidden()
     page.get_by_label("Authentication").select_option("bearer")
     field(page, "Token").fill(SECRET)
+    field(page, "Body template").fill('{"text":\n "$[note]"}')
+    expect(field(page, "Retries")).to_have_value("0")
+    expect(page.get_by_label("When a message fails")).to_have_value("RETRY_ALL")
+    page.get_by_label("When a message fails").select_option("SKIP_ALL")
 
     # An error leads to its field, also inside the closed section.
     page.get_by_text("Advanced").click()
@@ -141,7 +147,8 @@ def test_an_http_integration_from_creation_to_deletion(page, sql, topic, receive
     press(page, "Create")
     expect(page.get_by_role("heading", level=1)).to_have_text(HOSTILE)
     sql(f"INSERT INTO {topic}.t VALUES (1, 'first')")
-    _, path, headers, _ = receiver.requests.get(timeout=WAIT_SEC)
+    _, path, headers, body = receiver.requests.get(timeout=WAIT_SEC)
+    assert body == b'{"text":\n "first"}'
     assert (path, headers["x-line"], headers["authorization"]) == ("/in/t", "7", f"Bearer {SECRET}")
     expect(stat(page, "Processed")).to_have_text("1")
     assert SECRET not in page.content()
@@ -151,7 +158,7 @@ def test_an_http_integration_from_creation_to_deletion(page, sql, topic, receive
     receiver.status = 500
     sql(f"INSERT INTO {topic}.t VALUES " + " ".join(f"({ts}, {quoted(HOSTILE)})" for ts in range(2, 55)))
     page.get_by_role("link", name="Dead letters").click()
-    expect(page.locator("#dead-letter-count")).to_contain_text("53 in")
+    expect(page.locator("#dead-letter-count")).to_contain_text("53 kept")
     page.get_by_role("link", name="Show the newest").click()
     page.get_by_role("link", name="Next").click()
     expect(page.locator("tbody tr")).to_have_count(3)
@@ -159,6 +166,10 @@ def test_an_http_integration_from_creation_to_deletion(page, sql, topic, receive
     expect(page.locator("tbody tr").last).to_contain_text("500")
     expect(page.locator("pre").last).to_contain_text(re.compile('"ts":2,.*<img src=x'))
     screenshot(page, "integrations-dead-letters")
+    receiver.status = 200
+    press(page, "Retry all")
+    expect(page.locator("#toast")).to_contain_text("53 dead letters")
+    expect(page.locator("#dead-letter-count")).to_contain_text(re.compile(r"^0 kept"))
     page.get_by_role("link", name="Events").click()
     page.get_by_role("link", name="Errors").click()
     page.get_by_role("link", name="Next").click()
@@ -235,7 +246,6 @@ def test_an_edit_keeps_secrets_and_keys_that_the_form_lacks(page, api, topic, re
         assert api(f"events/INTEGRATION/{before['id']}/LC_EVENT")["totalElements"] == 1
 
         page.get_by_role("link", name="Edit").click()
-        page.get_by_text("Advanced").click()
         field(page, "Retries").fill("9")
         press(page, "Save")
         expect(page.locator("#toast")).to_contain_text(f"Saved {sink}")
@@ -267,6 +277,8 @@ def test_the_other_forms_and_a_list_with_the_failed_first(open_console, sql, api
         "Kafka": {"Bootstrap servers": f"127.0.0.1:{number}", "Kafka topic": "out"},
         "PostgreSQL": server | {"Database": "plant", "Table": "alerts", "User name": "ann"},
         "MQTT": server | {"Client id": "bridge"},
+        "Redis": server | {"Stream": "alerts", "Entries to keep": "1000"},
+        "RabbitMQ": server | {"Routing key": "alerts"},
     }
     sql(f"CREATE INTEGRATION alerts TYPE HTTP FROM TOPIC {topic} WITH ('restEndpointUrl' = '{receiver.url}')")
     for sink, values in forms.items():
@@ -288,13 +300,14 @@ def test_the_other_forms_and_a_list_with_the_failed_first(open_console, sql, api
     assert api("integrations?textSearch=MQTT")["data"][0]["configuration"] == {
         "topicFilters": ["plant/#"],
         "clientConfiguration": {"host": "127.0.0.1", "port": number, "clientId": "bridge", "useMsgQoS": False},
+        "delivery": {"ackStrategy": "RETRY_ALL", "retries": 0},
     }
 
     page.goto("/console/integrations")
-    expect(page.locator("tbody .badge")).to_have_text(["Failed", "Active", "Disabled", "Disabled"])
+    expect(page.locator("tbody .badge")).to_have_text(["Failed", "Active", *["Disabled"] * 4])
     expect(page.locator("tbody tr").first).to_contain_text("refused")
     screenshot(page, "integrations")
-    page.get_by_role("link", name="Disabled 2").click()
+    page.get_by_role("link", name="Disabled 4").click()
     page.get_by_role("searchbox").fill("KAF")
     page.keyboard.press("Enter")
     expect(page.locator("tbody a")).to_have_text(["to Kafka"])
@@ -303,6 +316,58 @@ def test_the_other_forms_and_a_list_with_the_failed_first(open_console, sql, api
         page.goto(f"/console/integration{path}")
         assert page.evaluate("document.documentElement.scrollWidth") <= 400, name
         screenshot(page, f"integrations-narrow-{name}")
+
+
+def test_a_source_from_creation_to_deletion(page, sql, new_database, port, screenshot):
+    database, broker = new_database("VGROUPS 1"), int(os.environ["TIDEMARK_TEST_BROKER_PORT"])
+    page.goto("/console/sources")
+    page.get_by_role("link", name=re.compile("^MQTT")).click()
+    values = {"Name": HOSTILE, "Host": "127.0.0.1", "Port": str(broker), "Topic filters": "plant/+/power\nother/#"}
+    for label, value in (values | {"Database": database, "Super table": "meters", "Child table": "${key}"}).items():
+        field(page, label).fill(value)
+    press(page, "Create")
+    expect(page.get_by_role("alert")).to_contain_text("unknown variable ${key}")
+    field(page, "Child table").fill("m_$[meter]")
+    press(page, "Add tag")
+    page.keyboard.type("plant\t${topic[1]}")
+    press(page, "Check connection")
+    expect(page.get_by_text("The connection works")).to_be_visible()
+    screenshot(page, "sources-form")
+    press(page, "Create")
+    expect(page.locator("h1 + .badge")).to_have_text("Active")
+    screenshot(page, "sources-detail")
+
+    # A message that the mapping cannot store is retried after the mapping is corrected.
+    publish.single("plant/7/power", '{"voltage": 231}', qos=1, hostname="127.0.0.1", port=broker)
+    page.get_by_role("link", name="Dead letters").click()
+    expect(page.locator("#dead-letter-count")).to_contain_text("1 kept")
+    page.get_by_role("link", name="Edit").click()
+    press(page, "Save")
+    expect(page.locator("#toast")).to_contain_text("Nothing was changed")
+    page.get_by_role("link", name="Edit").click()
+    field(page, "Child table").fill("m_${topic[1]}")
+    press(page, "Save")
+    page.get_by_role("link", name="Dead letters").click()
+    press(page, "Retry all")
+    expect(page.locator("#toast")).to_contain_text("stored the rows of 1 dead letter")
+    assert sql(f"SELECT tbname, plant, voltage FROM {database}.meters") == [["m_7", "7", 231]]
+    confirm(page, "Delete", "Its tables stay")
+    expect(page.get_by_text("No sources")).to_be_visible()
+
+    # Line protocol needs no table.
+    page.get_by_role("link", name=re.compile("^Kafka")).click()
+    page.get_by_label("Payload format").select_option("LINE")
+    page.get_by_label("Start at once").uncheck()
+    servers = f"127.0.0.1:{port.getsockname()[1]}"
+    values = {"Name": "lines", "Bootstrap servers": servers, "Kafka topics": "telegraf", "Database": database}
+    for label, value in values.items():
+        field(page, label).fill(value)
+    press(page, "Create")
+    expect(page.locator("h1 + .badge")).to_have_text("Disabled")
+    page.get_by_role("navigation", name="Main").get_by_role("link", name="Sources").click()
+    expect(page.locator("tbody tr")).to_contain_text(re.compile(f"lines.*Kafka.*telegraf.*{database}"))
+    screenshot(page, "sources")
+    sql("DROP SOURCE lines")
 
 
 def test_a_user_sees_and_changes_only_their_own(open_console, sql, topic, receiver):

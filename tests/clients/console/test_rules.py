@@ -149,9 +149,29 @@ def test_a_chain_is_imported_fed_and_edited(page, sql, new_database, screenshot)
     expect(row_of(page, "Errors", "sensor fault")).to_be_visible()
     expect(row_of(page, "Partitions", "climate")).to_be_visible()
     screenshot(page, "rules-queue")
+    page.get_by_role("button", name="Retry all").click()
+    expect(page.locator("#toast")).to_contain_text("put 1 dead letter back")
     page.get_by_role("button", name="Unbind").click()
     confirm(page, "Unbind climate from queue alerts")
     expect(page.locator("#queue-status")).to_contain_text("Unused")
+
+
+def test_several_files_are_imported_together(page, sql):
+    foreign = "11111111-2222-3333-4444-555555555555"
+    caller = chain_file("caller", ("flow.TbRuleChainInputNode", {"ruleChainId": foreign}))
+    texts = [caller, chain_file("called", ("flow.TbAckNode", {}))]
+    files = [{"name": "chain.json", "mimeType": "application/json", "buffer": text.encode()} for text in texts]
+    page.goto("/console/rules")
+    page.locator("#import [type=file]").set_input_files(files)
+    expect(page.get_by_label("Or paste")).to_have_value(re.compile("called"))
+    page.get_by_label("Refuse unsupported").check()
+    page.get_by_role("button", name="Import", exact=True).click()
+    expect(page.get_by_role("alert")).to_contain_text(foreign)
+    page.locator("#import [name=links]").fill(f"{foreign}=called")
+    page.get_by_role("button", name="Import", exact=True).click()
+    expect(page.locator("#import")).to_contain_text("Imported caller, called.")
+    for name in ["caller", "called"]:
+        sql(f"DROP RULE CHAIN {name}")
 
 
 def test_replacing_and_deleting_ask_first(page, sql):
@@ -181,9 +201,9 @@ def test_an_edit_keeps_secrets_and_stubs(http, sql):
     root, author, guest = Client(http), Client(http, "author", PASSWORD), Client(http, "guest", PASSWORD)
     # No queue feeds this chain, so it calls nothing.
     call = {"restEndpointUrlPattern": f"http://{http}/hook", "headers": {"Authorization": "hidden-value"}}
-    file = chain_file("calls", ("rest.TbRestApiCallNode", call), ("profile.TbDeviceProfileNode", {}))
-    assert "0x7121" in author.post("rules/import", text=file).text
-    assert "Imported" in author.post("rules/import", text=file, stub="true").text
+    file = chain_file("calls", ("rest.TbRestApiCallNode", call), ("sms.TbSendSmsNode", {}))
+    assert "0x7121" in author.post("rules/import", text=file, strict="true").text
+    assert "Imported" in author.post("rules/import", text=file).text
 
     page = author.get("chain", name="calls").text
     editor = author.get("chain", name="calls", node=re.search(r"node=(\d+)", page)[1]).text

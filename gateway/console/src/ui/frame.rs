@@ -8,20 +8,29 @@ pub(crate) enum Section {
     Overview,
     Query,
     Topics,
+    Sources,
     Integrations,
     Rules,
     Rejected,
 }
 
 impl Section {
-    const ALL: [Self; 6] =
-        [Self::Overview, Self::Query, Self::Topics, Self::Integrations, Self::Rules, Self::Rejected];
+    const ALL: [Self; 7] = [
+        Self::Overview,
+        Self::Query,
+        Self::Topics,
+        Self::Sources,
+        Self::Integrations,
+        Self::Rules,
+        Self::Rejected,
+    ];
 
     pub const fn path(self) -> &'static str {
         match self {
             Self::Overview => "/console/",
             Self::Query => "/console/query",
             Self::Topics => "/console/topics",
+            Self::Sources => "/console/sources",
             Self::Integrations => "/console/integrations",
             Self::Rules => "/console/rules",
             Self::Rejected => "/console/rejected",
@@ -33,6 +42,7 @@ impl Section {
             Self::Overview => "Overview",
             Self::Query => "Query",
             Self::Topics => "Topics",
+            Self::Sources => "Sources",
             Self::Integrations => "Integrations",
             Self::Rules => "Rules and streams",
             Self::Rejected => "Rejected values",
@@ -44,7 +54,9 @@ impl Section {
             Self::Overview => &["chart.css", "chart.js", "overview.css"],
             Self::Query => &["chart.css", "chart.js", "query.css", "query.js"],
             Self::Topics => &["chart.css", "chart.js", "topics.css", "topics.js"],
-            Self::Integrations => &["chart.css", "chart.js", "integrations.css", "integrations.js"],
+            Self::Sources | Self::Integrations => {
+                &["chart.css", "chart.js", "integrations.css", "integrations.js"]
+            }
             Self::Rules => &["chart.css", "chart.js", "graph.css", "graph.js", "rules.css", "rules.js"],
             Self::Rejected => &["rejected.css"],
         }

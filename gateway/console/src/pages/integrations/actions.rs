@@ -1,32 +1,34 @@
-//! The buttons that act on a saved integration.
+//! The buttons that act on a saved integration or source.
 
 use engine::Outcome;
+use model::integration::Direction;
 use model::{Code, Error, Result, VgroupId};
-use query::ast::{IntegrationStatement, Statement};
+use query::ast::{IntegrationStatement, SourceStatement, Statement};
 
-use crate::ui::Section;
+use super::{Pages, direction_of};
 use crate::web::{Form, Operator, Reply, navigate};
 
 pub(super) async fn enable(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
-    let note = run(&operator, IntegrationStatement::Enable(name.to_owned())).await?;
+    let note = run_on(&operator, name, IntegrationStatement::Enable, SourceStatement::Enable).await?;
     Ok(navigate(None, &note.unwrap_or_else(|| format!("Enabled {name}."))))
 }
 
 pub(super) async fn disable(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
-    let note = run(&operator, IntegrationStatement::Disable(name.to_owned())).await?;
+    let note = run_on(&operator, name, IntegrationStatement::Disable, SourceStatement::Disable).await?;
     Ok(navigate(None, &note.unwrap_or_else(|| format!("Disabled {name}."))))
 }
 
 pub(super) async fn restart(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
-    run(&operator, IntegrationStatement::Restart(name.to_owned())).await?;
+    run_on(&operator, name, IntegrationStatement::Restart, SourceStatement::Restart).await?;
     Ok(navigate(None, &format!("Restarting {name}.")))
 }
 
 pub(super) async fn check(operator: Operator, form: Form) -> Reply {
-    let warnings = run(&operator, IntegrationStatement::Check(form.required("name")?.to_owned())).await?;
+    let name = form.required("name")?;
+    let warnings = run_on(&operator, name, IntegrationStatement::Check, SourceStatement::Check).await?;
     let warnings = warnings.map(|text| format!(" Warning: {}", text.replace('\n', "; "))).unwrap_or_default();
     Ok(navigate(None, &format!("The connection works.{warnings}")))
 }
@@ -45,8 +47,26 @@ pub(super) async fn skip(operator: Operator, form: Form) -> Reply {
 
 pub(super) async fn delete(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
-    run(&operator, IntegrationStatement::Drop { if_exists: false, name: name.to_owned() }).await?;
-    Ok(navigate(Some(Section::Integrations.path()), &format!("Deleted {name}.")))
+    let list = Pages::of(direction_of(&operator, name)).section.path();
+    let of_sink = |name| IntegrationStatement::Drop { if_exists: false, name };
+    let note =
+        run_on(&operator, name, of_sink, |name| SourceStatement::Drop { if_exists: false, name }).await?;
+    let note = note.map(|text| format!(" Note: {}", text.replace('\n', "; "))).unwrap_or_default();
+    Ok(navigate(Some(list), &format!("Deleted {name}.{note}")))
+}
+
+/// Runs the statement for an integration or the one for a source, whichever `name` is.
+async fn run_on(
+    operator: &Operator,
+    name: &str,
+    of_sink: fn(String) -> IntegrationStatement,
+    of_source: fn(String) -> SourceStatement,
+) -> Result<Option<String>> {
+    let statement = match direction_of(operator, name) {
+        Direction::Sink => of_sink(name.to_owned()),
+        Direction::Source => IntegrationStatement::Source(Box::new(of_source(name.to_owned()))),
+    };
+    run(operator, statement).await
 }
 
 /// Returns the statement's note, if it has one.

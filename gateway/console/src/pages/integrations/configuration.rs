@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use serde_json::Value;
 
-use super::form::{Sink, Source, text_of};
+use super::form::{Source, named_template, text_of};
 use super::status::shorten;
 use super::stored::Stored;
 use crate::ui;
@@ -11,11 +11,11 @@ use crate::ui;
 const VALUE_CHARS_MAX: usize = 300;
 
 pub(super) fn render(stored: &Stored) -> Markup {
-    let configuration = stored.entity.get("configuration").unwrap_or(&Value::Null);
+    let configuration = Value::from(stored.form().settings(&stored.entity));
     let mut settings = Vec::new();
-    push_leaves(&[], configuration, &mut settings);
+    push_leaves(&[], &configuration, &mut settings);
     settings.retain(|(path, _)| !matches!(path.as_slice(), [key] if Source::KEYS.contains(key)));
-    let fields: Vec<_> = Sink::of(stored.sink).fields().map(|field| (field.path(), field.label)).collect();
+    let fields: Vec<_> = stored.form().fields().map(|field| (field.path(), field.label)).collect();
     // A key that has a field of its own can also lie inside a list, so an exact match comes first.
     let position = |path: &[&str]| {
         let exact = fields.iter().position(|(known, _)| known == path);
@@ -46,6 +46,11 @@ fn push_leaves<'a>(path: &[&'a str], value: &'a Value, leaves: &mut Vec<(Vec<&'a
         Value::Object(members) => {
             for (key, member) in members {
                 push_leaves(&[path, &[key.as_str()]].concat(), member, leaves);
+            }
+        }
+        Value::Array(items) if path.first() == Some(&"into") => {
+            for (name, template) in items.iter().filter_map(named_template) {
+                leaves.push(([path, &[name]].concat(), template));
             }
         }
         leaf => leaves.push((path.to_vec(), leaf)),

@@ -1,4 +1,4 @@
-//! An integration's page: its state and counters, above one of three tabs.
+//! The page of an integration or a source: its state and counters, above one of three tabs.
 
 use std::sync::Arc;
 
@@ -6,14 +6,15 @@ use axum::Extension;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use maud::{Markup, html};
+use model::Result;
+use model::integration::Direction;
 use model::mqtt::MESSAGES_TOPIC;
-use model::{Code, Error, Result};
 use serde_json::Value;
 
-use super::form::{Sink, Source};
+use super::form::Source;
 use super::status::{self, State};
 use super::stored::Stored;
-use super::{CHECK, DELETE, DETAIL, EDIT, RESTART, SKIP, breadcrumb, configuration, dead_letters, events};
+use super::{CHECK, DELETE, Pages, RESTART, SKIP, breadcrumb, configuration, dead_letters, events};
 use crate::History;
 use crate::rows::Row;
 use crate::ui::chart::{Chart, SERIES_MAX, Series};
@@ -25,33 +26,41 @@ const TABS: [(&str, &str); 3] =
 
 pub(super) async fn page(
     operator: Operator,
+    Extension(direction): Extension<Direction>,
     Extension(history): Extension<Arc<History>>,
     headers: HeaderMap,
 ) -> Response {
-    let content = Box::pin(content(&operator, &history, headers.contains_key(CSRF_HEADER))).await;
-    operator.page(Section::Integrations, operator.params.get("name").unwrap_or("Integration"), content)
+    let content = Box::pin(content(&operator, direction, &history, headers.contains_key(CSRF_HEADER))).await;
+    let pages = Pages::of(direction);
+    operator.page(pages.section, operator.params.get("name").unwrap_or(pages.title), content)
 }
 
-async fn content(operator: &Operator, history: &History, is_refresh: bool) -> Result<Markup> {
-    let stored = Stored::read(operator, operator.params.required("name")?).await?;
-    let (all, id) = (operator.show("SHOW INTEGRATIONS").await?.rows, stored.id.to_string());
+async fn content(
+    operator: &Operator,
+    direction: Direction,
+    history: &History,
+    is_refresh: bool,
+) -> Result<Markup> {
+    let stored = Stored::read(operator, direction, operator.params.required("name")?).await?;
+    let (all, id) = (operator.show(Pages::of(direction).list_sql).await?.rows, stored.id.to_string());
     let row = all.iter().find(|row| row.text("id") == id);
-    let row = row.ok_or_else(|| Error::with(Code::IntegrationNotExist, &stored.name))?;
+    let row = row.ok_or_else(|| direction.missing(&stored.name))?;
     let (tab, body) = match operator.params.get("tab") {
         Some(tab @ "events") => (tab, events::tab(operator, &stored).await),
         Some(tab @ "dead-letters") => (tab, dead_letters::tab(operator, &stored, is_refresh).await),
+        _ if direction == Direction::Source => ("overview", source_overview(operator, &stored, row)),
         _ => ("overview", overview(operator, history, &stored, row)),
     };
     Ok(html! {
-        (breadcrumb())
+        (breadcrumb(direction))
         div #integration data-live {
-            div.heading { h1 { (stored.name) } (State::of(row).badge()) (buttons(operator, row)) }
+            div.heading { h1 { (stored.name) } (State::of(row).badge()) (buttons(operator, direction, row)) }
             (notices(row))
-            (counters(row))
+            (counters(direction, row))
         }
         nav.tabs aria-label="Details" {
             @for (key, label) in TABS {
-                a href=(ui::href(DETAIL, &[("name", &stored.name), ("tab", key)]))
+                a href=(stored.href(&[("tab", key)]))
                     aria-current=[(key == tab).then_some("page")] { (label) }
             }
         }
@@ -59,22 +68,25 @@ async fn content(operator: &Operator, history: &History, is_refresh: bool) -> Re
     })
 }
 
-fn buttons(operator: &Operator, row: &Row) -> Markup {
+fn buttons(operator: &Operator, direction: Direction, row: &Row) -> Markup {
     let name = row.text("name");
     let fields = [("name", name)];
     let action = |label, path| Action { label, path, fields: &fields, confirm: None };
-    let question = format!(
-        "Delete the integration {name}? Its configuration and offsets are deleted, and waiting messages are not \
-         delivered. This cannot be undone."
-    );
+    let loss = match direction {
+        Direction::Sink => {
+            "Its configuration and offsets are deleted, and waiting messages are not delivered."
+        }
+        Direction::Source => "It stops reading, and its dead letters are deleted. Its tables stay.",
+    };
+    let question = format!("Delete the {} {name}? {loss} This cannot be undone.", direction.noun());
     html! {
         div.actions {
             @if operator.engine.require_create_integration(&operator.session).is_ok() {
-                a.button href=(ui::href(EDIT, &fields)) { "Edit" }
+                a.button href=(ui::href(Pages::of(direction).edit, &fields)) { "Edit" }
                 (action("Check connection", CHECK))
             }
             @if State::of(row) != State::Disabled { (action("Restart", RESTART)) }
-            (status::switch(row))
+            (status::switch(direction, row))
             (Action { label: "Delete", path: DELETE, fields: &fields, confirm: Some(&question) })
         }
     }
@@ -102,20 +114,24 @@ fn notices(row: &Row) -> Markup {
     }
 }
 
-fn counters(row: &Row) -> Markup {
+fn counters(direction: Direction, row: &Row) -> Markup {
     let since =
         if row.count("processed").is_some() { "since its executor took it over" } else { "not running" };
-    let backlog = match (row.count("lag_versions"), status::lag_age(row)) {
-        (None, _) => status::UNKNOWN_LAG.to_owned(),
-        (_, Some(age)) => format!("WAL versions, the oldest {age} old"),
-        (_, None) => "WAL versions".to_owned(),
+    let (lag, backlog) = match (direction, row.count("lag_versions"), status::lag_age(row)) {
+        (Direction::Source, ..) => {
+            let unit = if row.count("lag_records").is_some() { "records" } else { status::UNKNOWN_RECORDS };
+            (status::lag_records(row), unit.to_owned())
+        }
+        (_, None, _) => (status::lag(row), status::UNKNOWN_LAG.to_owned()),
+        (_, _, Some(age)) => (status::lag(row), format!("WAL versions, the oldest {age} old")),
+        (_, _, None) => (status::lag(row), "WAL versions".to_owned()),
     };
     html! {
         div.stats {
             (ui::stat("Processed", status::counter(row, "processed"), since))
             (ui::stat("Dead letters", status::counter(row, "errors"), since))
             (ui::stat("Retries", status::counter(row, "retries"), since))
-            (ui::stat("Lag", status::lag(row), backlog))
+            (ui::stat("Lag", lag, backlog))
         }
     }
 }
@@ -131,7 +147,7 @@ fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) 
     html! {
         div #overview data-live {
             div.columns {
-                section.card { h2 { "Details" } (details(operator, stored, row, has_group)) }
+                section.card { h2 { "Details" } (details(operator, stored, row, &inputs(stored, has_group))) }
                 section.card {
                     h2 { "Lag in WAL versions" }
                     @if has_group { (Chart::new("Lag in WAL versions", &series, operator.zone)) } @else {
@@ -146,27 +162,48 @@ fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) 
     }
 }
 
-fn details(operator: &Operator, stored: &Stored, row: &Row, has_group: bool) -> Markup {
-    let source = Source::of(&stored.entity);
-    let (executors, group) = (row.text("executors"), stored.id.group());
-    let created_ms = stored.entity.get("createdTime").and_then(Value::as_i64);
+fn source_overview(operator: &Operator, stored: &Stored, row: &Row) -> Markup {
+    let flow = html! {
+        dt { "Reads" } dd { code { (row.text("reads")) } }
+        dt { "Writes to" } dd { code { (row.text("target")) } }
+        dt { "Bad values" } dd { a href=(Section::Rejected.path()) { "Rejected values" } }
+    };
     html! {
-        dl.integration-details {
-            dt { "Type" } dd { (Sink::of(stored.sink).label) }
-            dt { @if source.is_mqtt { "MQTT filters" } @else { "Topics" } }
-            dd {
-                @for &name in &source.names {
-                    div {
-                        @if source.is_mqtt { code { (name) } } @else {
-                            a href=(ui::href("/console/topic", &[("name", name)])) { (name) }
-                            @if has_group {
-                                " · "
-                                a href=(ui::href("/console/group", &[("topic", name), ("name", &group)])) { "offsets" }
-                            }
+        div #overview data-live {
+            section.card { h2 { "Details" } (details(operator, stored, row, &flow)) }
+            section.card { h2 { "Configuration" } (configuration::render(stored)) }
+        }
+    }
+}
+
+fn inputs(stored: &Stored, has_group: bool) -> Markup {
+    let (source, group) = (Source::of(&stored.entity), stored.id.group());
+    html! {
+        dt { @if source.is_mqtt { "MQTT filters" } @else { "Topics" } }
+        dd {
+            @for &name in &source.names {
+                div {
+                    @if source.is_mqtt { code { (name) } } @else {
+                        a href=(ui::href("/console/topic", &[("name", name)])) { (name) }
+                        @if has_group {
+                            " · "
+                            a href=(ui::href("/console/group", &[("topic", name), ("name", &group)])) { "offsets" }
                         }
                     }
                 }
             }
+        }
+    }
+}
+
+/// `flow` are the entries that say what it reads and writes.
+fn details(operator: &Operator, stored: &Stored, row: &Row, flow: &Markup) -> Markup {
+    let executors = row.text("executors");
+    let created_ms = stored.entity.get("createdTime").and_then(Value::as_i64);
+    html! {
+        dl.integration-details {
+            dt { "Type" } dd { (stored.form().label) }
+            (flow)
             dt { "Executor" } dd { @if executors.is_empty() { "none" } @else { (executors.replace(',', ", ")) } }
             dt { "Owner" } dd { (row.text("owner")) }
             dt { "Created" } dd { @if let Some(ms) = created_ms { (format::time(ms, operator.zone)) } }

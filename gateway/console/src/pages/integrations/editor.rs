@@ -1,51 +1,60 @@
-//! The pages that create and edit an integration, and their Save and Check buttons.
+//! The pages that create and edit an integration or a source, and their Save and Check buttons.
 
+use axum::Extension;
 use axum::response::Response;
 use maud::{Markup, html};
-use model::integration::SinkType;
+use model::integration::{Direction, SinkType};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
 
 use super::form::{self, Sink};
 use super::stored::Stored;
-use super::{CHECK_FORM, SAVE, breadcrumb, detail_href};
-use crate::ui::{self, Section, Tone};
+use super::{CHECK_FORM, Pages, SAVE, breadcrumb, detail_href};
+use crate::ui::{self, Tone};
 use crate::web::{Form, Operator, Reply, fragment, navigate};
 
-pub(super) async fn new_page(operator: Operator) -> Response {
-    operator.page(Section::Integrations, "New integration", new_content(&operator).await)
+pub(super) async fn new_page(operator: Operator, Extension(direction): Extension<Direction>) -> Response {
+    let content = new_content(&operator, direction).await;
+    operator.page(Pages::of(direction).section, &format!("New {}", direction.noun()), content)
 }
 
-pub(super) async fn edit_page(operator: Operator) -> Response {
-    operator.page(Section::Integrations, "Edit integration", edit_content(&operator).await)
+pub(super) async fn edit_page(operator: Operator, Extension(direction): Extension<Direction>) -> Response {
+    let content = edit_content(&operator, direction).await;
+    operator.page(Pages::of(direction).section, &format!("Edit {}", direction.noun()), content)
 }
 
-async fn new_content(operator: &Operator) -> Result<Markup> {
-    let Some(sink) = operator.params.get("type").map(str::parse::<SinkType>).transpose()? else {
-        return Ok(titled(
-            operator,
-            "New integration",
-            html! {
-                p.muted { "Choose where to send the messages. The type cannot be changed later." }
-                (form::sink_links())
-            },
-        ));
+async fn new_content(operator: &Operator, direction: Direction) -> Result<Markup> {
+    let Some(name) = operator.params.get("type") else {
+        let choice = if direction == Direction::Sink { "where to send" } else { "where to read" };
+        let content = html! {
+            p.muted { "Choose " (choice) " the messages. The type cannot be changed later." }
+            (form::type_links(direction))
+        };
+        return Ok(titled(operator, direction, &format!("New {}", direction.noun()), content));
     };
-    let title = format!("New {} integration", Sink::of(sink).label);
-    Ok(titled(operator, &title, editor(operator, sink, None).await?))
+    let sink = type_of(direction, name)?;
+    let title = format!("New {} {}", Sink::of(direction, sink).label, direction.noun());
+    Ok(titled(operator, direction, &title, editor(operator, direction, sink, None).await?))
 }
 
-async fn edit_content(operator: &Operator) -> Result<Markup> {
-    let stored = Stored::read(operator, operator.params.required("name")?).await?;
-    let editor = editor(operator, stored.sink, Some(&stored)).await?;
-    Ok(titled(operator, &format!("Edit {}", stored.name), editor))
+async fn edit_content(operator: &Operator, direction: Direction) -> Result<Markup> {
+    let stored = Stored::read(operator, direction, operator.params.required("name")?).await?;
+    let editor = editor(operator, direction, stored.sink, Some(&stored)).await?;
+    Ok(titled(operator, direction, &format!("Edit {}", stored.name), editor))
+}
+
+fn type_of(direction: Direction, name: &str) -> Result<SinkType> {
+    match direction {
+        Direction::Sink => name.parse(),
+        Direction::Source => SinkType::of_source(name),
+    }
 }
 
 /// Names the missing privilege in place of `content`, if there is one.
-fn titled(operator: &Operator, title: &str, content: Markup) -> Markup {
+fn titled(operator: &Operator, direction: Direction, title: &str, content: Markup) -> Markup {
     html! {
         div.integration-editor {
-            (breadcrumb())
+            (breadcrumb(direction))
             h1 { (title) }
             @match operator.engine.require_create_integration(&operator.session) {
                 Ok(()) => (content),
@@ -55,20 +64,27 @@ fn titled(operator: &Operator, title: &str, content: Markup) -> Markup {
     }
 }
 
-async fn editor(operator: &Operator, sink: SinkType, stored: Option<&Stored>) -> Result<Markup> {
-    let topics = operator.show("SHOW TOPICS").await?.rows;
+async fn editor(
+    operator: &Operator,
+    direction: Direction,
+    sink: SinkType,
+    stored: Option<&Stored>,
+) -> Result<Markup> {
+    let topics =
+        if direction == Direction::Sink { operator.show("SHOW TOPICS").await?.rows } else { Vec::new() };
     let topics: Vec<_> = topics.iter().map(|row| row.text("topic_name")).collect();
-    let blank = blank(sink);
+    let blank = blank(direction, sink);
     let back =
-        stored.map_or_else(|| Section::Integrations.path().to_owned(), |stored| detail_href(&stored.name));
+        stored.map_or_else(|| Pages::of(direction).section.path().to_owned(), |stored| stored.href(&[]));
     Ok(html! {
         form #integration-form method="post" action=(SAVE) autocomplete="off" spellcheck="false" {
             input type="hidden" name="type" value=(sink.name());
+            input type="hidden" name="direction" value=(direction.noun());
             @if let Some(stored) = stored {
                 input type="hidden" name="stored" value=(stored.name);
                 input type="hidden" name="fingerprint" value=(stored.fingerprint());
             }
-            (form::render(Sink::of(sink), stored.map_or(&blank, |stored| &stored.entity), &topics))
+            (form::render(Sink::of(direction, sink), stored.map_or(&blank, |stored| &stored.entity), &topics))
             div.integration-footer {
                 div data-output role="status" {}
                 div.actions {
@@ -76,35 +92,51 @@ async fn editor(operator: &Operator, sink: SinkType, stored: Option<&Stored>) ->
                     button formaction=(CHECK_FORM) { "Check connection" }
                     a.button href=(back) { "Cancel" }
                     span.muted.integration-busy { "Waiting for the executor…" }
-                    @if stored.is_some() { span.muted { "A change restarts the integration at its offsets." } }
+                    @if stored.is_some() { span.muted { "A change restarts the " (direction.noun()) " where it stopped." } }
                 }
             }
         }
     })
 }
 
-fn blank(sink: SinkType) -> Value {
-    json!({ "type": sink.name(), "configuration": {} })
+/// What the form of a new one starts with. Unlike SQL, it chooses unlimited retries.
+fn blank(direction: Direction, sink: SinkType) -> Value {
+    match direction {
+        Direction::Sink => {
+            json!({"type": sink.name(), "configuration": {"delivery": {"ackStrategy": "RETRY_ALL", "retries": 0}}})
+        }
+        Direction::Source => json!({"type": sink.name(), "configuration": {}, "into": {"allKeys": true}}),
+    }
+}
+
+fn direction_of(fields: &Form) -> Direction {
+    if fields.get("direction") == Some(Direction::Source.noun()) {
+        Direction::Source
+    } else {
+        Direction::Sink
+    }
 }
 
 pub(super) async fn save(operator: Operator, fields: Form) -> Reply {
-    let (entity, stored) = submitted(&operator, &fields).await?;
+    let direction = direction_of(&fields);
+    let (entity, stored) = submitted(&operator, direction, &fields).await?;
     // Saving would restart the integration.
     if let Some(stored) = stored.as_ref().filter(|stored| stored.entity == entity) {
-        return Ok(navigate(Some(&detail_href(&stored.name)), "Nothing was changed."));
+        return Ok(navigate(Some(&stored.href(&[])), "Nothing was changed."));
     }
-    let saved = operator.services.integrations.save_integration(&operator.session, entity, false).await?;
+    let saved = operator.services.integrations.save_json(&operator.session, direction, entity, false).await?;
     let name = saved.get("name").and_then(Value::as_str).unwrap_or_default();
     let mut notice = format!("{} {name}.", if stored.is_some() { "Saved" } else { "Created" });
     for warning in saved.get("warnings").and_then(Value::as_array).into_iter().flatten() {
         notice.extend([" Warning: ", warning.as_str().unwrap_or_default(), "."]);
     }
-    Ok(navigate(Some(&detail_href(name)), &notice))
+    Ok(navigate(Some(&detail_href(direction, name)), &notice))
 }
 
 pub(super) async fn check(operator: Operator, fields: Form) -> Reply {
-    let (entity, _) = submitted(&operator, &fields).await?;
-    let warnings = operator.services.integrations.check_integration(&operator.session, entity).await?;
+    let direction = direction_of(&fields);
+    let (entity, _) = submitted(&operator, direction, &fields).await?;
+    let warnings = operator.services.integrations.check_json(&operator.session, direction, entity).await?;
     Ok(fragment(html! {
         (ui::notice(Tone::Good, "The connection works. Nothing was saved."))
         @for warning in &warnings { (ui::notice(Tone::Warning, html! { "Warning: " (warning) })) }
@@ -112,18 +144,22 @@ pub(super) async fn check(operator: Operator, fields: Form) -> Reply {
 }
 
 /// The integration that the form describes, and the one that it replaces.
-async fn submitted(operator: &Operator, fields: &Form) -> Result<(Value, Option<Stored>)> {
+async fn submitted(
+    operator: &Operator,
+    direction: Direction,
+    fields: &Form,
+) -> Result<(Value, Option<Stored>)> {
     let Some(name) = fields.get("stored") else {
-        let sink = fields.required("type")?.parse()?;
-        return Ok((form::apply(Sink::of(sink), &blank(sink), fields)?, None));
+        let sink = type_of(direction, fields.required("type")?)?;
+        return Ok((form::apply(Sink::of(direction, sink), &blank(direction, sink), fields)?, None));
     };
-    let stored = Stored::read(operator, name).await?;
+    let stored = Stored::read(operator, direction, name).await?;
     if fields.get("fingerprint") != Some(stored.fingerprint().as_str()) {
         return Err(Error::with(
             Code::InvalidParameters,
-            "the integration was changed after this form was opened",
+            format_args!("the {} was changed after this form was opened", direction.noun()),
         )
         .hint("nothing was saved: reload the page and make your change again"));
     }
-    Ok((form::apply(Sink::of(stored.sink), &stored.entity, fields)?, Some(stored)))
+    Ok((form::apply(stored.form(), &stored.entity, fields)?, Some(stored)))
 }

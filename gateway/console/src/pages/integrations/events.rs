@@ -5,7 +5,6 @@ use model::{Result, Zone};
 use serde_json::Value;
 use services::EventFilter;
 
-use super::DETAIL;
 use super::stored::Stored;
 use crate::ui::{self, Pager, Tone, format};
 use crate::web::Operator;
@@ -21,7 +20,7 @@ pub(super) async fn tab(operator: &Operator, stored: &Stored) -> Markup {
         section #events .card data-live {
             nav.tabs aria-label="Event types" {
                 @for (kind, label) in KINDS {
-                    a href=(ui::href(DETAIL, &[("name", &stored.name), ("tab", "events"), ("kind", kind)]))
+                    a href=(stored.href(&[("tab", "events"), ("kind", kind)]))
                         aria-current=[(kind == chosen).then_some("true")] { (label) }
                 }
             }
@@ -40,7 +39,7 @@ async fn list(operator: &Operator, stored: &Stored) -> Result<Markup> {
     let total = usize::try_from(read(0, 0).await?.total).unwrap_or(usize::MAX);
     if total == 0 {
         let reason = match kind {
-            Some("STATS") => "Statistics are recorded every hour, and when the integration stops.",
+            Some("STATS") => "Statistics are recorded every hour, and at each stop.",
             Some("ERROR") => "A message that fails appears here with its cause.",
             _ => "Each change, start and stop appears here for 30 days.",
         };

@@ -1,53 +1,51 @@
-//! The list of integrations, worst first.
+//! The list of integrations or of sources, worst first.
 
+use axum::Extension;
 use axum::response::Response;
 use gateway_http::Params;
 use maud::{Markup, html};
 use model::Result;
+use model::integration::Direction;
 
 use super::status::{self, State, shorten};
-use super::{NEW, detail_href, form};
+use super::{Pages, detail_href, form};
 use crate::rows::{ROWS_MAX, Row};
-use crate::ui::{self, Pager, Section, Tone};
+use crate::ui::{self, Pager, Tone};
 use crate::web::Operator;
 
-const HEADINGS: [&str; 9] = [
-    "Name",
-    "Type",
-    "Source",
-    "State",
-    "#Processed",
-    "#Dead letters",
-    "#Retries",
-    "#Lag (versions)",
-    "#Action",
-];
-
-pub(super) async fn page(operator: Operator) -> Response {
-    operator.page(Section::Integrations, "Integrations", content(&operator).await)
+pub(super) async fn page(operator: Operator, Extension(direction): Extension<Direction>) -> Response {
+    let pages = Pages::of(direction);
+    operator.page(pages.section, pages.title, content(&operator, direction).await)
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
-    let mut all = operator.show("SHOW INTEGRATIONS").await?;
+async fn content(operator: &Operator, direction: Direction) -> Result<Markup> {
+    let (pages, noun) = (Pages::of(direction), direction.noun());
+    let purpose = match direction {
+        Direction::Sink => "An integration forwards a topic or MQTT messages. Choose where to.",
+        Direction::Source => {
+            "A source stores the messages of a broker that you already run. Choose its kind."
+        }
+    };
+    let mut all = operator.show(pages.list_sql).await?;
     all.rows.sort_by_cached_key(|row| (State::of(row), row.text("name").to_lowercase()));
     let may_create = operator.engine.require_create_integration(&operator.session).is_ok();
     Ok(html! {
         div.heading {
-            h1 { "Integrations" }
-            @if may_create { div.actions { a.button.primary href=(NEW) { "New integration" } } }
+            h1 { (pages.title) }
+            @if may_create { div.actions { a.button.primary href=(pages.new) { "New " (noun) } } }
         }
         div #integrations .card data-live {
             @if all.is_truncated {
-                (ui::notice(Tone::Warning, format!("Only the first {ROWS_MAX} integrations are listed.")))
+                (ui::notice(Tone::Warning, format!("Only the first {ROWS_MAX} {noun}s are listed.")))
             }
             @if !all.rows.is_empty() {
-                (filters(&operator.params, &all.rows))
-                (table(&operator.params, &all.rows))
+                (filters(direction, &operator.params, &all.rows))
+                (table(direction, &operator.params, &all.rows))
             } @else if may_create {
-                (ui::empty("No integrations", "An integration forwards a topic or MQTT messages. Choose where to."))
-                (form::sink_links())
+                (ui::empty(&format!("No {noun}s"), purpose))
+                (form::type_links(direction))
             } @else {
-                (ui::empty("You have no integrations", html! {
+                (ui::empty(&format!("You have no {noun}s"), html! {
                     "To create one, ask root to run "
                     code { "GRANT CREATE INTEGRATION TO " (operator.session.user) } "."
                 }))
@@ -56,9 +54,12 @@ async fn content(operator: &Operator) -> Result<Markup> {
     })
 }
 
-fn filters(params: &Params, all: &[Row]) -> Markup {
+fn filters(direction: Direction, params: &Params, all: &[Row]) -> Markup {
     let (search, chosen) = (params.get("search").unwrap_or_default(), params.get("state"));
-    let link = |state: &str| ui::href(Section::Integrations.path(), &[("state", state), ("search", search)]);
+    let label =
+        if direction == Direction::Sink { "Name, type or source" } else { "Name, type, topic or table" };
+    let link =
+        |state: &str| ui::href(Pages::of(direction).section.path(), &[("state", state), ("search", search)]);
     html! {
         div.integration-filters {
             nav.tabs aria-label="States" {
@@ -75,51 +76,65 @@ fn filters(params: &Params, all: &[Row]) -> Markup {
             }
             form.actions role="search" data-keep {
                 @if let Some(state) = chosen { input type="hidden" name="state" value=(state); }
-                input type="search" name="search" value=(search) aria-label="Name, type or source"
-                    placeholder="Name, type or source";
+                input type="search" name="search" value=(search) aria-label=(label) placeholder=(label);
                 button { "Filter" }
             }
         }
     }
 }
 
-fn table(params: &Params, all: &[Row]) -> Markup {
+fn table(direction: Direction, params: &Params, all: &[Row]) -> Markup {
+    let pages = Pages::of(direction);
+    let (flow, columns, lag): (&[&str], &[&str], _) = match direction {
+        Direction::Sink => (&["Source"], &["source"], "#Lag (versions)"),
+        Direction::Source => (&["Reads", "Writes to"], &["reads", "target"], "#Lag (records)"),
+    };
+    let headings = [
+        &["Name", "Type"][..],
+        flow,
+        &["State", "#Processed", "#Dead letters", "#Retries", lag, "#Action"][..],
+    ]
+    .concat();
     let search = params.get("search").unwrap_or_default().trim().to_lowercase();
     let matches = |row: &&Row| {
         params.get("state").is_none_or(|state| state == State::of(row).label())
-            && ["name", "type", "source"]
+            && ["name", "type"]
                 .iter()
+                .chain(columns)
                 .any(|column| row.text(column).to_lowercase().contains(&search))
     };
     let found: Vec<_> = all.iter().filter(matches).collect();
     let pager = Pager::new(params, "page", found.len());
     html! {
         @if found.is_empty() {
-            (ui::empty("No integration matches", html! { a href=(Section::Integrations.path()) { "Show all" } }))
+            (ui::empty(&format!("No {} matches", direction.noun()), html! { a href=(pages.section.path()) { "Show all" } }))
         } @else {
-            (ui::table("Integrations", &HEADINGS, html! { @for row in pager.select(&found) { (entry(row)) } }))
+            (ui::table(pages.title, &headings, html! {
+                @for row in pager.select(&found) { (entry(direction, columns, row)) }
+            }))
             (pager.links())
         }
     }
 }
 
-fn entry(row: &Row) -> Markup {
+/// `flow` are the columns that say what it reads and writes.
+fn entry(direction: Direction, flow: &[&str], row: &Row) -> Markup {
     let (name, reason) = (row.text("name"), row.text("reason"));
     html! {
         tr data-key=(row.text("id")) {
-            td.integration-name { a href=(detail_href(name)) { (name) } }
-            td { (row.text("type").parse().map_or(row.text("type"), |sink| form::Sink::of(sink).label)) }
-            td.integration-name { (shorten(row.text("source"), 80)) }
+            td.integration-name { a href=(detail_href(direction, name)) { (name) } }
+            td { (row.text("type").parse().map_or(row.text("type"), |sink| form::Sink::of(direction, sink).label)) }
+            @for column in flow { td.integration-name { (shorten(row.text(column), 80)) } }
             td {
                 (State::of(row).badge())
                 @if !reason.is_empty() { div.integration-reason.muted { (shorten(reason, 160)) } }
             }
             @for column in ["processed", "errors", "retries"] { td.number { (status::counter(row, column)) } }
             td.number {
-                (status::lag(row))
+                @if direction == Direction::Source { (status::lag_records(row)) } @else { (status::lag(row)) }
                 @if let Some(age) = status::lag_age(row) { div.muted { (age) " old" } }
             }
-            td.number { (status::switch(row)) }
+            td.number { (status::switch(direction, row)) }
         }
     }
 }

@@ -1,6 +1,7 @@
-//! The rows of SHOW INTEGRATIONS, as the list and an integration's page show them.
+//! The rows of SHOW INTEGRATIONS and SHOW SOURCES, as the lists and the pages show them.
 
 use maud::{Markup, html};
+use model::integration::Direction;
 
 use crate::rows::Row;
 use crate::ui::{self, Action, Tone, format};
@@ -58,7 +59,7 @@ pub(super) fn counter(row: &Row, column: &str) -> Markup {
     html! {
         @match row.count(column) {
             Some(count) => (format::count(count)),
-            None => span.muted title="No executor runs this integration" { "–" },
+            None => span.muted title="No executor runs it" { "–" },
         }
     }
 }
@@ -72,6 +73,17 @@ pub(super) fn lag(row: &Row) -> Markup {
     }
 }
 
+/// The records that a source has still to read.
+pub(super) fn lag_records(row: &Row) -> Markup {
+    html! {
+        @match row.count("lag_records") {
+            Some(records) => (format::count(records)),
+            None => span.muted title=(UNKNOWN_RECORDS) { "–" },
+        }
+    }
+}
+
+pub(super) const UNKNOWN_RECORDS: &str = "Known only while a Kafka source runs";
 pub(super) const UNKNOWN_LAG: &str = "A vgroup is offline, or the backlog was dropped";
 
 /// The age of the oldest WAL record that is still to be read, if there is one.
@@ -83,16 +95,21 @@ pub(super) fn lag_age(row: &Row) -> Option<String> {
 }
 
 /// The button that enables or disables the integration.
-pub(super) fn switch(row: &Row) -> Markup {
+pub(super) fn switch(direction: Direction, row: &Row) -> Markup {
     let name = row.text("name");
     let fields = [("name", name)];
     if State::of(row) == State::Disabled {
         return html! { (Action { label: "Enable", path: super::ENABLE, fields: &fields, confirm: None }) };
     }
-    let question = format!(
-        "Disable the integration {name}? It stops delivering and keeps its offsets. Messages that leave the WAL's \
-         retention in the meantime are never delivered."
-    );
+    let question = match direction {
+        Direction::Sink => format!(
+            "Disable the integration {name}? It stops delivering and keeps its offsets. Messages that leave the WAL's \
+             retention in the meantime are never delivered."
+        ),
+        Direction::Source => format!(
+            "Disable the source {name}? It stops reading. Messages that the broker drops in the meantime are never stored."
+        ),
+    };
     html! { (Action { label: "Disable", path: super::DISABLE, fields: &fields, confirm: Some(&question) }) }
 }
 

@@ -25,6 +25,7 @@ pub(super) struct Facts {
     /// Without those of integrations and queues. `None` if they could not be read.
     pub groups: Option<Vec<Group>>,
     pub integrations: Vec<Task>,
+    pub sources: Vec<Task>,
     pub queues: Vec<Queue>,
     pub chains: Vec<Task>,
     pub streams: Vec<Task>,
@@ -33,7 +34,7 @@ pub(super) struct Facts {
     pub unknown: Vec<(&'static str, Error)>,
 }
 
-/// An integration, a rule chain or a stream, in the words of its SHOW statement.
+/// An integration, a source, a rule chain or a stream, in the words of its SHOW statement.
 #[derive(Debug, Default)]
 pub(super) struct Task {
     pub name: String,
@@ -58,18 +59,20 @@ pub(super) struct Queue {
 }
 
 impl Facts {
-    /// Asks all sources at once. One that fails leaves the others intact.
+    /// Asks for everything at once. A request that fails leaves the others intact.
     pub async fn gather(operator: &Operator, history: &History) -> Self {
         let (engine, session) = (&operator.engine, &operator.session);
         let metadata = engine.metadata();
         let has_queues = engine.require_create_integration(session).is_ok();
-        let (has_integrations, has_streams) =
-            (metadata.integrations().next().is_some(), metadata.streams().next().is_some());
-        let (cluster, groups, alarms, integrations, queues, chains, streams) = tokio::join!(
+        let has_integrations = metadata.integrations().any(|stored| stored.inbound.is_none());
+        let has_sources = metadata.integrations().any(|stored| stored.inbound.is_some());
+        let has_streams = metadata.streams().next().is_some();
+        let (cluster, groups, alarms, integrations, sources, queues, chains, streams) = tokio::join!(
             engine.cluster_overview(session),
             Box::pin(in_time(engine.group_backlogs(Some(session)))),
             Box::pin(in_time(operator.services.rules.count_alarms(session))),
             Box::pin(list(operator, has_integrations, "SHOW INTEGRATIONS")),
+            Box::pin(list(operator, has_sources, "SHOW SOURCES")),
             Box::pin(list(operator, has_queues, "SHOW QUEUES")),
             Box::pin(list(operator, has_queues, "SHOW RULE CHAINS")),
             Box::pin(list(operator, has_streams, "SHOW STREAMS")),
@@ -86,6 +89,7 @@ impl Facts {
             cluster,
             groups,
             integrations: rows("integrations", integrations).iter().map(integration).collect(),
+            sources: rows("sources", sources).iter().map(integration).collect(),
             queues: rows("queues", queues).iter().map(queue).collect(),
             chains: rows("rule chains", chains)
                 .iter()

@@ -3,7 +3,8 @@
 use model::DatabaseChange;
 use query::ast::{
     AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DnodeName, DropMode, IntegrationStatement,
-    MqttStatement, ObjectName, RuleStatement, SetTags, Statement, StreamStatement, TableOptions,
+    MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement, Statement, StreamStatement,
+    TableOptions,
 };
 
 /// The most tables that one sentence names.
@@ -161,7 +162,9 @@ fn of_integration(statement: &IntegrationStatement) -> Option<String> {
         IntegrationStatement::Alter { name, change: AlterIntegration::Source(_), .. } => Some(format!(
             "Replace the source of the integration {name}. Removed topics are no longer delivered."
         )),
+        IntegrationStatement::Source(statement) => of_source(statement),
         IntegrationStatement::Create(_)
+        | IntegrationStatement::RetryDeadLetters(_)
         | IntegrationStatement::SaveJson { .. }
         | IntegrationStatement::CheckJson(_)
         | IntegrationStatement::Alter { .. }
@@ -169,6 +172,22 @@ fn of_integration(statement: &IntegrationStatement) -> Option<String> {
         | IntegrationStatement::Disable(_)
         | IntegrationStatement::Restart(_)
         | IntegrationStatement::Check(_) => None,
+    }
+}
+
+fn of_source(statement: &SourceStatement) -> Option<String> {
+    match statement {
+        SourceStatement::Drop { name, .. } => {
+            Some(format!("Drop the source {name} with its dead letters. It stores no more messages."))
+        }
+        SourceStatement::Create(_)
+        | SourceStatement::SaveJson { .. }
+        | SourceStatement::CheckJson(_)
+        | SourceStatement::Alter { .. }
+        | SourceStatement::Enable(_)
+        | SourceStatement::Disable(_)
+        | SourceStatement::Restart(_)
+        | SourceStatement::Check(_) => None,
     }
 }
 
@@ -214,6 +233,7 @@ fn of_rules(statement: &RuleStatement) -> Option<String> {
         RuleStatement::CreateQueue { .. }
         | RuleStatement::AlterQueue { .. }
         | RuleStatement::CreateChain { .. }
+        | RuleStatement::RetryDeadLetters { .. }
         | RuleStatement::SetRoot { .. }
         | RuleStatement::AckAlarm(_) => None,
     }

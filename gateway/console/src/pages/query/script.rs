@@ -172,6 +172,7 @@ mod tests {
             "DROP CONSUMER GROUP g ON t",
             "DROP STREAM s",
             "DROP INTEGRATION i",
+            "DROP SOURCE s",
             "DROP DNODE 2 UNSAFE",
             r"SET sql_dialect = 'standard'; SELECT '\'; DROP USER ann; --'",
         ] {

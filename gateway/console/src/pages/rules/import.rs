@@ -1,7 +1,9 @@
-//! Imports a chain file. `assets/rules.js` decodes a chosen file into the form's text.
+//! Imports chain files. `assets/rules.js` decodes the chosen files into the form's text.
+
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use model::{Code, Error};
+use model::{Code, Error, Result};
 use serde::Deserialize;
 use services::{ImportOptions, ImportedChain};
 
@@ -24,8 +26,8 @@ pub(super) fn form(catalog: &Catalog) -> Markup {
             form #import .stack method="post" action=(PATH) {
                 label {
                     "File"
-                    input type="file" accept=".json,application/json" data-bytes-max=(FILE_BYTES_MAX);
-                    small { "An export of Tidemark or ThingsBoard, with one or several chains" }
+                    input type="file" multiple accept=".json,application/json" data-bytes-max=(FILE_BYTES_MAX);
+                    small { "Exports of Tidemark or ThingsBoard. Choose chains that call each other together." }
                 }
                 label {
                     "Or paste its JSON"
@@ -45,8 +47,13 @@ pub(super) fn form(catalog: &Catalog) -> Markup {
                     }
                 }
                 label {
-                    input type="checkbox" name="stub" value="true";
-                    span { "Accept unsupported nodes, which fail every message (" code { "--unsupported stub" } ")" }
+                    "Links"
+                    textarea name="links" rows="2" spellcheck="false" placeholder="ID=NAME" {}
+                    small { "One on each line. They map an id that a warning names to a chain, or to DATABASE.TABLE." }
+                }
+                label {
+                    input type="checkbox" name="strict" value="true";
+                    span { "Refuse unsupported nodes and unresolved links (" code { "--unsupported error" } ")" }
                 }
                 div { button.primary { "Import" } }
                 div data-output aria-live="polite" {}
@@ -61,6 +68,7 @@ pub(super) async fn import(operator: Operator, form: Form) -> Reply {
         || Error::with(Code::ChainFile, "the text is empty").hint("choose a file, or paste its JSON");
     let file = form.get("text").ok_or_else(missing)?.to_owned();
     let (name, queue) = (form.get("name").map(str::to_owned), form.get("queue"));
+    let mapped = parse_links(form.get("links").unwrap_or_default())?;
     let read = move || (chain_names(&file), file);
     let (names, file) = tokio::task::spawn_blocking(read).await.map_err(Error::internal)?;
     let names = match (&name, names.as_slice()) {
@@ -84,7 +92,8 @@ pub(super) async fn import(operator: Operator, form: Form) -> Reply {
     let options = ImportOptions {
         name,
         overwrites,
-        stubs_unsupported: form.flag("stub")?,
+        is_strict: form.flag("strict")?,
+        links: mapped,
         root_of: queue.map(str::to_owned),
     };
     let chains = operator.services.rules.import_chains(&operator.session, file, options).await?;
@@ -94,6 +103,17 @@ pub(super) async fn import(operator: Operator, form: Form) -> Reply {
         }
         _ => fragment(report(&chains)),
     })
+}
+
+fn parse_links(text: &str) -> Result<BTreeMap<String, String>> {
+    let link = |line: &str| {
+        let (id, name) = line.split_once('=').ok_or_else(|| {
+            Error::with(Code::InvalidParameters, format_args!("link={line:.255}"))
+                .hint("write ID=NAME on each line")
+        })?;
+        Ok((id.trim().to_owned(), name.trim().to_owned()))
+    };
+    text.lines().filter(|line| !line.trim().is_empty()).map(link).collect()
 }
 
 fn ask(question: &str) -> Markup {
@@ -114,7 +134,7 @@ fn report(chains: &[ImportedChain]) -> Markup {
     }
 }
 
-/// The names of a file's chains. A malformed file has none, and the import then reports its problems.
+/// The names of the chains in a file, or in an array of files. A malformed file has none, and the import then reports its problems.
 fn chain_names(file: &str) -> Vec<String> {
     #[derive(Deserialize)]
     struct Header {
@@ -128,12 +148,17 @@ fn chain_names(file: &str) -> Vec<String> {
         entity: Option<Header>,
     }
     let file = Some(file.trim_start_matches('\u{feff}')).filter(|file| file.len() <= FILE_BYTES_MAX);
-    let Some(outline) = file.and_then(|file| serde_json::from_str::<Outline>(file).ok()) else {
-        return Vec::new();
-    };
-    let headers =
-        outline.rule_chains.unwrap_or_else(|| Vec::from_iter(outline.rule_chain.or(outline.entity)));
-    headers.into_iter().take(CHAINS_MAX).map(|header| header.name.unwrap_or_default()).collect()
+    let outlines = file.and_then(|file| {
+        if file.trim_start().starts_with('[') {
+            serde_json::from_str::<Vec<Outline>>(file).ok()
+        } else {
+            serde_json::from_str::<Outline>(file).ok().map(|outline| vec![outline])
+        }
+    });
+    let headers = outlines.into_iter().flatten().flat_map(|outline| {
+        outline.rule_chains.unwrap_or_else(|| Vec::from_iter(outline.rule_chain.or(outline.entity)))
+    });
+    headers.take(CHAINS_MAX).map(|header| header.name.unwrap_or_default()).collect()
 }
 
 #[cfg(test)]
@@ -145,6 +170,17 @@ mod tests {
         assert_eq!(chain_names("\u{feff}{\"ruleChain\": {\"name\": \"a\"}}"), ["a"]);
         assert_eq!(chain_names(r#"{"entity": {"name": "a"}, "metaData": {}}"#), ["a"]);
         assert_eq!(chain_names(r#"{"ruleChains": [{"name": "a"}, {}]}"#), ["a", ""]);
+        assert_eq!(
+            chain_names(r#" [{"entity": {"name": "a"}}, {"ruleChains": [{"name": "b"}]}]"#),
+            ["a", "b"]
+        );
         assert!(chain_names("{").is_empty());
+    }
+
+    #[test]
+    fn each_line_is_a_link() {
+        let links = parse_links("1 = a=b\r\n\r\n2=c").unwrap();
+        assert_eq!(links, [("1".to_owned(), "a=b".to_owned()), ("2".to_owned(), "c".to_owned())].into());
+        assert!(parse_links("1=a\nb").unwrap_err().message().contains("link=b"));
     }
 }

@@ -33,6 +33,7 @@ pub(super) fn routes() -> Router<Gateway> {
         .route(input::UNBIND, post(input::unbind))
         .route(Tab::Queues.path(), get(queues::page))
         .route(layout::QUEUE, get(queue::page))
+        .route(queue::RETRY, post(queue::retry))
         .route(skip::PATH, post(skip::skip))
         .route(Tab::Alarms.path(), get(alarms::page))
         .route(alarms::ACKNOWLEDGE, post(alarms::acknowledge))

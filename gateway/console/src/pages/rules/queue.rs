@@ -14,9 +14,10 @@ use super::layout::{self, Tab, UNKNOWN, expandable, number, query_href};
 use super::queues::Status;
 use super::{input, skip};
 use crate::rows::{Row, Rows};
-use crate::ui::{self, Pager, Section, Tone, format};
-use crate::web::Operator;
+use crate::ui::{self, Action, Pager, Section, Tone, format};
+use crate::web::{Form, Operator, Reply, navigate};
 
+pub(super) const RETRY: &str = "/console/queue/retry";
 /// The errors and the dead letters that the page shows.
 const NEWEST: u64 = 10;
 /// Holds the events. SHOW would create it, and viewing a page must not.
@@ -50,6 +51,9 @@ async fn content(operator: &Operator) -> Result<Markup> {
         rows_if(operator, has_events, ShowRules::DeadLetters { queue: name(), limit }),
     );
     let status = Status::find(queue, queues.as_deref().unwrap_or_default());
+    let fields = [("queue", queue.name.as_str())];
+    let retry = Action { label: "Retry all", path: RETRY, fields: &fields, confirm: None };
+    let retry = dead_letters.as_ref().is_ok_and(|rows| !rows.is_empty()).then_some(retry);
     let or_error = |content: Result<Markup>| content.unwrap_or_else(|error| ui::error(&error));
     Ok(html! {
         (Tab::Queues.breadcrumb(&queue.name))
@@ -75,11 +79,11 @@ async fn content(operator: &Operator) -> Result<Markup> {
             }
             div #queue-details data-live {
                 section.card {
-                    (heading("Newest errors", &events_sql(&queue.name)))
+                    (heading("Newest errors", &events_sql(&queue.name), None))
                     (or_error(errors.map(|rows| error_table(&rows))))
                 }
                 section.card {
-                    (heading("Newest dead letters", &dead_letters_sql(&queue.name)))
+                    (heading("Newest dead letters", &dead_letters_sql(&queue.name), retry))
                     (or_error(dead_letters.map(|rows| dead_letter_table(&rows))))
                 }
             }
@@ -87,6 +91,12 @@ async fn content(operator: &Operator) -> Result<Markup> {
             (ui::notice(Tone::Neutral, "Only root sees a queue's topics, partitions, errors and dead letters."))
         }
     })
+}
+
+pub(super) async fn retry(operator: Operator, form: Form) -> Reply {
+    let retry =
+        operator.services.rules.retry_dead_letters(&operator.session, form.required("queue")?).await?;
+    Ok(navigate(None, &format!("Retry: {retry}.")))
 }
 
 async fn rows_if(operator: &Operator, is_wanted: bool, what: ShowRules) -> Result<Vec<Row>> {
@@ -111,8 +121,13 @@ fn alter_sql(queue: &str, settings: &QueueSettings) -> String {
     format!("ALTER QUEUE {} SET ({example})", quote_name(queue))
 }
 
-fn heading(title: &str, sql: &str) -> Markup {
-    html! { div.heading { h2 { (title) } div.actions { a href=(query_href(sql)) { "Query all" } } } }
+fn heading(title: &str, sql: &str, action: Option<Action<'_>>) -> Markup {
+    html! {
+        div.heading {
+            h2 { (title) }
+            div.actions { @if let Some(action) = action { (action) } a href=(query_href(sql)) { "Query all" } }
+        }
+    }
 }
 
 fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {

@@ -1,21 +1,23 @@
 //! Renders the fields. `assets/integrations.js` acts on the `data-` attributes.
 
 use maud::{Markup, html};
-use model::integration::SinkType;
+use model::integration::{Direction, SinkType};
 use serde_json::Value;
 
-use super::super::NEW;
+use super::super::Pages;
 use super::field::{Field, Group, Kind, MASK, Sink, Texts, multiline, single_line, text_of};
 use super::source::{FILTERS, SOURCE, Source, TOPICS};
 use crate::ui::{self, Section};
 
 /// A link to the empty form of each type.
-pub(in super::super) fn sink_links() -> Markup {
+pub(in super::super) fn type_links(direction: Direction) -> Markup {
+    let types: &[SinkType] = if direction == Direction::Sink { &SinkType::ALL } else { &SinkType::SOURCES };
     html! {
         div.integration-types {
-            @for sink in SinkType::ALL {
-                a.card href=(ui::href(NEW, &[("type", sink.name())])) {
-                    strong { (Sink::of(sink).label) } " " span.muted { (Sink::of(sink).summary) }
+            @for &kind in types {
+                @let form = Sink::of(direction, kind);
+                a.card href=(ui::href(Pages::of(direction).new, &[("type", kind.name())])) {
+                    strong { (form.label) } " " span.muted { (form.summary) }
                 }
             }
         }
@@ -27,12 +29,28 @@ pub(in super::super) fn render(sink: &Sink, entity: &Value, topics: &[&str]) -> 
     let form = Controls { sink, entity, texts: sink.texts(entity) };
     let (advanced, basic): (Vec<_>, Vec<_>) = sink.groups.iter().partition(|group| group.is_advanced);
     html! {
-        section.card { h2 { "Name and source" } (general(entity, topics)) }
+        section.card {
+            @if sink.direction == Direction::Sink { h2 { "Name and source" } (general(entity, topics)) } @else {
+                div.integration-fields { (name_field(entity)) (start_flag(entity)) }
+            }
+        }
         @for group in basic { section.card { h2 { (group.title) } (form.group(group)) } }
         details.card.integration-advanced {
-            summary { strong { "Advanced" } span.muted { " Retries, dead letters, delivery and timeouts" } }
+            summary { strong { "Advanced" } span.muted { " Delivery, limits and timeouts" } }
             p.muted { "An empty field has the default that it shows, unless the executor's settings change that." }
             @for group in advanced { section { h2 { (group.title) } (form.group(group)) } }
+        }
+    }
+}
+
+fn name_field(entity: &Value) -> Markup {
+    html! { label { span { "Name" } input name="name" value=[entity.get("name").and_then(Value::as_str)] required; } }
+}
+
+fn start_flag(entity: &Value) -> Markup {
+    html! {
+        @if entity.get("id").is_none() {
+            div.flag { label { input type="checkbox" name="enabled" value="true" checked; "Start at once" } }
         }
     }
 }
@@ -41,7 +59,7 @@ fn general(entity: &Value, topics: &[&str]) -> Markup {
     let source = Source::of(entity);
     html! {
         div.integration-fields {
-            label { span { "Name" } input name="name" value=[entity.get("name").and_then(Value::as_str)] required; }
+            (name_field(entity))
             label {
                 "Source"
                 select name=(SOURCE) {
@@ -49,9 +67,7 @@ fn general(entity: &Value, topics: &[&str]) -> Markup {
                     option value=(FILTERS) selected[source.is_mqtt] { "MQTT messages" }
                 }
             }
-            @if entity.get("id").is_none() {
-                div.flag { label { input type="checkbox" name="enabled" value="true" checked; "Start at once" } }
-            }
+            (start_flag(entity))
             (source_list(&source, TOPICS, ["Topics", "Topic", "topic"], html! {
                 @if topics.is_empty() {
                     "You have no topics. " a href=(Section::Topics.path()) { "Create one" } ", or ask for SUBSCRIBE."
@@ -106,7 +122,7 @@ impl Controls<'_> {
         html! {
             div.integration-fields {
                 @for field in group.fields() {
-                    div.wide[matches!(field.kind, Kind::LongText | Kind::Pem | Kind::Pairs(_))]
+                    div.wide[is_wide(field.kind)]
                         .flag[field.kind == Kind::Flag]
                         data-path=(field.name())
                         data-when=[field.condition.map(|condition| condition.name)]
@@ -126,8 +142,10 @@ impl Controls<'_> {
             _ if text.contains(MASK) => "*** stands for a stored secret. Leave it to keep the secret.",
             _ => field.help,
         };
+        // A browser would not submit the form while a hidden field is required.
+        let is_required = field.condition.is_none() && field.needs_value(self.entity);
         let control = match field.kind {
-            Kind::Pairs(noun) => return self.pairs(field, noun),
+            Kind::Pairs(noun) | Kind::Templates(noun) => return self.pairs(field, noun),
             Kind::Flag => html! {
                 input type="checkbox" name=(name) value="true" checked[!text.is_empty()] aria-describedby=(help_id);
             },
@@ -135,12 +153,15 @@ impl Controls<'_> {
                 select name=(name) aria-describedby=(help_id) { (options(choices, &text)) }
             },
             // The HTML parser drops the first line break.
-            Kind::Pem => html! { textarea name=(name) rows="2" aria-describedby=(help_id) { "\n" (text) } },
+            Kind::TextArea | Kind::Lines => html! {
+                textarea name=(name) rows="2" placeholder=(field.default) required[is_required]
+                    aria-describedby=(help_id) { "\n" (text) }
+            },
             Kind::Password => html! {
                 input type="password" name=(name) value=(text) autocomplete="new-password" aria-describedby=(help_id);
             },
             Kind::Text | Kind::LongText | Kind::Integer => html! {
-                input name=(name) value=(text) placeholder=(field.default) required[field.needs_value(self.entity)]
+                input name=(name) value=(text) placeholder=(field.default) required[is_required]
                     inputmode=[(field.kind == Kind::Integer).then_some("numeric")] aria-describedby=(help_id);
             },
         };
@@ -174,6 +195,10 @@ impl Controls<'_> {
             }
         }
     }
+}
+
+const fn is_wide(kind: Kind) -> bool {
+    matches!(kind, Kind::LongText | Kind::TextArea | Kind::Lines | Kind::Pairs(_) | Kind::Templates(_))
 }
 
 /// A stored value that is not among the choices becomes one, so that it can be kept.

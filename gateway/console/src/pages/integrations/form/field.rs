@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use model::integration::Direction;
+use serde_json::{Map, Value};
 
 use super::source::{SOURCE, Source};
 
 /// How the engine shows a secret. Saving it keeps the stored value.
 pub(super) const MASK: &str = "***";
 
+/// The member of a source that says where it writes.
+pub(super) const INTO: &str = "into";
+
 /// The text of each control, by its name.
 pub(super) type Texts = BTreeMap<String, String>;
 
-/// The form of one type of integration.
+/// The form of one type of integration or source.
 pub(in super::super) struct Sink {
+    pub(super) direction: Direction,
     pub label: &'static str,
     pub(super) summary: &'static str,
     pub(super) groups: &'static [Group],
@@ -23,6 +28,14 @@ impl Sink {
     pub fn fields(&self) -> impl Iterator<Item = &'static Field> + use<> {
         let groups = self.groups;
         groups.iter().flat_map(Group::fields)
+    }
+
+    /// What the paths of the fields start from: the configuration and, in it, a source's `into`.
+    pub fn settings(&self, entity: &Value) -> Map<String, Value> {
+        let mut settings =
+            entity.get("configuration").and_then(Value::as_object).cloned().unwrap_or_default();
+        settings.extend(entity.get(INTO).map(|into| (INTO.to_owned(), into.clone())));
+        settings
     }
 
     /// What the controls show for `entity`.
@@ -40,6 +53,9 @@ impl Sink {
 
     /// The rows of the key-value list `list`.
     pub(super) fn pairs<'a>(&self, list: &Field, entity: &'a Value) -> Vec<(&'a str, &'a Value)> {
+        if let Some(Value::Array(items)) = list.value(entity) {
+            return items.iter().filter_map(named_template).collect();
+        }
         let members = list.value(entity).and_then(Value::as_object).into_iter().flatten();
         let rows = members.filter(|(name, value)| !value.is_null() && !self.has_field(list, name));
         rows.map(|(name, value)| (name.as_str(), value)).collect()
@@ -54,6 +70,14 @@ pub(super) struct Group {
 }
 
 impl Group {
+    pub const fn basic(title: &'static str, parts: &'static [&'static [Field]]) -> Self {
+        Self { title, is_advanced: false, parts }
+    }
+
+    pub const fn advanced(title: &'static str, parts: &'static [&'static [Field]]) -> Self {
+        Self { title, is_advanced: true, parts }
+    }
+
     pub fn fields(&self) -> impl Iterator<Item = &'static Field> + use<> {
         let parts = self.parts;
         parts.iter().copied().flatten()
@@ -66,13 +90,17 @@ pub(super) enum Kind {
     /// A text that takes a whole row.
     LongText,
     Password,
-    Pem,
+    TextArea,
+    /// An array of strings, one on each line.
+    Lines,
     Integer,
     Flag,
     /// Values and their labels. The empty value removes the key.
     Choice(&'static [(&'static str, &'static str)]),
     /// A key-value list, with the word for one of its rows.
     Pairs(&'static str),
+    /// The same as an array of objects with `name` and `template`, which keeps their order.
+    Templates(&'static str),
 }
 
 /// Shows a field only while the control `name` has one of `values`.
@@ -90,7 +118,7 @@ impl Condition {
 
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) struct Field {
-    /// Levels separated by `/`, below `clientConfiguration`. With a leading `/`, they are below `configuration`.
+    /// Levels separated by `/`, below `clientConfiguration`. With a leading `/`, they are below [`Sink::settings`].
     key: &'static str,
     pub label: &'static str,
     pub(super) kind: Kind,
@@ -122,7 +150,7 @@ impl Field {
         Self { condition: Some(Condition { name, values }), ..self }
     }
 
-    /// The levels below `configuration`.
+    /// The levels below [`Sink::settings`].
     pub fn path(&self) -> Vec<&'static str> {
         match self.key.strip_prefix('/') {
             Some(key) => key.split('/').collect(),
@@ -145,7 +173,9 @@ impl Field {
     }
 
     pub(super) fn value<'a>(&self, entity: &'a Value) -> Option<&'a Value> {
-        let value = self.path().iter().try_fold(entity.get("configuration")?, |parent, key| parent.get(*key));
+        let path = self.path();
+        let root = if path.first() == Some(&INTO) { entity } else { entity.get("configuration")? };
+        let value = path.iter().try_fold(root, |parent, key| parent.get(*key));
         value.filter(|value| !value.is_null())
     }
 
@@ -154,18 +184,26 @@ impl Field {
         let stored = self.value(entity).map(text_of);
         match self.kind {
             Kind::Flag if stored.as_deref().unwrap_or(self.default) == "true" => "true".to_owned(),
-            Kind::Flag | Kind::Pairs(_) => String::new(),
+            Kind::Flag | Kind::Pairs(_) | Kind::Templates(_) => String::new(),
+            Kind::Lines => {
+                multiline(&self.value(entity).and_then(model::source::list).unwrap_or_default().join("\n"))
+            }
             Kind::Choice(choices) => {
                 let text = stored.as_deref().unwrap_or(self.default);
                 let known = choices.iter().find(|(value, _)| value.eq_ignore_ascii_case(text));
                 known.map_or_else(|| single_line(text), |(value, _)| (*value).to_owned())
             }
-            Kind::Pem => multiline(&stored.unwrap_or_default()),
+            Kind::TextArea => multiline(&stored.unwrap_or_default()),
             Kind::Text | Kind::LongText | Kind::Password | Kind::Integer => {
                 single_line(&stored.unwrap_or_default())
             }
         }
     }
+}
+
+/// An element of a list of [`Kind::Templates`].
+pub(in super::super) fn named_template(item: &Value) -> Option<(&str, &Value)> {
+    Some((item.get("name")?.as_str()?, item.get("template")?))
 }
 
 pub(in super::super) fn text_of(value: &Value) -> String {

@@ -2,49 +2,40 @@
 //!
 //! Examples use the reserved domain `.example`. They are placeholders, and are never submitted.
 
-use model::integration::SinkType;
+use model::integration::{Direction, SinkType};
 
-use super::field::Kind::{Choice, Flag, Integer, LongText, Pairs, Password, Pem, Text};
+use super::field::Kind::{Choice, Flag, Integer, LongText, Pairs, Password, Text, TextArea};
 use super::field::{Field, Group, Sink};
 use super::shared::{
-    BASIC_LOGIN, CA, CLIENT_CERTIFICATE, CONNECT_TIMEOUT, CREDENTIALS_TYPE, DELIVERY, ENVELOPE, PASSWORD,
-    PAYLOAD_ONLY, RETRIES, TEMPLATES, TLS, USER,
+    ANONYMOUS, BASIC, BASIC_LOGIN, BROKER_SECURITY, CA, CERTIFICATE, CLIENT_CERTIFICATE, CONNECT_TIMEOUT,
+    CREDENTIALS_TYPE, DELIVERY, ENVELOPE, PASSWORD, PAYLOAD_ONLY, RETRIES, TEMPLATES, TLS, USER,
+    authentication,
 };
 use super::source::{FILTERS, SOURCE};
+use super::{brokers, inbound};
 
 impl Sink {
-    pub const fn of(sink: SinkType) -> &'static Self {
-        match sink {
-            SinkType::Http => &HTTP,
-            SinkType::Mqtt => &MQTT,
-            SinkType::Kafka => &KAFKA,
-            SinkType::Postgresql => &POSTGRESQL,
+    pub const fn of(direction: Direction, kind: SinkType) -> &'static Self {
+        match (direction, kind) {
+            (Direction::Source, SinkType::Kafka) => &inbound::KAFKA,
+            (Direction::Source, _) => &inbound::MQTT,
+            (_, SinkType::Http) => &HTTP,
+            (_, SinkType::Mqtt) => &MQTT,
+            (_, SinkType::Kafka) => &KAFKA,
+            (_, SinkType::Postgresql) => &POSTGRESQL,
+            (_, SinkType::Redis) => &brokers::REDIS,
+            (_, SinkType::Rabbitmq) => &brokers::RABBITMQ,
         }
     }
 }
 
-const fn basic(title: &'static str, parts: &'static [&'static [Field]]) -> Group {
-    Group { title, is_advanced: false, parts }
-}
-
-const fn advanced(title: &'static str, parts: &'static [&'static [Field]]) -> Group {
-    Group { title, is_advanced: true, parts }
-}
-
-const fn authentication(choices: &'static [(&'static str, &'static str)]) -> Field {
-    Field::new("credentials/type", "Authentication", Choice(choices))
-}
-
-const ANONYMOUS: (&str, &str) = ("anonymous", "None");
-const BASIC: (&str, &str) = ("basic", "User name and password");
-const CERTIFICATE: (&str, &str) = ("cert.PEM", "Client certificate");
-
 #[rustfmt::skip]
 const HTTP: Sink = Sink {
+    direction: Direction::Sink,
     label: "HTTP",
     summary: "Sends each message or batch to a webhook.",
     groups: &[
-        basic("Request", &[&[
+        Group::basic("Request", &[&[
             Field::new("restEndpointUrl", "URL", LongText).required("https://receiver.example/alerts/${table}")
                 .help("The path and query can have placeholders, such as ${table}, ${topic} or $[column]."),
             Field::new("requestMethod", "Method", Choice(&[
@@ -57,8 +48,11 @@ const HTTP: Sink = Sink {
             Field::new("sendBinaryOnParseFailure", "Send other payloads as binary", Flag).or("true")
                 .help("Otherwise a payload of another type fails.").when(SOURCE, &[FILTERS]),
             Field::new("headers", "Headers", Pairs("header")).help("Values can have placeholders."),
+            Field::new("requestBodyTemplate", "Body template", TextArea)
+                .help("Replaces the envelope, as in {\"text\": \"${table} is at $[voltage] V\"}. Values are escaped \
+                       for the Content-Type header, which is JSON by default."),
         ]]),
-        basic("Credentials and TLS", &[
+        Group::basic("Credentials and TLS", &[
             &[authentication(&[ANONYMOUS, BASIC, ("bearer", "Bearer token"), CERTIFICATE]).or("anonymous")],
             BASIC_LOGIN,
             &[Field::new("credentials/token", "Token", Password).when(CREDENTIALS_TYPE, &["bearer"])],
@@ -67,7 +61,7 @@ const HTTP: Sink = Sink {
         ]),
         RETRIES,
         DELIVERY,
-        advanced("Connection", &[&[
+        Group::advanced("Connection", &[&[
             Field::new("batchSize", "Messages in a request", Integer).or("1").help("Above 1, the body is an array."),
             Field::new("maxParallelRequestsCount", "Parallel requests", Integer).or("64").help("Up to 1024."),
             Field::new("connectTimeoutMs", "Connect timeout (ms)", Integer).or("10000"),
@@ -75,23 +69,24 @@ const HTTP: Sink = Sink {
                 .help("With 0, only the pack timeout applies."),
             Field::new("maxInMemoryBufferSizeInKb", "Largest response (KiB)", Integer).or("256"),
         ]]),
-        advanced("Messages", &[ENVELOPE, TEMPLATES]),
+        Group::advanced("Messages", &[ENVELOPE, TEMPLATES]),
     ],
 };
 
 #[rustfmt::skip]
 const MQTT: Sink = Sink {
+    direction: Direction::Sink,
     label: "MQTT",
     summary: "Publishes to a broker, over MQTT 3.1.1 or 5.",
     groups: &[
-        basic("Broker", &[&[
+        Group::basic("Broker", &[&[
             Field::new("host", "Host", Text).required("broker.example"),
             Field::new("port", "Port", Integer).or("1883"),
             Field::new("clientId", "Client id", Text).required("tidemark-alerts")
                 .help("No other client of the broker may use it."),
             Field::new("mqttVersion", "Protocol", Choice(&[("4", "MQTT 3.1.1"), ("5", "MQTT 5")])).or("4"),
         ]]),
-        basic("Publishing", &[&[
+        Group::basic("Publishing", &[&[
             Field::new("topicName", "MQTT topic", LongText).or("tbmq/messages")
                 .help("It can have placeholders, as in alerts/${table}."),
             Field::new("qos", "QoS", Choice(&[
@@ -104,21 +99,16 @@ const MQTT: Sink = Sink {
             Field::new("useMsgQoS", "Keep the message's QoS", Flag).or("true").when(SOURCE, &[FILTERS]),
             Field::new("useMsgRetain", "Keep the message's retain flag", Flag).or("true").when(SOURCE, &[FILTERS]),
         ]]),
-        basic("Credentials and TLS", &[
-            &[authentication(&[ANONYMOUS, BASIC, CERTIFICATE]).or("anonymous")],
-            BASIC_LOGIN,
-            CLIENT_CERTIFICATE,
-            TLS,
-        ]),
+        BROKER_SECURITY,
         RETRIES,
         DELIVERY,
-        advanced("Connection", &[&[
+        Group::advanced("Connection", &[&[
             CONNECT_TIMEOUT,
             Field::new("reconnectPeriodSec", "Reconnect pause (s)", Integer).or("5")
                 .help("With 0, only a restart reconnects."),
             Field::new("keepAliveSec", "Keep-alive (s)", Integer).or("60").help("0 turns it off."),
         ]]),
-        advanced("Messages", &[ENVELOPE, TEMPLATES]),
+        Group::advanced("Messages", &[ENVELOPE, TEMPLATES]),
     ],
 };
 
@@ -127,11 +117,33 @@ const WITH_SASL: &[&str] = &["SASL_PLAINTEXT", "SASL_SSL"];
 const WITH_TLS: &[&str] = &["SSL", "SASL_SSL"];
 
 #[rustfmt::skip]
+pub(super) const KAFKA_SECURITY: Group = Group::basic("Credentials and TLS", &[&[
+    Field::new("otherProperties/security.protocol", "Security protocol", Choice(&[
+        ("PLAINTEXT", "None"), ("SSL", "TLS"), ("SASL_SSL", "SASL with TLS"),
+        ("SASL_PLAINTEXT", "SASL without TLS"),
+    ])).or("PLAINTEXT"),
+    Field::new("otherProperties/sasl.mechanism", "SASL mechanism", Choice(&[
+        ("", "Not set"), ("PLAIN", "PLAIN"), ("SCRAM-SHA-256", "SCRAM-SHA-256"),
+        ("SCRAM-SHA-512", "SCRAM-SHA-512"),
+    ])).when(PROTOCOL, WITH_SASL),
+    Field::new("otherProperties/sasl.username", "User name", Text).when(PROTOCOL, WITH_SASL),
+    Field::new("otherProperties/sasl.password", "Password", Password).when(PROTOCOL, WITH_SASL),
+    Field::new("otherProperties/ssl.truststore.certificates", "CA certificates", TextArea)
+        .help(CA.help).when(PROTOCOL, WITH_TLS),
+    Field::new("otherProperties/ssl.keystore.certificate.chain", "Client certificate", TextArea)
+        .help("PEM text, if the brokers ask for one.").when(PROTOCOL, WITH_TLS),
+    Field::new("otherProperties/ssl.keystore.key", "Private key", TextArea).help("PEM text.")
+        .when(PROTOCOL, WITH_TLS),
+    Field::new("otherProperties/ssl.key.password", "Key password", Password).when(PROTOCOL, WITH_TLS),
+]]);
+
+#[rustfmt::skip]
 const KAFKA: Sink = Sink {
+    direction: Direction::Sink,
     label: "Kafka",
     summary: "Writes each message as a record of a Kafka topic.",
     groups: &[
-        basic("Cluster and records", &[&[
+        Group::basic("Cluster and records", &[&[
             Field::new("bootstrapServers", "Bootstrap servers", LongText).required("kafka.example:9092")
                 .help("host:port, separated by commas."),
             Field::new("topic", "Kafka topic", Text).required("alerts").help("It can have placeholders."),
@@ -139,34 +151,19 @@ const KAFKA: Sink = Sink {
             PAYLOAD_ONLY,
             Field::new("kafkaHeaders", "Record headers", Pairs("header")),
         ]]),
-        basic("Credentials and TLS", &[&[
-            Field::new("otherProperties/security.protocol", "Security protocol", Choice(&[
-                ("PLAINTEXT", "None"), ("SSL", "TLS"), ("SASL_SSL", "SASL with TLS"),
-                ("SASL_PLAINTEXT", "SASL without TLS"),
-            ])).or("PLAINTEXT"),
-            Field::new("otherProperties/sasl.mechanism", "SASL mechanism", Choice(&[
-                ("", "Not set"), ("PLAIN", "PLAIN"), ("SCRAM-SHA-256", "SCRAM-SHA-256"),
-                ("SCRAM-SHA-512", "SCRAM-SHA-512"),
-            ])).when(PROTOCOL, WITH_SASL),
-            Field::new("otherProperties/sasl.username", "User name", Text).when(PROTOCOL, WITH_SASL),
-            Field::new("otherProperties/sasl.password", "Password", Password).when(PROTOCOL, WITH_SASL),
-            Field::new("otherProperties/ssl.truststore.certificates", "CA certificates", Pem)
-                .help(CA.help).when(PROTOCOL, WITH_TLS),
-            Field::new("otherProperties/ssl.keystore.certificate.chain", "Client certificate", Pem)
-                .help("PEM text, if the brokers ask for one.").when(PROTOCOL, WITH_TLS),
-            Field::new("otherProperties/ssl.keystore.key", "Private key", Pem).help("PEM text.")
-                .when(PROTOCOL, WITH_TLS),
-            Field::new("otherProperties/ssl.key.password", "Key password", Password).when(PROTOCOL, WITH_TLS),
-        ]]),
+        KAFKA_SECURITY,
         RETRIES,
         DELIVERY,
-        advanced("Producer", &[&[
+        Group::advanced("Producer", &[&[
             Field::new("acks", "Acknowledged by", Choice(&[
                 ("all", "All in-sync replicas"), ("1", "The leader"), ("0", "No broker"),
             ])).or("all").help("The last two can lose records."),
             Field::new("compression", "Compression", Choice(&[
                 ("none", "None"), ("gzip", "gzip"), ("snappy", "snappy"), ("lz4", "lz4"), ("zstd", "zstd"),
             ])).or("none"),
+            Field::new("recordTime", "Record time", Choice(&[
+                ("message", "The message's time"), ("sending", "The time of sending"),
+            ])).or("message").help("Kafka's retention goes by it, and a time in the future is refused."),
             Field::new("batchSize", "Batch size (bytes)", Integer).or("16384"),
             Field::new("bufferMemory", "Buffer size (bytes)", Integer).or("33554432"),
             Field::new("linger", "Linger (ms)", Integer).or("0").help("The wait for a fuller batch."),
@@ -179,16 +176,17 @@ const KAFKA: Sink = Sink {
             Field::new("otherProperties", "Other producer properties", Pairs("property"))
                 .help("Under their Java or librdkafka names. They override the fields above."),
         ]]),
-        advanced("Messages", &[ENVELOPE, TEMPLATES]),
+        Group::advanced("Messages", &[ENVELOPE, TEMPLATES]),
     ],
 };
 
 #[rustfmt::skip]
 const POSTGRESQL: Sink = Sink {
+    direction: Direction::Sink,
     label: "PostgreSQL",
     summary: "Inserts each row into a table, exactly once.",
     groups: &[
-        basic("Database", &[&[
+        Group::basic("Database", &[&[
             Field::new("host", "Host", Text).required("postgres.example"),
             Field::new("port", "Port", Integer).or("5432"),
             Field::new("database", "Database", Text).required("plant"),
@@ -198,18 +196,18 @@ const POSTGRESQL: Sink = Sink {
                 "Templates such as $[voltage] or ${ts}. Without any, values go into the columns of the same name.",
             ),
         ]]),
-        basic("Credentials and TLS", &[
+        Group::basic("Credentials and TLS", &[
             &[authentication(&[BASIC, CERTIFICATE]), USER.required(""), PASSWORD],
             CLIENT_CERTIFICATE,
             TLS,
         ]),
         RETRIES,
         DELIVERY,
-        advanced("Connection", &[&[
+        Group::advanced("Connection", &[&[
             CONNECT_TIMEOUT,
             Field::new("offsetTable", "Offset table", Text).or("tidemark_offsets")
                 .help("Change it only while the lag is 0, or rows are inserted again."),
         ]]),
-        advanced("Messages", &[TEMPLATES]),
+        Group::advanced("Messages", &[TEMPLATES]),
     ],
 };

@@ -1,13 +1,14 @@
-//! Applies a submitted form to an integration. The executor validates the result.
+//! Applies a submitted form to an integration or a source. The executor validates the result.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use gateway_http::Params;
+use model::integration::Direction;
 use model::{Code, Error, Result};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::field::{Field, Kind, MASK, Sink, Texts, multiline, single_line, text_of};
+use super::field::{Field, INTO, Kind, MASK, Sink, Texts, multiline, single_line, text_of};
 use super::source::{FILTERS, SOURCE, Source, TOPICS};
 
 type Object = Map<String, Value>;
@@ -20,9 +21,10 @@ pub(in super::super) fn apply(sink: &Sink, shown: &Value, form: &Params) -> Resu
     let before = sink.texts(shown);
     let submitted = |name: &String| (name.clone(), multiline(form.get(name).unwrap_or_default()));
     let after: Texts = before.keys().map(submitted).collect();
-    let mut configuration =
-        shown.get("configuration").and_then(Value::as_object).cloned().unwrap_or_default();
-    apply_source(&mut configuration, &Source::of(shown), form)?;
+    let mut configuration = sink.settings(shown);
+    if sink.direction == Direction::Sink {
+        apply_source(&mut configuration, &Source::of(shown), form)?;
+    }
     for field in sink.fields() {
         let (name, path) = (field.name(), field.path());
         let text = after.get(&name).map_or("", String::as_str);
@@ -33,6 +35,8 @@ pub(in super::super) fn apply(sink: &Sink, shown: &Value, form: &Params) -> Resu
             }
         } else if let Kind::Pairs(_) = field.kind {
             apply_pairs(&mut configuration, field, sink, shown, form)?;
+        } else if let Kind::Templates(_) = field.kind {
+            insert(&mut configuration, &path, templates(field, sink, shown, form)?);
         } else if text.trim().is_empty() && field.needs_value(shown) {
             return Err(invalid(&name, "is required").hint(format!("fill in {}", field.label)));
         } else if before.get(&name) != after.get(&name) {
@@ -43,6 +47,9 @@ pub(in super::super) fn apply(sink: &Sink, shown: &Value, form: &Params) -> Resu
         }
     }
     let mut entity = shown.as_object().cloned().unwrap_or_default();
+    if sink.direction == Direction::Source {
+        entity.insert(INTO.into(), configuration.remove(INTO).unwrap_or_default());
+    }
     entity.insert("configuration".into(), configuration.into());
     let name = form.required("name")?;
     if shown.get("name").and_then(Value::as_str) != Some(name) {
@@ -56,7 +63,7 @@ pub(in super::super) fn apply(sink: &Sink, shown: &Value, form: &Params) -> Resu
 
 /// `None` removes the key.
 fn parse(field: &Field, text: &str) -> Result<Option<Value>> {
-    let text = if matches!(field.kind, Kind::Password | Kind::Pem) { text } else { text.trim() };
+    let text = if matches!(field.kind, Kind::Password | Kind::TextArea) { text } else { text.trim() };
     Ok(Some(match field.kind {
         Kind::Flag => (!text.is_empty()).into(),
         _ if text.is_empty() => return Ok(None),
@@ -65,7 +72,13 @@ fn parse(field: &Field, text: &str) -> Result<Option<Value>> {
                 .hint(format!("correct {}, or leave it empty for the default", field.label))
         })?,
         Kind::Choice(_) => text.parse::<u32>().map_or_else(|_| text.into(), Value::from),
-        Kind::Text | Kind::LongText | Kind::Password | Kind::Pem | Kind::Pairs(_) => text.into(),
+        Kind::Text
+        | Kind::LongText
+        | Kind::Password
+        | Kind::TextArea
+        | Kind::Pairs(_)
+        | Kind::Templates(_) => text.into(),
+        Kind::Lines => text.lines().map(str::trim).filter(|line| !line.is_empty()).collect(),
     }))
 }
 
@@ -120,6 +133,24 @@ fn apply_pairs(
     Ok(())
 }
 
+/// The rows of `list` in their order. The server refuses a name that is listed twice.
+fn templates(list: &Field, sink: &Sink, shown: &Value, form: &Params) -> Result<Value> {
+    let (key, stored) = (list.name(), sink.pairs(list, shown));
+    let (names, texts) = (column(form, &format!("{key}:name"))?, column(form, &format!("{key}:value"))?);
+    let mut items = Vec::new();
+    for (line, text) in names.into_iter().zip(texts.into_iter().map(multiline)) {
+        let old = stored.iter().find(|(name, _)| single_line(name) == line);
+        let name = old.map_or(line.trim(), |(name, _)| name);
+        let kept = old.map(|(_, template)| text_of(template)).filter(|template| multiline(template) == text);
+        if !name.is_empty() {
+            items.push(json!({"name": name, "template": kept.unwrap_or(text)}));
+        } else if !text.is_empty() {
+            return Err(invalid(&key, "has a value without a name").hint("name the row, or remove it"));
+        }
+    }
+    Ok(items.into())
+}
+
 /// The values of all controls called `name`.
 fn column<'a>(form: &'a Params, name: &str) -> Result<Vec<&'a str>> {
     let values: Vec<_> = form.pairs().filter(|(key, _)| *key == name).map(|(_, value)| value).collect();
@@ -162,5 +193,6 @@ fn remove(object: &mut Object, path: &[&str]) {
 
 /// Worded like the executor's errors. `problem` must not quote the value, which may be a secret.
 fn invalid(key: &str, problem: impl Display) -> Error {
-    Error::with(Code::IntegrationConfig, format_args!("configuration.{key} {problem}"))
+    let root = if key.starts_with(INTO) { "" } else { "configuration." };
+    Error::with(Code::IntegrationConfig, format_args!("{root}{key} {problem}"))
 }

@@ -1,6 +1,6 @@
 use gateway_http::Params;
 use model::Result;
-use model::integration::SinkType;
+use model::integration::{Direction, SinkType};
 use serde_json::{Value, json};
 
 use super::field::{Kind, Sink, multiline};
@@ -8,12 +8,13 @@ use super::{Source, apply, text_of};
 
 /// Submits the form of `entity`. `changes` replace all controls of their names.
 fn submit(entity: &Value, changes: &[(&str, &str)]) -> Result<Value> {
-    let sink = Sink::of(entity["type"].as_str().unwrap().parse().unwrap());
+    let direction = if entity.get("into").is_some() { Direction::Source } else { Direction::Sink };
+    let sink = Sink::of(direction, entity["type"].as_str().unwrap().parse().unwrap());
     let source = Source::of(entity);
     let mut fields = Vec::from_iter(sink.texts(entity));
     fields.push(("name".into(), "n".into()));
     fields.extend(source.names.iter().map(|name| (source.key().to_owned(), (*name).to_owned())));
-    for list in sink.fields().filter(|field| matches!(field.kind, Kind::Pairs(_))) {
+    for list in sink.fields().filter(|field| matches!(field.kind, Kind::Pairs(_) | Kind::Templates(_))) {
         for (name, value) in sink.pairs(list, entity) {
             fields.push((format!("{}:name", list.name()), name.to_owned()));
             fields.push((format!("{}:value", list.name()), multiline(&text_of(value))));
@@ -32,7 +33,8 @@ fn stored(sink: &str, client: Value) -> Value {
 
 #[test]
 fn names_are_unique_and_conditions_name_a_control() {
-    for sink in SinkType::ALL.map(Sink::of) {
+    let sources = SinkType::SOURCES.map(|kind| Sink::of(Direction::Source, kind));
+    for sink in SinkType::ALL.map(|kind| Sink::of(Direction::Sink, kind)).into_iter().chain(sources) {
         let texts = sink.texts(&Value::Null);
         assert_eq!(texts.len(), sink.fields().count() + 1, "{}", sink.label);
         assert!(sink.fields().filter_map(|field| field.condition).all(|when| texts.contains_key(when.name)));
@@ -100,4 +102,42 @@ fn rows_are_added_removed_and_refused() {
     ] {
         assert!(with_rows(&[("a", "1"), row]).unwrap_err().message().contains(problem), "{problem}");
     }
+}
+
+fn source(client: Value, into: Value) -> Value {
+    json!({"id": "1", "name": "n", "type": "MQTT", "configuration": {"clientConfiguration": client}, "into": into})
+}
+
+#[test]
+fn a_source_keeps_its_json_and_the_order_of_its_columns() {
+    let column = |name: &str, template: &str| json!({"name": name, "template": template});
+    let mapping = |columns: Value| {
+        json!({
+            "database": "d", "stable": "s", "table": "t", "tags": [], "columns": columns, "allKeys": false,
+            "format": "CSV", "options": {"timeUnit": "s", "timeZone": "UTC"},
+        })
+    };
+    let client = json!({"host": "h", "filters": "a/#, b"});
+    let entity = source(client.clone(), mapping(json!([column("z", "a\r\n"), column("b", "")])));
+    assert_eq!(submit(&entity, &[]).unwrap(), entity);
+
+    let [name, value] = ["into.columns:name", "into.columns:value"];
+    let changes = [
+        (name, " y "),
+        (value, "$[1]"),
+        (name, ""),
+        (value, ""),
+        (name, "b"),
+        (value, "$[0]"),
+        ("clientConfiguration.filters", "a,b\r\n\r\n c \r\n"),
+    ];
+    let columns = json!([column("y", "$[1]"), column("b", "$[0]")]);
+    let expected = source(json!({"host": "h", "filters": ["a,b", "c"]}), mapping(columns));
+    assert_eq!(submit(&entity, &changes).unwrap(), expected);
+
+    let lines = json!({"database": "d", "format": "LINE", "options": {"timeUnit": "s"}});
+    assert_eq!(submit(&entity, &[("into.format", "LINE")]).unwrap(), source(client, lines));
+    assert!(
+        submit(&entity, &[("into.stable", " ")]).unwrap_err().message().contains(" into.stable is required")
+    );
 }

@@ -1,4 +1,4 @@
-//! Problems of what reads the WAL: consumer groups, integrations, queues with their chains and alarms, and streams.
+//! Problems of what reads the WAL: consumer groups, integrations, queues with their chains and alarms, and streams. Also of sources.
 
 use model::rules::{Alarm, Severity};
 use services::AlarmCount;
@@ -19,6 +19,7 @@ pub(super) fn find(facts: &Facts) -> Vec<Problem> {
     let mut problems =
         Vec::from_iter(groups.into_iter().filter_map(|(verdict, found)| group(verdict, found)));
     problems.extend(facts.integrations.iter().filter_map(integration));
+    problems.extend(facts.sources.iter().filter_map(source));
     problems.extend(facts.chains.iter().filter_map(chain));
     problems.extend(facts.queues.iter().filter_map(queue));
     problems.extend(facts.streams.iter().filter_map(stream));
@@ -84,6 +85,19 @@ fn integration(task: &Task) -> Option<Problem> {
         }
         _ => return None,
     })
+}
+
+fn source(task: &Task) -> Option<Problem> {
+    let (tone, what) = match task.state.as_str() {
+        "Disabled" => return None,
+        "Failed" => (Tone::Bad, "has failed"),
+        _ if task.is_degraded => (Tone::Warning, "cannot read or store messages"),
+        "Pending" if !task.reason.is_empty() => (Tone::Warning, "is not running"),
+        _ => return None,
+    };
+    let href = ui::href("/console/source", &[("name", &task.name)]);
+    let remedy = "Check its connection, and read its events.";
+    Some(Problem::new(tone, format!("Source {} {what}", task.name), href, remedy).detail(&task.reason))
 }
 
 fn chain(task: &Task) -> Option<Problem> {

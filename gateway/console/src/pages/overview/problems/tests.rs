@@ -168,6 +168,7 @@ fn failing_consumers_are_listed_with_links() {
             Task { oldest_ms: 60_000, ..task("slow", "Active") },
             Task { reason: "é".repeat(999), ..task("down", "Failed") },
         ],
+        sources: vec![task("fine", "Active"), Task { is_degraded: true, ..task("in", "Active") }],
         queues: vec![
             queue("P", "error[0x0001]: the queue is paused: its owner is disabled"),
             Queue { stuck_partitions: 1, ..queue("S", "") },
@@ -188,6 +189,7 @@ fn failing_consumers_are_listed_with_links() {
         "warning: Group large on topic t has no members",
         "warning: Group small on topic t has no members",
         "warning: Integration slow is behind",
+        "warning: Source in cannot read or store messages",
         "warning: Queue F fails most of its messages",
         "warning: 4 active alarms",
         "neutral: Stream h has ignored 8,759 rows",
@@ -196,5 +198,5 @@ fn failing_consumers_are_listed_with_links() {
     let problems = find(&facts);
     assert_eq!(problems[0].href, "/console/group?topic=t&name=a%26b");
     assert_eq!(problems[1].detail.chars().count(), DETAIL_CHARS_MAX + 1);
-    assert_eq!(problems[10].detail, "By severity: 2 critical, 2 minor.");
+    assert_eq!(problems[11].detail, "By severity: 2 critical, 2 minor.");
 }
