@@ -414,6 +414,6 @@ mod tests {
         };
         assert_eq!(types("ALL", "NONE"), SinkType::ALL);
         assert_eq!(types(" http, HTTP", ""), [SinkType::Http]);
-        assert_eq!(types("ALL", "HTTP"), [SinkType::Mqtt, SinkType::Kafka, SinkType::Postgresql]);
+        assert_eq!(types("ALL", "HTTP"), SinkType::ALL[1..]);
     }
 }
