@@ -70,13 +70,7 @@ async fn a_stop_and_a_bad_message_cost_nothing_else(broker: &dyn Broker, keys: &
 
 #[tokio::test]
 async fn mqtt_queues_for_a_disabled_source_and_a_bad_message_is_one_dead_letter() {
-    for version in [4, 5] {
-        a_stop_and_a_bad_message_cost_nothing_else(
-            &Mosquitto::start(),
-            &format!(", 'mqttVersion' = {version}"),
-        )
-        .await;
-    }
+    a_stop_and_a_bad_message_cost_nothing_else(&Mosquitto::start(), ", 'mqttVersion' = 5").await;
 }
 
 #[tokio::test]

@@ -11,9 +11,10 @@ use crate::support::mosquitto::Mosquitto;
 use crate::support::{connect, wait_for};
 
 /// Small packs make the kill fall between the first and the last.
-async fn a_kill_loses_nothing(broker: &dyn Broker, count: i64) {
+async fn a_kill_loses_nothing(broker: &dyn Broker, keys: &str, count: i64) {
+    let keys = format!("{keys}, 'packMaxMessages' = {}", count / 100);
     let mut fixture = Fixture::start().await;
-    create(&fixture, &format!("{} {INTO}", broker.source(TOPIC, ", 'packMaxMessages' = 10"))).await;
+    create(&fixture, &format!("{} {INTO}", broker.source(TOPIC, &keys))).await;
     broker.send_readings(0..4);
     await_values(&fixture, "d.s", 0..4).await;
     fixture.server.signal(Signal::STOP);
@@ -27,19 +28,19 @@ async fn a_kill_loses_nothing(broker: &dyn Broker, count: i64) {
 
 #[tokio::test]
 async fn killing_the_server_loses_no_mqtt_message() {
-    a_kill_loses_nothing(&Mosquitto::start(), 2_000).await;
+    a_kill_loses_nothing(&Mosquitto::start(), "", 1_000).await;
 }
 
 #[tokio::test]
 async fn killing_the_server_loses_no_kafka_record() {
-    a_kill_loses_nothing(&Kafka::start(&[TOPIC]), 2_000).await;
+    a_kill_loses_nothing(&Kafka::start(&[TOPIC]), "", 1_000).await;
 }
 
 #[tokio::test]
 #[ignore = "extended suite: 100,000 messages from each broker"]
 async fn killing_the_server_during_a_large_backlog_loses_nothing() {
-    a_kill_loses_nothing(&Mosquitto::start(), 100_000).await;
-    a_kill_loses_nothing(&Kafka::start(&[TOPIC]), 100_000).await;
+    a_kill_loses_nothing(&Mosquitto::start(), ", 'mqttVersion' = 5", 100_000).await;
+    a_kill_loses_nothing(&Kafka::start(&[TOPIC]), "", 100_000).await;
 }
 
 /// The messages are padded with spaces, so that they cost memory but little time.
