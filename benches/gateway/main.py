@@ -11,6 +11,8 @@ import ingest
 import mqtt
 import point_query
 import schemas
+import sinks
+import sources
 from servers import TARGET
 
 WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
@@ -25,6 +27,10 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "mqtt-fan-out": mqtt.fan_out,
     "mqtt-drain": mqtt.drain,
     "mqtt-sessions": mqtt.sessions,
+    "kafka-source": sources.kafka,
+    "mqtt-source": sources.mqtt,
+    "redis-sink": sinks.redis,
+    "rabbitmq-sink": sinks.rabbitmq,
 }
 
 
