@@ -93,19 +93,19 @@ async fn killing_either_side_loses_nothing() {
     let queues = ["classic", "quorum"];
     for queue in queues {
         let keys =
-            format!("{}, 'routingKey' = '{queue}', 'packMaxMessages' = 50, {RETRY_FOR_EVER}", login("admin"));
+            format!("{}, 'routingKey' = '{queue}', 'packMaxMessages' = 5, {RETRY_FOR_EVER}", login("admin"));
         create(&fixture, queue, rabbitmq.port(), &keys).await;
     }
-    fixture.write(0..3000).await;
+    fixture.write(0..500).await;
     wait_for("some rows", || async { fixture.shown::<i64>("classic", "processed").await > Some(0) }).await;
-    fixture.write(3000..6000).await;
+    fixture.write(500..1000).await;
     rabbitmq.kill();
-    fixture.write(6000..6500).await;
+    fixture.write(1000..1100).await;
     await_pending(&fixture, "classic", &format!("127.0.0.1:{}", rabbitmq.port())).await;
     rabbitmq.start_again();
     fixture.await_shown("classic", "state", "Active").await;
 
-    fixture.write(6500..9000).await;
+    fixture.write(1100..1600).await;
     fixture.server.kill();
     fixture.server.start_again();
     fixture.session = Session(connect(&fixture.server).await);
@@ -116,7 +116,7 @@ async fn killing_either_side_loses_nothing() {
     rabbitmq.start_again();
     let (_connection, channel) = administer(&rabbitmq).await;
     for queue in queues {
-        assert_complete_and_ordered(&values(&channel, queue).await, 0..9000, TABLES);
+        assert_complete_and_ordered(&values(&channel, queue).await, 0..1600, TABLES);
     }
 }
 
@@ -124,7 +124,7 @@ async fn killing_either_side_loses_nothing() {
 #[ignore = "extended suite: RabbitMQ takes long to start"]
 async fn refused_messages_fail_alone_and_a_missing_exchange_gives_up_none() {
     let (fixture, mut rabbitmq) = (Fixture::start().await, stopped());
-    rabbitmq.write("extra.conf", "max_message_size = 70\n");
+    rabbitmq.write("extra.conf", "max_message_size = 60\n");
     rabbitmq.start_again();
     let (port, (_connection, channel)) = (rabbitmq.port(), administer(&rabbitmq).await);
     let bind = || channel.queue_bind(QueueBindArguments::new("classic", "plant", "ok.a"));

@@ -50,10 +50,10 @@ async fn rows_arrive_in_streams_and_channels() {
     let (fixture, redis) = (Fixture::start().await, started(&[]));
     let port = redis.port();
     create(&fixture, "whole", port, "'stream' = 'all'").await;
-    create(&fixture, "split", port, "'stream' = 's:${table}', 'field' = 'row', 'database' = 3").await;
+    create(&fixture, "by_table", port, "'stream' = 's:${table}', 'field' = 'row', 'database' = 3").await;
     create(&fixture, "trimmed", port, "'stream' = 'last', 'maxLen' = 10").await;
     fixture.write(0..3000).await;
-    for name in ["whole", "split", "trimmed"] {
+    for name in ["whole", "by_table", "trimmed"] {
         fixture.await_count(name, "processed", 3000).await;
     }
     let all = values(&redis, "XRANGE all - +");
