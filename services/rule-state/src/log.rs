@@ -44,13 +44,12 @@ impl RuleState {
         Ok(LogWrite { stored: self.writer.queue_system_rows(rows).await?, queue: queue.id, started })
     }
 
-    /// Like [`Self::start_enqueue`], for a dead letter. A bound topic's row may be larger than other messages.
+    /// Like [`Self::start_enqueue`], for a dead letter. It may be larger than other messages, unless an earlier release has
+    /// created the log.
     pub(crate) async fn start_requeue(&self, queue: &str, queued: &Queued) -> Result<LogWrite> {
-        let bytes = queued.encode_up_to(BODY_BYTES_MAX)?;
-        let (queue, mut log) = self.logs.ensure_queue_log(queue).await?;
-        if bytes.len() > Queued::BYTES_MAX.into() {
-            log = self.logs.widen_queue_log(log).await?;
-        }
+        let (queue, log) = self.logs.ensure_queue_log(queue).await?;
+        let has_blob = log.stable.schema.columns.iter().any(|column| column.data_type.is_blob());
+        let bytes = if has_blob { queued.encode_up_to(BODY_BYTES_MAX) } else { queued.encode() }?;
         let (started, rows) = (Instant::now(), queue_rows(log, queued.partition_key(), vec![bytes]));
         Ok(LogWrite { stored: self.writer.queue_system_rows(rows).await?, queue: queue.id, started })
     }

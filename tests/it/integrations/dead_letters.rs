@@ -79,8 +79,7 @@ async fn a_retry_goes_on_after_a_crash() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_executor_retries_a_spread_integration_and_another_takes_over() {
     let (fixture, receiver) = (without_executor("").await, Receiver::start());
-    let settings = "heartbeat_interval_ms = 200\nsession_timeout_ms = 2000";
-    let [first, _second] = ["a", "b"].map(|name| Executor::start(&fixture.server, name, settings));
+    let [first, _second] = ["a", "b"].map(|name| Executor::start(&fixture.server, name, ""));
     await_executors(&fixture, &["a", "b"]).await;
     receiver.answer(|_| REFUSED);
     fixture.create("hook", &receiver, "'spread' = true").await;

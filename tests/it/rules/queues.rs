@@ -136,8 +136,8 @@ async fn dead_letters_of_any_size_go_through_their_queue_again() {
     const SHOW: &str = "SHOW DEAD LETTERS FROM QUEUE q";
     let (fixture, receiver) = (Fixture::start().await, Receiver::start());
     receiver.answer(|_| REFUSED);
-    fixture.run("ALTER STABLE d.m ADD COLUMN large BLOB").await;
     fixture.write(0..20).await;
+    fixture.run("ALTER STABLE d.m ADD COLUMN large BLOB").await;
     fixture
         .run(&format!("INSERT INTO d.t0 (ts, v, large) VALUES (NOW, 20, '{}')", "x".repeat(100_000)))
         .await;

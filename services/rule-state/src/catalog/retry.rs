@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use engine::Session;
 use futures::future::BoxFuture;
-use model::Result;
 use model::dead_letter::{Content, DeadLetter, Verdict};
 use model::integration::IntegrationId;
 use model::rules::{EntityType, Message, Metadata, Originator, POST_TELEMETRY, Queue, Queued, Route, Uuid};
+use model::{Code, Result};
 use query::ast::Limit;
 use serde::Deserialize;
 use system_logs::{EventPage, Progress, Redelivered, Retry, read_queued};
@@ -78,26 +78,31 @@ impl RuleState {
     ) -> BoxFuture<'a, Result<Redelivered>> {
         Box::pin(async move {
             let mut logged = self.find_in_log(queue, &letters).await?;
-            let mut writes = Vec::with_capacity(letters.len());
+            let (mut writes, mut done) = (Vec::with_capacity(letters.len()), Redelivered::default());
             for letter in &letters {
                 let queued = match &letter.content {
                     Content::Body(body) => Queued::decode(body).ok(),
                     Content::Text(_) if letter.topic == queue.log() => logged.remove(&letter.id),
                     Content::Text(text) => of_topic(queue, &letter.topic, text),
                 };
-                writes.push(match queued {
-                    Some(queued) => Some(self.start_requeue(&queue.name, &queued).await?),
-                    None => None,
-                });
+                let Some(queued) = queued else {
+                    done.verdicts.push((letter.id, Verdict::Incomplete));
+                    continue;
+                };
+                match self.start_requeue(&queue.name, &queued).await {
+                    Err(error) if error.code() == Code::RuleLimit => {
+                        let error = error.hint(
+                            "the log of this queue is from an earlier release, and takes no larger one",
+                        );
+                        done.verdicts.push((letter.id, letter.failed(0, &error)));
+                    }
+                    write => writes.push((letter.id, write?)),
+                }
             }
-            let mut done = Redelivered::default();
-            for (letter, write) in letters.iter().zip(writes) {
-                match write {
-                    Some(write) => match write.finish(self).await {
-                        Ok(()) => done.verdicts.push((letter.id, Verdict::Delivered)),
-                        Err(error) => done.failure = Some(error),
-                    },
-                    None => done.verdicts.push((letter.id, Verdict::Incomplete)),
+            for (id, write) in writes {
+                match write.finish(self).await {
+                    Ok(()) => done.verdicts.push((id, Verdict::Delivered)),
+                    Err(error) => done.failure = Some(error),
                 }
             }
             self.sync_log(queue).await.map(|()| done)

@@ -5,10 +5,10 @@ mod rows;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use engine::service::{CheckedStable, changed_meanwhile};
+use engine::service::CheckedStable;
 use futures::future::BoxFuture;
 use mnode::{ClusterChange, Metadata, QueueChange, RuleChange, TopicKind};
-use model::rules::{MAIN, Queue, Queued, RuleCatalog};
+use model::rules::{MAIN, Queue, RuleCatalog};
 use model::{Code, Error, Result};
 use routing::MetadataChange;
 
@@ -44,7 +44,9 @@ impl SystemLogs {
             let queue = Arc::clone(find_queue(self.engine.metadata().rules(), &queue.name)?);
             let definition = rows::stable(&name);
             let has_topic = has_topic(&self.engine.metadata(), &name, definition.name)?;
-            self.engine.ensure_log_stable(&definition, queue.settings.partitions).await?;
+            if definition.find(&self.engine.metadata())?.is_none() {
+                self.engine.ensure_log_stable(&rows::new_stable(&name), queue.settings.partitions).await?;
+            }
             if !has_topic {
                 let sql = format!("CREATE TOPIC IF NOT EXISTS {name} AS STABLE {name}.{}", definition.name);
                 self.engine.run_as_system(&sql).await?;
@@ -58,21 +60,6 @@ impl SystemLogs {
                     .await?;
             }
             Ok(())
-        })
-    }
-
-    /// Makes a log take messages above [`Queued::BYTES_MAX`], and returns its super table.
-    #[inline(never)]
-    pub fn widen_queue_log(&self, log: CheckedStable) -> BoxFuture<'_, Result<CheckedStable>> {
-        Box::pin(async move {
-            if log.stable.schema.columns.iter().any(|column| column.data_type.is_blob()) {
-                return Ok(log);
-            }
-            let name = &log.database.name;
-            let sql =
-                format!("ALTER STABLE {name}.{} MODIFY COLUMN `{}` BLOB", log.stable.name, Queued::COLUMN);
-            self.engine.run_as_system(&sql).await?;
-            rows::stable(name).find(&self.engine.metadata())?.ok_or_else(|| changed_meanwhile(name))
         })
     }
 

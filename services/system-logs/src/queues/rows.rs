@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use arrow::array::AsArray as _;
 use engine::Engine;
 use engine::service::{CheckedStable, SystemRows, SystemStable};
-use model::DataType::{Int, Timestamp, Varbinary};
+use model::DataType::{Blob, Int, Timestamp, Varbinary};
 use model::rules::{Originator, Queued, Uuid};
 use model::{Result, Value};
 use query::ast::ObjectName;
@@ -16,7 +16,7 @@ use query::ast::ObjectName;
 /// The number of child tables. It is far above the number of partitions, so that they get equal shares.
 const SLOTS: u16 = 1_024;
 
-/// The super table in the log `database`.
+/// The super table in the log `database`, with the least room that it may have.
 pub(super) const fn stable(database: &str) -> SystemStable<&str> {
     SystemStable {
         database,
@@ -24,6 +24,11 @@ pub(super) const fn stable(database: &str) -> SystemStable<&str> {
         columns: &[("ts", Timestamp), (Queued::COLUMN, Varbinary(Queued::BYTES_MAX))],
         tag: ("slot", Int),
     }
+}
+
+/// The same as it is created. A retried dead letter can be larger than other messages.
+pub(super) const fn new_stable(database: &str) -> SystemStable<&str> {
+    SystemStable { columns: &[("ts", Timestamp), (Queued::COLUMN, Blob)], ..stable(database) }
 }
 
 /// The rows for encoded messages that have one [`Queued::partition_key`].
