@@ -391,8 +391,9 @@ codes! {
     PayloadFormat = 0x710A, Invalid, false, "payload cannot be parsed", "set sendBinaryOnParseFailure, or change payloadContentType";
     BacklogLost = 0x710B, State, false, "WAL retention has deleted undelivered rows", "raise WAL_RETENTION_PERIOD of the database";
     DeliveryFailed = 0x710C, Unavailable, true, "the sink did not accept the message", "check the sink";
+    DeadLettersDropped = 0x711F, State, false, "the oldest dead letters were deleted to keep the size limit", "retry dead letters sooner, or raise executor.integrations.dead_letters_max_bytes";
     ChainFile = 0x7120, Invalid, false, "malformed rule chain file", "docs/rule-chains.md describes the files";
-    NodeUnsupported = 0x7121, Invalid, false, "rule node type is not supported", "remove or replace it, or import with --unsupported stub";
+    NodeUnsupported = 0x7121, Invalid, false, "rule node type is not supported", "remove or replace it, or import it as a stub with --unsupported stub";
     NodeConfig = 0x7122, Invalid, false, "invalid rule node configuration", "docs/rule-nodes.md lists the keys";
     ScriptSyntax = 0x7123, Invalid, false, "script does not compile", "docs/rule-scripts.md describes the languages";
     ScriptFailed = 0x7124, Invalid, false, "script failed", "try it with tidemark chain test-script";
