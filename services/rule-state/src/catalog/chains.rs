@@ -1,6 +1,6 @@
 //! Imports, exports and drops rule chains.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use model::fields::Fields;
 use model::rules::{Chain, ChainCompiler, Import, MAIN, RuleCatalog, Uuid};
 use model::{Clock as _, Code, Error, Result};
 use query::ast::IntegrationSetting;
+use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::to_object;
@@ -107,12 +108,14 @@ impl RuleState {
         check_sizes(&file, options.name.as_deref())?;
         let (user, now_ns) = (session.user.to_string(), self.engine.clock().now_ns());
         let seed = random_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
+        let all = Arc::clone(self.engine.metadata().rules());
         let compile = move |compiler: &dyn ChainCompiler| {
             let ImportOptions { name, overwrites, is_strict, links, .. } = options;
             let (stubs_unsupported, links) = (!is_strict, &links);
             let (catalog, user, name) = (&catalog, user.as_str(), name.as_deref());
             let import = Import { catalog, user, name, overwrites, stubs_unsupported, links, now_ns, seed };
             let mut imported = compiler.import(&file, &import).map_err(join_problems)?;
+            refuse_hidden_targets(&imported.chains, catalog, &all)?;
             let root = |queue| imported.root.map(|chain| RootChain { queue, chain }).ok_or_else(no_root);
             let root = queue.map(|queue| root(queue.id)).transpose()?;
             let describe = |chain: &Chain| ImportedChain {
@@ -229,6 +232,25 @@ fn check_sizes(file: &str, name: Option<&str>) -> Result<()> {
     if file.len() > CHAINS_BYTES_MAX {
         let detail = format!("the file has bytes={} bytes_max={CHAINS_BYTES_MAX}", file.len());
         return Err(Error::with(Code::RuleLimit, detail));
+    }
+    Ok(())
+}
+
+/// The compiler sees only the `own` chains, so it takes the id of another user's chain for one of another server.
+fn refuse_hidden_targets(imported: &[Chain], own: &RuleCatalog, all: &RuleCatalog) -> Result<()> {
+    let ids = all.chains.iter().map(|chain| chain.id);
+    let hidden = BTreeSet::from_iter(ids.filter(|id| own.chain(*id).is_none()));
+    for chain in imported.iter().filter(|_| !hidden.is_empty()) {
+        let document: Value = serde_json::from_str(&chain.document.0).map_err(Error::internal)?;
+        let nodes = document.pointer("/metadata/nodes").and_then(Value::as_array).into_iter().flatten();
+        let mut stubs =
+            nodes.filter_map(|node| node.pointer("/configuration/unresolvedRuleChainId")?.as_str());
+        if let Some(id) = stubs.find(|id| id.parse::<Uuid>().is_ok_and(|id| hidden.contains(&id))) {
+            let text = format!("rule chain {} enters id={id}, which is none of your chains", chain.name);
+            return Err(
+                Error::text(Code::RuleNotExist, text).hint("import a copy of that chain as the same user")
+            );
+        }
     }
     Ok(())
 }
