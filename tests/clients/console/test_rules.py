@@ -149,11 +149,11 @@ def test_a_chain_is_imported_fed_and_edited(page, sql, new_database, screenshot)
     expect(row_of(page, "Errors", "sensor fault")).to_be_visible()
     expect(row_of(page, "Partitions", "climate")).to_be_visible()
     screenshot(page, "rules-queue")
-    page.get_by_role("button", name="Retry all").click()
-    expect(page.locator("#toast")).to_contain_text("put 1 dead letter back")
     page.get_by_role("button", name="Unbind").click()
     confirm(page, "Unbind climate from queue alerts")
     expect(page.locator("#queue-status")).to_contain_text("Unused")
+    page.get_by_role("button", name="Retry all").click()
+    expect(page.locator("#toast")).to_contain_text("put 1 dead letter back")
 
 
 def test_several_files_are_imported_together(page, sql):
