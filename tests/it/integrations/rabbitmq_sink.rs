@@ -1,4 +1,6 @@
 //! The RabbitMQ sink, against Debian's rabbitmq-server. Another client library reads the queues.
+//!
+//! Starting it blocks the test's thread, so other threads must keep the SDK's connection alive.
 
 use amqprs::channel::{
     BasicGetArguments, Channel, ExchangeDeclareArguments, ExchangeDeleteArguments, QueueBindArguments,
@@ -85,7 +87,7 @@ async fn values(channel: &Channel, queue: &str) -> Vec<i64> {
     values
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: RabbitMQ takes long to start"]
 async fn killing_either_side_loses_nothing() {
     let (mut fixture, mut rabbitmq) = (Fixture::start().await, stopped());
@@ -120,7 +122,7 @@ async fn killing_either_side_loses_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: RabbitMQ takes long to start"]
 async fn refused_messages_fail_alone_and_a_missing_exchange_gives_up_none() {
     let (fixture, mut rabbitmq) = (Fixture::start().await, stopped());
@@ -160,7 +162,7 @@ async fn refused_messages_fail_alone_and_a_missing_exchange_gives_up_none() {
     wait_for("the row", || async { values(&channel, "classic").await.contains(&7) }).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: RabbitMQ takes long to start"]
 async fn a_check_verifies_tls_the_login_the_permissions_and_the_alarms() {
     let (fixture, mut rabbitmq, tls_port) = (Fixture::start().await, stopped(), ReservedPort::new());
