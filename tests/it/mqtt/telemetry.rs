@@ -148,7 +148,8 @@ fn no_payload_is_refused_or_closes_the_connection() {
         client.ping();
     }
     assert_eq!(rows(&server, "SELECT COUNT(*), COUNT(n) FROM d.a"), ["60,60"]);
-    assert_eq!(metric(&server, r#"rejected_values_total{protocol="mqtt"}"#), 90.0);
+    // Each payload is sent six times. They have 15 bad values, and six that a repeated key replaces.
+    assert_eq!(metric(&server, r#"rejected_values_total{protocol="mqtt"}"#), 126.0);
 }
 
 #[test]
