@@ -15,10 +15,10 @@ pub(super) struct FileArgs {
     /// JSON files, which may link to each other; `-` is stdin
     #[arg(value_name = "FILE", required = true)]
     paths: Vec<String>,
-    /// What an unsupported node or an unresolved link becomes
+    /// For unsupported nodes and unknown links
     #[arg(long, value_name = "ACTION", value_parser = ["error", "stub"], default_value = "stub")]
     pub unsupported: String,
-    /// Map an id of another server, or the node that has it, to a chain or to a generator's DATABASE.TABLE
+    /// Map a foreign id, or its node, to a chain or to a generator's DATABASE.TABLE
     #[arg(long = "link", value_name = "ID=NAME", value_parser = parse_link)]
     links: Vec<(String, String)>,
 }
