@@ -53,7 +53,8 @@ fn limits_stop_a_call_and_the_next_one_works() {
 #[cfg(target_os = "linux")]
 #[test]
 fn built_in_functions_are_stopped_at_the_time_limit() {
-    let limits = ScriptSettings { timeout_ms: 10, ..ScriptSettings::default() };
+    // With the default, the sort could run out of memory first.
+    let limits = ScriptSettings { timeout_ms: 10, max_memory_bytes: 64 << 20, ..ScriptSettings::default() };
     for slow in [
         "new Array(2e9).join('')",
         "Array.prototype.reverse.call({length: 2 ** 50})",
