@@ -1,7 +1,9 @@
-//! The thread that commits and measures the lag. Its requests also show whether the brokers can be reached.
+//! The threads that commit and measure the lag. The requests for the lag also show whether the brokers can be reached.
 
+use std::thread;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use rdkafka::consumer::Consumer as _;
 use tokio::sync::oneshot;
 
@@ -12,7 +14,24 @@ use super::member::Consumer;
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Runs until the sender of `ended` is dropped.
-pub(super) fn run(consumer: &Consumer, mut ended: oneshot::Receiver<()>) {
+pub(super) fn run(consumer: &Consumer, ended: oneshot::Receiver<()>) {
+    let (member, ended) = (consumer.context(), ended.map(drop).shared());
+    let is_ended = || wait(INTERVAL, ended.clone()).is_some();
+    thread::scope(|scope| {
+        // A commit has no time limit, so it would hide an outage that begins while it is under way.
+        let committer = thread::Builder::new().name("kafka-commit".into()).spawn_scoped(scope, || {
+            while !is_ended() {
+                member.commit(consumer);
+            }
+        });
+        match committer {
+            Ok(_) => watch(consumer, is_ended),
+            Err(error) => member.end(Err(member.failed(format_args!("cannot start a thread: {error}")))),
+        }
+    });
+}
+
+fn watch(consumer: &Consumer, is_ended: impl Fn() -> bool) {
     let member = consumer.context();
     let outage = member.reading.health.problem();
     loop {
@@ -23,10 +42,9 @@ pub(super) fn run(consumer: &Consumer, mut ended: oneshot::Receiver<()>) {
             }
             Err(cause) => outage.report(&member.failed(cause)),
         }
-        if wait(INTERVAL, &mut ended).is_some() {
+        if is_ended() {
             return;
         }
-        member.commit(consumer);
     }
 }
 
