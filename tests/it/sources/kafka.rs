@@ -74,7 +74,7 @@ async fn an_outage_shows_as_degraded_and_heals_and_lag_counts_records() {
     let error =
         fixture.error(&format!("CREATE SOURCE src {} {INTO} CHECK", kafka.source("absent", ""))).await;
     assert!(error.to_string().contains("absent does not exist"), "{error}");
-    create(&fixture, &format!("{} {INTO}", kafka.source(TOPIC, ""))).await;
+    create(&fixture, &format!("{} {INTO}", kafka.source(TOPIC, ", 'groupId' = 'g'"))).await;
     kafka.send_readings(0..12);
     await_values(&fixture, "d.s", 0..12).await;
     kafka.mock().broker_down(ALL_BROKERS).unwrap();
@@ -82,6 +82,8 @@ async fn an_outage_shows_as_degraded_and_heals_and_lag_counts_records() {
     await_shown(&fixture, "reason", "cannot read from Kafka").await;
     kafka.mock().broker_up(ALL_BROKERS).unwrap();
     await_shown(&fixture, "health", "ok").await;
+    // If the outage has prevented a commit, those records are read again and count as lag.
+    await_committed(&kafka.committed(), 12).await;
 
     fixture.server.limit_file_bytes_now(Some(1));
     kafka.send_readings(12..40);
