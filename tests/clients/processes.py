@@ -29,6 +29,8 @@ class Server:
     grpc: str
     http: str
     log: Path
+    # The addresses in the ready line, by name.
+    listeners: dict[str, str]
 
     def advance(self, ms: int) -> None:
         assert self.process.stdin and self.process.stdout
@@ -53,6 +55,6 @@ def serve(directory: Path, *args: str | Path, wrapper: Sequence[str] = ()) -> It
             if not ready:
                 assert process.wait() == 1
                 raise Failed(log.read_text())
-            yield Server(process, ready["grpc"], ready["http"], log)
+            yield Server(process, ready["grpc"], ready["http"], log, ready)
         finally:
             process.kill()

@@ -4,6 +4,8 @@ mod flight;
 mod listener;
 mod metrics;
 #[cfg(target_os = "linux")]
+mod postgres;
+#[cfg(target_os = "linux")]
 mod readiness;
 mod rest;
 mod schemaless;

@@ -1,0 +1,101 @@
+//! Real clients on the PostgreSQL port. `tests/clients/postgres_port/` has the tests.
+
+use std::ffi::OsStr;
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+
+use crate::support::{Server, fetch, pytest_in};
+
+fn start() -> Server {
+    Server::start_with(&["--postgres", "127.0.0.1:0"])
+}
+
+fn address(server: &Server) -> (&'static str, &OsStr) {
+    ("TIDEMARK_TEST_POSTGRES", server.listener("postgres").unwrap().as_ref())
+}
+
+/// Writes `ca.pem`, `server.pem` and `server.key` into the scratch folder, for a second server with TLS.
+fn write_certificates(server: &Server) {
+    let subject = |name: &str| {
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params
+    };
+    let mut authority = subject("ca");
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let ca = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+    let own = CertifiedIssuer::signed_by(subject("server"), KeyPair::generate().unwrap(), &ca).unwrap();
+    for (name, text) in
+        [("ca.pem", ca.pem()), ("server.pem", own.pem()), ("server.key", own.key().serialize_pem())]
+    {
+        std::fs::write(server.scratch().join(name), text).unwrap();
+    }
+}
+
+/// Runs one file of `tests/clients/postgres_port/` against a new server.
+fn run(file: &str) {
+    run_in("requirements.txt", file, &[]);
+}
+
+fn run_in(requirements: &str, file: &str, more_variables: &[(&str, &OsStr)]) {
+    let server = start();
+    write_certificates(&server);
+    let postgresql = fetch(&["debian", "postgresql", "^postgresql-[0-9]+$"]);
+    let (node, modules) = (fetch(&["node"]).join("node"), fetch(&["npm"]));
+    let variables = [
+        address(&server),
+        ("TIDEMARK_TEST_POSTGRESQL", postgresql.as_os_str()),
+        ("TIDEMARK_TEST_NODE", node.as_os_str()),
+        ("NODE_PATH", modules.as_os_str()),
+    ];
+    pytest_in(
+        requirements,
+        &server,
+        &format!("postgres_port/{file}"),
+        &[&variables, more_variables].concat(),
+    );
+}
+
+#[test]
+fn logins_and_messages() {
+    run("test_connections.py");
+}
+
+#[test]
+fn types_and_copy() {
+    run("test_values.py");
+}
+
+#[test]
+fn transactions_settings_and_cursors() {
+    run("test_statements.py");
+}
+
+#[test]
+fn catalog() {
+    run("test_catalog.py");
+}
+
+#[test]
+fn parameters() {
+    run("test_parameters.py");
+}
+
+#[test]
+fn grafana() {
+    run("test_grafana.py");
+}
+
+#[test]
+fn tools_browse_the_catalog() {
+    run("test_tools.py");
+}
+
+#[test]
+#[ignore = "extended suite: needs a JDK"]
+fn jdbc_and_odbc() {
+    let jdbc = fetch(&["debian", "libpostgresql-jdbc-java"]);
+    let odbc = fetch(&["debian", "odbc-postgresql", "unixodbc"]);
+    let variables = [("TIDEMARK_TEST_JDBC", jdbc.as_os_str()), ("TIDEMARK_TEST_ODBC", odbc.as_os_str())];
+    run_in("requirements-odbc.txt", "test_jdbc_odbc.py", &variables);
+}
