@@ -17,7 +17,8 @@ use vnode::VnodeMemory;
 use crate::auth::{Authenticator, Credentials};
 use crate::compactions::Compactions;
 use crate::config::{Limits, SqlSettings};
-use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
+use crate::execution::result_memory::ResultMemory;
+use crate::execution::result_queue::{ResultReceiver, ResultSender, abandoned, result_queue};
 use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
 use crate::hooks::Hooks;
@@ -173,7 +174,13 @@ impl Engine {
 
     /// The context of a statement that starts now, in the TDengine dialect.
     pub fn context(&self, database: Option<String>, zone: Zone) -> StatementContext {
-        StatementContext { database, zone, dialect: SqlDialect::Tdengine, now_ns: self.clock.now_ns() }
+        StatementContext {
+            database,
+            zone,
+            dialect: SqlDialect::Tdengine,
+            now_ns: self.clock.now_ns(),
+            is_postgres: false,
+        }
     }
 
     /// How the text of a client's statement is parsed.
@@ -184,6 +191,13 @@ impl Engine {
     /// A queue for the encoded messages of one result. It enforces the idle timeout and the memory budget.
     pub fn result_queue<T>(&self) -> (ResultSender<T>, ResultReceiver<T>) {
         result_queue(Arc::clone(&self.clock), self.limits.result_idle_timeout)
+    }
+
+    /// For a transport without a [queue](Self::result_queue): await this while a result waits for its client. It returns
+    /// when the result must be dropped, because it has stayed unread for too long, is evicted or is killed.
+    #[inline(never)]
+    pub fn result_abandoned<'a>(&'a self, memory: Option<&'a ResultMemory>) -> BoxFuture<'a, Error> {
+        Box::pin(abandoned(memory, &self.clock, self.limits.result_idle_timeout))
     }
 
     /// Reserves memory for a request's body or its decoded form, waiting up to 10 s for other requests.

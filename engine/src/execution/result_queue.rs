@@ -110,29 +110,12 @@ impl<T> ResultSender<T> {
 
     async fn while_waiting<R>(&self, done: impl Future<Output = R>) -> Result<R> {
         let memory = self.queue.memory.lock().clone();
-        let waiting = memory.as_ref().map(|memory| memory.wait()).unwrap_or_default();
-        let killed = async {
-            match &memory {
-                Some(memory) => memory.killed().await,
-                None => std::future::pending().await,
-            }
-        };
-        let idle_ns = i64::try_from(self.idle_timeout.as_nanos()).unwrap_or(i64::MAX);
-        let until_ns = self.clock.now_ns().saturating_add(idle_ns);
         tokio::select! {
             // The timeout wins a tie.
             biased;
-            () = self.clock.sleep_until(until_ns) => Err(self.idle()),
-            error = waiting.evicted() => Err(error),
-            error = killed => Err(error),
+            error = abandoned(memory.as_deref(), &self.clock, self.idle_timeout) => Err(error),
             done = done => Ok(done),
         }
-    }
-
-    fn idle(&self) -> Error {
-        let text = format!("the result stayed unread for {} ms", self.idle_timeout.as_millis());
-        Error::with(Code::Terminated, text)
-            .hint("keep reading the result, drop it when done, or raise result_idle_timeout_ms")
     }
 
     /// Ends the result with an error. If the queue is full or the query was terminated, the error replaces the queued
@@ -151,6 +134,33 @@ impl<T> ResultSender<T> {
     /// Returns when the client has left.
     pub async fn closed(&self) {
         self.messages.closed().await;
+    }
+}
+
+/// Marks a result as waiting for its client. Returns when the idle timeout has passed, or the result is evicted or killed.
+pub(crate) async fn abandoned(
+    memory: Option<&ResultMemory>,
+    clock: &SystemClock,
+    idle_timeout: Duration,
+) -> Error {
+    let waiting = memory.map(ResultMemory::wait).unwrap_or_default();
+    let killed = async {
+        match memory {
+            Some(memory) => memory.killed().await,
+            None => std::future::pending().await,
+        }
+    };
+    let idle_ns = i64::try_from(idle_timeout.as_nanos()).unwrap_or(i64::MAX);
+    let until_ns = clock.now_ns().saturating_add(idle_ns);
+    tokio::select! {
+        biased;
+        () = clock.sleep_until(until_ns) => {
+            let text = format!("the result stayed unread for {} ms", idle_timeout.as_millis());
+            Error::with(Code::Terminated, text)
+                .hint("keep reading the result, drop it when done, or raise result_idle_timeout_ms")
+        }
+        error = waiting.evicted() => error,
+        error = killed => error,
     }
 }
 
