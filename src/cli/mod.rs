@@ -56,7 +56,7 @@ impl Cli {
 enum Command {
     /// Start a server
     #[command(disable_help_flag = true)]
-    Serve(ServeArgs),
+    Serve(Box<ServeArgs>),
     /// Run SQL, interactively or from a script
     #[command(disable_help_flag = true)]
     Sql(SqlArgs),
@@ -174,7 +174,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
     match command {
         Command::Serve(args) => {
             let config = serve::prepare(&args)?;
-            block_on(Box::pin(async { serve::run(args, config).await.map(|()| ExitCode::SUCCESS) }))
+            block_on(Box::pin(async { serve::run(*args, config).await.map(|()| ExitCode::SUCCESS) }))
         }
         Command::Sql(args) => block_on(tool_shell::sql(args)),
         Command::Subscribe(args) => block_on(tool_shell::subscribe(args)),

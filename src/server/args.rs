@@ -27,6 +27,9 @@ pub struct ServeArgs {
     /// HTTP and WebSocket listen address, or `off` [default: 127.0.0.1:6041]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
+    /// PostgreSQL protocol listen address, or `off`; the ready line gains postgres=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub postgres: Option<String>,
     /// MQTT listen address, or `off`; the ready line gains mqtt=ADDR [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt: Option<String>,
@@ -84,6 +87,9 @@ pub struct ServeArgs {
     /// Origins of web pages that may call the server and use MQTT without a password, separated by commas
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
     pub http_allowed_origins: Option<Vec<String>>,
+    /// Most open connections on the PostgreSQL port [default: 10000]
+    #[arg(long, value_name = "N")]
+    pub postgres_connections_max: Option<usize>,
     /// Serve /metrics without credentials on a non-loopback address
     #[arg(long)]
     pub public_metrics: bool,

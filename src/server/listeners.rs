@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::OptionFuture;
 use model::{Code, Error, Result};
 use node::cluster::{ClusterSecret, Discovery, PeerGuard, PeerService};
 use services::Services;
@@ -12,6 +13,7 @@ use services::Services;
 use super::accept::Listener;
 use super::config::{Config, is_loopback};
 use super::mqtt::MqttListeners;
+use super::postgres::PostgresListener;
 use super::tls::Tls;
 use super::{accept, descriptors};
 
@@ -19,7 +21,8 @@ use super::{accept, descriptors};
 pub(super) struct Listeners {
     pub grpc: Listener,
     pub http: Option<Listener>,
-    pub mqtt: MqttListeners,
+    mqtt: MqttListeners,
+    postgres: Option<PostgresListener>,
     tls: Option<Tls>,
     settings: gateway::Settings,
 }
@@ -40,11 +43,18 @@ impl Listeners {
             }
         }
         let mqtt = MqttListeners::bind(config, tls.as_ref()).await?;
+        let postgres = PostgresListener::bind(config, tls.as_ref()).await?;
         if http.is_some() {
             // Before the data directory opens, because its components look up their gauges once.
             gateway::install_metrics()?;
         }
-        Ok(Self { grpc, http, mqtt, tls, settings: http_settings(config) })
+        Ok(Self { grpc, http, mqtt, postgres, tls, settings: http_settings(config) })
+    }
+
+    /// The addresses that the ready line has only if they are configured, with their names there.
+    pub fn optional_ports(&self) -> Vec<(&'static str, SocketAddr)> {
+        let postgres = self.postgres.as_ref().map(|listener| ("postgres", listener.address()));
+        self.mqtt.addresses().into_iter().chain(postgres).collect()
     }
 
     /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
@@ -60,6 +70,8 @@ impl Listeners {
         peers: Option<(PeerService, PeerGuard)>,
     ) -> impl Future<Output = Result<()>> {
         let mqtt = self.mqtt.start(&services).map(Ok);
+        let postgres = self.postgres.map(|listener| listener.serve(Arc::clone(&services.engine)));
+        let postgres = OptionFuture::from(postgres).map(Ok);
         let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
         let flight = gateway::flight_routes(Arc::clone(&services.engine));
         let grpc =
@@ -72,7 +84,7 @@ impl Listeners {
             }
             Ok(())
         };
-        async { tokio::try_join!(grpc, http, mqtt).map(drop) }
+        async { tokio::try_join!(grpc, http, mqtt, postgres).map(drop) }
     }
 }
 

@@ -4,7 +4,7 @@
 //!
 //! 1. `serve`, `args`: the command and its flags.
 //! 2. `running`, `held_clock`: startup and shutdown in order, and the clock of tests.
-//! 3. `executor`, `listeners`, `mqtt`, `cluster`, `node`: the parts of a server.
+//! 3. `executor`, `listeners`, `mqtt`, `postgres`, `cluster`, `node`: the parts of a server.
 //! 4. `accept`, `tls`, `config`: ports, certificates, and settings.
 //! 5. `allocator`, `descriptors`, `machine`: the resources of the process.
 
@@ -20,6 +20,7 @@ mod listeners;
 mod machine;
 mod mqtt;
 mod node;
+mod postgres;
 mod running;
 pub(crate) mod serve;
 mod tls;

@@ -33,7 +33,7 @@ pub(super) struct Server {
     services: Arc<Services>,
     grpc: SocketAddr,
     http: Option<SocketAddr>,
-    mqtt: Vec<(&'static str, SocketAddr)>,
+    optional_ports: Vec<(&'static str, SocketAddr)>,
     serving: JoinHandle<Result<()>>,
     cleanup: JoinHandle<()>,
     streams: StreamSupervisor,
@@ -56,7 +56,7 @@ impl Server {
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
-        let mqtt = listeners.mqtt.addresses();
+        let optional_ports = listeners.optional_ports();
         let executor_password = secret.as_ref().map(ClusterSecret::executor_password);
         let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
         if let Some(options) = &mut cluster
@@ -70,7 +70,8 @@ impl Server {
             );
             options.join.push(peer);
         }
-        let addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
+        let addresses =
+            [Some(config.grpc.value), config.http.value, config.postgres.value].into_iter().flatten();
         let mut addresses = addresses.chain(config.executor.mqtt.addresses());
         let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
         if let Some(address) = exposed
@@ -117,7 +118,8 @@ impl Server {
             tokio::join!(cleaner.clean_up(), cleaner.rejected.keep_writing(), allocator::keep_releasing());
         });
         let streams = StreamSupervisor::start(&services.engine);
-        let mut server = Self { node, services, grpc, http, mqtt, serving, cleanup, streams, executor: None };
+        let mut server =
+            Self { node, services, grpc, http, optional_ports, serving, cleanup, streams, executor: None };
         if config.roles.value == Roles::All {
             match executor::start(&server.services, &config.executor.settings) {
                 Ok(executor) => server.executor = Some(executor),
@@ -153,10 +155,10 @@ impl Server {
         self.http
     }
 
-    /// The addresses of the MQTT listeners that are on, with their names in the ready line.
+    /// The addresses of the MQTT and PostgreSQL listeners that are on, with their names in the ready line.
     #[must_use]
-    pub fn mqtt(&self) -> &[(&'static str, SocketAddr)] {
-        &self.mqtt
+    pub fn optional_ports(&self) -> &[(&'static str, SocketAddr)] {
+        &self.optional_ports
     }
 
     /// Stops the executor and the streams, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then

@@ -68,9 +68,10 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
         _ = interrupt.recv(), if secret.is_some() => return Ok(()),
     };
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
-    let mqtt = Vec::from_iter(server.mqtt().iter().map(|(name, address)| format!(" {name}={address}")));
+    let others =
+        Vec::from_iter(server.optional_ports().iter().map(|(name, address)| format!(" {name}={address}")));
     // Scripts wait for this line: from here on statements are answered.
-    let ready = writeln!(stdout, "ready grpc={} http={http}{}", server.grpc(), mqtt.concat())
+    let ready = writeln!(stdout, "ready grpc={} http={http}{}", server.grpc(), others.concat())
         .and_then(|()| stdout.flush());
     if let Err(error) = ready {
         tracing::warn!(%error, "cannot print the ready line");
@@ -112,6 +113,8 @@ fn load(args: &ServeArgs) -> Result<Config> {
         data_dir: args.data_dir.clone(),
         grpc: args.grpc.clone(),
         http: args.http.clone(),
+        postgres: args.postgres.clone(),
+        postgres_connections_max: args.postgres_connections_max,
         insecure: args.insecure.then_some(true),
         memory_bytes: args.memory_bytes,
         query_memory_bytes: args.query_memory_bytes,

@@ -57,6 +57,13 @@ impl Tls {
         Ok(Self { grpc, http: Arc::new(http).into() })
     }
 
+    /// The acceptor of the PostgreSQL port.
+    pub fn postgres(&self) -> TlsAcceptor {
+        let mut config = ServerConfig::clone(self.http.config());
+        config.alpn_protocols = vec![b"postgresql".to_vec()];
+        Arc::new(config).into()
+    }
+
     /// The acceptor of the MQTT port. With `client_ca`, a client may present a certificate that this file has issued.
     pub fn mqtt(&self, client_ca: Option<&Path>) -> Result<TlsAcceptor> {
         let http = self.http.config();

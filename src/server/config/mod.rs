@@ -83,6 +83,10 @@ pub struct Config {
     pub grpc: Setting<SocketAddr>,
     /// Address of the HTTP listener, or `None` if it is off.
     pub http: Setting<Option<SocketAddr>>,
+    /// Address of the PostgreSQL listener, or `None` if it is off.
+    pub postgres: Setting<Option<SocketAddr>>,
+    /// The most open connections on the PostgreSQL port.
+    pub postgres_connections_max: Setting<usize>,
     /// Listen beyond loopback although root still has the default password.
     pub insecure: Setting<bool>,
     /// Memory for rows that are not yet in files, caches and queries together, in bytes.
@@ -147,6 +151,8 @@ impl Config {
             data_dir: Setting::by_default(PathBuf::from("tidemark-data")),
             grpc: Setting::by_default(SocketAddr::from(([127, 0, 0, 1], 6030))),
             http: Setting::by_default(Some(HTTP)),
+            postgres: Setting::by_default(None),
+            postgres_connections_max: Setting::by_default(10_000),
             insecure: Setting::by_default(false),
             memory_bytes: Setting::by_default((machine_bytes / 2).max(MEMORY_BYTES_MIN)),
             query_memory_bytes: Setting::by_default(EngineSettings::default().memory_bytes),
@@ -176,6 +182,8 @@ impl Config {
             lay(&mut config.data_dir, origin, layer.data_dir);
             lay(&mut config.grpc, origin, address("grpc", layer.grpc)?);
             lay(&mut config.http, origin, optional_address("http", layer.http)?);
+            lay(&mut config.postgres, origin, optional_address("postgres", layer.postgres)?);
+            lay(&mut config.postgres_connections_max, origin, layer.postgres_connections_max);
             lay(&mut config.insecure, origin, layer.insecure);
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
@@ -265,6 +273,7 @@ impl Config {
             ("http_body_bytes_max", self.http_body_bytes_max.value as u64, 1_024..=1 << 30),
             ("http_connections_max", self.http_connections_max.value as u64, 1..=1_000_000),
             ("http_timeout_ms", self.http_timeout_ms.value, 100..=86_400_000),
+            ("postgres_connections_max", self.postgres_connections_max.value as u64, 1..=1_000_000),
         ] {
             if !range.contains(&value) {
                 let hint = format!("write a number from {} to {}", range.start(), range.end());
@@ -380,9 +389,10 @@ impl fmt::Display for Config {
     /// The settings as a configuration file, each with its source as a comment.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let path = |path: &Option<PathBuf>| quoted(&path.clone().unwrap_or_default().display());
+        let listener = |address: &Option<SocketAddr>| address.as_ref().map_or_else(|| quoted(&"off"), quoted);
         print(f, "data_dir", &self.data_dir, |dir| quoted(&dir.display()))?;
         print(f, "grpc", &self.grpc, quoted)?;
-        print(f, "http", &self.http, |address| address.as_ref().map_or_else(|| quoted(&"off"), quoted))?;
+        print(f, "http", &self.http, listener)?;
         print(f, "insecure", &self.insecure, ToString::to_string)?;
         print(f, "memory_bytes", &self.memory_bytes, ToString::to_string)?;
         print(f, "query_memory_bytes", &self.query_memory_bytes, ToString::to_string)?;
@@ -408,6 +418,8 @@ impl fmt::Display for Config {
         print(f, "advertise", &self.advertise, |address| quoted(&address.as_deref().unwrap_or_default()))?;
         print(f, "cluster_secret_file", &self.cluster_secret_file, path)?;
         print(f, "roles", &self.roles, |roles| serde_json::json!(roles.names()).to_string())?;
+        print(f, "postgres", &self.postgres, listener)?;
+        print(f, "postgres_connections_max", &self.postgres_connections_max, ToString::to_string)?;
         self.executor.fmt(f)
     }
 }

@@ -100,6 +100,8 @@ pub struct ServerProcess {
     pub address: String,
     /// Likewise, or `-` without HTTP.
     pub http_address: String,
+    /// Likewise, if it was started with `--postgres`.
+    pub postgres_address: Option<String>,
 }
 
 impl ServerProcess {
@@ -134,7 +136,13 @@ impl ServerProcess {
         let field = |name| line.strip_prefix("ready ")?.split(' ').find_map(|field| field.strip_prefix(name));
         let (address, http_address) =
             field("grpc=").zip(field("http=")).ok_or_else(|| not_ready(log_path))?;
-        Ok(Self { process, address: address.to_owned(), http_address: http_address.to_owned() })
+        let postgres_address = field("postgres=").map(str::to_owned);
+        Ok(Self {
+            process,
+            address: address.to_owned(),
+            http_address: http_address.to_owned(),
+            postgres_address,
+        })
     }
 }
 

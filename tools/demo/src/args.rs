@@ -28,6 +28,9 @@ pub struct DemoArgs {
     /// With --keep: HTTP listen address [default: 127.0.0.1:6041, or a free port if that is taken]
     #[arg(long, value_name = "ADDR", requires = "keep")]
     pub http: Option<SocketAddr>,
+    /// With --keep: PostgreSQL protocol listen address, for psql and Grafana [default: off]
+    #[arg(long, value_name = "ADDR", requires = "keep")]
+    pub postgres: Option<SocketAddr>,
     /// With --keep: allow a non-loopback address, although root has the default password
     #[arg(long, requires = "keep")]
     pub insecure: bool,

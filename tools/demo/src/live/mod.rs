@@ -27,7 +27,7 @@ pub(super) async fn run(args: &DemoArgs, dir: &Path, signals: &mut Signals) -> R
     let screen = Screen::new();
     screen.print(format_args!("Tidemark live demo: starting in {}", dir.display()));
     let mut servers = Servers::start(args, dir)?;
-    let addresses = Addresses { grpc: servers.grpc(), http: servers.http() };
+    let addresses = Addresses { grpc: servers.grpc(), http: servers.http(), postgres: servers.postgres() };
     let outcome = tokio::select! {
         biased;
         () = signals.next() => Ok(()),
@@ -47,6 +47,7 @@ struct Addresses {
     /// Of all nodes, separated by commas.
     grpc: String,
     http: String,
+    postgres: Option<String>,
 }
 
 const fn servers_count(args: &DemoArgs) -> u32 {
@@ -95,5 +96,8 @@ fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSetti
     screen.print(format_args!("Console:  http://{}/", addresses.http));
     screen.print(format_args!("Login:    {} / {}", login.user, login.password));
     screen.print(format_args!("SQL:      tidemark sql -h {}", addresses.grpc));
+    if let Some(postgres) = &addresses.postgres {
+        screen.print(format_args!("psql:     psql postgresql://{}@{postgres}/demo", login.user));
+    }
     screen.print("\nPress Ctrl-C to stop.");
 }

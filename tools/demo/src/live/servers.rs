@@ -40,6 +40,9 @@ impl Servers {
             let node = ServerProcess::start_with(&dir.join(data), &grpc, &dir.join(log), |command| {
                 ignore_user_settings(command);
                 command.args(["--http", &http, "--memory-bytes", &MEMORY_BYTES.to_string()]);
+                if let Some(postgres) = args.postgres.filter(|_| nodes.is_empty()) {
+                    command.args(["--postgres", &postgres.to_string()]);
+                }
                 command.args(args.insecure.then_some("--insecure"));
                 command.args(nodes.first().into_iter().flat_map(|first| ["--join", &first.address]));
                 command.envs(secret.iter().map(|secret| ("TIDEMARK_CLUSTER_SECRET", secret)));
@@ -62,6 +65,11 @@ impl Servers {
     /// The first node's HTTP address.
     pub(super) fn http(&self) -> String {
         self.nodes.first().map(|node| node.http_address.clone()).unwrap_or_default()
+    }
+
+    /// The first node's PostgreSQL address, if it has one.
+    pub(super) fn postgres(&self) -> Option<String> {
+        self.nodes.first()?.postgres_address.clone()
     }
 
     /// Returns when no server is left.
