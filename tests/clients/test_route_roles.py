@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+import psycopg
 import pyarrow
 import pytest
 import requests
@@ -88,6 +89,20 @@ class Client:
             assert str(error).startswith(("UNAUTHORIZED", "UNAUTHENTICATED")), error
             raise Refused(str(error)) from error
 
+    def postgres(self, work):
+        host, port = os.environ["TIDEMARK_TEST_POSTGRES"].split(":")
+        login = {"host": host, "port": port, "user": self.user or "anonymous", "password": self.password}
+        try:
+            db = psycopg.connect(**login, dbname="postgres", autocommit=True)
+        except psycopg.OperationalError as error:
+            assert "no password supplied" in str(error), error
+            raise Refused(str(error)) from error
+        try:
+            with db, db.cursor() as cursor:
+                work(cursor)
+        except psycopg.errors.InsufficientPrivilege as error:
+            raise Refused(str(error)) from error
+
 
 def check(reply):
     if reply["code"]:
@@ -104,18 +119,34 @@ def ingest(cursor, second):
     cursor.adbc_ingest("t", rows, "append", db_schema_name="plant")
 
 
+def copy_in(cursor, second):
+    with cursor.copy("COPY plant.t FROM STDIN") as copy:
+        copy.write_row([datetime.fromtimestamp(second, UTC), 1])
+
+
+def copy_out(cursor):
+    with cursor.copy("COPY plant.t TO STDOUT") as copy:
+        list(copy)
+
+
 SQL_ROUTES = {
     "grpc": lambda client, sql: client.cli("sql", "-s", sql),
     "rest": Client.rest,
     "ws": lambda client, sql: client.websocket("/ws", ("query", {"sql": sql})),
     "legacy ws": lambda client, sql: client.websocket("/rest/ws", ("query", {"sql": sql})),
     "flight": lambda client, sql: client.flight(lambda cursor: cursor.execute(sql).fetchall()),
+    "postgres": lambda client, sql: client.postgres(lambda cursor: cursor.execute(sql)),
 }
 # Each takes a client and an unused second.
 ROUTES = {
     **{("read", name): lambda c, s, run=run: run(c, SELECT) for name, run in SQL_ROUTES.items()},
     ("read", "stmt"): lambda c, s: c.stmt(f"{SELECT} WHERE v = ?", [[1]]),
     ("read", "flight parameters"): lambda c, s: c.flight(lambda cursor: cursor.execute(f"{SELECT} WHERE v = ?", [1])),
+    ("read", "postgres parameters"): lambda c, s: c.postgres(lambda db: db.execute(f"{SELECT} WHERE v = %s", [1])),
+    ("read", "postgres cursor"): lambda c, s: c.postgres(
+        lambda db: db.execute(f"BEGIN; DECLARE c CURSOR FOR {SELECT}")
+    ),
+    ("read", "postgres copy"): lambda c, s: c.postgres(copy_out),
     ("read", "prometheus"): lambda c, s: c.prometheus("read", field(1, field(3, field(2, "k") + field(3, "a")))),
     **{
         ("write", name): lambda c, s, run=run: run(c, f"INSERT INTO plant.t VALUES ({s}000, 1)")
@@ -123,6 +154,10 @@ ROUTES = {
     },
     ("write", "stmt"): lambda c, s: c.stmt("INSERT INTO plant.t VALUES (?, ?)", [[s * 1000], [1]]),
     ("write", "flight ingest"): lambda c, s: c.flight(lambda cursor: ingest(cursor, s)),
+    ("write", "postgres parameters"): lambda c, s: c.postgres(
+        lambda cursor: cursor.execute("INSERT INTO plant.t VALUES (%s, %s)", [datetime.fromtimestamp(s, UTC), 1])
+    ),
+    ("write", "postgres copy"): lambda c, s: c.postgres(lambda cursor: copy_in(cursor, s)),
     ("write", "ws schemaless"): lambda c, s: c.websocket(
         "/rest/schemaless", ("insert", {"protocol": 1, "precision": "ns", "data": line(s)})
     ),

@@ -1,6 +1,6 @@
 //! TDengine's REST API.
 
-use crate::support::{Server, pytest};
+use crate::support::{Server, pytest, pytest_with};
 
 #[test]
 fn requests_and_responses() {
@@ -19,7 +19,9 @@ fn system_tables() {
 
 #[test]
 fn every_route_applies_the_same_grants() {
-    pytest(&Server::start(), "test_route_roles.py");
+    let server = Server::start_with(&["--postgres", "127.0.0.1:0"]);
+    let postgres = server.listener("postgres").unwrap();
+    pytest_with(&server, "test_route_roles.py", &[("TIDEMARK_TEST_POSTGRES", postgres.as_ref())]);
 }
 
 #[test]
