@@ -68,6 +68,9 @@ impl TimeRules {
     /// # Errors
     /// If it is no time, or looks like seconds although no unit was given.
     pub fn ticks(&self, time: &Datum<'_>, precision: Precision) -> Result<Option<i64>> {
+        if let Some(ticks) = self.of_whole_number(time, precision) {
+            return Ok(Some(ticks));
+        }
         if time.is_placeholder() {
             return Ok(None);
         }
@@ -83,6 +86,16 @@ impl TimeRules {
             (None, _) => None,
         };
         ticks.map(Some).ok_or_else(|| self.unreadable())
+    }
+
+    /// The usual time, without 128-bit arithmetic. `None` leaves it to the general rules.
+    fn of_whole_number(&self, time: &Datum<'_>, precision: Precision) -> Option<i64> {
+        let number: i64 = time.text().filter(|_| self.format.is_none())?.parse().ok()?;
+        if self.unit_digits.is_none() && PLAUSIBLE_SECONDS.contains(&i128::from(number)) {
+            return None;
+        }
+        let unit_ns = 10_i64.pow(u32::from(9 - self.unit_digits.unwrap_or(MS_DIGITS)));
+        Some(number.checked_mul(unit_ns)?.div_euclid(precision.ns_per_tick()))
     }
 
     fn by_format(&self, format: &TimePattern, text: &str, precision: Precision) -> Option<i64> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use model::limits::check_table_name;
-use model::{Code, Error, Result, Value};
+use model::{Code, DataType, Error, Result, Value};
 use serde_json::Value as Json;
 
 use super::limits::{MESSAGE_BYTES_MAX, bad_payload, check_size};
@@ -45,10 +45,15 @@ pub struct BoundTag<'a> {
 impl ChildRows {
     /// The approximate memory that it takes.
     pub fn bytes(&self) -> usize {
-        let cells = self.rows.iter().flat_map(|row| &row.cells).chain(&self.tags);
-        self.name.len()
-            + self.rows.len() * size_of::<Row>()
-            + cells.map(|(_, value)| bytes_of(value)).sum::<usize>()
+        let tags: usize = self.tags.iter().map(|(_, value)| bytes_of(value)).sum();
+        self.name.len() + tags + self.rows.iter().map(Row::bytes).sum::<usize>()
+    }
+}
+
+impl Row {
+    /// The approximate memory that it takes.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.cells.iter().map(|(_, value)| bytes_of(value)).sum::<usize>()
     }
 }
 
@@ -89,6 +94,32 @@ impl<'a> Binder<'a> {
         let tags = self.cells(table, Role::Tag, &series.tags, false);
         self.needed.commit();
         let mut rows = Vec::with_capacity(series.points.len());
+        self.push_rows(series, &mut rows);
+        (!rows.is_empty()).then(|| ChildRows { name: table.to_owned(), tags, rows })
+    }
+
+    /// Adds the rows that have a value to `child`, which this binder has returned for the same table. It keeps its tags.
+    pub fn bind_more(&mut self, series: &Series<'_>, child: &mut ChildRows) {
+        if !self.has_tags(child, &series.tags) && self.check_bytes().is_ok() {
+            // They may need a schema change, or be rejected.
+            self.cells(&series.table, Role::Tag, &series.tags, false);
+            self.needed.commit();
+        }
+        self.push_rows(series, &mut child.rows);
+    }
+
+    /// Whether `tags` are the text values that `child` has.
+    fn has_tags(&self, child: &ChildRows, tags: &[Field<'_>]) -> bool {
+        child.tags.len() == tags.len()
+            && child.tags.iter().zip(tags).all(|((position, value), (key, datum))| {
+                let tag = self.needed.guessed(Role::Tag, key, *position).map(|tag| tag.data_type);
+                matches!(tag, Some(DataType::Varchar(_) | DataType::NChar(_)))
+                    && matches!(value, Value::Text(text) if datum.text() == Some(text.as_str()))
+            })
+    }
+
+    fn push_rows(&mut self, series: &Series<'_>, rows: &mut Vec<Row>) {
+        let table = &*series.table;
         for point in &series.points {
             match self.row(table, point) {
                 Ok(row) => {
@@ -101,7 +132,6 @@ impl<'a> Binder<'a> {
                 }
             }
         }
-        (!rows.is_empty()).then(|| ChildRows { name: table.to_owned(), tags, rows })
     }
 
     /// Returns what the current message has lost, and gives the next one its own size limit.

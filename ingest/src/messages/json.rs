@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use model::Result;
+use model::{Error, Result};
 use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde_json::{Map, Value as Json};
@@ -189,9 +189,13 @@ pub fn telemetry<'a>(document: &'a Json, rejected: &mut Rejections) -> Vec<Point
 /// The members of `value`. It is rejected if it is neither an object nor null.
 pub fn object<'a>(value: &'a Json, rejected: &mut Rejections) -> Option<&'a Map<String, Json>> {
     if !value.is_object() && !value.is_null() {
-        rejected.payload(value.to_string().as_bytes(), bad_payload("expected a JSON object"));
+        rejected.payload(value.to_string().as_bytes(), not_an_object());
     }
     value.as_object()
+}
+
+pub(super) fn not_an_object() -> Error {
+    bad_payload("expected a JSON object")
 }
 
 /// The members that are not null.

@@ -5,6 +5,7 @@
 
 mod bind;
 pub mod json;
+mod json_tree;
 #[cfg(test)]
 mod lenient_tests;
 mod lenient_tokens;
@@ -16,6 +17,7 @@ mod tests;
 mod tolerant_json;
 
 pub use bind::{Binder, BoundTag, ChildRows, Row, second_time};
+pub use json_tree::JsonTree;
 pub use limits::{MESSAGE_BYTES_MAX, MESSAGE_ROWS_MAX, bad_payload, check_size};
 pub use rejections::Rejections;
 pub use series::{Field, Point, Series};

@@ -32,6 +32,7 @@ impl Rejections {
     }
 
     /// Moves those of `other` to the end.
+    #[inline]
     pub fn append(&mut self, other: Self) {
         self.omitted += other.omitted;
         self.dropped_keys += other.dropped_keys;

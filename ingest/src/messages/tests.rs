@@ -196,3 +196,19 @@ fn a_repeated_key_and_a_bad_table_name_are_rejected() {
     assert!(binder.bind(&series("")).is_none());
     assert_eq!(shown(&binder.rejected), ["b=3", r#"={"b":1,"a":2,"b":3}"#]);
 }
+
+#[test]
+fn more_rows_of_a_table_keep_its_tags_but_other_values_are_still_checked() {
+    let series = |site: &str| Series {
+        table: "t".into(),
+        tags: vec![("site".into(), Datum::Label(site.to_owned().into()))],
+        points: vec![super::Point { fields: vec![("a".into(), Datum::Number("1"))], ..Default::default() }],
+    };
+    let mut binder = binder(false);
+    let mut child = binder.bind(&series("north")).unwrap();
+    binder.bind_more(&series("north"), &mut child);
+    assert!(binder.rejected.is_empty() && !binder.needed.is_changed());
+    binder.bind_more(&series(&"x".repeat(70_000)), &mut child);
+    assert_eq!((binder.rejected.entries().len(), child.rows.len()), (1, 3));
+    assert_eq!(child.tags, [(0, model::Value::Text("north".into()))]);
+}

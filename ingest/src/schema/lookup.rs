@@ -21,7 +21,7 @@ impl NeededSchema {
 
     /// The column at `guess`, if it holds the values of `name`.
     #[inline]
-    pub(super) fn guessed(&self, role: Role, name: &str, guess: usize) -> Option<&ColumnDef> {
+    pub(crate) fn guessed(&self, role: Role, name: &str, guess: usize) -> Option<&ColumnDef> {
         let column = role.of(&self.schema).get(guess)?;
         (column.name == name && holds_values(role, guess) && role.reads_as_stored(name)).then_some(column)
     }

@@ -32,6 +32,17 @@ fn units_zones_and_formats_give_the_same_instant() {
 }
 
 #[test]
+fn whole_numbers_are_read_like_those_with_a_fraction() {
+    let numbers = [0, -1, -1_500, 99_999_999, 100_000_000, 9_999_999_999, 10_000_000_000, 1 << 44, i64::MAX];
+    for unit in [None, Some("s"), Some("ms"), Some("us"), Some("ns")] {
+        for number in numbers {
+            let [whole, other] = ["", ".0"].map(|end| read(unit, None, &format!("{number}{end}")).ok());
+            assert_eq!(whole, other, "{number} {unit:?}");
+        }
+    }
+}
+
+#[test]
 fn doubtful_times_are_rejected() {
     assert!(read(None, None, "1777852800.37").unwrap_err().help().contains("'timeUnit' = 's'"));
     assert_eq!(read(Some("ms"), None, "1777852800").unwrap(), Some(1_777_852_800_000));

@@ -35,6 +35,7 @@ impl<'a> Datum<'a> {
     }
 
     /// `None` unless it is UTF-8.
+    #[inline]
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match self {

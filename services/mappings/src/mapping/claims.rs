@@ -3,6 +3,7 @@
 //! `m_${a}_${b}` gives `m_x_y_z` both for `x_y`, `z` and for `x`, `y_z`. The first of them creates that table, with a hash
 //! of its values as the comment. Creation is atomic, so all nodes agree. Any other gets the name with its own hash appended.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher as _;
 
@@ -75,27 +76,27 @@ impl Mapping {
         &'a self,
         scope: &mut Scope<'a, '_>,
         claims: &mut Claims,
-    ) -> Result<String, Missing<'a>> {
+    ) -> Result<Cow<'a, str>, Missing<'a>> {
         let pieces = self.table.0.as_slice();
         if pieces.iter().filter(|piece| !piece.is_literal()).count() < 2 {
-            return self.table.join(scope, &mut |_| {});
+            return self.table.text(scope);
         }
         let mut ends = Vec::with_capacity(pieces.len());
         let name = self.table.join(scope, &mut |end| ends.push(end))?;
         if !is_ambiguous(pieces, &name, &ends) {
-            return Ok(name);
+            return Ok(name.into());
         }
         let time_ns = scope.message.received_ns;
         let settled = self.settled.has_plain_name(&name, &ends, time_ns);
         if settled == Some(true) {
-            return Ok(name);
+            return Ok(name.into());
         }
         let hash = hash(pieces, &name, &ends);
         let own_name = format!("{name}~{hash}");
         if settled.is_none() {
             claims.0.insert(own_name.clone(), Claim { name, ends, hash, time_ns });
         }
-        Ok(own_name)
+        Ok(own_name.into())
     }
 
     /// Gives the plain name to the rows of each claim that is the first to use it.

@@ -4,10 +4,9 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use ingest::Datum;
-use ingest::messages::{Field, MESSAGE_BYTES_MAX};
+use ingest::messages::{Field, JsonTree, MESSAGE_BYTES_MAX};
 use model::limits::NAME_BYTES_MAX;
 use model::mqtt::Filter;
-use serde_json::Value as Json;
 
 use super::path::{ESCAPE, SEPARATOR};
 
@@ -17,19 +16,24 @@ const ARRAY_ITEMS_MAX: usize = 16;
 /// Adds a field for each value in the object `document`, except for those within the `taken` ones. It stops once the
 /// fields exceed the limit of a message.
 pub(super) fn add_keys<'a>(
-    document: &'a Json,
-    taken: impl Iterator<Item = &'a Json>,
+    document: &'a JsonTree<'a>,
+    taken: impl Iterator<Item = &'a JsonTree<'a>>,
     fields: &mut Vec<Field<'a>>,
 ) {
+    let JsonTree::Object(members) = document else { return };
+    fields.reserve_exact(members.len());
     let mut taken = Vec::from_iter(taken.map(address));
     taken.sort_unstable();
     let mut walk = Walk { taken, path: String::new(), fields, bytes: 0 };
-    for (key, value) in document.as_object().into_iter().flatten() {
-        walk.path.clear();
-        push_key(&mut walk.path, key);
+    for (key, value) in members {
         // Most keys are columns as they are.
-        let name = (walk.path.len() == key.len()).then_some(key.as_str());
-        walk.visit(value, name);
+        if is_plain(key) && !matches!(value, JsonTree::Object(_) | JsonTree::Array(_)) {
+            walk.visit(value, Some(&**key));
+        } else {
+            walk.path.clear();
+            push_key(&mut walk.path, key);
+            walk.visit(value, None);
+        }
     }
 }
 
@@ -43,16 +47,16 @@ struct Walk<'a, 'b> {
 }
 
 impl<'a> Walk<'a, '_> {
-    /// The parser has limited the depth. `name` equals `self.path`, if the payload has that text.
-    fn visit(&mut self, value: &'a Json, name: Option<&'a str>) {
+    /// The parser has limited the depth. `name` stands for `self.path`, and is given only for a single value.
+    fn visit(&mut self, value: &'a JsonTree<'a>, name: Option<&'a str>) {
         if self.bytes > MESSAGE_BYTES_MAX || self.taken.binary_search(&address(value)).is_ok() {
             return;
         }
-        let length = self.path.len();
+        let length = name.map_or(self.path.len(), str::len);
         // Below a path that is too long for a column, everything is one value, which is rejected once.
         let has_room = length <= NAME_BYTES_MAX;
         match value {
-            Json::Object(members) if has_room => {
+            JsonTree::Object(members) if has_room => {
                 for (key, member) in members {
                     self.path.truncate(length);
                     self.path.push(SEPARATOR);
@@ -60,7 +64,7 @@ impl<'a> Walk<'a, '_> {
                     self.visit(member, None);
                 }
             }
-            Json::Array(items) if has_room && items.len() <= ARRAY_ITEMS_MAX => {
+            JsonTree::Array(items) if has_room && items.len() <= ARRAY_ITEMS_MAX => {
                 for (index, item) in items.iter().enumerate() {
                     self.path.truncate(length);
                     let _ = write!(self.path, "{SEPARATOR}{index}");
@@ -69,7 +73,7 @@ impl<'a> Walk<'a, '_> {
             }
             _ => {
                 let name = || name.map_or_else(|| Cow::Owned(self.path.clone()), Cow::Borrowed);
-                let field = Datum::of_json(value).map(|datum| (name(), datum));
+                let field = value.datum().map(|datum| (name(), datum));
                 self.bytes += field.as_ref().map_or(0, |_| length + size_of::<Datum<'_>>());
                 self.fields.extend(field);
             }
@@ -96,8 +100,12 @@ pub(super) fn displaced(name: &str) -> String {
     format!("{ESCAPE}_{name}")
 }
 
+fn is_plain(key: &str) -> bool {
+    !key.bytes().any(|byte| matches!(char::from(byte), SEPARATOR | ESCAPE))
+}
+
 fn push_key(path: &mut String, key: &str) {
-    if !key.contains([SEPARATOR, ESCAPE]) {
+    if is_plain(key) {
         return path.push_str(key);
     }
     for c in key.chars() {
@@ -108,6 +116,6 @@ fn push_key(path: &mut String, key: &str) {
     }
 }
 
-fn address(value: &Json) -> usize {
+fn address(value: &JsonTree<'_>) -> usize {
     std::ptr::from_ref(value).addr()
 }

@@ -144,7 +144,7 @@ impl Mapping {
                 false => None,
             };
             let is_new =
-                matches!(&table, Some(Ok(name)) if all.last().is_none_or(|last| last.table != **name));
+                matches!(&table, Some(Ok(name)) if all.last().is_none_or(|last| last.table != *name));
             let tags = if is_new { self.fields(&self.tags, &mut scope, rejected) } else { Vec::new() };
             if let Err(error) = check_size("decoded_bytes", bytes, MESSAGE_BYTES_MAX) {
                 rejected.payload(&record.text(), error.about("this row and all behind it"));
@@ -157,7 +157,7 @@ impl Mapping {
                 (Some(Ok(_)), Some(last)) if !is_new => last.points.push(point),
                 (Some(Ok(table)), _) => {
                     let tags = tags.into_iter().map(|(name, value)| (name, label(value))).collect();
-                    all.push(Series { table: table.into(), tags, points: vec![point] });
+                    all.push(Series { table, tags, points: vec![point] });
                 }
             }
         }

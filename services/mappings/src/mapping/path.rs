@@ -1,6 +1,6 @@
 //! What `$[..]` names in a JSON payload.
 
-use serde_json::Value as Json;
+use ingest::messages::JsonTree;
 
 /// Separates the keys of a path, and of a flattened column's name.
 pub(super) const SEPARATOR: char = '.';
@@ -42,7 +42,7 @@ impl Path {
     }
 
     /// A key may contain dots. The whole path as one key comes first, and then the shortest keys that lead to a value.
-    pub fn find<'a>(&self, document: &'a Json) -> Option<&'a Json> {
+    pub fn find<'a>(&self, document: &'a JsonTree<'a>) -> Option<&'a JsonTree<'a>> {
         if self.is_whole() {
             return Some(document);
         }
@@ -50,12 +50,17 @@ impl Path {
     }
 
     /// It visits no value twice, so its depth and time are bounded by the document's.
-    fn descend<'a>(&self, value: &'a Json, start: usize, mut ends: &[usize]) -> Option<&'a Json> {
+    fn descend<'a>(
+        &self,
+        value: &'a JsonTree<'a>,
+        start: usize,
+        mut ends: &[usize],
+    ) -> Option<&'a JsonTree<'a>> {
         while let Some((&end, later)) = ends.split_first() {
             let key = self.keys.get(start..end)?;
             let child = match value {
-                Json::Array(items) => key.parse().ok().and_then(|index: usize| items.get(index)),
-                _ => value.as_object()?.get(key),
+                JsonTree::Array(items) => key.parse().ok().and_then(|index: usize| items.get(index)),
+                _ => value.get(key),
             };
             let found = if later.is_empty() {
                 child

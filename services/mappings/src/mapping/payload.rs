@@ -4,16 +4,15 @@ use std::borrow::Cow;
 
 use csv::{ByteRecord, ReaderBuilder};
 use ingest::Datum;
-use ingest::messages::{MESSAGE_ROWS_MAX, Rejections, bad_payload, check_size, json};
+use ingest::messages::{JsonTree, MESSAGE_ROWS_MAX, Rejections, bad_payload, check_size};
 use model::source::PayloadFormat;
-use serde_json::Value as Json;
 
 use super::path::Path;
 
 /// The part of a payload that becomes one row.
 pub enum Record<'a> {
     /// A JSON value.
-    Json(Json),
+    Json(JsonTree<'a>),
     /// A whole payload.
     Text(&'a [u8]),
     /// A record of CSV.
@@ -29,7 +28,7 @@ impl Record<'_> {
     /// `None` if it is missing, null or an empty cell.
     pub(super) fn field(&self, path: &Path) -> Option<Datum<'_>> {
         match self {
-            Self::Json(document) => Datum::of_json(path.find(document)?),
+            Self::Json(document) => path.find(document)?.datum(),
             Self::Text(whole) | Self::Csv { line: whole, .. } if path.is_whole() => Some(untyped(whole)),
             Self::Text(_) => None,
             Self::Csv { cells, .. } => {
@@ -74,12 +73,13 @@ pub(super) fn records<'a>(
     records
 }
 
-fn json_records(payload: &[u8], reads_arrays: bool, rejected: &mut Rejections) -> Vec<Record<'static>> {
-    match json::parse(payload, rejected) {
-        Ok(Json::Array(items))
-            if items.iter().all(Json::is_object) || (!reads_arrays && items.iter().any(Json::is_object)) =>
+fn json_records<'a>(payload: &'a [u8], reads_arrays: bool, rejected: &mut Rejections) -> Vec<Record<'a>> {
+    match JsonTree::parse(payload, rejected) {
+        Ok(JsonTree::Array(items))
+            if items.iter().all(JsonTree::is_object)
+                || (!reads_arrays && items.iter().any(JsonTree::is_object)) =>
         {
-            let objects = items.into_iter().filter(|item| json::object(item, rejected).is_some());
+            let objects = items.into_iter().filter(|item| item.require_object(rejected));
             objects.take(MESSAGE_ROWS_MAX + 1).map(Record::Json).collect()
         }
         Ok(document) => vec![Record::Json(document)],
@@ -141,7 +141,7 @@ fn is_well_quoted(line: &[u8], cells: &ByteRecord) -> bool {
 /// An estimate of the memory that a payload takes as a document, as series and as rows together.
 #[must_use]
 pub fn decoded_bytes(payload: &[u8]) -> usize {
-    /// A node of a `BTreeMap`.
+    /// A node of a `BTreeMap`, which the tolerant parser uses.
     const OBJECT_BYTES: usize = 640;
     const ITEM_BYTES: usize = 128;
     let objects = payload.iter().filter(|byte| **byte == b'{').count();

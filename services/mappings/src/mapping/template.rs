@@ -1,5 +1,7 @@
 //! Fills in the placeholders of a template.
 
+use std::borrow::Cow;
+
 use ingest::Datum;
 use ingest::messages::MESSAGE_BYTES_MAX;
 use model::template;
@@ -52,6 +54,16 @@ impl Template {
             [only] => scope.value(only).ok_or_else(|| Missing(only.text())),
             _ => self.join(scope, &mut |_| {}).map(|text| Datum::Untyped(text.into())),
         }
+    }
+
+    /// A template that is one piece of text allocates nothing.
+    pub fn text<'a>(&'a self, scope: &mut Scope<'a, '_>) -> Result<Cow<'a, str>, Missing<'a>> {
+        let [only] = self.0.as_slice() else { return self.join(scope, &mut |_| {}).map(Cow::Owned) };
+        let text = scope.value(only).and_then(|value| match value {
+            Datum::Text(text) | Datum::Untyped(text) | Datum::Label(text) => Some(text),
+            other => other.text().map(|text| text.to_owned().into()),
+        });
+        text.ok_or_else(|| Missing(only.text()))
     }
 
     /// Calls `on_end` with the offset behind each piece.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use hashbrown::HashMap;
-use ingest::messages::{Binder, ChildRows, Rejections};
+use ingest::messages::{Binder, ChildRows, Rejections, Row, Series};
 use model::source_pack::Messages;
 
 use crate::mapping::{Claims, Envelope, Mapping};
@@ -50,7 +50,7 @@ impl Slice {
         range: Range<usize>,
         received_ns: i64,
     ) -> Vec<ChildRows> {
-        let (mut tables, mut bytes) = (Tables::default(), 0);
+        let mut tables = Tables::default();
         self.links.reserve(range.len());
         for index in range {
             self.end = index + 1;
@@ -59,21 +59,18 @@ impl Slice {
             let records = mapping.parse(message.payload, &mut rejected);
             let envelope = Envelope::of_source(messages, index, message.topic, received_ns);
             for series in mapping.series(envelope, &records, &mut self.claims, &mut rejected) {
-                if let Some(child) = binder.bind(&series) {
-                    bytes += child.bytes();
-                    self.links.push(Link { message: index, table: tables.add(child) });
-                }
+                self.links.extend(tables.add(binder, &series).map(|table| Link { message: index, table }));
             }
             rejected.append(binder.end_message());
             let has_rows = self.links.len() > links;
             // An empty message clears a retained one.
             let is_whole = if has_rows { rejected.is_empty() } else { message.payload.is_empty() };
             if !is_whole {
-                bytes +=
+                tables.bytes +=
                     rejected.entries().iter().map(|(_, it)| REJECTED_BYTES + it.value.len()).sum::<usize>();
                 self.losses.push(Loss { message: index, has_rows, rejected });
             }
-            if bytes >= SLICE_BYTES {
+            if tables.bytes >= SLICE_BYTES {
                 break;
             }
         }
@@ -85,17 +82,24 @@ impl Slice {
 struct Tables {
     rows: Vec<ChildRows>,
     by_name: HashMap<String, usize>,
+    /// Of the rows and the rejected values.
+    bytes: usize,
 }
 
 impl Tables {
-    /// Returns the table's index. Its first rows give it its tags.
-    fn add(&mut self, mut child: ChildRows) -> usize {
-        let next = self.rows.len();
-        let index = *self.by_name.entry_ref(child.name.as_str()).or_insert(next);
-        match self.rows.get_mut(index) {
-            Some(table) => table.rows.append(&mut child.rows),
-            None => self.rows.push(child),
+    /// Returns the table's index, if the series has rows. A table's first rows give it its tags.
+    fn add(&mut self, binder: &mut Binder<'_>, series: &Series<'_>) -> Option<usize> {
+        if let Some(&index) = self.by_name.get(&*series.table) {
+            let table = self.rows.get_mut(index)?;
+            let before = table.rows.len();
+            binder.bind_more(series, table);
+            self.bytes += table.rows.iter().skip(before).map(Row::bytes).sum::<usize>();
+            return (table.rows.len() > before).then_some(index);
         }
-        index
+        let (table, index) = (binder.bind(series)?, self.rows.len());
+        self.bytes += table.bytes();
+        self.by_name.insert(table.name.clone(), index);
+        self.rows.push(table);
+        Some(index)
     }
 }
