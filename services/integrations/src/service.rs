@@ -34,7 +34,10 @@ impl Integrations {
     /// The integration or source called `name`, if the user owns it or is a super user.
     pub(crate) fn own_integration(&self, session: &Session, name: &str) -> Result<Arc<Integration>> {
         let metadata = self.engine.metadata();
-        let found = metadata.integration(name).ok_or_else(|| Error::with(Code::IntegrationNotExist, name))?;
+        let found = metadata.integration(name).ok_or_else(|| {
+            Error::text(Code::IntegrationNotExist, format!("integration or source does not exist: {name}"))
+                .hint("SHOW INTEGRATIONS and SHOW SOURCES list them; for a queue, write FROM QUEUE")
+        })?;
         require_owner(&metadata, session, found)
     }
 

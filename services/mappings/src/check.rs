@@ -42,7 +42,23 @@ fn check(
     time_rules(options, zone).map_err(|error| Error::with(code, error.message()).hint(error.help()))?;
     let Some(mapping) = mapping else { return Ok(()) };
     check_roles(code, database, &mapping.stable, &mapping.tags, &mapping.columns)?;
+    check_table(code, database, mapping)?;
     check_fields(code, mapping)
+}
+
+/// Refuses a fixed name that no child table can have.
+fn check_table(code: Code, database: &Database, mapping: &Mapping) -> Result<()> {
+    let pieces = template::parse(&mapping.table).unwrap_or_default();
+    let [Piece::Literal(name)] = pieces.as_slice() else { return Ok(()) };
+    let owner = if *name == mapping.stable || database.stables.contains_key(name) {
+        "a super table"
+    } else if database.check_no_view(name).is_err() {
+        "a view"
+    } else {
+        return Ok(());
+    };
+    Err(Error::with(code, format_args!("{name} is the name of {owner}"))
+        .hint("TABLE names the child table that gets the rows: choose another name"))
 }
 
 /// Checks that no tag is a column of the super table, and no column is a tag.

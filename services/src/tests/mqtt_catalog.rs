@@ -108,6 +108,7 @@ async fn invalid_definitions_save_nothing() {
         ("CREATE MQTT DEVICE a INTO s TAGS (v = 1)", Code::MqttDefinition),
         ("CREATE MQTT DEVICE a INTO other TAGS (ts = 1)", Code::MqttDefinition),
         ("CREATE MQTT MAPPING m FOR 'v2/t' INTO s TABLE 't' COLUMNS (v = 1)", Code::MqttDefinition),
+        ("CREATE MQTT MAPPING m FOR 'a' INTO s TABLE 's' COLUMNS (v = 1)", Code::MqttDefinition),
         ("CREATE MQTT MAPPING m FOR 'a' INTO s TABLE 't' COLUMNS (k = 1)", Code::MqttDefinition),
         ("CREATE MQTT MAPPING m FOR 'a' INTO s TABLE 't' COLUMNS (ts = '$[t]')", Code::MqttDefinition),
         (

@@ -81,6 +81,8 @@ async fn sources_and_integrations_share_names_but_no_statements() {
     assert_eq!(refused.code(), Code::IntegrationNotExist);
     fixture.sql("DROP INTEGRATION IF EXISTS plant").await;
     assert!(fixture.sql("SHOW DEAD LETTERS FROM plant").await.is_empty());
+    let unknown = fixture.try_sql(root, "RETRY DEAD LETTERS FROM plnt").await.unwrap_err();
+    assert_eq!(unknown.message(), "integration or source does not exist: plnt");
 }
 
 #[tokio::test]
@@ -90,6 +92,9 @@ async fn a_new_target_is_checked_and_needs_write() {
         ("DATABASE _executor FORMAT LINE", Code::IntegrationConfig),
         ("DATABASE missing FORMAT LINE", Code::DatabaseNotExist),
         ("s TABLE '${key}' COLUMNS (*)", Code::IntegrationConfig),
+        ("s TABLE 's' COLUMNS (*)", Code::IntegrationConfig),
+        ("other TABLE 'other' COLUMNS (*)", Code::IntegrationConfig),
+        ("other TABLE 's' COLUMNS (*)", Code::IntegrationConfig),
         ("s TABLE 't' COLUMNS (k = '$[k]')", Code::IntegrationConfig),
         ("s TABLE 't' COLUMNS (*) WITH ('timeUnit' = 'weeks')", Code::IntegrationConfig),
     ] {
