@@ -1,4 +1,4 @@
-//! Sources on a simulated disk, which fills up or loses its power.
+//! Sources and dead letters on a simulated disk, which fills up or loses its power.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -75,6 +75,25 @@ async fn what_was_made_durable_survives_a_power_loss_and_the_epoch_reveals_the_r
         assert_eq!(restarted.sql("SELECT COUNT(*) FROM m WHERE v < 200").await, ["200"], "seed {seed}");
         assert_eq!(restarted.sql("SHOW DEAD LETTERS FROM k").await.len(), 1, "seed {seed}");
         assert_ne!(make_durable(&restarted, &reader).await, epoch);
+    }
+}
+
+#[tokio::test]
+async fn recorded_dead_letters_survive_a_power_loss() {
+    for seed in 0..2 {
+        let (f, disk) = on_simulated_disk().await;
+        let integration = f.source("j", MQTT, BY_TOPIC).await.source.id;
+        for _ in 0..10 {
+            let error = Error::of(Code::MqttPayload);
+            let kind = model::dead_letter::of_source(&messages([("a/1", "{oops")]), 0, &error).unwrap();
+            f.services
+                .logs
+                .record_events(vec![Event { integration, server: "e".into(), kind }])
+                .await
+                .unwrap();
+        }
+        let restarted = after_power_loss(&f, &disk, seed).await;
+        assert_eq!(restarted.sql("SHOW DEAD LETTERS FROM j").await.len(), 10, "seed {seed}");
     }
 }
 

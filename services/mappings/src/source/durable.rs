@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::BoxFuture;
 use model::integration::IntegrationId;
 use model::source_pack::WalEpoch;
-use model::{Code, DatabaseInfo, EXECUTOR_DATABASE, Error, Result, VgroupId};
+use model::{Code, EXECUTOR_DATABASE, Error, Result, VgroupId};
 use ring::digest::{Context, SHA256};
-use vnode::Fence;
 
 use super::{SourceWriter, find};
 
@@ -28,7 +27,7 @@ impl SourceWriter {
             let target = catalog.database(&find(&metadata, source)?.1.database)?;
             let mut unreplicated = BTreeSet::new();
             for database in [Some(target), catalog.database(EXECUTOR_DATABASE).ok()].into_iter().flatten() {
-                let layout = self.sync(Arc::clone(&database.info)).await?;
+                let layout = self.writer.sync(Arc::clone(&database.info)).await?;
                 // Several replicas acknowledge only what a majority has synced.
                 if layout.options.replica == 1 {
                     unreplicated.extend(layout.vgroups.iter().copied());
@@ -36,19 +35,6 @@ impl SourceWriter {
             }
             self.epoch(unreplicated).await
         })
-    }
-
-    /// Returns the layout whose vgroups it has synced.
-    async fn sync(&self, mut layout: Arc<DatabaseInfo>) -> Result<Arc<DatabaseInfo>> {
-        let engine = &self.engine;
-        loop {
-            let sync = |vgroup| async move { engine.vnode(vgroup)?.fence(Fence::SYNC).await };
-            let syncs = Vec::from_iter(layout.vgroups.iter().copied().map(sync));
-            match try_join_all(syncs).await {
-                Ok(_) => return Ok(layout),
-                Err(error) => layout = engine.await_new_layout(&layout, error).await?,
-            }
-        }
     }
 
     /// A hash of the start times of the nodes that hold `vgroups`.

@@ -6,6 +6,7 @@
 
 mod bind;
 mod lane;
+mod sync;
 mod tables;
 mod tags;
 mod time_queue;

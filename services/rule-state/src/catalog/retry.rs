@@ -12,7 +12,6 @@ use model::{Code, Result};
 use query::ast::Limit;
 use serde::Deserialize;
 use system_logs::{EventPage, Progress, Redelivered, Retry, read_queued};
-use vnode::Fence;
 
 use crate::service::RuleState;
 
@@ -112,10 +111,7 @@ impl RuleState {
     /// Otherwise a power loss could remove the messages, and keep the removal of their letters.
     async fn sync_log(&self, queue: &Queue) -> Result<()> {
         let (_, log) = self.logs.ensure_queue_log(&queue.name).await?;
-        for &vgroup in &log.database.vgroups {
-            self.engine.vnode(vgroup)?.fence(Fence::SYNC).await?;
-        }
-        Ok(())
+        self.writer.sync(log.database).await.map(drop)
     }
 
     /// The text of a letter does not say at which node its message goes on, but the log still has the original. Returns

@@ -22,9 +22,12 @@ const WRITE_BYTES_MAX: usize = 4 << 20;
 
 impl SystemLogs {
     /// Stores the dead letters among `events`, in order. After an error, some may have been stored.
+    ///
+    /// They are durable when it returns, because the caller then commits past their messages.
     pub(in crate::events) async fn store_letters(&self, events: Vec<Event>) -> Result<()> {
         let letters = events.into_iter().filter_map(|event| Some((event.integration, row(event.kind)?)));
         let mut letters = Vec::from_iter(letters).into_iter().peekable();
+        let mut written = None;
         while let Some((owner, (first, mut bytes))) = letters.next() {
             let mut rows = vec![first];
             while let Some((_, (row, more))) =
@@ -34,9 +37,13 @@ impl SystemLogs {
                 bytes += more;
             }
             let stable = self.ensure_letter_table().await?;
+            written = Some(Arc::clone(&stable.database));
             let (table, tag) = (child_table(TABLE, owner), Value::Text(owner.to_string()));
             self.writer.queue_system_rows(SystemRows { stable, table, tag, rows }).await?.all().await?;
             self.note_stored_letters(owner, bytes).await;
+        }
+        if let Some(database) = written {
+            self.writer.sync(database).await?;
         }
         Ok(())
     }
