@@ -51,6 +51,14 @@ impl<'js> Parser<'_, 'js> {
         }
     }
 
+    /// A writer for a value whose `json` may have null in place of an infinity or NaN. TBEL keeps those as text.
+    pub(super) fn rewriter(self, json: &str) -> rquickjs::Result<Option<Writer<'js>>> {
+        if !matches!(self.numbers, Numbers::Typed { .. }) || !json.contains("null") {
+            return Ok(None);
+        }
+        Ok(Some(Writer { replacer: Some(self.ctx.globals().get("$spellNonFinite")?) }))
+    }
+
     fn value_or_text(self, data: &str) -> rquickjs::Result<Value<'js>> {
         let text = || rquickjs::String::from_str(self.ctx.clone(), data).map(rquickjs::String::into_value);
         // The spare byte is for the terminator that rquickjs appends.
@@ -68,15 +76,17 @@ impl<'js> Parser<'_, 'js> {
     }
 
     fn restored(self, value: Value<'js>, data: &str) -> rquickjs::Result<(Value<'js>, Writer<'js>)> {
-        let places = Array::new(self.ctx.clone())?;
+        let (places, mut next) = (Array::new(self.ctx.clone())?, 0);
         let wanted = |text: &str| is_integer(text) && text.parse().is_ok_and(|x: f64| x.abs() >= INEXACT_MIN);
         let value = numbers::visit(value, data, wanted, &mut |found| {
-            let next = places.len();
-            places.set(next, found.holder.clone())?;
-            places.set(next + 1, found.key)?;
-            places.set(next + 2, found.text)
+            let first = next;
+            next += 3;
+            // An earlier call of the script can have put setters on the prototypes.
+            interruptible(|| places.set(first, found.holder.clone()))?;
+            interruptible(|| places.set(first + 1, found.key))?;
+            interruptible(|| places.set(first + 2, found.text))
         })?;
-        if places.is_empty() {
+        if next == 0 {
             return Ok((value, Writer::default()));
         }
         let support = self.support.clone().restore(self.ctx)?;

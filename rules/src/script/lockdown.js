@@ -10,6 +10,9 @@
   }
   const names = ['eval', 'performance', 'queueMicrotask', 'Atomics', 'SharedArrayBuffer', 'FinalizationRegistry'];
   for (const name of names) delete globalThis[name];
+  // With these, making any error would run the script's code, also where the time limit cannot stop it.
+  delete Error.prepareStackTrace;
+  delete Error.stackTraceLimit;
   // These ignore their arguments. A script that names one gets those of intl.js.
   for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString']) Date.prototype[name] = undefined;
 })();

@@ -56,7 +56,10 @@ impl<'a, 'js> Reader<'a, 'js> {
     }
 
     fn text(&mut self, string: &rquickjs::String<'js>) -> Result<String, Unreadable> {
-        let text = string.to_string()?;
+        self.count(string.to_string()?)
+    }
+
+    fn count(&mut self, text: String) -> Result<String, Unreadable> {
         self.chars += text.chars().count();
         if self.chars > self.chars_max as usize {
             let error = failed(format_args!("the result is longer than {} characters", self.chars_max));
@@ -69,7 +72,12 @@ impl<'a, 'js> Reader<'a, 'js> {
 
     /// `None` for a value that JSON cannot express, such as `undefined`.
     fn json(&mut self, value: &Value<'js>) -> Result<Option<String>, Unreadable> {
-        self.writer.write(value)?.map(|json| self.text(&json)).transpose()
+        let Some(json) = self.writer.write(value)? else { return Ok(None) };
+        let json = json.to_string()?;
+        match self.parser.rewriter(&json)? {
+            Some(writer) => writer.write(value)?.map(|json| self.text(&json)).transpose(),
+            None => self.count(json).map(Some),
+        }
     }
 
     /// Reads each element of an array, or else the value itself.

@@ -75,6 +75,31 @@ fn built_in_functions_are_stopped_at_the_time_limit() {
     assert_has(escaped.err().unwrap().message(), "takes too long");
 }
 
+/// The first call leaves code where the engine could run it while it parses the next message.
+#[cfg(target_os = "linux")]
+#[test]
+fn hooks_that_a_script_leaves_behind_do_not_outlast_the_time_limit() {
+    let limits = ScriptSettings { timeout_ms: 10, ..ScriptSettings::default() };
+    let call = |hook: &str, data: &str| {
+        let slow = "function slow() { Array.prototype.reverse.call({length: 2 ** 50}); }";
+        let script = js_with(&format!("{slow} if (msg.first) {{ {hook}; }} return 1;"), limits).unwrap();
+        script.call::<Value>(&message(r#"{"first":true}"#)).unwrap();
+        script.call::<Value>(&message(data))
+    };
+    for hook in ["Error.prepareStackTrace = slow", "Error.stackTraceLimit = {valueOf: slow}"] {
+        assert_eq!(call(hook, "not JSON").unwrap(), 1);
+    }
+    for (target, accessor, data) in [
+        ("Array.prototype, 0", "set", "[9007199254740993]"),
+        ("Array.prototype, 2", "set", "[9007199254740993]"),
+        ("Object.prototype, 'n'", "get", r#"{"a":{"n":9007199254740993},"a":{}}"#),
+    ] {
+        let error =
+            call(&format!("Object.defineProperty({target}, {{{accessor}: slow}})"), data).unwrap_err();
+        assert_has(error.message(), "longer than 10 ms");
+    }
+}
+
 #[test]
 fn large_integers_keep_their_digits() {
     let data = r#"{"id":8944500102198304826,"a":[{"n":9007199254740993},{"n":9007199254740992}],"f":0.12345678901234566}"#;

@@ -95,10 +95,11 @@ void tidemark_script_timer_delete(void) {}
 // Calls `body(argument)`. After `limit_ns`, the signal handler calls `expire(runtime)`, and a tick later it gives up.
 int tidemark_script_run(int64_t limit_ns, void (*expire)(void *), void *runtime, void (*body)(void *), void *argument) {
     if (sigsetjmp(call.start, 0) != 0) {
-        call.is_interruptible = 0;
         call.state = IDLE;
         return ABANDONED;
     }
+    // A jump or a panic leaves it set.
+    call.is_interruptible = 0;
     call.expire = expire;
     call.runtime = runtime;
     call.limit_ns = limit_ns;

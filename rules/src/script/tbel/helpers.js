@@ -228,7 +228,7 @@ const $helpers = {
   Date: (time = Date.now(), ...more) => (more.length > 0 ? $dateOf(time, more) : $date(time)),
   'Date.now': () => BigInt(Date.now()),
   'JSON.parse': (text) => $parseJson(text),
-  'JSON.stringify': (x) => JSON.stringify(x ?? null),
+  'JSON.stringify': (x) => JSON.stringify(x ?? null, $spellNonFinite),
   'String.valueOf': (x) => $text(x),
   'Boolean.parseBoolean': (text) => $text(text).toLowerCase() === 'true',
   'Integer.parseInt': (text, radix = 10) => $strictInteger($string(text), $integer(radix), 32),

@@ -76,6 +76,11 @@ function $toLong(value) {
 const $LONG_MAX = 2n ** 63n - 1n;
 const $LONG_MIN = -(2n ** 63n);
 const $isLong = (big) => big <= $LONG_MAX && big >= $LONG_MIN;
+const $fitted = (x) => ($isLong(x) ? x : $fail('the result does not fit a long; use (double)'));
+const $divisor = (x) => (x == 0 ? $fail('division by zero') : x);
+
+// A replacer for JSON.stringify, which would write null. ThingsBoard writes "NaN", "Infinity" and "-Infinity".
+var $spellNonFinite = (key, x) => (typeof x === 'number' && !Number.isFinite(x) ? String(x) : x);
 
 // `operate` takes two numbers or two BigInts. Integers are exact, and two ints give a long if they must.
 function $arithmetic(left, right, operate) {
@@ -91,13 +96,13 @@ function $arithmetic(left, right, operate) {
   }
   const exact = operate(typeof a === 'number' ? BigInt(a) : a, typeof b === 'number' ? BigInt(b) : b);
   // A message can have integers of any size.
-  return $isLong(exact) || !$isLong(a) || !$isLong(b) ? exact : $fail('the result does not fit a long; use (double)');
+  return $isLong(exact) || !$isLong(a) || !$isLong(b) ? exact : $fitted(exact);
 }
 
 const $sum = (a, b) => a + b;
 const $difference = (a, b) => a - b;
 const $product = (a, b) => a * b;
-const $remainder = (a, b) => a % b;
+const $remainder = (a, b) => a % (typeof b === 'bigint' ? $divisor(b) : b);
 
 function $sub(a, b) {
   if (typeof a === 'number' && typeof b === 'number') {
@@ -124,7 +129,8 @@ function $mod(a, b) {
 // Drops the fraction if both values are integers.
 function $quotient(a, b) {
   if (!$isIntegral(a) || !$isIntegral(b)) return $div(a, b);
-  if (b == 0) $fail('division by zero');
+  // Only -1 can take a quotient out of its type.
+  if ($divisor(b) == -1) return $mul(a, b);
   return typeof a === 'number' && typeof b === 'number' ? (a / b) | 0 : BigInt(a) / BigInt(b);
 }
 
@@ -134,14 +140,14 @@ function $div(a, b) {
     const x = a / b;
     return $isInteger(x) ? new $Whole(x) : x;
   }
-  if (typeof a === 'bigint' && typeof b === 'number' && (b | 0) === b && b !== 0) return a / BigInt(b);
+  if (typeof a === 'bigint' && typeof b === 'number' && (b | 0) === b && b > 0) return a / BigInt(b);
   if (typeof a !== typeof b && typeof a !== 'object' && typeof b !== 'object') {
     if ($isIntegral(a) && $isIntegral(b)) return $quotient(a, b);
     if ($isIntegral(a) || $isIntegral(b)) {
       const [x, y] = [$typed(a), $typed(b)];
       if ($isIntegral(x) && $isIntegral(y)) return $quotient(x, y);
       if (typeof a === 'string' || typeof b === 'string') {
-        const whole = $toLong($double(Number(x) / Number(y)));
+        const whole = BigInt($fitted(Math.trunc(Number(x) / $divisor(Number(y)))));
         return typeof a === 'bigint' || typeof b === 'bigint' ? whole : $literal(String(whole));
       }
     }

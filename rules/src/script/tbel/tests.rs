@@ -198,6 +198,29 @@ fn the_types_of_the_operands_decide_a_division() {
     assert_eq!(whole_message.unwrap(), 1_711_846_800);
 }
 
+/// By the source of TBEL, two integers of one type are divided as doubles.
+#[test]
+fn a_division_at_the_ends_of_a_type_gives_no_other_number() {
+    assert_values(&[
+        ("[msg.t / 0, -msg.ts / 0L, 0 / 0, 2.5 % 0, null]", r#"["Infinity","-Infinity","NaN","NaN",null]"#),
+        ("JSON.stringify([msg.t / 0, Math.sqrt(-1)])", r#""[\"Infinity\",\"NaN\"]""#),
+        ("[msg.big / 1, msg.big / -1]", "[8944500102198304826,-8944500102198304826]"),
+        ("[msg.big / 1L == (double) msg.big, msg.huge / -1]", "[true,-12345678901234567891]"),
+        ("int x = Integer.MIN_VALUE; x / -1", "2147483648"),
+    ]);
+    assert_errors(
+        Code::ScriptFailed,
+        &[
+            ("Long.MIN_VALUE / -1", "does not fit a long"),
+            ("long x = Long.MIN_VALUE; x / -1L", "does not fit a long"),
+            ("1 / '1e-30'", "does not fit a long"),
+            ("int x = 7; x / 0", "division by zero"),
+            ("'2.5' / 0", "division by zero"),
+            ("7 % 0", "Error: division by zero"),
+        ],
+    );
+}
+
 #[test]
 fn longs_keep_all_their_digits() {
     assert_values(&[
