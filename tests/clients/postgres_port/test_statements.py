@@ -168,6 +168,14 @@ def test_statements_that_change_and_report_are_described_as_they_answer(connecti
         assert (answer.error_message, columns(described)) == (b"", columns(answer)), statement
 
 
+@pytest.mark.parametrize("prepare", [False, True])
+def test_an_error_points_into_the_whole_text(connection, prepare):
+    statement = " /* é */\n DECLARE c CURSOR WITH HOLD FOR SELECT missing"
+    with pytest.raises(errors.UndefinedColumn) as raised:
+        connection.execute(statement, prepare=prepare)
+    assert statement[int(raised.value.diag.statement_position) - 1 :] == "missing"
+
+
 def test_deallocate_drops_a_prepared_statement(connection):
     raw = connection.pgconn
     assert raw.prepare(b"s", b"SELECT 1").error_message == b""

@@ -14,7 +14,7 @@ use super::prepared::{EngineTarget, Prepared, Rewritten, Target};
 use super::reply::Reply;
 use super::reports;
 use super::settings::{Login, zone_name};
-use super::tokens::{in_place, split_first};
+use super::tokens::split_first;
 use crate::catalog::{self, CatalogQuery, NamedTables, Route};
 use crate::copy::{CopyIn, CopyOut, CopyStatement};
 use crate::errors::{Notice, PgError, PgResult};
@@ -123,8 +123,6 @@ impl State {
             return Err(PgError::new("42601", "cannot insert multiple commands into a prepared statement")
                 .hint("send one statement at a time"));
         }
-        let before = text.get(..sql.as_ptr().addr().wrapping_sub(text.as_ptr().addr())).unwrap_or_default();
-        let sql = &in_place(before, sql);
         let statement = Statement::parse(sql, self.control.settings.dialect())?;
         self.control.admit(&statement)?;
         let (target, columns) = match statement.passed_on(sql) {
