@@ -12,7 +12,8 @@ const SHOW: &str = "SHOW DEAD LETTERS FROM hook";
 const RETRY: &str = "RETRY DEAD LETTERS FROM hook";
 const REFUSED: Answer = Answer::Status(500);
 
-async fn await_letters(session: &Session, state: &str, count: usize) {
+/// Waits until the integration `hook` has these letters and no others.
+pub(super) async fn await_letters(session: &Session, state: &str, count: usize) {
     wait_for(&format!("{count} letters are {state}"), || async {
         session.column::<String>(SHOW, "state").await == vec![state; count]
     })

@@ -12,6 +12,7 @@ use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 use serde_json::{Value, json};
 
+use super::dead_letters::await_letters;
 use super::mqtt_sink::assert_complete_and_ordered;
 use super::{Fixture, RETRY_FOR_EVER, TABLES};
 use crate::mqtt::{Client, LISTEN, Login, Version};
@@ -228,6 +229,20 @@ async fn a_fatal_producer_error_is_recovered_from() {
     fixture.write(1..100).await;
     await_delivered(&fixture, "out", 100).await;
     assert_by_table(&records(&servers, "t"), 100, TABLES);
+}
+
+#[tokio::test]
+async fn dead_letters_are_produced_again_with_their_keys() {
+    let (fixture, cluster) = (Fixture::start().await, cluster(&["t"]));
+    let servers = cluster.bootstrap_servers();
+    create(&fixture, "hook", "TOPIC readings", &servers, &BY_TABLE.replace("'t'", "'$[missing]'")).await;
+    fixture.write(0..30).await;
+    await_letters(&fixture, "failed", 30).await;
+
+    fixture.run("ALTER INTEGRATION hook SET ('topic' = 't')").await;
+    fixture.run("RETRY DEAD LETTERS FROM hook").await;
+    await_letters(&fixture, "failed", 0).await;
+    assert_by_table(&records(&servers, "t"), 30, TABLES);
 }
 
 #[tokio::test]

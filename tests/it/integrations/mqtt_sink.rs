@@ -10,6 +10,7 @@ use mqtt_protocol_core::mqtt::packet::{ContentType, UserProperty};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 
+use super::dead_letters::await_letters;
 use super::{Fixture, RETRY_FOR_EVER, TABLES};
 use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
 use crate::support::mosquitto::Mosquitto;
@@ -231,6 +232,24 @@ async fn a_message_that_the_broker_refuses_fails_alone() {
         fixture.await_count(name, "lag_versions", 0).await;
         assert_eq!(logged_values(&broker, name), [3], "{name}: {}", broker.log());
     }
+}
+
+#[tokio::test]
+async fn dead_letters_are_published_again_with_the_current_topic() {
+    let (fixture, mut broker) = (Fixture::start().await, logging_broker());
+    broker.configure_file("acl_file", "topic readwrite v/#\n");
+    // Without this limit, Mosquitto 2.0.11 closes the connection after each refusal.
+    broker.configure("max_queued_messages 1000");
+    broker.start_again();
+    create(&fixture, "hook", "TOPIC readings", broker.port(), "'topicName' = 'denied', 'mqttVersion' = 5")
+        .await;
+    fixture.write(0..30).await;
+    await_letters(&fixture, "failed", 30).await;
+
+    fixture.run(&format!("ALTER INTEGRATION hook SET ({VALUE_IN_TOPIC})")).await;
+    fixture.run("RETRY DEAD LETTERS FROM hook").await;
+    await_letters(&fixture, "failed", 0).await;
+    assert_complete_and_ordered(&logged_values(&broker, "hook"), 0..30, TABLES);
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod delivery;
+mod deployments;
 mod failures;
 mod kafka;
 mod mqtt;
