@@ -17,11 +17,14 @@ mod casts;
 mod comparisons;
 mod correlation;
 mod dependent_join;
+mod epoch_range;
 mod errors;
 mod float_windows;
 mod floats;
 mod frames;
 mod from_columns;
+mod gap_fill;
+mod gap_fill_range;
 mod grouping_sets;
 mod guards;
 mod intervals;
@@ -34,6 +37,9 @@ mod names;
 mod operands;
 mod operators;
 mod ordering;
+mod parameter_rules;
+mod parameter_types;
+mod parameterize;
 mod patterns;
 mod provider;
 mod quotients;
@@ -49,6 +55,7 @@ mod source;
 mod subqueries;
 mod subquery_order;
 mod syntax;
+mod timescale_calls;
 mod types;
 mod windows;
 
@@ -63,6 +70,9 @@ use sqlparser::ast::{Query, Statement};
 pub(crate) use errors::standard_error;
 pub(crate) use join_keys::EqualityKeys;
 pub(crate) use mark_joins::MarkJoins;
+pub(super) use parameter_types::infer_parameters;
+pub use parameterize::SoleChild;
+pub(crate) use parameterize::{Parameterized, parameterize_standard, reads_clock};
 pub(crate) use row_query::{RowQuery, plan_row_query};
 
 use compute::expr::Ty;
@@ -89,14 +99,14 @@ pub(super) fn plan_standard(
     cx.has_standard.set(true);
     let session = cx.bind.session;
     let sources = source::resolve(cx, query, plan_named)?;
-    let precisions = sources.iter().filter_map(|source| source.precision);
-    let precision = precisions.min_by_key(|precision| precision.ns_per_tick()).unwrap_or(session.precision);
-    let times = TimeTypes { zone: session.zone, precision };
+    let times = time_types(&sources, session);
     let plan = logical_plan(query, &sources, session, times)?;
 
     let number = cx.unique();
     let (mut columns, mut projection) = (Vec::<Output>::new(), Vec::new());
-    for (index, column) in result::columns(&plan, &sources, times)?.into_iter().enumerate() {
+    let results = result::columns(&plan, &sources, times)?;
+    cx.logical_types.replace(results.iter().map(|column| column.output.logical_type).collect());
+    for (index, column) in results.into_iter().enumerate() {
         let name = format!("o{number}_{index}");
         let value = column.convert(Expr::Column(Column::from(plan.schema().qualified_field(index))), times);
         projection.push(value.alias(&name));
@@ -110,6 +120,12 @@ pub(super) fn plan_standard(
     }
     let plan = source::inline_plans(plan, &sources).map_err(standard_error)?;
     Ok(Planned { plan: build::project(plan, projection)?, columns, ordered: false })
+}
+
+fn time_types(sources: &[Source], session: &Session) -> TimeTypes {
+    let precisions = sources.iter().filter_map(|source| source.precision);
+    let precision = precisions.min_by_key(|precision| precision.ns_per_tick()).unwrap_or(session.precision);
+    TimeTypes { zone: session.zone, precision }
 }
 
 /// The plan with its types coerced. A panic of DataFusion becomes an error.

@@ -3,9 +3,11 @@
 //! The cases are in `standard/*.sql`. Each is a query, a line `----`, and the expected rows or `error CODE: text`.
 
 mod limits;
+mod plan_cache;
 mod plans;
 mod pushdown;
 mod results;
+mod typed_parameters;
 
 use arrow::util::display::array_value_to_string;
 use model::{DataType, Zone, format_timestamp};
@@ -149,6 +151,7 @@ cases! {
     casts in "Europe/Berlin";
     intervals in "Europe/Berlin";
     frames in "Europe/Berlin";
+    timescale in "UTC";
     repeated_hour in "America/New_York";
 }
 

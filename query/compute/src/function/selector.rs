@@ -1,6 +1,7 @@
 //! The UDAF behind FIRST, LAST, LAST_ROW, MIN and MAX.
 //!
 //! It returns a struct of values from the row with the best key, so that a query can show other columns of that row.
+//! `first` and `last` of standard SQL are selectors that return their only value.
 
 mod accumulator;
 mod picker;
@@ -16,7 +17,10 @@ use datafusion::logical_expr::utils::format_state_name;
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Expr, GroupsAccumulator, Signature, Volatility,
 };
+use model::{Code, Error};
 use serde::{Deserialize, Serialize};
+
+use crate::error::to_datafusion;
 
 pub use accumulator::field;
 use accumulator::{SelectorAccumulator, SelectorGroups, value_fields};
@@ -34,9 +38,14 @@ pub(crate) fn call(
     tie: Option<Expr>,
     values: impl Iterator<Item = Expr>,
 ) -> Expr {
-    let function = SelectorUdaf { order, has_tie: tie.is_some() };
+    let function = SelectorUdaf { order, has_tie: tie.is_some(), is_plain: false };
     let arguments = [key, time].into_iter().chain(tie).chain(values);
     AggregateUDF::new_from_impl(function).call(arguments.collect())
+}
+
+/// `first` or `last` of standard SQL. It takes a key, a time and one value, and is NULL if all keys are.
+pub(super) fn plain(order: RowOrder) -> AggregateUDF {
+    AggregateUDF::new_from_impl(SelectorUdaf { order, has_tie: false, is_plain: true })
 }
 
 /// For a selector without composite key: true if it prefers the largest key and time, false if the smallest.
@@ -60,11 +69,16 @@ pub(crate) fn is_last(function: &AggregateUDF) -> bool {
 pub(super) struct SelectorUdaf {
     order: RowOrder,
     has_tie: bool,
+    /// Whether it returns its only value instead of a struct.
+    #[serde(skip)]
+    is_plain: bool,
 }
 
 impl AggregateUDFImpl for SelectorUdaf {
     fn name(&self) -> &str {
         match (self.order.key_largest, self.order.time_largest) {
+            (true, _) if self.is_plain => "last",
+            (false, _) if self.is_plain => "first",
             (true, true) => "selector[last]",
             (true, false) => "selector[largest]",
             (false, true) => "selector[smallest_last]",
@@ -81,11 +95,19 @@ impl AggregateUDFImpl for SelectorUdaf {
     }
 
     fn return_type(&self, arguments: &[Arrow]) -> DfResult<Arrow> {
-        Ok(Arrow::Struct(value_fields(arguments, self.has_tie)))
+        match arguments {
+            _ if !self.is_plain => Ok(Arrow::Struct(value_fields(arguments, self.has_tie))),
+            // The order of their parts is not that of their lengths.
+            [key, _, value] if !matches!(key, Arrow::Interval(_)) => Ok(value.clone()),
+            _ => {
+                let hint = "the second argument must be a time, a number or text";
+                Err(to_datafusion(Error::with(Code::ParameterType, self.name()).hint(hint)))
+            }
+        }
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> DfResult<Box<dyn Accumulator>> {
-        Ok(Box::new(SelectorAccumulator::new(self.order, self.has_tie, &types_of(&args))?))
+        Ok(Box::new(SelectorAccumulator::new(self.groups(&args)?)))
     }
 
     fn groups_accumulator_supported(&self, _args: AccumulatorArgs<'_>) -> bool {
@@ -93,7 +115,7 @@ impl AggregateUDFImpl for SelectorUdaf {
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> DfResult<Box<dyn GroupsAccumulator>> {
-        Ok(Box::new(SelectorGroups::new(self.order, self.has_tie, &types_of(&args))?))
+        Ok(Box::new(self.groups(&args)?))
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> DfResult<Vec<FieldRef>> {
@@ -119,6 +141,11 @@ impl AggregateUDFImpl for SelectorUdaf {
     }
 }
 
-fn types_of(args: &AccumulatorArgs<'_>) -> Vec<Arrow> {
-    args.expr_fields.iter().map(|field| field.data_type().clone()).collect()
+impl SelectorUdaf {
+    fn groups(&self, args: &AccumulatorArgs<'_>) -> DfResult<SelectorGroups> {
+        let types: Vec<Arrow> = args.expr_fields.iter().map(|field| field.data_type().clone()).collect();
+        let mut groups = SelectorGroups::new(self.order, self.has_tie, &types)?;
+        groups.is_plain = self.is_plain;
+        Ok(groups)
+    }
 }

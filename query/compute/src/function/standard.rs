@@ -12,6 +12,7 @@ mod corr;
 mod date_part;
 mod definition;
 mod format;
+pub mod gap_fill;
 mod interval;
 mod math;
 mod ordered_set;

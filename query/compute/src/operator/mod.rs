@@ -6,6 +6,7 @@ pub mod barrier;
 pub mod compile;
 pub mod cooperative;
 pub mod fill;
+pub mod gap_fill;
 pub mod input_guard;
 pub mod join;
 pub mod node;

@@ -17,13 +17,14 @@ use datafusion::optimizer::{Analyzer, AnalyzerRule as _};
 use super::source::column_named;
 use super::types::TimeTypes;
 use super::{
-    branches, bytes, cast_names, casts, comparisons, floats, frames, grouping_sets, guards, intervals,
-    literals, quotients, subqueries, subquery_order,
+    branches, bytes, cast_names, casts, comparisons, epoch_range, floats, frames, gap_fill, grouping_sets,
+    guards, intervals, literals, quotients, subqueries, subquery_order,
 };
 use crate::plan::simplify::simplified;
 
 pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
     let options = times.options();
+    let plan = gap_fill::plan(plan, times)?;
     // It finds the arguments of GROUPING among the keys only while both are as they were written.
     let plan = ResolveGroupingFunction::new().analyze(plan, &options)?;
     let plan = plan.rewrite_up_with_subqueries(&mut |node| {
@@ -39,7 +40,7 @@ pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPl
         comparisons::align(&mut expr, schema, times)?;
         bytes::decode_literals(&mut expr, schema)?;
         floats::align(&mut expr, schema);
-        Ok(casts::before_coercion(expr, schema, times))
+        Ok(epoch_range::with_range(casts::before_coercion(expr, schema, times), schema, times))
     })?;
     let mut analyzer = Analyzer::new();
     analyzer.rules.retain(|rule| rule.name() != ResolveGroupingFunction::new().name());

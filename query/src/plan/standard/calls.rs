@@ -7,6 +7,7 @@ use sqlparser::ast::{DataType, Expr, FunctionArg, FunctionArgExpr, FunctionArgum
 use super::literals::string;
 use super::names::{folded, folded_parts};
 use super::syntax::{cast, number};
+use super::timescale_calls;
 
 const MAKE_INTERVAL: &[&str] = &["years", "months", "weeks", "days", "hours", "mins", "secs"];
 const TIME_BUCKET: &[&str] = &["bucket_width", "ts", "timezone", "origin", "offset"];
@@ -29,7 +30,10 @@ pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {
             }
             return Ok(());
         }
-        _ => return Ok(()),
+        _ => match timescale_calls::arguments(&name, &mut list.args)? {
+            Some(values) => values,
+            None => return Ok(()),
+        },
     };
     list.args = values.into_iter().map(|value| FunctionArg::Unnamed(FunctionArgExpr::Expr(value))).collect();
     Ok(())
@@ -42,7 +46,11 @@ fn misused(function: &str, names: &[&str]) -> Error {
 }
 
 /// Takes the arguments, and returns the one for each of `names`.
-fn by_position(function: &str, args: &mut Vec<FunctionArg>, names: &[&str]) -> Result<Vec<Option<Expr>>> {
+pub(super) fn by_position(
+    function: &str,
+    args: &mut Vec<FunctionArg>,
+    names: &[&str],
+) -> Result<Vec<Option<Expr>>> {
     let (mut values, mut has_names) = (vec![None; names.len()], false);
     for (index, arg) in args.drain(..).enumerate() {
         let (index, value) = match arg {

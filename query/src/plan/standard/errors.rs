@@ -171,10 +171,6 @@ fn unknown_function(text: &str) -> Option<Error> {
             let hint = "it belongs in FROM: write SELECT * FROM generate_series(first, last [, step])";
             return Some(Error::not_supported(format_args!("'{name}' outside FROM")).hint(hint));
         }
-        _ if matches!(name, "first" | "last") => format!("write {name}_value(value ORDER BY ts)"),
-        _ if name == "time_bucket_gapfill" => {
-            "select the times FROM generate_series(..), and LEFT JOIN the rows on time_bucket".to_owned()
-        }
         _ if standard::window(name).is_some() => {
             let error = Error::with(Code::Syntax, format_args!("'{name}' is a window function"));
             return Some(error.hint("add a window, such as OVER (ORDER BY ts)"));

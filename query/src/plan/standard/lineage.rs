@@ -32,6 +32,7 @@ pub(super) fn origin<'s>(
         | LogicalPlan::Limit(_)
         | LogicalPlan::Join(_)
         | LogicalPlan::Window(_)
+        | LogicalPlan::Extension(_)
         | LogicalPlan::Aggregate(_)
         | LogicalPlan::Distinct(Distinct::All(_)) => {
             // These keep the names of the columns that they pass on.

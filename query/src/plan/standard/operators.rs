@@ -3,7 +3,7 @@
 use arrow_schema::DataType as Arrow;
 use compute::error::to_datafusion;
 use compute::function::conversion::time::{parse_instant, unit_ns};
-use compute::function::conversion::{Conversion, INTERVAL, Target};
+use compute::function::conversion::{Conversion, INTERVAL, Target, of_udf};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
@@ -73,6 +73,9 @@ impl ExprPlanner for Operators {
                 schema,
             );
         }
+        if op == Op::Divide && scale_of(&right_type) > 0 && self.is_epoch(&left, schema) {
+            return Ok(PlannerResult::Planned(self.whole_microseconds(left) / self.microseconds(right)));
+        }
         let left = self.operand(left, &left_type, &op, &right_type);
         let right = self.operand(right, &right_type, &op, &left_type);
         Ok(PlannerResult::Original(RawBinaryExpr { op, left, right }))
@@ -110,6 +113,26 @@ impl Operators {
             WITH_DEFAULT => arguments::with_default(left, &right, schema)?,
             _ => return Ok(PlannerResult::Original(RawBinaryExpr { op, left, right })),
         }))
+    }
+
+    /// Whether `value` is `EXTRACT(epoch FROM timestamp)`.
+    fn is_epoch(&self, value: &Expr, schema: &DFSchema) -> bool {
+        let Expr::ScalarFunction(mark) = value else { return false };
+        let [Expr::ScalarFunction(extract)] = mark.args.as_slice() else { return false };
+        let [field, time] = extract.args.as_slice() else { return false };
+        of_udf(&mark.func) == Some(self.0.conversion(Target::Scaled(0)))
+            && literal_text(field).is_some_and(|field| field.eq_ignore_ascii_case("epoch"))
+            && matches!(time.get_type(schema), Ok(Arrow::Timestamp(..)))
+    }
+
+    fn microseconds(&self, seconds: Expr) -> Expr {
+        self.0.conversion(Target::Scaled(6)).call(vec![seconds])
+    }
+
+    /// Whole numbers divide exactly. As DOUBLE, 0.3 s divided by 0.1 is less than 3, whose floor is the previous bucket.
+    fn whole_microseconds(&self, seconds: Expr) -> Expr {
+        let whole = self.0.conversion(Target::Rounded).call(vec![self.microseconds(seconds)]);
+        self.0.conversion(Target::Scaled(0)).call(vec![whole])
     }
 
     /// `time` is a cast. If its operand has no more digits, it stays a plain one, which a scan can use.

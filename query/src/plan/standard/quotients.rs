@@ -17,8 +17,8 @@ use super::types::TimeTypes;
 const STEPS_MAX: usize = 1000;
 
 /// Functions whose result is a `numeric` if their arguments are numerics or integers.
-const KEEP_NUMERIC: &str = "abs avg ceil coalesce first_value floor greatest lag last_value lead least max min nth_value \
-    nullif nvl round stddev stddev_pop sum trunc var var_pop";
+const KEEP_NUMERIC: &str = "abs avg ceil coalesce first first_value floor greatest lag last last_value lead least max min \
+    nth_value nullif nvl round stddev stddev_pop sum trunc var var_pop";
 
 /// Rewrites the calls of ROUND and the casts to integers in `node`. Runs before any conversion adds casts to floats.
 pub(super) fn round_away(node: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {

@@ -101,7 +101,8 @@ fn series_of(values: &[ScalarValue]) -> DfResult<GenSeriesArgs> {
     })
 }
 
-fn constant(expr: Expr, times: TimeTypes) -> DfResult<ScalarValue> {
+/// Evaluates an expression that has not been analyzed yet.
+pub(super) fn constant(expr: Expr, times: TimeTypes) -> DfResult<ScalarValue> {
     if expr
         .any_node(&mut |part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::OuterReferenceColumn(..))))?
     {

@@ -31,6 +31,19 @@ fn time_conditions_become_the_range_of_the_scan() {
 }
 
 #[test]
+fn conditions_on_epoch_seconds_give_a_wider_range() {
+    let store = store("Asia/Kolkata", Layout::Local);
+    let start = NEW_YEAR - 19_800_000;
+    let sql = format!(
+        "SELECT count(*) FROM meters WHERE extract(epoch FROM ts) > {start} / 1000 AND {}.5 >= date_part('epoch', ts)",
+        start / 1000 + 14
+    );
+    let plan = store.explain(&sql).join("\n");
+    assert!(plan.contains(&format!("time=[{}, {}]", start - 1000, start + 15_999)), "{plan}");
+    assert_eq!(super::lines(&store.query(&sql).unwrap(), store.session.zone), "1");
+}
+
+#[test]
 fn conditions_on_tags_and_names_select_tables() {
     let plan =
         plan("SELECT ts FROM meters m WHERE tbname IN ('d1', 'd3') AND m.location = 'Hamburg' LIMIT 2");
@@ -49,6 +62,27 @@ fn simple_aggregates_use_block_sums() {
     let plan =
         plan("SELECT location, count(*), min(voltage), max(current), avg(voltage) FROM meters GROUP BY 1");
     assert!(plan.contains("SummedBlocks"), "{plan}");
+}
+
+#[test]
+fn first_and_last_use_block_sums_or_the_latest_rows() {
+    assert!(
+        plan("SELECT tbname, first(voltage, ts), last(current, ts) FROM meters GROUP BY 1")
+            .contains("SummedBlocks")
+    );
+    assert!(plan("SELECT last(\"Name\", ts) FROM staff").contains("LatestRows"));
+}
+
+#[test]
+fn the_range_of_gap_filling_reaches_the_scan() {
+    let plan = plan(
+        "SELECT time_bucket_gapfill('60.000s', ts), location, locf(avg(voltage)) FROM meters
+         WHERE ts BETWEEN '2024-01-01T00:00:00Z' AND '2024-01-01T00:00:01.000000001Z' GROUP BY 1, 2",
+    );
+    assert!(
+        plan.contains("GapFill") && plan.contains(&format!("time=[{NEW_YEAR}, {}]", NEW_YEAR + 1000)),
+        "{plan}"
+    );
 }
 
 #[test]

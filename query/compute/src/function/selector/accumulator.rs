@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, StructArray, UInt32Array, new_null_array};
-use arrow::compute::{interleave, take_arrays};
+use arrow::compute::{interleave, is_null, nullif, take_arrays};
 use arrow_schema::{DataType as Arrow, Field, Fields};
 use datafusion::common::{Result as DfResult, ScalarValue, internal_err};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
@@ -22,6 +22,8 @@ const GROUPS_PER_CHUNK: usize = 64;
 /// The best row of each group. Rows are copied so that their input batches can be freed.
 #[derive(Debug)]
 pub(super) struct SelectorGroups {
+    /// Whether the result is the only value instead of a struct.
+    pub(super) is_plain: bool,
     ranker: Ranker,
     /// Arguments before the values.
     heads: usize,
@@ -49,6 +51,7 @@ impl SelectorGroups {
         let heads = heads(has_tie);
         let Some(head_types) = types.get(..heads) else { return internal_err!("a key and a time expected") };
         Ok(Self {
+            is_plain: false,
             ranker: Ranker::new(order, head_types)?,
             heads,
             fields: value_fields(types, has_tie),
@@ -144,6 +147,20 @@ impl SelectorGroups {
         self.arguments.iter().map(column).collect()
     }
 
+    /// The result for the arguments of chosen rows.
+    fn result(&self, mut rows: Vec<ArrayRef>) -> DfResult<ArrayRef> {
+        let count = rows.first().map_or(0, Array::len);
+        let values = rows.split_off(self.heads);
+        match (rows.as_slice(), values.as_slice()) {
+            ([key, ..], [value]) if self.is_plain => match value.data_type() {
+                Arrow::Null => Ok(Arc::clone(value)),
+                _ => Ok(nullif(value.as_ref(), &is_null(key.as_ref())?)?),
+            },
+            (_, []) => Ok(Arc::new(StructArray::new_empty_fields(count, None))),
+            _ => Ok(Arc::new(StructArray::try_new(self.fields.clone(), values, None)?)),
+        }
+    }
+
     /// Removes groups and returns their rows, with a flag for whether each has seen a row.
     fn emit(&mut self, emit_to: EmitTo) -> DfResult<(Vec<ArrayRef>, BooleanArray)> {
         let chosen = emit_to.take_needed(&mut self.chosen);
@@ -176,12 +193,8 @@ impl GroupsAccumulator for SelectorGroups {
     }
 
     fn evaluate(&mut self, emit_to: EmitTo) -> DfResult<ArrayRef> {
-        let (mut rows, seen) = self.emit(emit_to)?;
-        let values = rows.split_off(self.heads);
-        if values.is_empty() {
-            return Ok(Arc::new(StructArray::new_empty_fields(seen.len(), None)));
-        }
-        Ok(Arc::new(StructArray::try_new(self.fields.clone(), values, None)?))
+        let (rows, _) = self.emit(emit_to)?;
+        self.result(rows)
     }
 
     fn state(&mut self, emit_to: EmitTo) -> DfResult<Vec<ArrayRef>> {
@@ -216,8 +229,8 @@ pub(super) struct SelectorAccumulator {
 }
 
 impl SelectorAccumulator {
-    pub(super) fn new(order: RowOrder, has_tie: bool, types: &[Arrow]) -> DfResult<Self> {
-        Ok(Self { groups: SelectorGroups::new(order, has_tie, types)?, zeros: Vec::new(), peak_bytes: 0 })
+    pub(super) fn new(groups: SelectorGroups) -> Self {
+        Self { groups, zeros: Vec::new(), peak_bytes: 0 }
     }
 
     /// The only group, created if no row has arrived.
@@ -241,7 +254,9 @@ impl Accumulator for SelectorAccumulator {
     }
 
     fn evaluate(&mut self) -> DfResult<ScalarValue> {
-        ScalarValue::try_from_array(&self.group().evaluate(EmitTo::All)?, 0)
+        // The row stays, because a window function evaluates again after more rows.
+        let place = self.groups.chosen.first().map_or((0, 0), |chosen| chosen.place);
+        ScalarValue::try_from_array(&self.groups.result(self.groups.rows(&[place])?)?, 0)
     }
 
     fn state(&mut self) -> DfResult<Vec<ScalarValue>> {
@@ -392,7 +407,7 @@ mod tests {
     fn without_a_row_all_is_null() {
         let types = [Arrow::Int64, Arrow::Int64, Arrow::Utf8];
         let order = RowOrder { key_largest: true, time_largest: true };
-        let mut one = SelectorAccumulator::new(order, false, &types).unwrap();
+        let mut one = SelectorAccumulator::new(SelectorGroups::new(order, false, &types).unwrap());
         let nothing = one.evaluate().unwrap();
         let ScalarValue::Struct(nothing) = nothing else { panic!("{nothing:?}") };
         assert!(nothing.column(0).is_null(0));

@@ -12,6 +12,7 @@ use super::corr::Corr;
 use super::ordered_set::OrderedSet;
 use super::percentile_cont::PercentileCont;
 use super::udf::{StandardUdf, calendar, callable};
+use crate::function::selector::{self, RowOrder};
 use crate::session::Session;
 
 /// DataFusion's functions are listed by name, so that an upgrade adds none that has not been reviewed.
@@ -52,6 +53,8 @@ static AGGREGATE_TABLE: LazyLock<Table<AggregateUDF>> = LazyLock::new(|| {
     for (name, is_percentile) in [("mode", false), ("percentile_disc", true)] {
         table.insert(name, Arc::new(OrderedSet { is_percentile, is_descending: false }.udaf()));
     }
+    table.insert("first", Arc::new(selector::plain(RowOrder::SMALLEST)));
+    table.insert("last", Arc::new(selector::plain(RowOrder::LAST)));
     table.insert("corr", Arc::new(Corr::default().into()));
     table.insert("percentile_cont", Arc::new(PercentileCont::default().into()));
     table

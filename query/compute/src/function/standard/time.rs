@@ -185,6 +185,7 @@ fn truncate(ticks: i64, unit: Unit, Calendar { precision, zone }: Calendar) -> O
 }
 
 /// The length of a bin.
+#[derive(Debug)]
 pub(super) enum Stride {
     Ticks(i64),
     Months(i64),

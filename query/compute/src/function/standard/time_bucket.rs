@@ -35,7 +35,7 @@ fn of_integers(args: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 /// The greatest `origin` plus a multiple of `step` that is not above `value`.
-fn floor(value: i64, origin: i64, step: i64) -> Option<i64> {
+pub(super) fn floor(value: i64, origin: i64, step: i64) -> Option<i64> {
     value.checked_sub((value.rem_euclid(step) - origin.rem_euclid(step)).rem_euclid(step))
 }
 
@@ -74,7 +74,8 @@ fn in_zone(args: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 /// Buckets of equal length on the wall clock of a zone.
-struct Buckets {
+#[derive(Debug)]
+pub(super) struct Buckets {
     calendar: Calendar,
     width: IntervalMonthDayNano,
     /// An instant in ticks.
@@ -83,12 +84,17 @@ struct Buckets {
 }
 
 impl Buckets {
+    /// With the default origin and no offset.
+    pub(super) fn new(calendar: Calendar, width: IntervalMonthDayNano) -> Self {
+        Self { calendar, width, origin: None, offset: IntervalMonthDayNano::ZERO }
+    }
+
     fn start(&self, args: &Arguments<'_>, ticks: i64) -> Result<i64> {
         let stride = stride(args, self.width, self.calendar.precision.ns_per_tick())?;
         self.checked_start(&stride, ticks).ok_or_else(|| args.out_of_range("timestamp"))
     }
 
-    fn checked_start(&self, stride: &Stride, ticks: i64) -> Option<i64> {
+    pub(super) fn checked_start(&self, stride: &Stride, ticks: i64) -> Option<i64> {
         let Calendar { precision, zone } = self.calendar;
         let clock = WallClock::new(zone, precision);
         let reading = |ticks: i64| i64::try_from(clock.reading(ticks)).ok();

@@ -13,7 +13,8 @@ use model::{Code, Error, Precision, Zone};
 use super::arguments::Arguments;
 use super::definition::{Definition, Returns};
 use super::{
-    arithmetic, date_part, format, interval, math, regex, text, time, time_bucket, time_pattern, width_bucket,
+    arithmetic, date_part, format, gap_fill, interval, math, regex, text, time, time_bucket, time_pattern,
+    width_bucket,
 };
 use crate::calendar::Calendar;
 use crate::error::to_datafusion;
@@ -21,7 +22,7 @@ use crate::function::vector::Operand;
 use crate::session::Session;
 
 /// The functions that a query can call by name.
-const CALLABLE: [&[Definition]; 10] = [
+const CALLABLE: [&[Definition]; 11] = [
     math::FUNCTIONS,
     text::FUNCTIONS,
     regex::FUNCTIONS,
@@ -29,6 +30,7 @@ const CALLABLE: [&[Definition]; 10] = [
     date_part::FUNCTIONS,
     time_pattern::FUNCTIONS,
     time_bucket::FUNCTIONS,
+    gap_fill::FUNCTIONS,
     interval::FUNCTIONS,
     format::FUNCTIONS,
     width_bucket::FUNCTIONS,

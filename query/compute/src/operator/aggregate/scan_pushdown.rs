@@ -22,6 +22,7 @@ use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_p
 use super::run_length::{decoded, states_of_rows};
 use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
+use crate::operator::stored_time::with_zones;
 use crate::operator::stream_input::StreamInput;
 use crate::source::{Summand, Summary, SummedBlocks};
 
@@ -152,6 +153,9 @@ impl Strategy for ScanPushdown {
                 for some in &mut rows {
                     some.rows = with_plain_types(&some.rows, &planned)?;
                 }
+            }
+            for some in &mut rows {
+                some.rows = with_zones(some.rows.clone(), &planned)?;
             }
             let (states, summands) = (states.unwrap_or_default(), summary.summands.unwrap_or_default());
             let of_blocks = blocks.iter().map(|some| states_of(&target, some, &keys, &states, &summands));
