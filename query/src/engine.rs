@@ -255,34 +255,38 @@ impl Engine {
         }
     }
 
-    /// Plans and starts a query. Queries that differ only in child table or time range share a cached plan.
+    /// Plans and starts a query. Queries that differ only in their devices or time range share a cached plan.
     #[inline(never)]
     pub fn answer(&self, request: QueryRequest) -> BoxFuture<'_, Result<QueryStream>> {
         Box::pin(async move {
             let QueryRequest { query, relations, session } = &request;
-            let Some((key, parameters)) = PlanCacheKey::split(query, relations, session) else {
-                let plan = plan(query, relations, session)?;
-                tokio::task::yield_now().await;
-                return self.execute(&plan).await;
-            };
-            let prepared = match self.plans.get(&key) {
-                Some(prepared) => prepared,
-                None => {
-                    let (plan, is_parameterized) = match plan(&key.query, &key.relations, session) {
-                        Ok(plan) => (plan, true),
-                        // Report errors against the query as it was written.
-                        Err(_) => (plan(query, relations, session)?, false),
-                    };
-                    tokio::task::yield_now().await;
-                    let prepared = self.prepare(&plan).await?;
-                    if is_parameterized && !plan.single_use {
-                        self.plans.insert(key, &prepared);
-                    }
-                    tokio::task::yield_now().await;
-                    prepared
+            if let Some((key, parameters)) = PlanCacheKey::split(query, relations, session) {
+                let prepared = match self.plans.get(&key) {
+                    Some(prepared) => Some(prepared),
+                    None => self.prepare_shared(key).await,
+                };
+                if let Some(prepared) = prepared {
+                    return self.start(&prepared.bind(&parameters, relations).map_err(from_datafusion)?);
                 }
-            };
-            self.start(&prepared.bind(&parameters, relations).map_err(from_datafusion)?)
+            }
+            let plan = plan(query, relations, session)?;
+            tokio::task::yield_now().await;
+            self.execute(&plan).await
+        })
+    }
+
+    /// Plans the query of `key`, and caches the plan if it can. On `None` the caller plans the query as it was written,
+    /// so that errors refer to that.
+    fn prepare_shared(&self, key: PlanCacheKey) -> BoxFuture<'_, Option<Prepared>> {
+        Box::pin(async move {
+            let plan = key.plan().ok()?;
+            tokio::task::yield_now().await;
+            let prepared = self.prepare(&plan).await.ok().filter(Prepared::is_reusable)?;
+            if !plan.single_use {
+                self.plans.insert(key, &prepared);
+            }
+            tokio::task::yield_now().await;
+            Some(prepared)
         })
     }
 

@@ -100,6 +100,11 @@ impl QueryRuntime {
         self.engine.memory_used_bytes()
     }
 
+    #[cfg(test)]
+    pub(crate) fn plan_cache_hits(&self) -> u64 {
+        self.engine.plan_cache_hits()
+    }
+
     /// Plans and starts a query. Dropping the future or the stream cancels it, also between planning steps.
     /// A transient failure before the first batch is returned here, so that the caller can retry.
     pub(crate) async fn start(&self, request: QueryRequest) -> Result<ResultStream> {

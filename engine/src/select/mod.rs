@@ -1,6 +1,8 @@
 //! SELECT and EXPLAIN: resolves a query's tables and hands it to the query runtime.
 
+mod information_schema;
 mod listing;
+mod schemas;
 mod view_expansion;
 
 use std::sync::Arc;
@@ -11,19 +13,21 @@ use model::{Backoff, Code, Error, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
 use query::engine::QueryRequest;
-use query::plan::{OutputColumn, Relations, no_table, note_on, relations_named};
+use query::plan::{OutputColumn, Relations, SoleChild, no_table, note_on, relations_named};
 use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
 use rand::Rng as _;
+use routing::layout::vgroup_for;
 use routing::{Admission, Location};
 use tokio::time::{Instant, sleep};
 
 pub use self::listing::Listing;
+pub use self::schemas::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};
 pub(crate) use self::view_expansion::{Expansion, hidden_source};
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
-use crate::system::{self, Scope};
+use crate::system;
 
 /// How long a query is retried after it first loses a leader or a node.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -91,11 +95,10 @@ impl Engine {
         loop {
             let admission = if needs_catalog { Some(self.cache.admit().await?) } else { None };
             // This waits for leaders by itself, so its errors are final.
-            let mut relations = match self.relations(session, cx, query, Purpose::Read).await {
+            let relations = match self.relations_to_scan(session, cx, query).await {
                 Ok(relations) => relations,
                 Err(error) => return Err(explain_failure(admission, error).await),
             };
-            relations.split_vnodes(self.queries.parallelism);
             let outcome = match admission.map_or(Ok(()), |admission| admission.check()) {
                 Ok(()) => attempt(query.clone(), relations).await,
                 Err(outdated) => Err(outdated),
@@ -113,6 +116,29 @@ impl Engine {
             tracing::debug!(%error, "retrying a query");
             sleep(backoff.next_pause()).await;
         }
+    }
+
+    /// The tables of a query that is about to run. One that names a single child of a super table needs only that
+    /// child's vgroup.
+    fn relations_to_scan<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        query: &'a Query,
+    ) -> BoxFuture<'a, Result<Relations>> {
+        Box::pin(async move {
+            if let Some(child) = SoleChild::of(query)
+                && let database = cx.database_of(child.table)?
+                && !system::is_system(database)
+                && let Some(table) =
+                    self.stored_relation(session, database, child.table, Purpose::Read, Some(child)).await?
+            {
+                return Ok(Relations { known: vec![(child.table.clone(), table)] });
+            }
+            let mut relations = self.relations(session, cx, query, Purpose::Read).await?;
+            relations.split_vnodes(self.queries.parallelism);
+            Ok(relations)
+        })
     }
 
     /// Runs a query whose tables are already resolved.
@@ -219,8 +245,11 @@ impl Engine {
             for name in relations_named(query) {
                 let database = cx.database_of(&name)?;
                 let relation = if system::is_system(database) {
-                    self.system_relation(session, database, &name.name, Scope::of(query)).await?
-                } else if let Some(table) = self.stored_relation(session, database, &name, purpose).await? {
+                    self.system_table(session, database, &name.name, expansion.needs_rows().then_some(query))
+                        .await?
+                } else if let Some(table) =
+                    self.stored_relation(session, database, &name, purpose, None).await?
+                {
                     // A table that a write has created under the name of a view hides the view.
                     table
                 } else if purpose == Purpose::Read {
@@ -249,9 +278,9 @@ impl Engine {
         Box::pin(async move {
             let database = cx.database_of(name)?;
             if system::is_system(database) {
-                return self.system_relation(session, database, &name.name, Scope::NOTHING).await;
+                return self.system_table(session, database, &name.name, None).await;
             }
-            match self.stored_relation(session, database, name, purpose).await? {
+            match self.stored_relation(session, database, name, purpose, None).await? {
                 Some(relation) => Ok(relation),
                 None => Err(self.missing_relation(database, name, purpose).await),
             }
@@ -274,6 +303,7 @@ impl Engine {
         database: &str,
         name: &ObjectName,
         purpose: Purpose,
+        child: Option<SoleChild<'_>>,
     ) -> Result<Option<Relation>> {
         let authorized = match purpose {
             Purpose::Read | Purpose::Topic => self.require_read(session, database),
@@ -291,9 +321,12 @@ impl Engine {
                 Purpose::Delete => self.find(database, &name.name),
             };
             let Some(found) = found.await? else { return Ok(None) };
-            let (relation, vgroups) = self.relation_of(found)?;
+            let (relation, mut vgroups) = self.relation_of(found)?;
             if purpose != Purpose::Read {
                 return Ok(Some(relation));
+            }
+            if let Some(child) = child.and_then(|child| child.name_in(&relation)) {
+                vgroups = vec![vgroup_for(&relation.database, child)?];
             }
             match try_join_all(vgroups.into_iter().map(|vgroup| self.scan_source(vgroup))).await {
                 Ok(vnodes) => return Ok(Some(Relation { vnodes, ..relation })),

@@ -4,8 +4,10 @@ mod bi_mode;
 mod consumer;
 mod extend;
 mod health;
+mod information_schema;
 mod insert_file;
 mod names;
+mod plan_cache;
 mod recording;
 mod remote_vnodes;
 mod schemaless;
@@ -15,6 +17,7 @@ mod split_consumers;
 mod system_stable;
 mod tags;
 mod tokens;
+mod typed;
 mod user_options;
 
 use std::sync::Arc;

@@ -117,7 +117,7 @@ impl Relation {
     }
 
     /// What a [`ScanRequest`] names it by: relation and child.
-    pub(crate) fn uids(&self) -> Option<(TableUid, Option<TableUid>)> {
+    pub fn uids(&self) -> Option<(TableUid, Option<TableUid>)> {
         match &self.kind {
             RelationKind::Stable(stable) => Some((stable.uid, None)),
             RelationKind::Child { table, stable } => Some((stable.uid, Some(table.uid))),

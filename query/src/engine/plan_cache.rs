@@ -6,48 +6,103 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use compute::operator::scan::{ScanParameters, VnodeScan};
 use compute::tree::Tree as _;
-use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
+use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
+use model::{Result, TableUid};
 use parking_lot::Mutex;
 use sql::ast::Query;
 
-use crate::plan::{OutputColumn, Relations, Session, parameterize};
+use crate::plan::{
+    OutputColumn, Parameterized, Plan, Relations, Session, parameterize, parameterize_standard,
+    plan_parameterized,
+};
 
-const PLANS_MAX: usize = 64;
+const PLANS_MAX: usize = 128;
 /// The columns and tags of the tables of all cached plans. A plan over thousands of columns takes megabytes.
 const COLUMNS_MAX: usize = 32_768;
 
+/// The operators that a cached plan of standard SQL may have. After `reset_state`, none shares state with another
+/// execution, and none has evaluated a function while it was planned.
+const REUSABLE_OPERATORS: &str = "AggregateExec BoundedWindowAggExec ByRuns ByTable ChainExec CoalescePartitionsExec \
+    ConcatExec EmptyExec FilterExec GlobalLimitExec GuardExec InterleaveExec LatestRows LocalLimitExec OperatorExec \
+    PartialSortExec PlaceholderRowExec ProjectionExec RepartitionExec RunSortExec SortExec SortExec(TopK) \
+    SortPreservingMergeExec SummedBlocks UnionExec VnodeScan WindowAggExec YieldExec";
+
 /// Everything that a plan depends on, with the scan parameters taken out.
 pub(super) struct PlanCacheKey {
-    pub(super) query: Query,
-    pub(super) relations: Relations,
+    query: Query,
+    relations: Relations,
     session: Session,
+    /// See [`Parameterized::ordered`].
+    ordered_stables: Vec<TableUid>,
     /// The number of columns and tags in `relations`.
     width: usize,
 }
 
+/// What the scans of a cached plan are bound to.
+pub(super) enum Parameters {
+    /// The same for every scan.
+    Common(ScanParameters),
+    /// For the scans of each table, by the [uids](VnodeScan::uids) that it has in the plan.
+    ByTable(Vec<((TableUid, Option<TableUid>), ScanParameters)>),
+}
+
+impl Parameters {
+    fn of(&self, scan: &VnodeScan) -> DfResult<&ScanParameters> {
+        match self {
+            Self::Common(parameters) => Ok(parameters),
+            Self::ByTable(tables) => match tables.iter().find(|(uids, _)| *uids == scan.uids()) {
+                Some((_, parameters)) => Ok(parameters),
+                None => internal_err!("a cached plan scans a table that its query does not name"),
+            },
+        }
+    }
+}
+
 impl PlanCacheKey {
     /// Splits a query into key and parameters. `None` if it is too wide to cache, reads a system table, whose rows
-    /// are part of the plan, or has a subquery outside FROM, whose result must not outlive one execution. Plans of
-    /// standard SQL hold the statement's time and the state of recursive queries, and are never cached.
+    /// are part of the plan, or has a subquery outside FROM, whose result must not outlive one execution.
+    /// [`parameterize_standard`] has more exceptions.
     pub(super) fn split(
         query: &Query,
         relations: &Relations,
         session: &Session,
-    ) -> Option<(Self, ScanParameters)> {
+    ) -> Option<(Self, Parameters)> {
         let width = relations.width().filter(|columns| *columns <= COLUMNS_MAX / 4)?;
-        if query.standard().is_some() || query.has_subquery_outside_from() {
+        let key = |query, relations, ordered_stables| Self {
+            query,
+            relations,
+            session: session.clone(),
+            ordered_stables,
+            width,
+        };
+        if let Some(query) = query.standard() {
+            let Parameterized { query, relations, ordered, parameters } =
+                parameterize_standard(query, relations, session)?;
+            let uids = relations.known.iter().map(|(_, relation)| relation.uids());
+            let tables = uids.zip(parameters).map(|(uids, parameters)| Some((uids?, parameters)));
+            let parameters = Parameters::ByTable(tables.collect::<Option<_>>()?);
+            return Some((key(query, relations, ordered), parameters));
+        }
+        if query.has_subquery_outside_from() {
             return None;
         }
         let (mut query, mut relations) = (query.clone(), relations.without_vnodes());
         let parameters = parameterize(&mut query, &mut relations, session);
-        Some((Self { query, relations, session: session.clone(), width }, parameters))
+        Some((key(query, relations, Vec::new()), Parameters::Common(parameters)))
+    }
+
+    /// The plan that the queries with this key share.
+    pub(super) fn plan(&self) -> Result<Plan> {
+        plan_parameterized(&self.query, &self.relations, &self.session, &self.ordered_stables)
     }
 
     fn matches(&self, other: &Self) -> bool {
-        self.query == other.query
+        self.width == other.width
+            && self.query == other.query
+            && self.ordered_stables == other.ordered_stables
             && self.session.is_plan_compatible(&other.session)
             && self.relations.is_plan_compatible(&other.relations)
     }
@@ -102,11 +157,18 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
+    /// Whether [`Self::bind`] is known to work for all of its operators.
+    pub(super) fn is_reusable(&self) -> bool {
+        let is_known = |name: &str| REUSABLE_OPERATORS.split_whitespace().any(|known| known == name);
+        !self.has_standard
+            || matches!(self.physical.any_node(&mut |node| Ok(!is_known(node.name()))), Ok(false))
+    }
+
     /// A copy with fresh execution state, whose scans use `parameters` and the vnodes of `relations`.
-    pub(super) fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> DfResult<Self> {
+    pub(super) fn bind(&self, parameters: &Parameters, relations: &Relations) -> DfResult<Self> {
         let fresh = Arc::clone(&self.physical).rewrite_up(&mut |node| {
             Ok(Transformed::yes(match node.downcast_ref::<VnodeScan>() {
-                Some(scan) => Arc::new(scan.bind(parameters, relations)),
+                Some(scan) => Arc::new(scan.bind(parameters.of(scan)?, relations)?),
                 None => node.reset_state()?,
             }))
         });

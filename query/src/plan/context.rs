@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 
 use compute::session::Session;
 use compute::source::Relations;
+use model::TableUid;
+use sql::binding::SqlType;
 
 use crate::binder::BindContext;
 use crate::binder::scope::Scope;
@@ -25,6 +27,10 @@ pub(super) struct Context<'a> {
     pub(super) enclosing: RefCell<Vec<Scope>>,
     /// Whether a part of the statement is in standard SQL.
     pub(super) has_standard: Cell<bool>,
+    /// The super tables whose scans will be bound to one child, and so give their rows in time order.
+    pub(super) ordered_stables: &'a [TableUid],
+    /// Those of the result columns, once a query in standard SQL is planned.
+    pub(super) logical_types: RefCell<Vec<Option<SqlType>>>,
     counter: Cell<usize>,
 }
 
@@ -38,6 +44,8 @@ impl<'a> Context<'a> {
             conjuncts_left: Cell::new(CONJUNCTS_MAX),
             enclosing: RefCell::default(),
             has_standard: Cell::new(false),
+            ordered_stables: &[],
+            logical_types: RefCell::default(),
             counter: Cell::new(0),
         }
     }

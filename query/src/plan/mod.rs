@@ -42,16 +42,19 @@ pub use notes::note_on;
 pub(crate) use parameterize::parameterize;
 pub(crate) use simplify::Simplify;
 pub use sql::ast::relations_named;
+pub use standard::SoleChild;
 pub(crate) use standard::{
-    EqualityKeys, MarkJoins, RowQuery, finish_standard, plan_row_query, standard_error,
+    EqualityKeys, MarkJoins, Parameterized, RowQuery, finish_standard, parameterize_standard, plan_row_query,
+    standard_error,
 };
 pub use view::check_view_columns;
 pub(crate) use wide::WidePlanner;
 
 use compute::operator::scan::Reading;
 use datafusion::logical_expr::LogicalPlan;
-use model::{DataType, Precision, Result};
+use model::{DataType, Precision, Result, TableUid};
 use sql::ast::{ObjectName, Query};
+use sql::binding::{ParameterType, SqlType};
 use sql::opaque::Opaque;
 
 use crate::binder::scope::Scope;
@@ -66,6 +69,17 @@ pub struct OutputColumn {
     pub data_type: DataType,
     /// Unit of TIMESTAMP values.
     pub precision: Precision,
+    /// The type of standard SQL that `data_type` stands in for. A date or `timestamp` is the TIMESTAMP of that local time
+    /// in the session's zone, and a time or interval is a VARCHAR in PostgreSQL's format.
+    pub logical_type: Option<SqlType>,
+}
+
+impl OutputColumn {
+    /// The type by which PostgreSQL's clients know it.
+    #[must_use]
+    pub fn sql_type(&self) -> SqlType {
+        self.logical_type.unwrap_or_else(|| SqlType::of(self.data_type))
+    }
 }
 
 /// A planned query.
@@ -75,7 +89,7 @@ pub struct Plan {
     pub(crate) columns: Vec<OutputColumn>,
     /// Most vnodes that one of its scans reads.
     pub(crate) vnodes: usize,
-    /// Whether it holds its statement's time or a random generator, and so must not be cached.
+    /// Whether it may hold its statement's time or a random generator, and so must not be cached.
     pub(crate) single_use: bool,
     /// Whether the query or one of its views is in standard SQL.
     pub(crate) has_standard: bool,
@@ -101,12 +115,51 @@ pub(crate) fn table_scope(
 
 /// Plans a query.
 pub fn plan(query: &Query, relations: &Relations, session: &Session) -> Result<Plan> {
-    let cx = Context::new(relations, session);
-    let planned = query::plan_query(&cx, query)?;
+    plan_in(&Context::new(relations, session), query)
+}
+
+/// Fills the gaps of `types` from the uses of the parameters in a standard query. Gaps remain where no use implies a type.
+///
+/// # Errors
+/// If a table is missing from `relations`, or a view is invalid.
+pub fn infer_parameters(
+    unbound: &Query,
+    relations: &Relations,
+    session: &Session,
+    types: &mut [Option<ParameterType>],
+) -> Result<()> {
+    let Some(unbound) = unbound.standard() else { return Ok(()) };
+    standard::infer_parameters(&Context::new(relations, session), unbound, query::plan_named, types)
+}
+
+/// Plans a query whose parameters are taken out. `ordered_stables` is [`Parameterized::ordered`].
+pub(crate) fn plan_parameterized(
+    query: &Query,
+    relations: &Relations,
+    session: &Session,
+    ordered_stables: &[TableUid],
+) -> Result<Plan> {
+    let mut cx = Context::new(relations, session);
+    cx.ordered_stables = ordered_stables;
+    let mut plan = plan_in(&cx, query)?;
+    if let Some(query) = query.standard() {
+        plan.single_use = cx.bind.is_single_use() || standard::reads_clock(query, session);
+    }
+    Ok(plan)
+}
+
+fn plan_in(cx: &Context<'_>, query: &Query) -> Result<Plan> {
+    let planned = query::plan_query(cx, query)?;
+    let mut logical_types = cx.logical_types.take().into_iter();
     let columns = planned
         .columns
         .iter()
-        .map(|c| OutputColumn { name: c.name.clone(), data_type: c.ty.declared(), precision: c.ty.precision })
+        .map(|c| OutputColumn {
+            name: c.name.clone(),
+            data_type: c.ty.declared(),
+            precision: c.ty.precision,
+            logical_type: logical_types.next().flatten(),
+        })
         .collect();
     let logical = output::print_json_members(planned)?;
     expansion::check(&logical)?;

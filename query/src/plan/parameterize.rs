@@ -1,4 +1,4 @@
-//! Query parameterization for the plan cache.
+//! Parameterization of the dialect's queries for the plan cache.
 //!
 //! Applications repeat one query for many devices and time ranges. The child tables and the time range are taken out
 //! before planning and bound to the scans of the cached plan afterwards.
@@ -11,7 +11,7 @@ use compute::operator::scan::ScanParameters;
 use compute::session::Session;
 use compute::source::{Relation, RelationKind, Relations, TimeRange};
 use datafusion::common::Column;
-use model::{ColumnId, DataType, TableInfo, TableKind, TableUid, Value, Version};
+use model::{ColumnId, DataType, StableInfo, TableInfo, TableKind, TableUid, Value, Version};
 use sql::ast::{
     At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, TableRef, Window,
     WindowDuration,
@@ -46,7 +46,7 @@ pub(crate) fn parameterize(
     if matches!(relation.kind, RelationKind::Stable(_)) {
         select.filter = select.filter.take().and_then(|filter| extract_names(filter, &mut names));
     }
-    ScanParameters { child: extract_child(select, order_by, relations), names, time }
+    ScanParameters { child: extract_child(select, order_by, relations), names, tags: Vec::new(), time }
 }
 
 /// Moves the first `tbname = '..'` or `tbname IN ('..', ..)` that `condition` requires into `names`, and returns the rest.
@@ -155,16 +155,7 @@ fn extract_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Rela
     let [(named, relation)] = relations.known.as_mut_slice() else { return None };
     let RelationKind::Child { table, stable } = &relation.kind else { return None };
     let child = table.uid;
-    let placeholder = TableInfo {
-        uid: TableUid(0),
-        name: String::new(),
-        kind: TableKind::Child { stable: stable.uid, tags: Arc::new([]) },
-        create_time_ns: 0,
-        created_at: Version(0),
-        ttl_days: 0,
-        comment: None,
-    };
-    relation.kind = RelationKind::Child { table: Arc::new(placeholder), stable: Arc::clone(stable) };
+    relation.kind = placeholder_child(TableUid(0), stable);
     *named = ObjectName { database: None, name: String::new(), at: At::default() };
     let is_qualified = has_qualifiers(select, order_by);
     if let Some(TableRef::Table { name, alias }) = &mut select.from {
@@ -174,6 +165,20 @@ fn extract_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Rela
         }
     }
     Some(child)
+}
+
+/// A child of `stable` without a name and tags.
+pub(super) fn placeholder_child(uid: TableUid, stable: &Arc<StableInfo>) -> RelationKind {
+    let table = TableInfo {
+        uid,
+        name: String::new(),
+        kind: TableKind::Child { stable: stable.uid, tags: Arc::new([]) },
+        create_time_ns: 0,
+        created_at: Version(0),
+        ttl_days: 0,
+        comment: None,
+    };
+    RelationKind::Child { table: Arc::new(table), stable: Arc::clone(stable) }
 }
 
 /// Whether a column or wildcard is qualified with a table name.

@@ -191,7 +191,8 @@ impl Store {
     pub(crate) fn query_anew(&self, sql: &str) -> Result<Answer> {
         let Ok(Statement::Query(query)) = self.parse(sql) else { panic!("not a query: {sql}") };
         let plan = plan(&query, &self.relations(&query)?, &self.session)?;
-        let batches = query::engine::block_on_collect(&self.engine, &plan)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let batches = runtime.block_on(async { self.engine.execute(&plan).await?.collect().await })?;
         Ok(Answer { columns: plan.columns().to_vec(), batches })
     }
 

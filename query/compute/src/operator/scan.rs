@@ -2,6 +2,7 @@
 
 mod estimate;
 mod table;
+mod tag_values;
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use model::{ColumnId, TableUid, Value};
 use serde::{Deserialize, Serialize};
 
 pub use self::table::VnodeTable;
+pub use self::tag_values::TagValues;
 use crate::error::to_datafusion;
 use crate::memory::QueryMemory;
 use crate::operator::stored_time::{has_zone, with_zones};
@@ -50,13 +52,15 @@ pub struct ScanParameters {
     pub child: Option<TableUid>,
     /// The children of a super table that WHERE names.
     pub names: Option<Vec<String>>,
+    /// The tag values that WHERE requires.
+    pub tags: Vec<TagValues>,
     /// The time range that WHERE selects.
     pub time: TimeRange,
 }
 
 impl ScanParameters {
     /// Leaves a scan as it was planned.
-    pub const NONE: Self = Self { child: None, names: None, time: TimeRange::ALL };
+    pub const NONE: Self = Self { child: None, names: None, tags: Vec::new(), time: TimeRange::ALL };
 }
 
 /// A [`VnodeScan`] without its vnodes.
@@ -154,10 +158,18 @@ impl VnodeScan {
         &self.vnodes
     }
 
+    /// The relation that it reads, and the child if it reads only one.
+    pub fn uids(&self) -> (TableUid, Option<TableUid>) {
+        (self.request.relation, self.request.child)
+    }
+
     /// A fresh copy of a cached scan, bound to `parameters` and to the vnodes of `relations`.
-    pub fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> Self {
+    pub fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> DfResult<Self> {
         let mut request = self.request.clone();
         request.child = parameters.child.or(request.child);
+        for tag in &parameters.tags {
+            request.table_filter = Some(tag.narrow(request.table_filter)?);
+        }
         if let Some(names) = &parameters.names {
             request.table_filter = Some(TableFilter::among(request.table_filter, names));
         }
@@ -166,7 +178,7 @@ impl VnodeScan {
         }
         let vnodes = relations.vnodes(request.relation, request.child);
         let vnodes = if request.time.is_empty() { Vec::new() } else { vnodes };
-        Self { vnodes, ..self.with_request(request) }
+        Ok(Self { vnodes, ..self.with_request(request) })
     }
 
     /// The same scan, not yet run, with another request.

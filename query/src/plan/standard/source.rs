@@ -98,7 +98,8 @@ fn stored_table(cx: &Context<'_>, name: &ObjectName) -> Result<Source> {
     let fields = table.schema.fields().iter().zip(&columns);
     let fields = fields.map(|(field, column)| zoned(field, cx.bind.session.zone).with_name(&column.name));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-    let table = provider_as_source(Arc::new(VnodeTable { schema, ..table }));
+    let single = table.single || cx.ordered_stables.contains(&table.relation);
+    let table = provider_as_source(Arc::new(VnodeTable { schema, single, ..table }));
     Ok(Source { name: name.clone(), table, columns, precision: Some(scope.precision), plan: None })
 }
 
