@@ -1,4 +1,4 @@
-"""Measures the HTTP and MQTT ports beside a reference in the same run, and prints rows of a Markdown table."""
+"""Measures the server's ports beside a reference in the same run, and prints rows of a Markdown table."""
 
 import argparse
 import resource
@@ -10,6 +10,8 @@ import consumers
 import ingest
 import mqtt
 import point_query
+import postgres_queries
+import postgres_transfer
 import schemas
 import sinks
 import sources
@@ -24,6 +26,10 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "backlog": consumers.backlog,
     "idle": consumers.idle,
     "point-query": point_query.latency,
+    "postgres-prepared": postgres_queries.prepared,
+    "postgres-idle": postgres_queries.idle,
+    "postgres-fetch": postgres_transfer.fetch,
+    "postgres-copy": postgres_transfer.copy_from,
     "mqtt-fan-out": mqtt.fan_out,
     "mqtt-drain": mqtt.drain,
     "mqtt-sessions": mqtt.sessions,

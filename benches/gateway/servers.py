@@ -3,12 +3,14 @@
 import http.client
 import json
 import os
+import signal
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -16,6 +18,7 @@ from typing import Any
 TARGET = Path(os.environ["CARGO_TARGET_DIR"])
 AUTHORIZATION = "Basic cm9vdDp0YW9zZGF0YQ=="
 DATABASE = "bench"
+NOBODY = 65534
 
 
 @dataclass
@@ -24,6 +27,15 @@ class Server:
     http: str
     grpc: str = ""
     mqtt: str = ""
+    # The libpq connection string.
+    postgres: str = ""
+
+    def client(self, name: str, *arguments: str | Path) -> list[str | Path]:
+        """The command that connects psql or pgbench to this server."""
+        return [*postgresql_program(postgresql_root(), name), *arguments, self.postgres]
+
+    def psql(self, statement: str) -> str:
+        return subprocess.check_output(self.client("psql", "-XAt", "-c", statement), text=True).strip()
 
     def post(self, path: str, body: bytes = b"") -> bytes:
         return self.request("POST", path, body)
@@ -97,18 +109,79 @@ def debian_program(package: str, name: str) -> Path:
     return debian_root(package) / "usr/bin" / name
 
 
+def library_path(root: Path) -> str:
+    libraries = ":".join(f"{root}/{folder}/{os.uname().machine}-linux-gnu" for folder in ("usr/lib", "lib"))
+    return f"LD_LIBRARY_PATH={libraries}"
+
+
+@cache
+def postgresql_root() -> Path:
+    return debian_root("postgresql", "^postgresql-[0-9]+$")
+
+
+def postgresql_program(root: Path, name: str) -> list[str | Path]:
+    return ["env", library_path(root), next(root.glob(f"usr/lib/postgresql/*/bin/{name}"))]
+
+
+def connection_string(address: str, login: str) -> str:
+    host, port = address.split(":")
+    return f"host={host} port={port} sslmode=disable gssencmode=disable {login}"
+
+
 @contextmanager
-def tidemark(binary: Path, has_mqtt: bool = False) -> Iterator[Server]:
+def tidemark(binary: Path, has_mqtt: bool = False, has_postgres: bool = False) -> Iterator[Server]:
     address, grpc, mqtt = free_address(), free_address(), free_address() if has_mqtt else "off"
-    with (
-        TemporaryDirectory() as data,
-        running(
-            [binary, "serve", "--data-dir", data, "--http", address, "--grpc", grpc, "--mqtt", mqtt], address
-        ) as server,
-    ):
+    flags, postgres = ["--http", address, "--grpc", grpc, "--mqtt", mqtt], free_address()
+    if has_postgres:
+        flags += ["--postgres", postgres]
+    with TemporaryDirectory() as data, running([binary, "serve", "--data-dir", data, *flags], address) as server:
         server.grpc, server.mqtt = grpc, mqtt
+        if has_postgres:
+            server.postgres = connection_string(postgres, f"user=root password=taosdata dbname={DATABASE}")
         server.sql(f"CREATE DATABASE {DATABASE} PRECISION 'ns'")
         yield server
+
+
+@contextmanager
+def postgresql() -> Iterator[Server]:
+    """Has the default durability, and enough buffers to keep the benchmarks' tables in memory."""
+    root, address = postgresql_root(), free_address()
+    host, port = address.split(":")
+    with TemporaryDirectory() as folder:
+        data, user = Path(folder) / "data", NOBODY if os.geteuid() == 0 else None
+        if user is not None:
+            # PostgreSQL refuses to run as root, and another user may not be able to enter the target directory.
+            copy = Path(folder) / "root"
+            subprocess.run(["cp", "-aT", root, copy], check=True)
+            os.chown(folder, user, user)
+            root = copy
+        options = ["-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"]
+        initdb: list[str | Path] = [*postgresql_program(root, "initdb"), "-D", data, *options]
+        subprocess.run(initdb, user=user, group=user, cwd=folder, stdout=subprocess.DEVNULL, check=True)
+        with (data / "postgresql.conf").open("a") as config:
+            config.write(f"""
+                listen_addresses = '{host}'
+                port = {port}
+                unix_socket_directories = ''
+                shared_buffers = 1GB
+                max_wal_size = 4GB
+                dynamic_shared_memory_type = mmap
+                jit = off
+                timezone = 'UTC'
+            """)
+        command: list[str | Path] = [*postgresql_program(root, "postgres"), "-D", data]
+        with subprocess.Popen(command, user=user, group=user, cwd=folder, stderr=subprocess.DEVNULL) as process:
+            try:
+                login = connection_string(address, "user=postgres dbname=postgres")
+                server = Server(process.pid, http="", postgres=login)
+                while subprocess.run(server.client("pg_isready", "-q", "-d"), check=False).returncode:
+                    if process.poll() is not None:
+                        raise RuntimeError(f"exited with {process.returncode}: {command}")
+                    time.sleep(0.05)
+                yield server
+            finally:
+                # An immediate shutdown. A kill would leave its other processes running.
+                process.send_signal(signal.SIGQUIT)
 
 
 @contextmanager
@@ -149,7 +222,6 @@ def influxdb() -> Iterator[Server]:
 def mosquitto(window: int, is_persistent: bool) -> Iterator[Server]:
     """`window` is the most unacknowledged messages of a subscriber. Any number may be queued behind them."""
     root, address = debian_root("mosquitto", "mosquitto-clients"), free_address()
-    libraries = ":".join(f"{root}/{folder}/{os.uname().machine}-linux-gnu" for folder in ("usr/lib", "lib"))
     host, port = address.split(":")
     with TemporaryDirectory() as data:
         config = Path(data) / "mosquitto.conf"
@@ -163,6 +235,6 @@ max_inflight_messages {window}
 persistence {str(is_persistent).lower()}
 persistence_location {data}/
 """)
-        command: list[str | Path] = ["env", f"LD_LIBRARY_PATH={libraries}", root / "usr/sbin/mosquitto", "-c", config]
+        command: list[str | Path] = ["env", library_path(root), root / "usr/sbin/mosquitto", "-c", config]
         with running(command, address, is_listening) as server:
             yield Server(server.pid, http="", mqtt=address)
