@@ -103,6 +103,7 @@ forward! {
     lookup_tables(names: [&[&str]]) -> Vec<Option<Arc<TableInfo>>>;
     similar_table_name(name: [&str]) -> Option<String>;
     list_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
+    list_normal_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     select_children(request: [TableListRequest]) -> Vec<TableUid>;
     subscribe(request: [SubscribeRequest]) -> Box<dyn TopicReader>;
     commit(commits: [Vec<CommitRequest>]) -> Vec<Result<()>>;

@@ -51,6 +51,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Up to `limit` tables in uid order, starting at `first`.
     async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>>;
 
+    /// As [`Self::list_tables`], but only normal tables. Its cost does not depend on the number of child tables.
+    async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>>;
+
     /// The child tables that match a tag filter.
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>>;
 

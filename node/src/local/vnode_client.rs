@@ -111,6 +111,10 @@ impl VnodeClient for LocalVnode {
         Ok(self.current().await?.tables_from(first, limit))
     }
 
+    async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
+        Ok(self.current().await?.normal_tables_from(first, limit))
+    }
+
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
         let mut uids = Vec::new();
         for chunk in self.current_tables().await?.tables(request)? {

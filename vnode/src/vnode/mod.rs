@@ -303,6 +303,14 @@ impl Vnode {
         state.tables.live_from(first).take(tables_max).map(|entry| state.table_info(&entry)).collect()
     }
 
+    /// Up to `tables_max` normal tables in uid order, starting at `first`. It does not pass over the child tables.
+    #[must_use]
+    pub fn normal_tables_from(&self, first: TableUid, tables_max: usize) -> Vec<Arc<TableInfo>> {
+        let state = self.replica.state.read();
+        let entries = state.tables.normal_from(first).filter_map(|uid| state.tables.get(uid));
+        entries.take(tables_max).map(|entry| Arc::clone(&entry.info)).collect()
+    }
+
     /// Normal tables, in uid order.
     #[must_use]
     pub fn normal_tables(&self) -> Vec<Arc<TableInfo>> {

@@ -175,6 +175,11 @@ impl VnodeClient for ClusterVnode {
         self.on_leader(|| Ok(Call::ListTables { first, limit }), local).await
     }
 
+    async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.list_normal_tables(first, limit).await };
+        self.on_leader(|| Ok(Call::ListNormalTables { first, limit }), local).await
+    }
+
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
         let request = &request;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };

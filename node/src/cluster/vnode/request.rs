@@ -56,6 +56,10 @@ pub(super) enum Call {
         log_end: Version,
     },
     Misfits(TypeCheck),
+    ListNormalTables {
+        first: TableUid,
+        limit: usize,
+    },
 }
 
 /// The first message of a stream, sent with its vgroup.

@@ -49,6 +49,7 @@ impl PeerHandler for VnodeService {
             }
             Call::SimilarTableName(name) => encode(&vnode.similar_table_name(&name).await?),
             Call::ListTables { first, limit } => encode(&vnode.list_tables(first, limit).await?),
+            Call::ListNormalTables { first, limit } => encode(&vnode.list_normal_tables(first, limit).await?),
             Call::SelectChildren(request) => {
                 encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
             }
