@@ -50,7 +50,8 @@ static SYMBOLS: [(&str, Token); 38] = [
 
 /// The kind of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
+    /// A keyword, or a name without quotes.
     Word,
     /// `"name"`
     QuotedName,
@@ -58,10 +59,13 @@ pub(super) enum Kind {
     Text,
     /// `E'..'`, `N'..'`, `U&'..'`, `X'..'` or `$tag$..$tag$`
     SpecialText,
+    /// A number without a sign.
     Number,
     /// `?` or `$1`
     Parameter,
+    /// An operator or punctuation.
     Symbol(&'static Token),
+    /// `;`
     Semicolon,
     /// Not a token, with a hint for the error.
     Illegal(&'static str),
@@ -69,14 +73,17 @@ pub(super) enum Kind {
 
 /// A token: `sql[start..end]`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lexeme {
-    pub(super) kind: Kind,
-    pub(super) start: usize,
-    pub(super) end: usize,
+pub struct Lexeme {
+    /// What it is.
+    pub kind: Kind,
+    /// Its first byte.
+    pub start: usize,
+    /// The byte after it.
+    pub end: usize,
 }
 
 /// The tokens of a text, without blanks and comments.
-pub(super) struct Lexer<'a> {
+pub struct Lexer<'a> {
     sql: &'a str,
     at: usize,
 }
@@ -121,7 +128,9 @@ impl Iterator for Lexer<'_> {
 }
 
 impl<'a> Lexer<'a> {
-    pub(super) fn new(sql: &'a str, start: usize) -> Self {
+    /// Reads `sql` from the byte `start` on.
+    #[must_use]
+    pub fn new(sql: &'a str, start: usize) -> Self {
         Self { sql, at: start }
     }
 
