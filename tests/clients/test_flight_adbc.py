@@ -257,3 +257,12 @@ def test_errors(connect, cursor, dialect):
             cursor.execute(query, parameters)
     with pytest.raises(dbapi.Error, match="UNAUTHENTICATED"):
         connect(password="wrong")
+
+
+def test_information_schema(cursor, db):
+    cursor.execute(METERS)
+    cursor.execute("CREATE TABLE d1 USING m TAGS ('a')")
+    assert rows(cursor, "SELECT table_name FROM information_schema.tables WHERE table_schema = ?", db) == [("m",)]
+    columns = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ?"
+    for table, names in [("m", ["ts", "v", "site", "tbname"]), ("d1", ["ts", "v"])]:
+        assert rows(cursor, f"{columns} ORDER BY ordinal_position", db, table) == [(name,) for name in names]

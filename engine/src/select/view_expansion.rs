@@ -28,9 +28,21 @@ pub(crate) struct Expansion {
     path: Vec<(String, usize)>,
     uses: usize,
     bytes: usize,
+    omits_rows: bool,
 }
 
 impl Expansion {
+    /// For a query that is only planned. Its system tables stay empty, so a view of `information_schema.columns` can
+    /// be listed in that table.
+    pub(super) fn without_rows() -> Self {
+        Self { omits_rows: true, ..Self::default() }
+    }
+
+    /// Whether system tables need their rows.
+    pub(super) const fn needs_rows(&self) -> bool {
+        !self.omits_rows
+    }
+
     /// Starts on the view `name`, which the query around it names `references` times.
     pub(crate) fn enter(&mut self, name: &str, sql: &str, references: usize) -> Result<()> {
         if self.path.iter().any(|(outer, _)| outer == name) {
@@ -85,7 +97,10 @@ impl Engine {
                 .enter(&full_name, &definition.sql, references)
                 .map_err(|error| error.or_at(name.at.0))?;
             let query = parse_query_in(&definition.sql, definition.dialect).map_err(in_view)?;
-            let inner = StatementContext { database: Some(database.info.name.clone()), ..cx.clone() };
+            // `public` means what it meant to the view's creator.
+            let is_postgres = definition.sources.iter().all(|source| source.database != ObjectName::PUBLIC);
+            let inner =
+                StatementContext { database: Some(database.info.name.clone()), is_postgres, ..cx.clone() };
             let relations = self
                 .expand_relations(session, &inner, &query, Purpose::Read, expansion)
                 .await

@@ -16,7 +16,7 @@ use crate::execution::outcome::Outcome;
 use crate::resolve::{Found, FoundTable};
 use crate::select::Listing;
 use crate::session::{Session, StatementContext};
-use crate::system::{Scope, is_system, keep_text};
+use crate::system::{is_system, keep_text};
 
 impl Engine {
     pub(super) fn describe<'a>(
@@ -75,8 +75,7 @@ impl Engine {
         cx: &StatementContext,
         name: &ObjectName,
     ) -> Result<Outcome> {
-        let relation =
-            self.system_relation(session, cx.database_of(name)?, &name.name, Scope::NOTHING).await?;
+        let relation = self.system_table(session, cx.database_of(name)?, &name.name, None).await?;
         let columns = self.list_from(session, cx, Listing::of(&name.name), relation).await?.query.columns;
         describe_columns(&columns, "")
     }

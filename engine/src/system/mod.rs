@@ -47,7 +47,7 @@ pub use overview::{ClusterOverview, NodeOverview, ReplicaOverview, VgroupOvervie
 pub(crate) use scope::Scope;
 pub use table::{Cell, Kind, SystemTable};
 pub use table_search::{TablePage, TableSearch, TableSet};
-pub(crate) use tables::{lists_tables, system_table_names};
+pub(crate) use tables::{PAGE_TABLES, lists_tables, system_table_names};
 pub(crate) use views::sees_sources;
 
 impl Engine {

@@ -13,14 +13,18 @@ use crate::engine::Engine;
 use crate::session::Session;
 
 /// Tables fetched from a vgroup in one request.
-pub(super) const PAGE_TABLES: usize = 4_096;
+pub(crate) const PAGE_TABLES: usize = 4_096;
 
 /// Whether `relation` is a system table that is collected from the vgroups' tables.
 pub(crate) fn lists_tables(relation: &Relation) -> bool {
     let RelationKind::System { name, .. } = &relation.kind else { return false };
     matches!(
         name.as_str(),
-        "information_schema.ins_tables" | "information_schema.ins_tags" | "information_schema.ins_columns"
+        "information_schema.ins_tables"
+            | "information_schema.ins_tags"
+            | "information_schema.ins_columns"
+            | "information_schema.tables"
+            | "information_schema.columns"
     )
 }
 

@@ -95,7 +95,7 @@ impl Engine {
     }
 
     /// Super users see all users, and others see themselves.
-    fn visible_users(&self, session: &Session) -> Vec<User> {
+    pub fn visible_users(&self, session: &Session) -> Vec<User> {
         let metadata = self.cache.metadata();
         let sees_all = metadata.privileges(&session.user).is_super();
         metadata.users().filter(|user| sees_all || *user.name == *session.user).cloned().collect()

@@ -1,0 +1,257 @@
+//! The databases as SQL schemas with tables and columns, for `information_schema` and PostgreSQL's catalog.
+//!
+//! Child tables are not listed, because there may be millions. A caller can ask for some by name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use mnode::{Access, Database};
+use model::limits::NAME_TYPE;
+use model::{ColumnDef, DataType, DatabaseInfo, Result, TableInfo, TableKind, TableSchema, TableUid, Zone};
+use query::ast::ObjectName;
+use query::memory::Reservation;
+use query::plan::OutputColumn;
+use routing::layout::vgroup_for;
+
+use super::{Expansion, Listing, Purpose};
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::system::{PAGE_TABLES, TableType, sees_sources};
+
+/// The parts of a [`SchemaDescription`] that take work to collect.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SchemaRequest<'a> {
+    /// The super tables, normal tables and views.
+    pub tables: bool,
+    /// The columns of views, each of which has to be planned.
+    pub view_columns: bool,
+    /// The sizes of data files, if the user has SYSINFO.
+    pub sizes: bool,
+    /// The names of child tables to add to the tables.
+    pub children: &'a [String],
+}
+
+/// A database that the user may read or write.
+#[derive(Clone, Debug)]
+pub struct SchemaDescription {
+    /// Its name and options.
+    pub database: Arc<DatabaseInfo>,
+    /// The user who created it, and who owns its tables.
+    pub owner: String,
+    /// What the user may do in it.
+    pub access: Access,
+    /// The size of its data files.
+    pub bytes: Option<u64>,
+    /// Its tables and views, in name order. Those of offline vgroups are left out.
+    pub relations: Vec<RelationDescription>,
+}
+
+/// A table or view.
+#[derive(Clone, Debug)]
+pub struct RelationDescription {
+    /// Its name.
+    pub name: String,
+    /// Its kind.
+    pub table_type: TableType,
+    /// The COMMENT of a table.
+    pub comment: Option<String>,
+    /// The query of a view, if the user may see it.
+    pub definition: Option<String>,
+    /// The size of the data files of a super or normal table.
+    pub bytes: Option<u64>,
+    /// The columns of `*`, and then `tbname` for a super table. Empty for a view that the user cannot read.
+    pub columns: Vec<ColumnDescription>,
+}
+
+/// A column or tag.
+#[derive(Clone, Debug)]
+pub struct ColumnDescription {
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub data_type: DataType,
+    /// Whether it is the primary timestamp or the key that follows it.
+    pub is_key: bool,
+    /// Whether it can hold NULL.
+    pub is_nullable: bool,
+}
+
+impl RelationDescription {
+    fn of_table(name: &str, table_type: TableType, comment: Option<&String>, schema: &TableSchema) -> Self {
+        let column = |column: &ColumnDef, is_key: bool| ColumnDescription {
+            name: column.name.clone(),
+            data_type: column.data_type,
+            is_key,
+            is_nullable: !is_key,
+        };
+        let data = schema.columns.iter().enumerate();
+        let mut columns = Vec::from_iter(data.map(|(index, data)| column(data, index == 0 || data.is_key)));
+        if table_type == TableType::Stable {
+            columns.extend(schema.tags.iter().map(|tag| column(tag, false)));
+            let name = "tbname".to_owned();
+            columns.push(ColumnDescription { name, data_type: NAME_TYPE, is_key: false, is_nullable: false });
+        }
+        let (name, comment) = (name.to_owned(), comment.cloned());
+        Self { name, table_type, comment, definition: None, bytes: None, columns }
+    }
+}
+
+impl Engine {
+    /// The databases that the user may read or write, in name order. The cost does not depend on the number of child
+    /// tables.
+    ///
+    /// # Errors
+    /// If a vgroup fails that is not known to be offline.
+    #[inline(never)]
+    pub fn describe_schemas<'a>(
+        &'a self,
+        session: &'a Session,
+        request: SchemaRequest<'a>,
+    ) -> BoxFuture<'a, Result<Vec<SchemaDescription>>> {
+        Box::pin(async move {
+            let metadata = self.cache.metadata();
+            let mut schemas = Vec::new();
+            for database in self.visible_databases(session, Access::any) {
+                let privileges = metadata.privileges(&session.user);
+                let has_sizes = request.sizes && privileges.sees_system();
+                let mut schema = SchemaDescription {
+                    database: Arc::clone(&database.info),
+                    owner: database.creator.clone(),
+                    access: privileges.access(&database),
+                    bytes: None,
+                    relations: Vec::new(),
+                };
+                let sizes = if has_sizes { self.file_sizes(&database.info).await? } else { None };
+                schema.bytes = sizes.as_ref().map(|sizes| sizes.values().sum());
+                if request.tables {
+                    let mut relations =
+                        self.stored_tables(&database, request.children, sizes.as_ref()).await?;
+                    self.add_views(session, &database, request.view_columns, &mut relations).await;
+                    schema.relations = relations.into_values().collect();
+                }
+                schemas.push(schema);
+            }
+            Ok(schemas)
+        })
+    }
+
+    /// A share of `query_memory_bytes`, for an adapter that computes rows from [`Self::describe_schemas`].
+    pub fn catalog_memory(&self) -> Reservation {
+        self.queries.memory().reservation("catalog query")
+    }
+
+    /// The bytes of the data files of each super and normal table. `None` if a vgroup is offline.
+    async fn file_sizes(&self, database: &DatabaseInfo) -> Result<Option<BTreeMap<TableUid, u64>>> {
+        let mut sizes = BTreeMap::<TableUid, u64>::new();
+        for &vgroup in &database.vgroups {
+            let Ok(vnode) = self.vnode(vgroup) else { return Ok(None) };
+            for file in vnode.data_files().await? {
+                *sizes.entry(file.owner).or_default() += file.bytes;
+            }
+        }
+        Ok(Some(sizes))
+    }
+
+    async fn stored_tables(
+        &self,
+        database: &Database,
+        children: &[String],
+        sizes: Option<&BTreeMap<TableUid, u64>>,
+    ) -> Result<BTreeMap<String, RelationDescription>> {
+        let bytes = |uid: TableUid| sizes.map(|sizes| sizes.get(&uid).copied().unwrap_or_default());
+        let mut relations = BTreeMap::new();
+        for stable in database.stables.values() {
+            let comment = stable.comment.as_ref();
+            let relation =
+                RelationDescription::of_table(&stable.name, TableType::Stable, comment, &stable.schema);
+            relations
+                .insert(stable.name.clone(), RelationDescription { bytes: bytes(stable.uid), ..relation });
+        }
+        for table in self.normal_and_named_tables(&database.info, children).await? {
+            let (table_type, schema, bytes) = match &table.kind {
+                TableKind::Normal { schema } => (TableType::Normal, schema, bytes(table.uid)),
+                TableKind::Child { stable, .. } => match database.stable_by_uid(*stable) {
+                    Some(stable) => (TableType::Child, &stable.schema, None),
+                    None => continue,
+                },
+            };
+            let relation =
+                RelationDescription::of_table(&table.name, table_type, table.comment.as_ref(), schema);
+            relations.insert(table.name.clone(), RelationDescription { bytes, ..relation });
+        }
+        Ok(relations)
+    }
+
+    async fn normal_and_named_tables(
+        &self,
+        database: &DatabaseInfo,
+        names: &[String],
+    ) -> Result<Vec<Arc<TableInfo>>> {
+        let mut tables = Vec::new();
+        for vnode in self.online(&database.vgroups) {
+            let mut first = TableUid::default();
+            loop {
+                let page = vnode.list_normal_tables(first, PAGE_TABLES).await?;
+                let next = page.get(PAGE_TABLES - 1).map(|last| TableUid(last.uid.0.saturating_add(1)));
+                tables.extend(page);
+                let Some(next) = next else { break };
+                first = next;
+            }
+        }
+        let is_online =
+            |name: &str| vgroup_for(database, name).is_ok_and(|vgroup| self.vnode(vgroup).is_ok());
+        let named: Vec<_> =
+            names.iter().filter(|name| is_online(name)).map(|name| (database.id, name.as_str())).collect();
+        if !named.is_empty() {
+            tables.extend(self.lookup_tables(&named).await?.into_iter().flatten());
+        }
+        Ok(tables)
+    }
+
+    /// A table hides a view of the same name.
+    async fn add_views(
+        &self,
+        session: &Session,
+        database: &Database,
+        with_columns: bool,
+        relations: &mut BTreeMap<String, RelationDescription>,
+    ) {
+        let metadata = self.cache.metadata();
+        for (name, view) in &database.views {
+            if relations.contains_key(name) {
+                continue;
+            }
+            let privileges = metadata.privileges(&session.user);
+            let is_readable = privileges.access(database).read && sees_sources(privileges, view);
+            let mut columns = Vec::new();
+            if with_columns && is_readable {
+                // One view whose table was dropped must not fail the whole listing.
+                columns = self.planned_view(session, &database.info.name, name).await.unwrap_or_default();
+            }
+            let column = |OutputColumn { name, data_type, .. }| ColumnDescription {
+                name,
+                data_type,
+                is_key: false,
+                is_nullable: true,
+            };
+            let relation = RelationDescription {
+                name: name.clone(),
+                table_type: TableType::View,
+                comment: None,
+                definition: is_readable.then(|| view.definition.sql.clone()),
+                bytes: None,
+                columns: columns.into_iter().map(column).collect(),
+            };
+            relations.insert(name.clone(), relation);
+        }
+    }
+
+    async fn planned_view(&self, session: &Session, database: &str, name: &str) -> Result<Vec<OutputColumn>> {
+        let cx = self.context(Some(database.to_owned()), Zone::UTC);
+        let query = Listing::new(ObjectName::new(Some(database), name)).into_query();
+        let mut expansion = Expansion::without_rows();
+        let relations = self.expand_relations(session, &cx, &query, Purpose::Read, &mut expansion).await?;
+        self.planned_columns(session, &cx, query, relations).await
+    }
+}
