@@ -1,0 +1,95 @@
+//! The session of a catalog query, and the snapshot that it gets from the engine.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use engine::{Engine, SchemaRequest, Session, StatementContext};
+use model::limits::NAME_BYTES_MAX;
+use parking_lot::Mutex;
+
+use super::datum::Datum;
+use super::names::table_names_in;
+use super::snapshot::{COLUMNS, PUBLIC, RELATIONS, Reads, RoleOptions, SIZES, Snapshot};
+use super::types::Oid;
+use crate::errors::PgResult;
+
+/// The child tables that one query can name.
+const NAMES_MAX: usize = 4_096;
+/// The child tables that a connection remembers.
+const REMEMBERED_MAX: usize = 256;
+
+/// The connection that sends a statement.
+pub(crate) struct Context<'a> {
+    pub engine: &'a Engine,
+    pub session: &'a Session,
+    pub cx: &'a StatementContext,
+    pub backend_pid: i32,
+    /// The name and value of every setting.
+    pub settings: &'a (dyn Fn() -> Vec<(String, String)> + Sync),
+    pub named_tables: &'a NamedTables,
+}
+
+/// The child tables that a connection has named last. Clients look up a name, and then go on with its OID.
+#[derive(Debug, Default)]
+pub(crate) struct NamedTables(Mutex<VecDeque<(Oid, String)>>);
+
+impl NamedTables {
+    fn remember(&self, snapshot: &Snapshot) {
+        let mut tables = self.0.lock();
+        for child in snapshot.relations.iter().filter(|relation| relation.is_child) {
+            tables.retain(|(oid, _)| *oid != child.oid);
+            tables.truncate(REMEMBERED_MAX - 1);
+            tables.push_front((child.oid, child.name.clone()));
+        }
+    }
+
+    /// The names that the values may stand for. Each value comes with whether it is used as a name.
+    fn candidates(&self, values: &[(&Datum, bool)]) -> Vec<String> {
+        let (mut names, mut oids) = (BTreeSet::new(), BTreeSet::new());
+        for &(value, is_name) in values {
+            for value in value.elements().iter().chain([value]) {
+                let text = value.as_text().filter(|text| text.len() <= 2 * NAME_BYTES_MAX);
+                oids.extend(value.as_int().or_else(|| text?.parse().ok()));
+                names.extend(text.filter(|_| is_name).into_iter().flat_map(table_names_in));
+            }
+        }
+        // The OID after a table's is that of its index.
+        let is_used = |oid: Oid| oids.contains(&i64::from(oid)) || oids.contains(&(i64::from(oid) + 1));
+        names.extend(self.0.lock().iter().filter(|(oid, _)| is_used(*oid)).map(|(_, name)| name.clone()));
+        names.into_iter().filter(|name| !name.is_empty()).take(NAMES_MAX).collect()
+    }
+}
+
+impl Context<'_> {
+    /// The database that `public` stands for: the current one, unless the user can see one of that name.
+    pub(super) fn public_schema(&self) -> Option<&str> {
+        let exists = self.engine.require_read_or_write(self.session, PUBLIC).is_ok();
+        if exists { Some(PUBLIC) } else { self.cx.database.as_deref() }
+    }
+
+    /// What a query with these constants may know, including the child tables that it names.
+    pub(super) async fn snapshot(&self, reads: Reads, constants: &[(&Datum, bool)]) -> PgResult<Snapshot> {
+        let tables = reads & RELATIONS != 0;
+        let children = if tables { self.named_tables.candidates(constants) } else { Vec::new() };
+        let (view_columns, sizes) = (reads & COLUMNS == COLUMNS, reads & SIZES == SIZES);
+        let request = SchemaRequest { tables, view_columns, sizes, children: &children };
+        let schemas = self.engine.describe_schemas(self.session, request).await?;
+
+        let mut snapshot = Snapshot::default();
+        snapshot.user = String::from(&*self.session.user);
+        snapshot.database.clone_from(&self.cx.database);
+        snapshot.backend_pid = self.backend_pid;
+        snapshot.settings = (self.settings)();
+        for user in self.engine.visible_users(self.session) {
+            let (is_super, can_log_in) = (user.super_user, user.enable);
+            let options =
+                RoleOptions { is_super, can_create_databases: is_super || user.createdb, can_log_in };
+            snapshot.add_role(&user.name, Some(options));
+        }
+        if tables {
+            snapshot.add_system_relations();
+        }
+        snapshot.add_schemas(&schemas);
+        self.named_tables.remember(&snapshot);
+        Ok(snapshot)
+    }
+}
