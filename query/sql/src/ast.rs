@@ -43,8 +43,7 @@ pub use rewrite::Rewriter;
 pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
 pub use show::{Show, ShowTableKind, ShownTag};
 pub use source::{AlterSource, CreateSource, ShowSource, SourceStatement, SourceTarget};
-pub use standard::StandardQuery;
-pub use standard::span_place;
+pub use standard::{StandardQuery, UNNAMED, cast_name, span_place};
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};
 pub use stream::{CreateStream, StreamStatement, StreamTag};
 pub use table::{
@@ -67,10 +66,22 @@ pub struct ObjectName {
 }
 
 impl ObjectName {
+    /// PostgreSQL's default schema.
+    pub const PUBLIC: &'static str = "public";
+
     /// A name that nobody wrote.
     #[must_use]
     pub fn new(database: Option<&str>, name: impl Into<String>) -> Self {
         Self { database: database.map(str::to_owned), name: name.into(), at: At::default() }
+    }
+
+    /// The database that it names, or else the `current` one. To PostgreSQL's clients, that is also the schema `public`.
+    #[must_use]
+    pub fn database_or<'a>(&'a self, current: Option<&'a str>, public_is_current: bool) -> Option<&'a str> {
+        match self.database.as_deref() {
+            Some(Self::PUBLIC) if public_is_current && current.is_some() => current,
+            named => named.or(current),
+        }
     }
 }
 

@@ -55,6 +55,8 @@ hooks! {
         pre_visit_select(&mut Select);
         /// Called after the clauses of a SELECT.
         post_visit_select(&mut Select);
+        /// Called before the parts of an item of FROM.
+        pre_visit_table_factor(&mut TableFactor);
         /// Called before the operands of an expression.
         pre_visit_expr(&mut Expr);
         /// Called after the operands of an expression.

@@ -1,15 +1,20 @@
 //! A query of standard mode.
 
 use model::Place;
+use sqlparser::ast::{DataType, TimezoneInfo};
 use sqlparser::tokenizer::Span;
 
 use super::{ObjectName, Query, SetExpr};
 use crate::opaque::Opaque;
 
+/// The name of a selected expression that suggests none.
+pub const UNNAMED: &str = "?column?";
+
 /// A query in standard SQL that is within the parser's limits and only reads tables.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StandardQuery {
     /// The tree. Each parameter is replaced by a literal or a cast of one, and by NULL if no values are bound.
+    /// Only a `QueryTemplate` keeps them.
     pub query: sqlparser::ast::Query,
     /// Every stored table or view that it reads, with repetitions. Unquoted names are in lower case.
     pub tables: Vec<ObjectName>,
@@ -31,6 +36,26 @@ impl StandardQuery {
 pub fn span_place(span: Span) -> Option<Place> {
     let place = Place { line: span.start.line.try_into().ok()?, column: span.start.column.try_into().ok()? };
     (place.line > 0).then_some(place)
+}
+
+/// The name of a selected cast whose operand suggests none.
+#[must_use]
+pub fn cast_name(data_type: &DataType) -> String {
+    let name = match data_type {
+        DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => "timestamptz",
+        DataType::SmallInt(_) => "int2",
+        DataType::Int(_) | DataType::Integer(_) => "int4",
+        DataType::BigInt(_) => "int8",
+        DataType::Real => "float4",
+        DataType::Float(_) | DataType::DoublePrecision => "float8",
+        DataType::Decimal(_) => "numeric",
+        DataType::Boolean => "bool",
+        other => {
+            let text = other.to_string().to_ascii_lowercase();
+            return text.split(['(', ' ']).next().unwrap_or(UNNAMED).to_owned();
+        }
+    };
+    name.to_owned()
 }
 
 impl Query {

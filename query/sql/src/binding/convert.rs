@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use model::{Code, ColumnDef, DataType, Error, Precision, Result, Value};
 
+use super::input;
 use super::scalar::Scalar;
 use crate::ast::Expr;
 use crate::literal::{ColumnBuilder, LiteralContext, Misfit, Raw, parse_value};
@@ -47,6 +48,7 @@ fn convert(value: Scalar<'_>, to: DataType, precision: Precision) -> Result<Conv
     let is_textual = to.is_string() || to == DataType::Json;
     let converted = match (value, to) {
         (Scalar::Null, _) => Some(Value::Null),
+        (Scalar::Input(text), _) => return read_input(text, to, precision),
         _ if to.is_integer() || to == DataType::Bool => {
             whole_number(value).and_then(|value| integer(value, to))
         }
@@ -66,6 +68,10 @@ fn convert(value: Scalar<'_>, to: DataType, precision: Precision) -> Result<Conv
         (Scalar::Time { ticks, precision: from }, DataType::Timestamp) => {
             Some(Value::Timestamp(rescale(ticks, from, precision)?))
         }
+        (Scalar::Instant(micros), DataType::Timestamp) => {
+            let ticks = (i128::from(micros) * 1_000).div_euclid(precision.ns_per_tick().into());
+            Some(Value::Timestamp(ticks.try_into().map_err(|_| Misfit::OutOfRange)?))
+        }
         (Scalar::Float(value), DataType::Float | DataType::Double) => float(value.into(), to),
         (Scalar::Double(value), DataType::Float | DataType::Double) => float(value, to),
         (Scalar::Int(value), DataType::Float | DataType::Double) => float(value as f64, to),
@@ -74,6 +80,27 @@ fn convert(value: Scalar<'_>, to: DataType, precision: Precision) -> Result<Conv
         _ => return Ok(Converted::Text(value.to_string().into())),
     };
     converted.map(Converted::Value).ok_or(Misfit::Symbol)
+}
+
+/// Reads what only PostgreSQL's formats have, and leaves the rest to the rules for literals.
+#[inline(never)]
+fn read_input(text: &str, to: DataType, precision: Precision) -> Result<Converted<'_>, Misfit> {
+    let value = match to {
+        _ if to.is_string() || to == DataType::Json => return Ok(Converted::Text(text.into())),
+        DataType::Geometry(_) if !text.starts_with('\\') => None,
+        _ if to.is_binary() => Some(binary(&input::bytes(text).ok_or(Misfit::Hex)?, to)?),
+        DataType::Bool => input::boolean(text).map(Value::Bool),
+        DataType::Float | DataType::Double => input::non_finite(text).and_then(|value| float(value, to)),
+        DataType::Timestamp => input::split_zone(text)
+            .and_then(|(time, zone)| model::parse_timestamp(time, precision, zone))
+            .map(Value::Timestamp),
+        _ => None,
+    };
+    match (value, text.trim()) {
+        (Some(value), _) => Ok(Converted::Value(value)),
+        (None, word) if word.eq_ignore_ascii_case("null") => Err(Misfit::Symbol),
+        (None, literal) => Ok(Converted::Text(literal.into())),
+    }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, and the range check follows")]
@@ -90,7 +117,7 @@ fn whole_number(value: Scalar<'_>) -> Option<i128> {
             let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
             whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
         }
-        Scalar::Null | Scalar::Time { .. } | Scalar::Bytes(_) => None,
+        Scalar::Null | Scalar::Time { .. } | Scalar::Instant(_) | Scalar::Input(_) | Scalar::Bytes(_) => None,
     }
 }
 
@@ -167,10 +194,10 @@ pub(super) fn constant(value: Scalar<'_>) -> Result<Expr> {
         }
         Scalar::Float(value) => Value::Float(value),
         Scalar::Double(value) => Value::Double(value),
-        Scalar::Text(text) => Value::Text(text.to_owned()),
+        Scalar::Text(text) | Scalar::Input(text) => Value::Text(text.to_owned()),
         Scalar::Bytes(bytes) => Value::Bytes(bytes.to_vec()),
         // The precision of the queried database is not known yet.
-        Scalar::Time { .. } => return Ok(Expr::TypedTimestamp(value.to_string())),
+        Scalar::Time { .. } | Scalar::Instant(_) => return Ok(Expr::TypedTimestamp(value.to_string())),
         Scalar::Decimal { precision, scale, .. } => {
             let (zeros, scale) = (scale.min(0).unsigned_abs(), scale.max(0).unsigned_abs());
             let precision = precision.saturating_add(zeros).max(scale);

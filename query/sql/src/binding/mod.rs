@@ -1,16 +1,23 @@
 //! Values that a client binds to the `?` of a prepared statement.
 
+mod argument;
 mod convert;
 mod hashes;
+mod input;
 mod scalar;
+mod sql_type;
 
 use std::ops::Range;
 
 use arrow_array::ArrayRef;
 use model::{Code, DataType, Error, Precision, Result};
 
+pub use argument::Argument;
+pub(crate) use argument::{exact_decimal, misplaced_list};
 pub(crate) use convert::{append, tag_value};
 pub(crate) use scalar::{Reader, Scalar, reader};
+pub(crate) use sql_type::TypeName;
+pub use sql_type::{ParameterType, SqlType};
 
 use crate::ast::Expr;
 

@@ -16,9 +16,20 @@ pub(crate) enum Scalar<'a> {
     Int(i128),
     Float(f32),
     Double(f64),
-    Decimal { unscaled: i128, precision: u8, scale: i8 },
-    Time { ticks: i64, precision: Precision },
+    Decimal {
+        unscaled: i128,
+        precision: u8,
+        scale: i8,
+    },
+    Time {
+        ticks: i64,
+        precision: Precision,
+    },
+    /// Microseconds since 1970. As in a literal, a column drops the digits that it lacks.
+    Instant(i64),
     Text(&'a str),
+    /// A value of any type, in PostgreSQL's text format.
+    Input(&'a str),
     Bytes(&'a [u8]),
 }
 
@@ -119,7 +130,8 @@ impl fmt::Display for Scalar<'_> {
                 t::Decimal128Type::format_decimal(unscaled, u8::MAX, scale).fmt(f)
             }
             Self::Time { ticks, precision } => format_timestamp(ticks, precision, Zone::UTC).fmt(f),
-            Self::Text(text) => text.fmt(f),
+            Self::Instant(micros) => format_timestamp(micros, Precision::Us, Zone::UTC).fmt(f),
+            Self::Text(text) | Self::Input(text) => text.fmt(f),
             Self::Bytes(bytes) => write!(f, "{} bytes", bytes.len()),
         }
     }

@@ -41,11 +41,19 @@ pub struct InsertContext<'a> {
     pub database: Option<&'a str>,
     /// Longer statements are refused.
     pub sql_bytes_max: usize,
+    /// Whether the qualifier `public` means `database`.
+    pub public_is_current: bool,
 }
 
 impl Default for InsertContext<'_> {
     fn default() -> Self {
-        Self { now_ns: 0, zone: Zone::UTC, database: None, sql_bytes_max: SQL_BYTES_MAX_DEFAULT }
+        Self {
+            now_ns: 0,
+            zone: Zone::UTC,
+            database: None,
+            sql_bytes_max: SQL_BYTES_MAX_DEFAULT,
+            public_is_current: false,
+        }
     }
 }
 
@@ -132,8 +140,9 @@ pub fn parse_insert(
 
 /// `name` with its database filled in.
 fn qualify(mut name: ObjectName, context: &InsertContext<'_>) -> Result<ObjectName> {
-    if name.database.is_none() {
-        let database = context.database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?;
+    let database = name.database_or(context.database, context.public_is_current);
+    let database = database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?;
+    if name.database.as_deref() != Some(database) {
         name.database = Some(database.to_owned());
     }
     if name.database.as_deref().is_some_and(crate::parser::is_system_database) {

@@ -50,6 +50,10 @@ use crate::lexer::{Lexer, Token, TokenKind, dialect_string, fold, unquote_name, 
 use parameter::Parameters;
 pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse_prepared_in};
 pub use script::{split_statements, split_statements_in};
+pub use standard::{
+    Inputs, Lexeme, LexemeKind, QueryTemplate, StandardLexer, StatementTemplate, bind_arguments,
+    parameter_index, parse_tree, texts_compared_with,
+};
 pub use stream::parse_create_stream;
 pub use table::create_table;
 pub use user::check_password;

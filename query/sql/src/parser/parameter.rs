@@ -14,6 +14,8 @@ pub(super) enum Parameters {
     Refused,
     /// A stand-in, to check the statement before values are bound.
     Unbound,
+    /// The parameter itself, which only the tree of a standard query can hold.
+    Kept,
     /// The constants in order, and the byte offset of each `?`. A `?` in a named window is read more than once.
     Bound { constants: Vec<Expr>, offsets: Vec<usize> },
 }
@@ -70,21 +72,27 @@ pub fn parse_prepared(sql: &str, constants: Option<Vec<Expr>>) -> Result<Stateme
 /// # Errors
 /// As [`parse_prepared`].
 pub fn parse_prepared_in(sql: &str, constants: Option<Vec<Expr>>, dialect: SqlDialect) -> Result<Statement> {
-    let mut parser = Parser::in_dialect(sql, dialect);
+    let parser = Parser::in_dialect(sql, dialect);
     let offsets = parser.tokens.iter().filter(|t| t.kind == TokenKind::Placeholder).map(|t| t.start);
-    parser.parameters = constants
+    let parameters = constants
         .map_or(Parameters::Unbound, |constants| Parameters::Bound { constants, offsets: offsets.collect() });
-    let parsed = parser.statement().and_then(|statement| parser.end().map(|()| statement));
-    let statement = parsed.map_err(|error| mode_hint::add(error, sql, dialect, true))?;
-    match statement {
-        Statement::Query(_) | Statement::Explain { .. } | Statement::Delete { .. } => Ok(statement),
-        // A topic or view stores its text, which would lack the values.
-        _ => Err(Error::not_supported("? in this statement")
-            .hint("only SELECT, INSERT and DELETE take parameters")),
-    }
+    parser.prepared_statement(parameters)
 }
 
 impl Parser<'_> {
+    /// Reads all of the text as a statement that may have parameters.
+    pub(super) fn prepared_statement(mut self, parameters: Parameters) -> Result<Statement> {
+        self.parameters = parameters;
+        let parsed = self.statement().and_then(|statement| self.end().map(|()| statement));
+        let statement = parsed.map_err(|error| mode_hint::add(error, self.sql, self.dialect, true))?;
+        match statement {
+            Statement::Query(_) | Statement::Explain { .. } | Statement::Delete { .. } => Ok(statement),
+            // A topic or view stores its text, which would lack the values.
+            _ => Err(Error::not_supported("? in this statement")
+                .hint("only SELECT, INSERT and DELETE take parameters")),
+        }
+    }
+
     /// A statement with a stand-in for each parameter.
     pub(super) fn unbound_statement(&mut self) -> Result<Statement> {
         self.parameters = Parameters::Unbound;
@@ -143,7 +151,9 @@ impl Parser<'_> {
 
     fn parameter<T>(&mut self, stand_in: T, expected: &str, read: fn(Expr) -> Option<T>) -> Result<T> {
         let value = match &self.parameters {
-            Parameters::Refused => return Err(self.unsupported("? outside a prepared statement")),
+            Parameters::Refused | Parameters::Kept => {
+                return Err(self.unsupported("? outside a prepared statement"));
+            }
             Parameters::Unbound => Some(stand_in),
             Parameters::Bound { constants, offsets } => {
                 let index = offsets.binary_search(&self.peek().start).ok();

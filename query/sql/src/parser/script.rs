@@ -49,7 +49,11 @@ fn first_statement(script: &str, dialect: SqlDialect) -> (&str, &str) {
             break (last_end, token.end);
         }
         let is_word = |word: &str| text(token.start, token.end).eq_ignore_ascii_case(word);
-        if may_be_standard && (is_word("SELECT") || (is_word("VALUES") && !is_insert)) {
+        // `E'..'` and `$$..$$` may hold a semicolon.
+        let is_standard_string = dialect == SqlDialect::Standard
+            && (is_word("$") || (is_word("E") && text(token.end, script.len()).starts_with('\'')));
+        if is_standard_string || (may_be_standard && (is_word("SELECT") || (is_word("VALUES") && !is_insert)))
+        {
             break standard::statement_end(script, token.start);
         }
         last_end = token.end;

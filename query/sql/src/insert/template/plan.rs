@@ -10,10 +10,12 @@ use super::layout::{Layout, bound_target, schema_of};
 use super::syntax::{InsertTemplate, Literal, Slot, Table};
 use super::table_name::{parse_child_name, parse_table_name};
 use crate::ast::ObjectName;
-use crate::binding::{self, Binding, Reader, Scalar};
+use crate::binding::{self, Argument, Binding, Reader, Scalar};
 use crate::insert::gather::{Gather, Relation};
 use crate::insert::{InsertCatalog, InsertContext, InsertPlan, InsertTarget};
 use crate::literal::{ColumnBuilder, LiteralContext, Misfit, parse_value};
+
+const SORT_KEY_BYTES: usize = 72;
 
 impl InsertTemplate {
     /// The writes for all bound rows. Errors number the rows from `rows_before + 1`.
@@ -27,17 +29,7 @@ impl InsertTemplate {
         context: &InsertContext<'_>,
         catalog: &mut dyn InsertCatalog,
     ) -> Result<InsertPlan> {
-        let fixed =
-            self.fixed_target(catalog)?.map(|target| Target::new(self, target, context)).transpose()?;
-        let mut planner = Planner {
-            template: self,
-            context,
-            catalog,
-            fixed,
-            targets: HashMap::new(),
-            tables: HashMap::new(),
-            gather: Gather::default(),
-        };
+        let mut planner = Planner::new(self, context, catalog)?;
         let mut first_number = rows_before + 1;
         for binding in bindings {
             binding::check_count(self.parameters, binding.arrays().len())?;
@@ -50,8 +42,37 @@ impl InsertTemplate {
             planner.add(&values, binding.rows())?;
             first_number += binding.rows();
         }
-        planner.gather.check_children(planner.catalog)?;
-        planner.gather.finish(context.now_ns)
+        planner.finish()
+    }
+
+    /// As [`Self::plan`], for rows of single values. Text is read as PostgreSQL reads it for the type of its column.
+    ///
+    /// # Errors
+    /// If any name or value is invalid.
+    pub fn plan_arguments(
+        &self,
+        rows: &[Vec<Argument>],
+        context: &InsertContext<'_>,
+        catalog: &mut dyn InsertCatalog,
+    ) -> Result<InsertPlan> {
+        let mut columns = vec![Vec::new(); self.parameters];
+        for row in rows {
+            binding::check_count(self.parameters, row.len())?;
+            for (column, value) in columns.iter_mut().zip(row) {
+                column.push(value.scalar()?);
+            }
+        }
+        let readers = columns.into_iter().map(column_reader).collect();
+        let mut planner = Planner::new(self, context, catalog)?;
+        planner.add(&Values { template: self, readers, has_tags: true, first_number: 1 }, rows.len())?;
+        planner.finish()
+    }
+
+    /// As [`Self::planning_bytes`], for [`Self::plan_arguments`].
+    #[must_use]
+    pub fn argument_planning_bytes(&self, rows: &[Vec<Argument>]) -> usize {
+        let values: usize = rows.iter().flatten().map(|value| value.bytes() + size_of::<Scalar<'_>>()).sum();
+        2 * values + SORT_KEY_BYTES * self.rows.len() * rows.len()
     }
 
     /// The valid names that are bound to `INSERT INTO ?`, so that a catalog can fetch them in one batch.
@@ -69,7 +90,6 @@ impl InsertTemplate {
     /// Estimates the memory that planning `binding` takes. Literals and dictionary values count once for each row.
     #[must_use]
     pub fn planning_bytes(&self, binding: &Binding) -> usize {
-        const SORT_KEY_BYTES: usize = 72;
         let slot_bytes = |slot: &Slot| match slot {
             Slot::Parameter(index) => {
                 binding.arrays().get(*index).map_or(0, |array| binding::value_lengths(array).sum())
@@ -144,7 +164,25 @@ struct Planner<'a, 'c> {
     gather: Gather,
 }
 
-impl<'a> Planner<'a, '_> {
+impl<'a, 'c> Planner<'a, 'c> {
+    fn new(
+        template: &'a InsertTemplate,
+        context: &'c InsertContext<'c>,
+        catalog: &'c mut dyn InsertCatalog,
+    ) -> Result<Self> {
+        let fixed = template
+            .fixed_target(catalog)?
+            .map(|target| Target::new(template, target, context))
+            .transpose()?;
+        let (targets, tables) = (HashMap::new(), HashMap::new());
+        Ok(Self { template, context, catalog, fixed, targets, tables, gather: Gather::default() })
+    }
+
+    fn finish(self) -> Result<InsertPlan> {
+        self.gather.check_children(self.catalog)?;
+        self.gather.finish(self.context.now_ns)
+    }
+
     fn add(&mut self, values: &Values<'a>, rows: usize) -> Result<()> {
         let layouts = self.template.rows.len();
         let mut start = 0;
@@ -331,9 +369,13 @@ impl<'a> Values<'a> {
     }
 }
 
+fn column_reader(column: Vec<Scalar<'_>>) -> Reader<'_> {
+    Box::new(move |row| column.get(row).copied().unwrap_or(Scalar::Null))
+}
+
 fn name_text(name: Scalar<'_>) -> Result<&str> {
     match name {
-        Scalar::Text(text) => Ok(text),
+        Scalar::Text(text) | Scalar::Input(text) => Ok(text),
         other => {
             Err(Error::with(Code::InvalidIdentifier, other).hint("give the table name as a UTF-8 string"))
         }

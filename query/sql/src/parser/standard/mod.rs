@@ -3,23 +3,38 @@
 //! The text passes through these steps: `lexer` and `tokens` divide it, `nesting` bounds the work of parsing,
 //! sqlparser builds the tree as `grammar` directs, `rewrite` binds parameters, and `analyze` collects the tables
 //! and refuses what `refusals` and `usage` do not allow.
+//!
+//! A [`QueryTemplate`] keeps its parameters until `arguments` binds them. A [`StatementTemplate`] brings the values of
+//! standard SQL to INSERT and DELETE.
 
 mod analyze;
+mod arguments;
+mod extract;
 mod grammar;
 mod lexer;
 mod nesting;
+mod operand;
+mod query_template;
 mod refusals;
 mod rewrite;
+mod statement_template;
 mod syntax_error;
 mod tokens;
+mod tree;
+mod type_names;
 mod usage;
 
 use model::{Code, Error, Place, Result};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::TokenWithSpan;
 
+pub use arguments::{bind_arguments, parameter_index};
 pub(super) use lexer::statement_end;
+pub use lexer::{Kind as LexemeKind, Lexeme, Lexer as StandardLexer};
+pub use query_template::QueryTemplate;
+pub use statement_template::{Inputs, StatementTemplate};
 pub(super) use tokens::count_parameters;
+pub use tree::{parse_tree, texts_compared_with};
 
 use super::Parser;
 use super::parameter::Parameters;
@@ -49,6 +64,7 @@ impl Parser<'_> {
         let values = match &self.parameters {
             Parameters::Refused => Values::Refused,
             Parameters::Unbound => Values::Unbound,
+            Parameters::Kept => Values::Kept,
             Parameters::Bound { constants, .. } => Values::Bound(constants),
         };
         let (source, tokens) = tokens::read(self.sql, offset)?;

@@ -9,8 +9,9 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use super::arguments::{expand_array_literal, too_many_repeats};
 use super::tokens::DISTINCT_FROM;
-use super::{refusals, too_deep};
+use super::{refusals, too_deep, type_names};
 use crate::ast::{self, span_place};
 use crate::parser::DEPTH_MAX;
 use crate::visitor::{NodeMut, VisitorMut, visit_mut};
@@ -18,7 +19,7 @@ use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 /// A longer chain of AND or OR is balanced. No balanced chain is this high, so none is balanced twice.
 const UNBALANCED_HEIGHT_MAX: usize = 16;
 /// Bytes that parameters may add to a query by being used more than once.
-const REPEATED_BYTES_MAX: usize = 16 << 20;
+pub(super) const REPEATED_BYTES_MAX: usize = 16 << 20;
 
 /// What a parameter is replaced with.
 #[derive(Clone, Copy)]
@@ -27,6 +28,8 @@ pub(super) enum Values<'a> {
     Refused,
     /// NULL
     Unbound,
+    /// Nothing: it stays.
+    Kept,
     /// The constant with its number.
     Bound(&'a [ast::Expr]),
 }
@@ -34,7 +37,14 @@ pub(super) enum Values<'a> {
 pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<()> {
     let is_used =
         if let Values::Bound(constants) = values { vec![false; constants.len()] } else { Vec::new() };
-    let mut rewriter = Rewriter { values, is_used, repeated_bytes: 0, depth: 0, last_span: Span::empty() };
+    let mut rewriter = Rewriter {
+        values,
+        is_used,
+        repeated_bytes: 0,
+        depth: 0,
+        last_span: Span::empty(),
+        at_parameter: false,
+    };
     visit_mut(NodeMut::Query(query), &mut rewriter)
 }
 
@@ -50,6 +60,8 @@ struct Rewriter<'a> {
     depth: usize,
     /// The last name or literal, as the place of an error. The span of a larger expression takes a recursion.
     last_span: Span,
+    /// Whether the next value is a parameter that stays.
+    at_parameter: bool,
 }
 
 impl VisitorMut for Rewriter<'_> {
@@ -67,13 +79,18 @@ impl VisitorMut for Rewriter<'_> {
         if self.depth > DEPTH_MAX {
             return ControlFlow::Break(too_deep(DEPTH_MAX, span_place(self.last_span)));
         }
+        flow(expand_array_literal(expr))?;
         match expr {
             Expr::Identifier(name) => self.last_span = name.span,
             Expr::Value(ValueWithSpan { value: Value::Placeholder(name), span }) => {
                 let span = *span;
-                let bound = self.bind(name, span).map_err(|error| error.or_at(span_place(span)));
-                return flow(bound.map(|bound| *expr = bound));
+                match self.bind(name, span) {
+                    Ok(Some(bound)) => *expr = bound,
+                    Ok(None) => self.at_parameter = true,
+                    Err(error) => return ControlFlow::Break(error.or_at(span_place(span))),
+                }
             }
+            Expr::Cast { data_type, .. } => type_names::normalize(data_type),
             Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
                 let op = op.clone();
                 balance(expr, &op);
@@ -96,7 +113,7 @@ impl VisitorMut for Rewriter<'_> {
     /// A parameter that is still here is not an expression, as in `DATE $1`.
     fn pre_visit_value(&mut self, value: &mut ValueWithSpan) -> ControlFlow<Error> {
         self.last_span = value.span;
-        if let Value::Placeholder(_) = value.value {
+        if matches!(value.value, Value::Placeholder(_)) && !std::mem::take(&mut self.at_parameter) {
             let error = Error::not_supported("a parameter in this place").or_at(span_place(value.span));
             return ControlFlow::Break(error.hint("write a literal; for TYPE $1, write CAST($1 AS TYPE)"));
         }
@@ -105,10 +122,12 @@ impl VisitorMut for Rewriter<'_> {
 }
 
 impl Rewriter<'_> {
-    fn bind(&mut self, name: &str, span: Span) -> Result<Expr> {
+    /// `None` if the parameter stays.
+    fn bind(&mut self, name: &str, span: Span) -> Result<Option<Expr>> {
         let constants = match self.values {
             Values::Refused => return Err(Error::not_supported("a parameter outside a prepared query")),
-            Values::Unbound => return Ok(Expr::Value(Value::Null.with_span(span))),
+            Values::Unbound => return Ok(Some(Expr::Value(Value::Null.with_span(span)))),
+            Values::Kept => return Ok(None),
             Values::Bound(constants) => constants,
         };
         let number = name.strip_prefix('$').and_then(|digits| digits.parse::<usize>().ok());
@@ -127,10 +146,9 @@ impl Rewriter<'_> {
             };
         }
         if self.repeated_bytes > REPEATED_BYTES_MAX {
-            let detail = format_args!("repeated parameters have more than {REPEATED_BYTES_MAX} bytes");
-            return Err(Error::with(Code::SqlTooLong, detail).hint("use long values fewer times"));
+            return Err(too_many_repeats());
         }
-        literal(constant, span).ok_or_else(|| {
+        literal(constant, span).map(Some).ok_or_else(|| {
             Error::of(Code::ParameterType).hint("bind booleans, numbers, timestamps, strings or bytes")
         })
     }
@@ -174,7 +192,7 @@ fn literal(constant: &ast::Expr, span: Span) -> Option<Expr> {
     })
 }
 
-fn take(expr: &mut Expr) -> Expr {
+pub(super) fn take(expr: &mut Expr) -> Expr {
     std::mem::replace(expr, Expr::Value(Value::Null.with_empty_span()))
 }
 

@@ -199,7 +199,7 @@ fn convert(kind: Kind, text: &str, numbering: &mut Numbering) -> Result<Token, &
 }
 
 /// Every form of string but the hexadecimal one becomes an ordinary string.
-fn special_text(text: &str) -> Option<Token> {
+pub(super) fn special_text(text: &str) -> Option<Token> {
     if let Some(rest) = text.strip_prefix('$') {
         let tag_length = rest.find('$')? + 2;
         return Some(Token::SingleQuotedString(text.get(tag_length..text.len() - tag_length)?.to_owned()));

@@ -3,6 +3,7 @@
 mod errors;
 mod limits;
 mod parameters;
+mod statement_templates;
 mod statements;
 mod tables;
 
