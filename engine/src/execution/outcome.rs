@@ -78,6 +78,7 @@ impl Outcome {
             name: String::from(name),
             data_type,
             precision: Precision::Ms,
+            logical_type: None,
         };
         let columns = columns.map(output).into();
         let schema = batch.schema();

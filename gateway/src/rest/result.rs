@@ -59,8 +59,12 @@ pub(super) async fn respond(
 }
 
 fn affected(count: u64, format: Format) -> Result<Response> {
-    let column =
-        OutputColumn { name: "affected_rows".to_owned(), data_type: DataType::Int, precision: Precision::Ms };
+    let column = OutputColumn {
+        name: "affected_rows".to_owned(),
+        data_type: DataType::Int,
+        precision: Precision::Ms,
+        logical_type: None,
+    };
     let mut encoder = Encoder::new(vec![column], format);
     encoder.append(&[Arc::new(Int32Array::from_value(count.try_into().unwrap_or(i32::MAX), 1))])?;
     encoder.finish();

@@ -115,7 +115,7 @@ impl Encoder {
             .max_by_key(|column| (column.data_type == DataType::Timestamp, column.precision.digits()));
         let precision = finest.map(|column| column.precision).unwrap_or_default();
         output.iter_mut().for_each(|column| column.precision = precision);
-        let column = |OutputColumn { name, data_type, precision }| Column { name, data_type, precision };
+        let column = |OutputColumn { name, data_type, precision, .. }| Column { name, data_type, precision };
         let columns = output.iter().cloned().map(column).collect();
         Self { result, columns, precision, slices: VecDeque::new() }
     }

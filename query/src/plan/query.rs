@@ -110,7 +110,7 @@ fn plan_from(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> Result<
 }
 
 /// Plans a view or system table that a standard query reads.
-fn plan_named(cx: &Context<'_>, name: &ObjectName) -> Result<From> {
+pub(super) fn plan_named(cx: &Context<'_>, name: &ObjectName) -> Result<From> {
     plan_table_ref(cx, &TableRef::Table { name: name.clone(), alias: None }, Reading::Rows)
 }
 

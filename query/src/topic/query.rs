@@ -126,6 +126,7 @@ impl CompiledTopic {
                 name: i.name.clone(),
                 data_type: i.value.ty.declared(),
                 precision: i.value.ty.precision,
+                logical_type: None,
             })
             .collect();
         let types = bound.iter().map(|i| i.value.ty.arrow()).collect();

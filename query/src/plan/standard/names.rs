@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-use sqlparser::ast::{DataType, Expr, Ident, ObjectName, SelectItem, SetExpr, TimezoneInfo, TrimWhereField};
+use sql::ast::{UNNAMED, cast_name};
+use sqlparser::ast::{Expr, Ident, ObjectName, SelectItem, SetExpr, TrimWhereField};
 
 /// Precedes the number that makes a name unique. It starts with the invisible separator, which no real name contains.
 const SUFFIX: &str = "\u{2063}#";
-const UNNAMED: &str = "?column?";
 
 /// An identifier as PostgreSQL reads it: in lower case unless it is quoted.
 pub(super) fn folded(ident: &Ident) -> String {
@@ -46,9 +46,9 @@ pub(super) fn default_name(expr: &Expr) -> String {
         Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => return default_name(inner),
         Expr::Cast { expr, data_type, .. } => {
             let name = default_name(expr);
-            return if name == UNNAMED || name == "case" { type_name(data_type) } else { name };
+            return if name == UNNAMED || name == "case" { cast_name(data_type) } else { name };
         }
-        Expr::TypedString(literal) => return type_name(&literal.data_type),
+        Expr::TypedString(literal) => return cast_name(&literal.data_type),
         Expr::Subquery(query) => match &*query.body {
             SetExpr::Select(select) => match select.projection.first() {
                 Some(SelectItem::ExprWithAlias { alias, .. }) => {
@@ -74,24 +74,6 @@ pub(super) fn default_name(expr: &Expr) -> String {
         Expr::Trim { trim_where: Some(TrimWhereField::Trailing), .. } => "rtrim",
         Expr::Trim { .. } => "btrim",
         _ => UNNAMED,
-    };
-    name.to_owned()
-}
-
-fn type_name(data_type: &DataType) -> String {
-    let name = match data_type {
-        DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => "timestamptz",
-        DataType::SmallInt(_) => "int2",
-        DataType::Int(_) | DataType::Integer(_) => "int4",
-        DataType::BigInt(_) => "int8",
-        DataType::Real => "float4",
-        DataType::Float(_) | DataType::DoublePrecision => "float8",
-        DataType::Decimal(_) => "numeric",
-        DataType::Boolean => "bool",
-        other => {
-            let text = other.to_string().to_ascii_lowercase();
-            return text.split(['(', ' ']).next().unwrap_or(UNNAMED).to_owned();
-        }
     };
     name.to_owned()
 }

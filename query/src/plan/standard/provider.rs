@@ -42,6 +42,12 @@ impl<'a> Provider<'a> {
             relations: Arc::new(Relations::default()),
         }
     }
+
+    /// Lets `planner` see each expression first.
+    pub(super) fn with_planner(mut self, planner: Arc<dyn ExprPlanner>) -> Self {
+        self.planners.insert(0, planner);
+        self
+    }
 }
 
 impl ContextProvider for Provider<'_> {

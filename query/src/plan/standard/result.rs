@@ -4,11 +4,12 @@ use arrow_schema::DataType as Arrow;
 use compute::function::conversion::{Target, of_udf};
 use datafusion::logical_expr::{Expr, LogicalPlan, cast};
 use model::{DataType, Result, VARCHAR_BYTES_MAX};
+use sql::binding::SqlType;
 
 use super::lineage::origin;
 use super::names::shown_name;
 use super::source::Source;
-use super::types::TimeTypes;
+use super::types::{TimeTypes, sql_type_of};
 use crate::plan::OutputColumn;
 
 const LONGEST_TEXT: DataType = DataType::Varchar(VARCHAR_BYTES_MAX);
@@ -52,6 +53,9 @@ pub(super) fn columns(plan: &LogicalPlan, sources: &[Source], times: TimeTypes) 
                 name: shown_name(field.name()).to_owned(),
                 data_type: declared.unwrap_or_else(|| data_type_of(field.data_type(), times)),
                 precision: times.precision,
+                logical_type: sql_type_of(field.data_type()).filter(|found| {
+                    matches!(found, SqlType::Date | SqlType::Timestamp | SqlType::Time | SqlType::Interval)
+                }),
             },
             is_timeline: origin.is_some_and(|column| column.is_timeline),
             is_copy: origin.is_some(),

@@ -9,6 +9,7 @@ use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
 use datafusion::logical_expr::planner::TypePlanner;
 use model::{Precision, Zone, arrow_unit};
+use sql::binding::SqlType;
 use sqlparser::ast::{DataType as Sql, ExactNumberInfo, TimezoneInfo};
 
 /// The digits after the point of `numeric` without a precision.
@@ -66,6 +67,28 @@ pub(super) fn precision_of(unit: arrow_schema::TimeUnit) -> Precision {
 /// The digits after the point of a decimal, and 0 for other types.
 pub(super) fn scale_of(data_type: &Arrow) -> i8 {
     if let Arrow::Decimal128(_, scale) = data_type { *scale } else { 0 }
+}
+
+/// The type by which PostgreSQL's clients know the values. `None` for NULL.
+pub(super) fn sql_type_of(data_type: &Arrow) -> Option<SqlType> {
+    Some(match data_type {
+        Arrow::Null => return None,
+        Arrow::Dictionary(_, values) => return sql_type_of(values),
+        Arrow::Boolean => SqlType::Bool,
+        Arrow::Int8 | Arrow::UInt8 | Arrow::Int16 => SqlType::Int2,
+        Arrow::UInt16 | Arrow::Int32 => SqlType::Int4,
+        Arrow::UInt32 | Arrow::Int64 => SqlType::Int8,
+        Arrow::Float16 | Arrow::Float32 => SqlType::Float4,
+        Arrow::Float64 => SqlType::Float8,
+        Arrow::Binary | Arrow::LargeBinary | Arrow::BinaryView | Arrow::FixedSizeBinary(_) => SqlType::Bytes,
+        Arrow::Date32 | Arrow::Date64 => SqlType::Date,
+        Arrow::Time32(_) | Arrow::Time64(_) => SqlType::Time,
+        Arrow::Interval(_) | Arrow::Duration(_) => SqlType::Interval,
+        Arrow::Timestamp(_, None) => SqlType::Timestamp,
+        Arrow::Timestamp(_, Some(_)) => SqlType::TimestampTz,
+        other if other.is_numeric() => SqlType::Numeric,
+        _ => SqlType::Text,
+    })
 }
 
 /// Whether values of the type are text.

@@ -207,8 +207,12 @@ mod tests {
 
     /// Numbers from 0 in batches of 3,000, of which three make a chunk.
     fn numbers(batches: i64, admit: Admit<'_>) -> Spool {
-        let column =
-            OutputColumn { name: "n".to_owned(), data_type: DataType::BigInt, precision: Precision::Ms };
+        let column = OutputColumn {
+            name: "n".to_owned(),
+            data_type: DataType::BigInt,
+            precision: Precision::Ms,
+            logical_type: None,
+        };
         let mut writer = SpoolWriter::new(&[column]);
         for first in (0..batches).map(|batch| batch * 3_000) {
             let array: ArrayRef = Arc::new(Int64Array::from_iter_values(first..first + 3_000));
