@@ -61,9 +61,10 @@ pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
 pub use managed_groups::Backlog;
 pub use mnode::{ConsumerRow, ConsumerState, TopicKind, TopicMeta};
-pub use prepared::PreparedStatement;
+pub use prepared::{PreparedStatement, TypedStatement};
 pub use rejected::{IngestProtocol, RejectedSource};
 pub use request_memory::RequestMemory;
+pub use select::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::{

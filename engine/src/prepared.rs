@@ -1,5 +1,9 @@
 //! Prepared statements. They hold no plan and no privilege: each execution resolves and authorizes its names again.
 
+mod preparation;
+mod result_types;
+mod typed;
+
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect, Zone};
 use query::ast::{ObjectName, Statement};
@@ -9,6 +13,7 @@ use query::lexer::with_dialect_quotes;
 use query::parser;
 use query::plan::OutputColumn;
 
+pub use self::typed::TypedStatement;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
@@ -88,12 +93,9 @@ impl Engine {
             let count = parser::count_parameters_in(&text, self.sql_bytes_max(), grammar)?;
             let mut parameters = vec![ParameterInfo::untyped(Role::Constant); count];
             let body = if !parser::is_insert(sql) {
-                match self.parse_unbound(cx, sql, count)? {
-                    Statement::Query(_)
-                    | Statement::Explain { .. }
-                    | Statement::Show(_)
-                    | Statement::Describe(_) => Body::Read(sql.to_owned()),
-                    _ => Body::Other(sql.to_owned()),
+                match returns_rows(&self.parse_unbound(cx, sql, count)?) {
+                    true => Body::Read(sql.to_owned()),
+                    false => Body::Other(sql.to_owned()),
                 }
             } else if count == 0 {
                 Body::Other(sql.to_owned())
@@ -165,21 +167,32 @@ impl Engine {
         Box::pin(async move {
             let Body::Read(sql) = &statement.body else { return Ok(Vec::new()) };
             let cx = statement.context(self);
-            let columns = match self.parse_unbound(&cx, sql, statement.parameters.len())? {
-                Statement::Query(query) => self.query_columns(session, &cx, *query).await,
-                mut other => {
-                    if let Statement::Explain { analyze, .. } = &mut other {
-                        *analyze = false;
-                    }
-                    self.execute_parsed(session, &cx, other).await.map(|outcome| match outcome {
-                        Outcome::Rows(result) => result.query.columns,
-                        _ => Vec::new(),
-                    })
-                }
-            };
+            let unbound = self.parse_unbound(&cx, sql, statement.parameters.len())?;
+            let columns = self.statement_columns(session, &cx, unbound).await;
             // An error that does not come from the assumed values recurs at execution.
             if statement.parameters.is_empty() { columns } else { Ok(columns.unwrap_or_default()) }
         })
+    }
+
+    /// The columns of a statement that returns rows. A query is only planned.
+    fn statement_columns<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        mut statement: Statement,
+    ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        if let Statement::Explain { analyze, .. } = &mut statement {
+            *analyze = false;
+        }
+        match statement {
+            Statement::Query(query) => self.query_columns(session, cx, *query),
+            other => Box::pin(async move {
+                self.execute_parsed(session, cx, other).await.map(|outcome| match outcome {
+                    Outcome::Rows(result) => result.query.columns,
+                    _ => Vec::new(),
+                })
+            }),
+        }
     }
 
     /// Executes a statement. An INSERT validates all rows before it writes any, a DELETE runs once for each row, and a
@@ -261,7 +274,13 @@ impl Engine {
         sql: &str,
         row: &Binding,
     ) -> Result<Outcome> {
-        let bytes: usize = row.arrays().iter().flat_map(query::binding::value_lengths).sum();
+        self.check_parameter_bytes(row.arrays().iter().flat_map(query::binding::value_lengths).sum())?;
+        let statement = parser::parse_prepared_in(sql, Some(row.constants(0)?), cx.dialect)?;
+        self.execute_listed(session, cx, sql, statement).await
+    }
+
+    /// The values of a query or DELETE become part of its tree, and have the same limit as its text.
+    fn check_parameter_bytes(&self, bytes: usize) -> Result<()> {
         let bytes_max = self.sql_bytes_max();
         if bytes > bytes_max {
             return Err(Error::with(
@@ -269,8 +288,7 @@ impl Engine {
                 format!("the parameters have {bytes} bytes, at most {bytes_max} are allowed"),
             ));
         }
-        let statement = parser::parse_prepared_in(sql, Some(row.constants(0)?), cx.dialect)?;
-        self.execute_listed(session, cx, sql, statement).await
+        Ok(())
     }
 
     /// Inserts arrays into the named `columns` of an existing table, or else into all of them.
@@ -292,6 +310,13 @@ impl Engine {
             self.insert_bound(session, cx, &template, &[rows], 0).await
         })
     }
+}
+
+const fn returns_rows(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Query(_) | Statement::Explain { .. } | Statement::Show(_) | Statement::Describe(_)
+    )
 }
 
 fn single_row(bindings: &[Binding]) -> Result<&Binding> {

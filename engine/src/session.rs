@@ -196,6 +196,9 @@ pub struct StatementContext {
     pub dialect: SqlDialect,
     /// The value of `NOW` throughout the statement.
     pub now_ns: i64,
+    /// Whether the statement comes from a PostgreSQL client. Then `public` is a name of the current database, and in
+    /// standard mode INSERT and DELETE take any value of standard SQL.
+    pub is_postgres: bool,
 }
 
 impl StatementContext {
@@ -205,9 +208,13 @@ impl StatementContext {
         Self { dialect, ..self }
     }
 
+    pub(crate) fn takes_standard_values(&self) -> bool {
+        self.is_postgres && self.dialect == SqlDialect::Standard
+    }
+
     /// The database that `name` is qualified with, or else the current one.
     pub fn database_of<'a>(&'a self, name: &'a ObjectName) -> Result<&'a str> {
-        let database = name.database.as_deref().or(self.database.as_deref());
+        let database = name.database_or(self.database.as_deref(), self.is_postgres);
         database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified).or_at(name.at.0))
     }
 }

@@ -78,7 +78,7 @@ impl Engine {
             for child in children {
                 let database_name = cx.database_of(&child.name)?;
                 let database = writable(&metadata, &session.user, database_name)?;
-                if child.stable.database.as_deref().is_some_and(|name| name != database_name) {
+                if child.stable.database.is_some() && cx.database_of(&child.stable)? != database_name {
                     return Err(Error::of(Code::OtherDatabase));
                 }
                 let Some(stable) = database.stables.get(&child.stable.name) else {

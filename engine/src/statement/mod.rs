@@ -81,7 +81,13 @@ impl Engine {
             if parser::is_insert(sql) {
                 return self.insert(session, cx, sql).await.map(Outcome::Affected);
             }
-            let statement = parser::parse_with(sql, &self.parse_options(cx))?;
+            let statement = if cx.takes_standard_values()
+                && let Some(delete) = parser::StatementTemplate::of_delete(sql, self.sql_bytes_max())?
+            {
+                self.bind_statement(session, cx, &delete, &[], &[]).await?
+            } else {
+                parser::parse_with(sql, &self.parse_options(cx))?
+            };
             self.execute_listed(session, cx, sql, statement).await
         })
     }

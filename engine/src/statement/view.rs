@@ -41,7 +41,7 @@ impl Engine {
                 Error::with(Code::InvalidView, error.message()).hint("a view cannot have parameters")
             })?;
             let source = |table: ObjectName| ViewSource {
-                database: table.database.unwrap_or_else(|| database.clone()),
+                database: table.database_or(Some(&database), cx.is_postgres).unwrap_or(&database).to_owned(),
                 name: table.name,
             };
             let sources = relations_named(&query).into_iter().map(source).collect();

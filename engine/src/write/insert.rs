@@ -42,7 +42,13 @@ impl Engine {
     ) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             if let Some(statement) = InsertSelect::of(sql, cx.dialect) {
-                return self.insert_select(session, cx, sql, &statement).await;
+                let query = self.source_query(cx, &statement)?;
+                return self.insert_select(session, cx, sql, &statement, query).await;
+            }
+            if cx.takes_standard_values()
+                && let Some(written) = self.insert_standard_values(session, cx, sql).await?
+            {
+                return Ok(written);
             }
             let sql = with_dialect_quotes(sql, cx.dialect);
             let written = self.insert_values(session, cx, &sql).await;
@@ -77,7 +83,10 @@ impl Engine {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             match InsertSelect::of(sql, cx.dialect) {
-                Some(statement) => self.bind_insert_select(session, cx, &statement).await.map(drop),
+                Some(statement) => {
+                    let query = self.source_query(cx, &statement)?;
+                    self.bind_insert_select(session, cx, &statement, query).await.map(drop)
+                }
                 None => self
                     .bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), parse_insert)
                     .await
@@ -128,6 +137,7 @@ impl Engine {
             zone: cx.zone,
             database: cx.database.as_deref(),
             sql_bytes_max: self.sql_bytes_max(),
+            public_is_current: cx.is_postgres,
         }
     }
 

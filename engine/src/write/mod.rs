@@ -5,6 +5,7 @@ mod file;
 mod insert;
 mod schemaless;
 mod select;
+mod standard_values;
 mod template;
 
 pub use blocks::{StartedWrite, WriteTarget};

@@ -49,18 +49,22 @@ struct Target {
 }
 
 impl Engine {
+    /// The query of a statement without parameters.
+    pub(super) fn source_query(&self, cx: &StatementContext, statement: &InsertSelect<'_>) -> Result<Query> {
+        match parser::parse_with(&statement.query_text(), &self.parse_options(cx))? {
+            Statement::Query(query) => Ok(*query),
+            _ => Err(Error::internal("the source of an INSERT is not a query")),
+        }
+    }
+
     pub(super) fn bind_insert_select<'a>(
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
         statement: &'a InsertSelect<'_>,
+        query: Query,
     ) -> BoxFuture<'a, Result<BoundSelect>> {
         Box::pin(async move {
-            let options = self.parse_options(cx);
-            let Statement::Query(query) = parser::parse_with(&statement.query_text(), &options)? else {
-                return Err(Error::internal("the source of an INSERT is not a query"));
-            };
-            let query = *query;
             let columns = self.query_columns(session, cx, query.clone()).await?;
             let sql = statement.template_text(columns.len());
             let table =
@@ -84,16 +88,17 @@ impl Engine {
     }
 
     /// Returns the number of rows. Chunks that were written before an error stay.
-    pub(super) fn insert_select<'a>(
+    pub(crate) fn insert_select<'a>(
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
         sql: &'a str,
         statement: &'a InsertSelect<'_>,
+        query: Query,
     ) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             let BoundSelect { query, columns, target } =
-                self.bind_insert_select(session, cx, statement).await?;
+                self.bind_insert_select(session, cx, statement, query).await?;
             let reads_target = self.reads_table(cx, &query, &statement.table).await?;
             // Listed by SHOW QUERIES like any query. It bypasses the dispatcher, which is a higher layer.
             let run = self.running_queries.register(session, cx, sql).run(self.select(session, cx, query));

@@ -63,7 +63,7 @@ impl<'a> InsertSelect<'a> {
     }
 
     /// The query, padded so that errors have their line and column in the whole statement.
-    pub(super) fn query_text(&self) -> String {
+    pub(crate) fn query_text(&self) -> String {
         let padding = self.target.chars().map(|c| if matches!(c, '\n' | '\r') { c } else { ' ' });
         padding.chain(self.query.chars()).collect()
     }
