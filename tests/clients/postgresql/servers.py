@@ -44,6 +44,7 @@ class Failure:
     # PostgreSQL's SQLSTATE, or Tidemark's code. Empty if the call failed without one.
     code: str
     message: str
+    detail: str = ""
 
 
 Answer = Rows | Failure
@@ -111,36 +112,25 @@ def cells(column: pa.ChunkedArray) -> list[Cell]:
     return [None if ticks is None else Instant(ticks * tick) for ticks in column.cast(pa.int64()).to_pylist()]
 
 
-class Postgres:
-    """Speaks the simple query protocol to a server on loopback that trusts the user `postgres`."""
+class Driver:
+    """Speaks PostgreSQL's protocol to a server on loopback, with values as text."""
 
-    def __init__(self, port: int) -> None:
-        self.zone, self.tick_us = "", 1
-        self.connect(port, "postgres")
-        self.execute(f"DROP DATABASE IF EXISTS {DATABASE}")
-        # Text is ordered by its bytes, and letters are those of Unicode.
-        self.execute(f"CREATE DATABASE {DATABASE} TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
-        self.stream.close()
-        self.connect(port, DATABASE)
-        columns = ", ".join(f"{name} {column.in_postgresql}" for name, column in COLUMNS.items())
-        self.execute(f"CREATE TABLE events (ts timestamptz, k int, seen timestamptz, {columns}); {FUNCTIONS}")
-        self.execute("CREATE TABLE readings (LIKE events, site text, level int, tbname text)")
-        for child in CHILDREN:
-            self.execute(f"CREATE VIEW {child} AS SELECT * FROM readings WHERE tbname = '{child}'")
+    zone, tick_us = "", 1
 
-    def connect(self, port: int, database: str) -> None:
+    def connect(self, port: int, database: str, user: str = "postgres", password: str = "") -> None:
         with socket.create_connection(("127.0.0.1", port), TIMEOUT_S) as connection:
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
             self.stream = connection.makefile("rwb")
-        self.send(b"", struct.pack("!i", 3 << 16) + f"user\0postgres\0database\0{database}\0\0".encode())
+        self.zone = ""
+        self.send(b"", struct.pack("!i", 3 << 16) + f"user\0{user}\0database\0{database}\0\0".encode())
+        if password:
+            self.stream.flush()
+            assert self.stream.read(9) == struct.pack("!cii", b"R", 8, 3)
+            self.send(b"p", password.encode() + b"\0")
         assert isinstance(self.receive(), Rows)
 
-    def load(self, dataset: Dataset) -> None:
+    def use_precision(self, dataset: Dataset) -> None:
         self.tick_us = 1000 if dataset.precision == "ms" else 1
-        self.execute("TRUNCATE readings, events")
-        for table, rows in dataset.tables.items():
-            target, tags = ("readings", [*CHILDREN[table], table]) if table in CHILDREN else (table, [])
-            values = "), (".join(", ".join(map(quoted, [*row.values(), *tags])) for row in rows)
-            self.execute(f"INSERT INTO {target} VALUES ({values})")
 
     def execute(self, sql: str) -> None:
         self.send(b"Q", sql.encode() + b"\0")
@@ -151,15 +141,20 @@ class Postgres:
         if zone != self.zone:
             self.execute(f"SET TimeZone = '{zone}'")
             self.zone = zone
-        self.send(b"Q", sql.encode() + b"\0")
+        # The rows are decoded by the types that the statement has before it runs.
+        self.send(b"P", b"\0" + sql.encode() + bytes(3))
+        self.send(b"D", b"S\0")
+        self.send(b"B", bytes(8))
+        self.send(b"E", bytes(5))
+        self.send(b"S", b"")
         return self.receive()
 
     def send(self, kind: bytes, body: bytes) -> None:
         self.stream.write(kind + struct.pack("!i", len(body) + 4) + body)
-        self.stream.flush()
 
     def receive(self) -> Answer:
         """Reads messages until the server is ready for the next query."""
+        self.stream.flush()
         rows, failure = Rows([], []), None
         decoders: list[Callable[[str], Cell]] = []
         while True:
@@ -169,7 +164,7 @@ class Postgres:
                 return failure or rows
             if kind == b"E":
                 fields = {part[:1]: part[1:] for part in body.decode().split("\0")}
-                failure = Failure(fields["C"], fields["M"])
+                failure = Failure(fields["C"], fields["M"], fields.get("D", ""))
             while kind == b"T" and at < len(body):
                 end = body.index(0, at)
                 rows.names.append(body[at:end].decode())
@@ -209,3 +204,49 @@ class Postgres:
             return text
         elapsed = (time if time.tzinfo else time.replace(tzinfo=ZoneInfo(self.zone))) - EPOCH
         return Instant(elapsed // timedelta(microseconds=self.tick_us) * self.tick_us)
+
+
+class Postgres(Driver):
+    """A server that trusts the user `postgres`."""
+
+    def __init__(self, port: int) -> None:
+        self.connect(port, "postgres")
+        self.execute(f"DROP DATABASE IF EXISTS {DATABASE}")
+        # Text is ordered by its bytes, and letters are those of Unicode.
+        self.execute(f"CREATE DATABASE {DATABASE} TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
+        self.stream.close()
+        self.connect(port, DATABASE)
+        columns = ", ".join(f"{name} {column.in_postgresql}" for name, column in COLUMNS.items())
+        self.execute(f"CREATE TABLE events (ts timestamptz, k int, seen timestamptz, {columns}); {FUNCTIONS}")
+        self.execute("CREATE TABLE readings (LIKE events, site text, level int, tbname text)")
+        for child in CHILDREN:
+            self.execute(f"CREATE VIEW {child} AS SELECT * FROM readings WHERE tbname = '{child}'")
+
+    def load(self, dataset: Dataset) -> None:
+        self.use_precision(dataset)
+        self.execute("TRUNCATE readings, events")
+        for table, rows in dataset.tables.items():
+            target, tags = ("readings", [*CHILDREN[table], table]) if table in CHILDREN else (table, [])
+            values = "), (".join(", ".join(map(quoted, [*row.values(), *tags])) for row in rows)
+            self.execute(f"INSERT INTO {target} VALUES ({values})")
+
+
+class TidemarkPort(Tidemark):
+    """Sends the queries to the PostgreSQL port, with the driver that PostgreSQL gets them from."""
+
+    def __init__(self, address: str, port: int) -> None:
+        super().__init__(address)
+        self.driver = Driver()
+        self.driver.connect(port, "postgres", "root", "taosdata")
+
+    def load(self, dataset: Dataset) -> None:
+        super().load(dataset)
+        self.driver.use_precision(dataset)
+        self.driver.execute(f"SET search_path = {DATABASE}")
+
+    def query(self, sql: str, zone: str) -> Answer:
+        answer = self.driver.query(sql, zone)
+        if isinstance(answer, Rows):
+            return answer
+        code = re.search(r"0x[0-9a-f]{4}", answer.detail.lower())
+        return Failure(code[0] if code else "", answer.message)

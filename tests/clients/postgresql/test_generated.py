@@ -12,7 +12,7 @@ from postgresql.dataset import Dataset
 from postgresql.documented import Difference
 from postgresql.judge import FAULTS, Judge, Outcome
 from postgresql.run import describe, run
-from postgresql.servers import Cell, Instant, Interval, Postgres, Rows, Tidemark
+from postgresql.servers import Cell, Instant, Interval, Postgres, Rows, Tidemark, TidemarkPort
 from postgresql.tree import Node, node, optional
 
 REFUSED_SHARE_MAX = 0.04
@@ -24,16 +24,23 @@ def tidemark(grpc: str) -> Tidemark:
 
 
 @pytest.fixture(scope="module")
+def tidemark_port(grpc: str) -> Tidemark:
+    return TidemarkPort(grpc, int(os.environ["TIDEMARK_TEST_POSTGRES"].rpartition(":")[2]))
+
+
+@pytest.fixture(scope="module")
 def postgres() -> Postgres:
     return Postgres(int(os.environ["TIDEMARK_TEST_POSTGRES_PORT"]))
 
 
 # Each query has its own timeout.
 @pytest.mark.timeout(0)
-def test_generated_queries(tidemark: Tidemark, postgres: Postgres) -> None:
-    seeds = [int(os.environ["SEED"])] if "SEED" in os.environ else range(int(os.environ.get("SEEDS", 2)))
-    report = run(tidemark, postgres, seeds)
-    Path(os.environ["TIDEMARK_TEST_REPORT"]).write_text(str(report))
+@pytest.mark.parametrize(("server", "seed_count"), [("tidemark", 2), ("tidemark_port", 1)])
+def test_generated_queries(request: pytest.FixtureRequest, postgres: Postgres, server: str, seed_count: int) -> None:
+    seeds = [int(os.environ["SEED"])] if "SEED" in os.environ else range(int(os.environ.get("SEEDS", seed_count)))
+    report = run(request.getfixturevalue(server), postgres, seeds)
+    with Path(os.environ["TIDEMARK_TEST_REPORT"]).open("a") as file:
+        print(f"{server}: {report}", file=file)
     if any(map(report.count, FAULTS)):
         pytest.fail("\n\n".join([str(report), *report.faults]), pytrace=False)
     total = report.verdicts.total()
