@@ -80,7 +80,7 @@ fn time(rng: &mut StdRng) -> String {
         7 | 8 => format!("now() - {interval}"),
         9 => format!("date_trunc('hour', now()) - {interval}"),
         10 => format!("to_timestamp({})", NIGHT_S + hour * 3600),
-        _ => pick(rng, &["current_date", "current_date", "CAST(NULL AS TIMESTAMPTZ)"]).to_owned(),
+        _ => pick(rng, &["current_date", "CURRENT_DATE", "(current_date)"]).to_owned(),
     }
 }
 
@@ -194,6 +194,7 @@ fn conditions_reach_only_the_scans_of_their_own_select() {
         "SELECT count(*) FROM (SELECT ts FROM a ORDER BY ts LIMIT 15) s WHERE ts > #",
         "WITH a AS (SELECT ts + INTERVAL '1 day' AS ts FROM a) SELECT count(*) FROM a WHERE ts > #",
         "SELECT count(*) FROM a s (time, ts) WHERE ts > 3 AND time > #",
+        "SELECT count(*) FROM a WHERE ts > # AND ts < CAST(NULL AS TIMESTAMPTZ)",
         "SELECT a.*, a.v FROM a WHERE a.ts > # ORDER BY 1",
         "SELECT p.a.v FROM p.a WHERE p.a.ts > # ORDER BY ts",
     ] {
