@@ -17,7 +17,7 @@ DEVICES = 1_000
 STEP_S = 10
 # Two hours of the past and one of the future, so that the last hour is full however long the run takes.
 STEPS = range(-2 * 3600, 3600, STEP_S)
-QUERIES = 5_000
+QUERIES = 1_500
 CONNECTIONS = 1_000
 
 ROWS = "SELECT ts, current, voltage FROM meters"

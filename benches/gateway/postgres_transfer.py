@@ -44,8 +44,11 @@ def copy_from(binary: Path, rounds: int) -> Iterator[str]:
     with TemporaryDirectory() as folder, tidemark(binary, has_postgres=True) as ours, postgresql() as theirs:
         path = Path(folder) / "rows.csv"
         write_rows(path)
-        tables = [f"meters{number}" for number in range(rounds)]
-        pairs = [(load(ours, OUR_TABLE, table, path), load(theirs, THEIR_TABLE, table, path)) for table in tables]
+        pairs = []
+        for _ in range(rounds):
+            pairs.append((load(ours, OUR_TABLE, "meters", path), load(theirs, THEIR_TABLE, "meters", path)))
+            for server in (ours, theirs):
+                server.psql("DROP TABLE meters")
     our_rate, their_rate = (ROWS / median(seconds) for seconds in zip(*pairs, strict=True))
     ratio = median(b / a for a, b in pairs)
     yield f"COPY FROM, CSV | {our_rate:,.0f} rows/s | PostgreSQL with an index: {their_rate:,.0f} | {ratio:.2f}"
