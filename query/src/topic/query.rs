@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
 use compute::error::from_datafusion;
@@ -188,11 +188,24 @@ impl CompiledTopic {
     ///
     /// `batch` has the columns of [`Self::required`] in order; names do not matter.
     pub fn evaluate(&self, batch: &RecordBatch) -> Result<RecordBatch> {
-        let passed = self.filtered(batch)?;
+        self.project(&filtered(batch, self.mask(batch)?.as_ref())?)
+    }
+
+    /// As [`Self::evaluate`], with the position in `batch` of each row that passes, in ascending order.
+    pub fn evaluate_with_positions(&self, batch: &RecordBatch) -> Result<(RecordBatch, Vec<usize>)> {
+        let mask = self.mask(batch)?;
+        let positions = match &mask {
+            Some(mask) => mask.values().set_indices().filter(|row| mask.is_valid(*row)).collect(),
+            None => (0..batch.num_rows()).collect(),
+        };
+        Ok((self.project(&filtered(batch, mask.as_ref())?)?, positions))
+    }
+
+    fn project(&self, passed: &RecordBatch) -> Result<RecordBatch> {
         let rows = passed.num_rows();
         let mut columns = Vec::with_capacity(self.projection.len());
         for (expr, field) in self.projection.iter().zip(self.schema.fields()) {
-            let value = self.values(expr, &passed)?;
+            let value = self.values(expr, passed)?;
             let value = if value.data_type() == field.data_type() {
                 value
             } else {
@@ -213,16 +226,19 @@ impl CompiledTopic {
         values.map_err(from_datafusion)
     }
 
-    fn filtered(&self, batch: &RecordBatch) -> Result<RecordBatch> {
-        let Some(filter) = &self.filter else { return Ok(batch.clone()) };
+    /// The filter's verdict on each row, or `None` if all pass.
+    fn mask(&self, batch: &RecordBatch) -> Result<Option<BooleanArray>> {
+        let Some(filter) = &self.filter else { return Ok(None) };
         let mask = self.values(filter, batch)?;
         let mask = mask.as_boolean();
-        if mask.null_count() == 0 && mask.true_count() == mask.len() {
-            return Ok(batch.clone());
-        }
-        // NULL does not pass.
-        arrow::compute::filter_record_batch(batch, mask).map_err(Error::internal)
+        Ok((mask.null_count() > 0 || mask.true_count() < mask.len()).then(|| mask.clone()))
     }
+}
+
+/// The rows for which `mask` is true. NULL does not pass.
+fn filtered(batch: &RecordBatch, mask: Option<&BooleanArray>) -> Result<RecordBatch> {
+    let Some(mask) = mask else { return Ok(batch.clone()) };
+    arrow::compute::filter_record_batch(batch, mask).map_err(Error::internal)
 }
 
 /// The errors that the statement would give as a query come first.

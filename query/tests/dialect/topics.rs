@@ -145,6 +145,26 @@ fn filters_and_projects_and_outlives_renames() {
 }
 
 #[test]
+fn positions_name_the_rows_that_pass() {
+    let store = store();
+    let values = |_| vec![Value::Int(1), Value::Int(2), Value::Null, Value::Int(4)];
+    for (filter, expected) in [
+        ("", &[0, 1, 2, 3][..]),
+        ("where c1 > 1", &[1, 3]),
+        ("where c1 < 2", &[0]),
+        ("where c1 > 9", &[]),
+        ("where c1 is null or c1 > 0", &[0, 1, 2, 3]),
+    ] {
+        let topic = create(&store, &format!("create topic t as select c1 from m {filter}")).unwrap();
+        let input = batch(&topic, &values);
+        let (rows, positions) = topic.evaluate_with_positions(&input).unwrap();
+        assert_eq!(positions, expected, "{filter}");
+        assert_eq!(rows.num_rows(), expected.len(), "{filter}");
+        assert_eq!(rows, topic.evaluate(&input).unwrap(), "{filter}");
+    }
+}
+
+#[test]
 fn filters_take_nan_for_the_greatest_value() {
     let store = store();
     let values = [-f64::NAN, f64::NAN, f64::INFINITY, -0.0, -1.0].map(Value::Double);
