@@ -15,7 +15,10 @@ use serde::{Deserialize, Serialize};
 use crate::propose::{NewChildren, WriteRequest};
 use crate::record::SnapshotCursor;
 use crate::record::{Fence, WriteId};
-use crate::subscribe::{Batch, BatchKind, Block, BlockSchema, Range, Read, RecordRun, Tables, Values};
+use crate::subscribe::{
+    Batch, BatchKind, Block, BlockSchema, NumberedBlock, Range, Read, RecordRun, RowBatch, RowBounds, Tables,
+    Values,
+};
 
 /// A frame aligns its buffers relative to its start, so it stays valid at any multiple of this.
 const FRAME_ALIGNMENT: usize = 64;
@@ -166,18 +169,80 @@ impl Read {
     }
 }
 
-fn encode_batch(batch: &Batch) -> Result<Bytes> {
-    let frames = batch.blocks.iter().map(Block::frame).collect::<Result<Vec<_>>>()?;
+#[derive(Serialize, Deserialize)]
+struct RowBatchHeader<N, T> {
+    schemas: Vec<Arc<BlockSchema>>,
+    blocks: Vec<BlockHeader>,
+    /// The numbers and receive times of each block. They are borrowed for encoding and owned for decoding.
+    rows: Vec<(N, T)>,
+    next: u64,
+    bounds: RowBounds,
+    has_table: bool,
+}
+
+impl RowBatch {
+    /// Encodes the batch for another dnode.
+    ///
+    /// # Errors
+    /// A column has a type that frames do not carry.
+    pub fn encode(&self) -> Result<Bytes> {
+        let EncodedBlocks { schemas, blocks, frames } =
+            encode_blocks(self.blocks.iter().map(|block| &block.rows))?;
+        let rows = self.blocks.iter().map(|block| (&block.numbers, &block.received_ns)).collect();
+        let Self { next, bounds, has_table, .. } = *self;
+        Ok(append_frames(
+            encode_header(&RowBatchHeader { schemas, blocks, rows, next, bounds, has_table })?,
+            frames,
+        ))
+    }
+
+    /// Decodes and validates the result of [`encode`](Self::encode).
+    ///
+    /// # Errors
+    /// The message is malformed.
+    pub fn decode(bytes: Bytes) -> Result<Self> {
+        let (header, mut position): (RowBatchHeader<Vec<u64>, Vec<i64>>, _) = decode_header(&bytes)?;
+        let RowBatchHeader { schemas, blocks, rows, next, bounds, has_table } = header;
+        let blocks = decode_blocks(&schemas, blocks, &bytes, &mut position)?;
+        let is_numbered = |(block, (numbers, times)): (&Block, &(Vec<u64>, Vec<i64>))| {
+            !numbers.is_empty() && numbers.len() == block.rows() && times.len() == block.rows()
+        };
+        if blocks.len() != rows.len() || !blocks.iter().zip(&rows).all(is_numbered) {
+            return Err(invalid("row numbers differ from the rows"));
+        }
+        check_end(&bytes, position)?;
+        let blocks = blocks.into_iter().zip(rows);
+        let blocks =
+            blocks.map(|(rows, (numbers, received_ns))| NumberedBlock { rows, numbers, received_ns });
+        Ok(Self { blocks: blocks.collect(), next, bounds, has_table })
+    }
+}
+
+struct EncodedBlocks {
+    schemas: Vec<Arc<BlockSchema>>,
+    blocks: Vec<BlockHeader>,
+    frames: Vec<Bytes>,
+}
+
+fn encode_blocks<'a>(source: impl Iterator<Item = &'a Block>) -> Result<EncodedBlocks> {
     let mut schemas: Vec<Arc<BlockSchema>> = Vec::new();
-    let mut blocks = Vec::with_capacity(frames.len());
-    for (block, frame) in batch.blocks.iter().zip(&frames) {
+    let count = source.size_hint().0;
+    let (mut blocks, mut frames) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    for block in source {
         let known = schemas.iter().rposition(|schema| Arc::ptr_eq(schema, &block.schema));
         let schema = known.unwrap_or(schemas.len());
         if known.is_none() {
             schemas.push(Arc::clone(&block.schema));
         }
+        let frame = block.frame()?;
         blocks.push(BlockHeader { tables: block.tables.clone(), schema, frame_bytes: frame.len() });
+        frames.push(frame);
     }
+    Ok(EncodedBlocks { schemas, blocks, frames })
+}
+
+fn encode_batch(batch: &Batch) -> Result<Bytes> {
+    let EncodedBlocks { schemas, blocks, frames } = encode_blocks(batch.blocks.iter())?;
     let Batch { kind, begin, next, skipped, truncated, written_ns, range, .. } = *batch;
     let (json, records) = (batch.json.clone(), batch.records.clone());
     let header = BatchHeader {
@@ -194,13 +259,16 @@ fn encode_batch(batch: &Batch) -> Result<Bytes> {
         range,
         snapshot: batch.snapshot.clone(),
     };
-    let mut out = encode_header(&ReadHeader::Batch(Box::new(header)))?;
+    Ok(append_frames(encode_header(&ReadHeader::Batch(Box::new(header)))?, frames))
+}
+
+fn append_frames(mut out: Vec<u8>, frames: Vec<Bytes>) -> Bytes {
     out.reserve(frames.iter().map(|frame| frame.len() + FRAME_ALIGNMENT).sum());
     for frame in frames {
         out.resize(out.len().next_multiple_of(FRAME_ALIGNMENT), 0);
         out.extend_from_slice(&frame);
     }
-    Ok(out.into())
+    out.into()
 }
 
 fn decode_batch(header: BatchHeader, bytes: &Bytes, position: &mut usize) -> Result<Batch> {
@@ -218,6 +286,16 @@ fn decode_batch(header: BatchHeader, bytes: &Bytes, position: &mut usize) -> Res
         range,
         snapshot,
     } = header;
+    let blocks = decode_blocks(&schemas, blocks, bytes, position)?;
+    Ok(Batch { kind, begin, next, blocks, json, skipped, truncated, written_ns, records, range, snapshot })
+}
+
+fn decode_blocks(
+    schemas: &[Arc<BlockSchema>],
+    blocks: Vec<BlockHeader>,
+    bytes: &Bytes,
+    position: &mut usize,
+) -> Result<Vec<Block>> {
     let block = |BlockHeader { tables, schema, frame_bytes }| {
         let start = position.next_multiple_of(FRAME_ALIGNMENT);
         let end = start.checked_add(frame_bytes).filter(|end| *end <= bytes.len());
@@ -225,8 +303,7 @@ fn decode_batch(header: BatchHeader, bytes: &Bytes, position: &mut usize) -> Res
         let schema = schemas.get(schema).ok_or_else(|| invalid("unknown schema"))?;
         decode_block(tables, schema, bytes.slice(start..*position))
     };
-    let blocks = blocks.into_iter().map(block).collect::<Result<_>>()?;
-    Ok(Batch { kind, begin, next, blocks, json, skipped, truncated, written_ns, records, range, snapshot })
+    blocks.into_iter().map(block).collect()
 }
 
 fn decode_block(tables: Tables, schema: &Arc<BlockSchema>, bytes: Bytes) -> Result<Block> {

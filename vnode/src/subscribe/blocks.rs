@@ -70,7 +70,7 @@ impl Evaluator<'_> {
     }
 
     /// Names and types of a write's columns, as they were when it was written.
-    fn block_schema(&mut self, block: &BlockHeader) -> Result<Arc<BlockSchema>> {
+    pub(super) fn block_schema(&mut self, block: &BlockHeader) -> Result<Arc<BlockSchema>> {
         let key = (block.owner, block.schema_version, block.columns.clone());
         if let Some(known) = self.block_schemas.get(&key) {
             return Ok(Arc::clone(known));

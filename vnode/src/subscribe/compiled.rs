@@ -113,6 +113,11 @@ impl Compiled {
             Source::Stable { .. } | Source::Database => true,
         }
     }
+
+    /// Whether it reads one child or normal table, which only one vgroup has.
+    pub(super) fn reads_one_table(&self) -> bool {
+        matches!(&self.source, Source::Query(query) if query.topic.definition().kind != TopicTable::Stable)
+    }
 }
 
 fn read(definition: &TopicDefinition) -> Result<query::topic::TopicDefinition> {

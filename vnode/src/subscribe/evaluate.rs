@@ -293,7 +293,7 @@ impl Evaluator<'_> {
         Ok(())
     }
 
-    fn reads_owner(&self, owner: TableUid) -> bool {
+    pub(super) fn reads_owner(&self, owner: TableUid) -> bool {
         match &self.topic.source {
             Source::Query(query) => query.owner() == owner,
             Source::Stable { stable, .. } => *stable == owner,

@@ -9,7 +9,7 @@
 //! between groups, `batch_builder` builds batches, and `read_tracker` tracks lag, gaps and corruption. `unread` finds
 //! a group's next message without a reader, and `hidden` remembers what it has passed. `backlog` tells
 //! whether a group has drained the parent of a split. `snapshot` delivers the stored data before the WAL, and
-//! `since` finds the version for a write time.
+//! `since` finds the version for a write time. `numbered` reads by row number instead of by version.
 
 mod backlog;
 mod batch_builder;
@@ -21,6 +21,7 @@ mod evaluate;
 mod hidden;
 mod json;
 mod meta;
+mod numbered;
 mod read_tracker;
 mod result_cache;
 mod rows;
@@ -44,6 +45,8 @@ use crate::replica::Replica;
 
 pub(crate) use backlog::has_backlog;
 pub(crate) use compiled::TopicCache;
+pub(crate) use numbered::find_row;
+pub use numbered::{NumberedBlock, NumberedReader, RowBatch, RowBounds, RowPosition, RowRequest, RowSearch};
 pub(crate) use read_tracker::ReadTracker;
 pub use read_tracker::{Behind, GAPS, SKIPPED_VERSIONS};
 #[cfg(test)]

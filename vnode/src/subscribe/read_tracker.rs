@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::hidden::HiddenRanges;
+use super::numbered::RowIndex;
 use super::result_cache::ResultCache;
 use crate::state::GroupKey;
 
@@ -76,6 +77,8 @@ pub(crate) struct ReadTracker {
     pub(super) hidden: Mutex<HiddenRanges>,
     /// Evaluation results that readers share.
     pub(super) results: Arc<ResultCache>,
+    /// Where recently read row numbers are.
+    pub(super) rows: RowIndex,
 }
 
 impl ReadTracker {
@@ -87,6 +90,7 @@ impl ReadTracker {
             term: AtomicU64::new(0),
             hidden: Mutex::default(),
             results: Arc::default(),
+            rows: RowIndex::default(),
         }
     }
 

@@ -3,8 +3,10 @@
 
 mod backlogs;
 mod check;
+mod numbered;
 pub(crate) mod orders;
 mod replication;
+mod row_offsets;
 mod split;
 mod statements;
 mod streams;

@@ -1,0 +1,32 @@
+//! The methods of a [`Vnode`] that read and search by row number.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use model::{Result, TopicId};
+
+use super::Vnode;
+use crate::subscribe::{self, NumberedReader, RowPosition, RowSearch};
+
+impl Vnode {
+    /// A reader of a topic by row number. It joins no group, writes nothing and does not hold back retention.
+    #[must_use]
+    pub fn row_reader(&self, topic: TopicId) -> NumberedReader {
+        NumberedReader::new(
+            Arc::clone(&self.replica),
+            Arc::clone(&self.topics),
+            Arc::clone(&self.tracker),
+            topic,
+        )
+    }
+
+    /// Finds a row among the records that this replica has applied.
+    ///
+    /// # Errors
+    /// [`Code::OffsetOutOfRange`](model::Code::OffsetOutOfRange) for a number beyond the end;
+    /// [`Code::ClockUncertain`](model::Code::ClockUncertain) for a time; I/O errors and WAL corruption.
+    #[inline(never)]
+    pub fn find_row(&self, search: RowSearch) -> BoxFuture<'_, Result<RowPosition>> {
+        Box::pin(subscribe::find_row(&self.replica, &self.tracker, search))
+    }
+}
