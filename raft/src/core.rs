@@ -50,8 +50,9 @@ impl Core {
     ) -> Result<Self> {
         if !shared.wal.unpadded().is_empty() {
             let state = Arc::clone(state);
-            let pad =
-                move |shared: &Shared| recovery::pad(shared).and_then(|()| recovery::replay(shared, &state));
+            let pad = move |shared: &Shared| {
+                recovery::pad(shared, &state).and_then(|()| recovery::replay(shared, &state))
+            };
             shared.blocking(pad).await.inspect_err(|e| shared.fail(e.clone()))?;
         }
         *shared.purged.lock() = purged(shared);

@@ -53,6 +53,11 @@ impl ErasedGroup {
     }
 
     #[inline(never)]
+    pub(crate) fn make_writable(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.replica.leading().await.map(drop) })
+    }
+
+    #[inline(never)]
     pub(crate) fn settled(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move { drop(self.replica.drain().await) })
     }

@@ -131,6 +131,14 @@ impl<S: StateMachine> Group<S> {
         Ok(Pending { answer, shared: Arc::clone(&self.shared) })
     }
 
+    /// Recovers from a storage error as the next proposal would. Padding that had to wait is applied when this returns.
+    ///
+    /// # Errors
+    /// Those of [`enqueue`](Self::enqueue).
+    pub async fn make_writable(&self) -> Result<()> {
+        self.erased.make_writable().await
+    }
+
     /// Returns once everything queued before has been applied or has failed, whoever waits for it.
     pub async fn settled(&self) {
         self.erased.settled().await;

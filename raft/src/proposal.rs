@@ -57,4 +57,13 @@ pub trait StateMachine: Send + Sync + 'static {
     fn is_full(&self) -> bool {
         false
     }
+
+    /// The body of the first no-op that pads the log after an unclean stop. It is applied like any record, and is durable
+    /// before the group serves.
+    ///
+    /// `terms` counts the terms from the last surviving record to the padding. Each padding has a term of its own, so
+    /// the lost records held fewer paddings than that.
+    fn padding_note(&self, _terms: u64) -> Bytes {
+        Bytes::new()
+    }
 }

@@ -184,7 +184,7 @@ pub(crate) fn last_membership(shared: &Shared) -> Result<StoredMembership> {
 
 /// [Pads](wal::Wal::pad) the log after an unclean stop, in a term of its own: a lost record and the no-op in its place
 /// must not have the same log id.
-pub(crate) fn pad(shared: &Shared) -> Result<()> {
+pub(crate) fn pad(shared: &Shared, state: &RwLock<dyn StateMachine>) -> Result<()> {
     let applied = shared.progress.lock().applied;
     if let Some(applied) = applied.filter(|applied| applied.index >= shared.wal.next_version().get()) {
         // The checkpoint holds these records, so consumers must be told that they skip them.
@@ -198,7 +198,8 @@ pub(crate) fn pad(shared: &Shared) -> Result<()> {
         term
     };
     let unpadded = shared.wal.unpadded();
-    shared.wal.pad(term, shared.clock.now_ns()).map_err(of_wal)?;
+    let note = state.read().padding_note(term.saturating_sub(shared.wal.last().map_or(0, |last| last.term)));
+    shared.wal.pad(term, note, shared.clock.now_ns()).map_err(of_wal)?;
     tracing::info!(group = shared.group, from = %unpadded.start, next = %unpadded.end, "skipped reserved versions after an unclean shutdown");
     Ok(())
 }

@@ -132,12 +132,13 @@ impl RestoredLog {
         Ok(())
     }
 
-    /// Fills the versions below `next` with [padding](Wal::pad), so that they are not used again.
+    /// Fills the versions below `next` with [padding](Wal::pad), so that they are not used again. Its first record has
+    /// the body `note`.
     ///
     /// # Errors
     /// I/O errors.
-    pub fn pad_to(&self, next: Version) -> Result<()> {
-        self.wal.pad_to(next, self.term, self.now_ns).map_err(of_wal)
+    pub fn pad_to(&self, next: Version, note: Bytes) -> Result<()> {
+        self.wal.pad_to(next, self.term, note, self.now_ns).map_err(of_wal)
     }
 
     /// Appends a record.

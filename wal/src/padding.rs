@@ -37,9 +37,11 @@ impl Wal {
     /// Fills the versions that were reserved before this opening, and are not in the log, with no-op records of `term`.
     /// The owner of a log with [`reserved_versions`](crate::Options::reserved_versions) calls this before it appends.
     ///
+    /// The first no-op has the body `note`. No part of the padding survives a crash without it.
+    ///
     /// # Errors
     /// As [`append`](Self::append). The next call, or the next opening, continues the work.
-    pub fn pad(&self, term: u64, now_ns: i64) -> Result<()> {
+    pub fn pad(&self, term: u64, mut note: Bytes, now_ns: i64) -> Result<()> {
         let unpadded = self.unpadded();
         if unpadded.is_empty() {
             return Ok(());
@@ -53,7 +55,8 @@ impl Wal {
             NewRecord { term, time_ns, kind: Kind::Noop, flags: 0, body: Bytes::new(), schemas: vec![] };
         while self.shared.next() < unpadded.end {
             let count = (unpadded.end.0 - self.shared.next().0).min(VERSIONS_MAX);
-            let records: Vec<_> = (0..count).map(|_| noop.clone()).collect();
+            let records: Vec<_> =
+                (0..count).map(|_| NewRecord { body: std::mem::take(&mut note), ..noop.clone() }).collect();
             self.append_locked(&mut writer, self.shared.next(), &records, now_ns)?;
         }
         writer.sync(&self.shared)
@@ -64,12 +67,12 @@ impl Wal {
     ///
     /// # Errors
     /// As [`pad`](Self::pad).
-    pub fn pad_to(&self, next: Version, term: u64, now_ns: i64) -> Result<()> {
+    pub fn pad_to(&self, next: Version, term: u64, note: Bytes, now_ns: i64) -> Result<()> {
         {
             let reservation = &mut self.writer.lock().reservation;
             (reservation.recovered_limit, reservation.marker.limit) = (next, next);
         }
-        self.pad(term, now_ns)
+        self.pad(term, note, now_ns)
     }
 
     /// Records that these ascending ranges, which were copied from another log, are padding.

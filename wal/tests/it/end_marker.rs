@@ -44,7 +44,7 @@ fn lost_last_segment_is_refused_until_repaired_and_its_versions_are_not_reused()
         assert!(!is_damaged(&disk), "{how}");
         let wal = reserving(&disk);
         assert_holds(&wal, 0, 3);
-        wal.pad(2, 0).unwrap();
+        wal.pad(2, "".into(), 0).unwrap();
         assert_eq!(wal.handle().padding_at(Version(6)), Some(Version(3)..wal.next_version()), "{how}");
     }
 }
@@ -84,7 +84,7 @@ fn clean_stop_needs_no_padding() {
     wal.release_versions().unwrap();
     disk.crash(1);
     let wal = reserving(&disk);
-    wal.pad(2, 0).unwrap();
+    wal.pad(2, "".into(), 0).unwrap();
     assert_holds(&wal, 0, 20);
 }
 
@@ -110,12 +110,15 @@ fn no_version_is_assigned_twice_across_power_losses_and_io_errors() {
                 let op = [Op::Write, Op::Sync, Op::Rename, Op::SyncDir][rng.random_range(0..4)];
                 disk.fail_nth(op, rng.random_range(0..4), SimFault::Errno(5));
             }
-            let is_padded = wal.pad(term, 0).is_ok();
+            let is_padded = wal.pad(term, "note".into(), 0).is_ok();
             for &version in assigned.iter().filter(|_| is_padded) {
                 let is_lost = wal.handle().get(version).unwrap().unwrap().kind == Kind::Noop;
                 let is_reported =
                     wal.handle().padding_at(version.next()).is_some_and(|range| range.contains(&version));
                 assert_eq!(is_lost, is_reported, "seed {seed} version {version}");
+                if let Some(padding) = wal.handle().padding_at(version) {
+                    assert_eq!(wal.handle().get(padding.start).unwrap().unwrap().body, "note", "seed {seed}");
+                }
                 truncations += u32::from(is_lost);
             }
             for _ in 0..if is_padded { rng.random_range(0..30) } else { 0 } {
