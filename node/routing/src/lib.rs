@@ -40,7 +40,7 @@ pub use snapshots::{
     DATA_FORMAT, FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots, keep_minutes,
 };
 pub use vnode_client::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, TableLookup,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 

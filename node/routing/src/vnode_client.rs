@@ -12,10 +12,10 @@ use query::source::{TableListRequest, TimeRange, VnodeSource};
 use serde::{Deserialize, Serialize};
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
-use vnode::subscribe::{Read, Since, SubscribeRequest};
+use vnode::subscribe::{Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest};
 use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, Digest, Fence, GroupOffsets, KeepVersion, TableDdl,
-    VnodeCounts, VnodePositions, WriteOutcome, WriteRequest,
+    CommitRequest, DeleteOutcome, DeleteRequest, Digest, Fence, GroupOffsets, KeepVersion, RowCommit,
+    RowOffset, TableDdl, VnodeCounts, VnodePositions, WriteOutcome, WriteRequest,
 };
 
 /// A client of the vnode that serves one vgroup. A method that takes a batch returns one item for each, in order.
@@ -63,11 +63,23 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Starts reading a topic for the consumer that owns this vgroup.
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>>;
 
+    /// Starts reading a topic by row number, without a consumer group.
+    async fn row_reader(&self, topic: TopicId) -> Result<Box<dyn RowReader>>;
+
+    /// Finds the first retained row at or after a number, version or time.
+    async fn find_row(&self, search: RowSearch) -> Result<RowPosition>;
+
     /// Commits offsets in order. A refused commit does not stop the others.
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>>;
 
     /// A consumer group's offsets on each topic.
     async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>>;
+
+    /// Like [`Self::commit`], for row numbers. Each result is the group's committed offset afterwards.
+    async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>>;
+
+    /// The row at which a consumer group resumes on each topic, if it has a position.
+    async fn row_offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<Result<Option<RowOffset>>>>;
 
     /// Finds the first record that was received at or after `time_ns`.
     async fn since(&self, time_ns: i64) -> Result<Since>;
@@ -125,6 +137,16 @@ pub trait TopicReader: Send {
     async fn ready(&mut self);
 }
 
+/// Reads a topic in one vgroup by row number. Both methods are cancel safe.
+#[async_trait]
+pub trait RowReader: Send {
+    /// Reads a bounded amount of the WAL. Does not wait for new rows.
+    async fn read(&mut self, request: RowRequest) -> Result<RowBatch>;
+
+    /// Waits until a read that continues the last one may find something new.
+    async fn ready(&mut self);
+}
+
 /// The result of [`VnodeClient::locate`].
 #[derive(Clone, Debug)]
 pub enum Location {
@@ -163,6 +185,8 @@ pub struct GroupProgress {
     pub committed: Option<Version>,
     /// Versions left to read, or `None` if the group has no position yet.
     pub lag: Option<u64>,
+    /// Rows from its oldest unread message on. `None` also in a snapshot, or if those rows have no numbers.
+    pub lag_rows: Option<u64>,
     /// Versions lost to retention or truncation.
     pub skipped: u64,
     /// When the oldest unread message was written. `None` unless the topic is known to have one.

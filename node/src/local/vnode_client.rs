@@ -8,15 +8,17 @@ use futures::FutureExt as _;
 use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use routing::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, TableLookup,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
-use vnode::subscribe::{Read, Since, SubscribeRequest, Subscription};
+use vnode::subscribe::{
+    NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest, Subscription,
+};
 use vnode::{
-    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl,
-    Vnode, WriteId, WriteRequest,
+    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit,
+    RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
 use super::write_meter::WriteMeter;
@@ -131,16 +133,34 @@ impl VnodeClient for LocalVnode {
         Ok(Box::new(LocalReader(self.0.subscribe(request).await?)))
     }
 
+    async fn row_reader(&self, topic: TopicId) -> Result<Box<dyn RowReader>> {
+        Ok(Box::new(LocalRowReader(self.current().await?.row_reader(topic))))
+    }
+
+    async fn find_row(&self, search: RowSearch) -> Result<RowPosition> {
+        self.current().await?.find_row(search).await
+    }
+
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
         let mut results = Vec::with_capacity(commits.len());
         for commit in commits {
-            match self.0.commit(commit).await {
-                // The next leader gets the whole batch.
-                Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => {
-                    return Err(error);
-                }
-                result => results.push(result),
-            }
+            results.push(unless_deposed(self.0.commit(commit).await)?);
+        }
+        Ok(results)
+    }
+
+    async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>> {
+        let mut results = Vec::with_capacity(commits.len());
+        for commit in commits {
+            results.push(unless_deposed(self.0.commit_row(commit).await)?);
+        }
+        Ok(results)
+    }
+
+    async fn row_offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<Result<Option<RowOffset>>>> {
+        let (vnode, mut results) = (self.current().await?, Vec::with_capacity(topics.len()));
+        for &topic in topics {
+            results.push(vnode.row_offset(topic, group).await);
         }
         Ok(results)
     }
@@ -165,9 +185,10 @@ impl VnodeClient for LocalVnode {
         };
         let (committed, requests): (Vec<_>, Vec<_>) = groups.into_iter().map(request).unzip();
         let backlogs = committed.into_iter().zip(vnode.backlogs(requests).await?);
-        Ok(Vec::from_iter(backlogs.map(|(committed, Backlog { behind, oldest_ns })| GroupProgress {
+        Ok(Vec::from_iter(backlogs.map(|(committed, Backlog { behind, rows, oldest_ns })| GroupProgress {
             committed,
             lag: behind.lag,
+            lag_rows: rows,
             skipped: behind.skipped,
             oldest_ns,
         })))
@@ -244,6 +265,14 @@ impl VnodeClient for LocalVnode {
     }
 }
 
+/// Fails a whole batch of commits if the next leader must get it.
+fn unless_deposed<T>(result: Result<T>) -> Result<Result<T>> {
+    match result {
+        Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => Err(error),
+        result => Ok(result),
+    }
+}
+
 /// Reads a topic from a vnode of this node.
 struct LocalReader(Subscription);
 
@@ -251,6 +280,20 @@ struct LocalReader(Subscription);
 impl TopicReader for LocalReader {
     async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
         self.0.next_read(deadline_ns).await
+    }
+
+    async fn ready(&mut self) {
+        self.0.ready().await;
+    }
+}
+
+/// Reads by row number from a vnode of this node.
+struct LocalRowReader(NumberedReader);
+
+#[async_trait]
+impl RowReader for LocalRowReader {
+    async fn read(&mut self, request: RowRequest) -> Result<RowBatch> {
+        self.0.read(request).await
     }
 
     async fn ready(&mut self) {

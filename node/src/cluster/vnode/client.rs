@@ -10,14 +10,17 @@ use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, 
 use query::distributed::encode_table_list_request;
 use query::source::{TableListRequest, TimeRange};
 use routing::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, TableLookup,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use serde::de::DeserializeOwned;
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
-use vnode::subscribe::{Since, SubscribeRequest};
-use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl, WriteRequest};
+use vnode::subscribe::{RowPosition, RowSearch, Since, SubscribeRequest};
+use vnode::{
+    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit, RowOffset, TableDdl,
+    WriteRequest,
+};
 
 use super::change::{Change, ChangeIds};
 use super::compaction;
@@ -26,6 +29,7 @@ use super::pipeline::Pipeline;
 use super::reader::ClusterReader;
 use super::request::Call;
 use super::router::no_vgroup;
+use super::row_reader::ClusterRowReader;
 use super::service::catch_up;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
@@ -204,6 +208,16 @@ impl VnodeClient for ClusterVnode {
         Ok(Box::new(ClusterReader::open(peers, vnodes, self.vgroup, request).await?))
     }
 
+    async fn row_reader(&self, topic: TopicId) -> Result<Box<dyn RowReader>> {
+        let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
+        Ok(Box::new(ClusterRowReader::new(peers, vnodes, self.vgroup, topic)))
+    }
+
+    async fn find_row(&self, search: RowSearch) -> Result<RowPosition> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.find_row(search).await };
+        self.on_leader(|| Ok(Call::FindRow(search)), local).await
+    }
+
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
         let commits = &commits;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.commit(commits.clone()).await };
@@ -214,6 +228,17 @@ impl VnodeClient for ClusterVnode {
     async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>> {
         let call = || Ok(Call::Offsets { group: group.to_owned(), topics: topics.to_vec() });
         self.on_leader(call, |vnode| async move { vnode.offsets(group, topics).await }).await
+    }
+
+    async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>> {
+        let commits = &commits;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.commit_rows(commits.clone()).await };
+        self.on_leader(|| Ok(Call::CommitRows(commits.clone())), local).await
+    }
+
+    async fn row_offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<Result<Option<RowOffset>>>> {
+        let call = || Ok(Call::RowOffsets { group: group.to_owned(), topics: topics.to_vec() });
+        self.on_leader(call, |vnode| async move { vnode.row_offsets(group, topics).await }).await
     }
 
     async fn since(&self, time_ns: i64) -> Result<Since> {

@@ -11,6 +11,8 @@ mod pipeline;
 mod reader;
 mod request;
 mod router;
+mod row_reader;
+mod row_stream;
 mod service;
 mod topic_stream;
 mod write_queue;

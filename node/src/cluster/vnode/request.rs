@@ -8,7 +8,7 @@ use routing::{GroupPosition, Maintenance};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use vnode::changes::ChangesRequest;
-use vnode::subscribe::SubscribeRequest;
+use vnode::subscribe::{RowSearch, SubscribeRequest};
 use vnode::{ChangeAttempt, CommitRequest, DeleteRequest, Fence, TableDdl};
 
 use super::failover::Messages;
@@ -60,6 +60,12 @@ pub(super) enum Call {
         first: TableUid,
         limit: usize,
     },
+    CommitRows(Vec<vnode::RowCommit>),
+    RowOffsets {
+        group: String,
+        topics: Vec<TopicId>,
+    },
+    FindRow(RowSearch),
 }
 
 /// The first message of a stream, sent with its vgroup.
@@ -72,6 +78,7 @@ pub(super) enum Open {
         time: TimeRange,
         log_end: Version,
     },
+    Rows(TopicId),
 }
 
 /// Opens a stream. It stays open while the sender lives, which queues up to `capacity` further messages.

@@ -13,7 +13,7 @@ use routing::VnodeClient as _;
 use super::failover::Messages;
 use super::request::{Call, Open};
 use super::write_stream::Fences;
-use super::{compaction, topic_stream, write_stream};
+use super::{compaction, row_stream, topic_stream, write_stream};
 use crate::cluster::wire::{PeerHandler, decode, encode};
 use crate::local::vnode_client::LocalVnode;
 use crate::local::vnodes::Vnodes;
@@ -54,8 +54,11 @@ impl PeerHandler for VnodeService {
                 encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
             }
             Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
+            Call::FindRow(search) => encode(&vnode.find_row(search).await?),
             Call::Commit(commits) => encode(&vnode.commit(commits).await?),
             Call::Offsets { group, topics } => encode(&vnode.offsets(&group, &topics).await?),
+            Call::CommitRows(commits) => encode(&vnode.commit_rows(commits).await?),
+            Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
             Call::Progress(groups) => encode(&vnode.progress(groups).await?),
             Call::TopicSources(topics) => encode(&vnode.topic_sources(&topics).await?),
             Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
@@ -85,6 +88,7 @@ impl PeerHandler for VnodeService {
             Open::Topic(request) => {
                 topic_stream::serve(&vnode, Arc::clone(self.vnodes.clock()), request, requests).await
             }
+            Open::Rows(topic) => row_stream::serve(&vnode, topic, requests).await,
             Open::Compaction { time, log_end } => {
                 Ok(compaction::serve(catch_up(&self.vnodes, vgroup, log_end).await?, time))
             }
