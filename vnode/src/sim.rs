@@ -47,6 +47,7 @@ pub struct SimVnode {
     schemas: SchemaBlocks,
     queue: VecDeque<(Ticket, Checked, i64)>,
     tickets: Ticket,
+    next_row: u64,
 }
 
 /// The in-memory disks of one vnode.
@@ -88,6 +89,7 @@ impl SimVnode {
             schemas: SchemaBlocks::default(),
             queue: VecDeque::new(),
             tickets: 0,
+            next_row: 0,
         })
     }
 
@@ -113,7 +115,9 @@ impl SimVnode {
         }
         let mut record = RecordBuilder::default();
         record.add(resolved);
-        let checked = record.checked()?;
+        let rows = record.rows();
+        let checked = record.checked(self.next_row)?;
+        self.next_row += rows;
         Ok(self.queue(checked, context.now_ns))
     }
 
@@ -180,8 +184,10 @@ impl SimVnode {
     ///
     /// # Errors
     /// WAL errors.
-    pub fn pad(&self) -> Result<()> {
-        self.wal.pad(1, self.clock.now_ns()).map_err(Error::internal)
+    pub fn pad(&mut self) -> Result<()> {
+        self.restart()?;
+        let note = raft::StateMachine::padding_note(&*self.state.read(), 1);
+        self.wal.pad(1, note, self.clock.now_ns()).map_err(Error::internal)
     }
 
     /// Simulates a leader change: rebuilds the state from the WAL, and discards the queued records.
@@ -195,6 +201,7 @@ impl SimVnode {
             state.apply_record(record.version, record.time_ns, record.kind, &record.body);
         }
         self.overlay = Overlay::default();
+        self.next_row = state.rows.next();
         self.state = Arc::new(RwLock::new(state));
         self.tracker = Arc::new(ReadTracker::new(self.vgroup));
         self.schemas = SchemaBlocks::default();

@@ -97,6 +97,12 @@ fn compare(vgroup: VgroupId, mut replicas: Vec<ReplicaDigest>) -> Vec<Finding> {
             Some(_) if replicas.len() == 1 => (Status::Ok, "it is the only replica".to_owned()),
             Some(_) if answers.len() == 1 => (Status::Unchecked, "no other replica answered".to_owned()),
             Some(majority) if majority == digest => (Status::Ok, String::new()),
+            Some(majority) if majority.hash == digest.hash && majority.next_row != digest.next_row => {
+                let (own, dnodes) = (digest.next_row, holders(majority).join(","));
+                let note =
+                    format!("has next_row={own}; dnodes={dnodes} agree on next_row={}", majority.next_row);
+                (Status::Differs, note)
+            }
             Some(majority) => {
                 let (dnodes, Digest { tables, rows, .. }) = (holders(majority).join(","), majority);
                 let own = digest.tables;
@@ -149,7 +155,8 @@ mod tests {
     /// The replicas answer in descending order of their dnodes. `None` is one that cannot be reached.
     fn findings(hashes: &[Option<u64>]) -> Vec<Finding> {
         let replica = |(dnode, hash): (u32, &Option<u64>)| {
-            let digest = hash.map(|hash| Digest { version: Version(9), tables: 1, rows: 30, hash });
+            let digest =
+                hash.map(|hash| Digest { version: Version(9), tables: 1, rows: 30, hash, next_row: 30 });
             ReplicaDigest {
                 dnode: DnodeId(dnode),
                 digest: digest.ok_or_else(|| Error::of(Code::DnodeOffline)),

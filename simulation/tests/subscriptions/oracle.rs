@@ -31,6 +31,8 @@ struct Log {
     lost_records: BTreeMap<u64, Vec<Row>>,
     /// Versions that each power loss took.
     truncations: Vec<Range<Version>>,
+    /// Every row that was ever applied has a lower number.
+    next_row: u64,
     /// What each topic showed, and from which version on.
     shown: BTreeMap<TopicId, Vec<(Version, Filter)>>,
 }
@@ -63,6 +65,12 @@ impl Oracle {
         let log = self.logs.entry(vgroup).or_default();
         assert!(log.truncations.iter().all(|lost| lost.end <= version), "{vgroup} reuses version {version}");
         log.records.insert(version.0, rows);
+    }
+
+    /// The last `rows` rows of a shard have the numbers up to `next_row`. No number is ever used twice.
+    pub fn numbered(&mut self, vgroup: VgroupId, rows: usize, next_row: u64) {
+        let used = std::mem::replace(&mut self.logs.entry(vgroup).or_default().next_row, next_row);
+        assert!(used + rows as u64 <= next_row, "{vgroup} reuses row numbers below {used}");
     }
 
     /// A power loss took these versions. Their rows are no longer owed, and commits among them are undone.

@@ -176,6 +176,7 @@ impl World {
         let Some(shard) = self.shards.get_mut(&vgroup) else { return };
         let version = shard.sim.state().applied();
         if let Some(rows) = shard.rows.remove(&ticket) {
+            self.oracle.numbered(vgroup, rows.len(), shard.sim.state().rows.next());
             self.oracle.written(vgroup, version, rows);
         }
         self.landed(vgroup, ticket, &Ok(()));
@@ -268,6 +269,7 @@ impl World {
         let Some(shard) = self.shards.get_mut(&vgroup) else { return };
         shard.sim.restart().unwrap();
         shard.rows.clear();
+        self.oracle.numbered(vgroup, 0, shard.sim.state().rows.next());
         let error = Error::of(Code::ShuttingDown);
         for stream in self.clients.values_mut().filter_map(|client| client.stream()) {
             let keys: Vec<_> = stream.readers.keys().filter(|key| key.1 == vgroup.0).copied().collect();

@@ -187,10 +187,10 @@ fn json(dumped: &Dumped) -> String {
     let vgroup = vgroup_of(file).map_or("null".to_owned(), |vgroup| vgroup.to_string());
     let time = format_timestamp(record.time_ns, Precision::Ns, Zone::UTC);
     let kind = format!("{:?}", record.kind).to_lowercase();
-    let (tables, rows) = contents(record);
+    let [tables, rows, first_row] = contents(record);
     format!(
         "{{\"vgroup\":{vgroup},\"segment\":{},\"version\":{},\"term\":{},\"time\":\"{time}\",\"kind\":\"{kind}\",\
-         \"bytes\":{},\"tables\":{tables},\"rows\":{rows}}}",
+         \"bytes\":{},\"tables\":{tables},\"rows\":{rows},\"first_row\":{first_row}}}",
         text::json::string(&name),
         record.version,
         record.term,
@@ -308,18 +308,19 @@ fn tell(plan: &Repair, held_below: Version, dry_run: bool, out: &mut impl Write)
     Ok(())
 }
 
-/// Tables and rows of a Data record; null where its body does not read.
-fn contents(record: &Record) -> (String, String) {
+/// Tables, rows and first row number of a Data record; null where its body does not read.
+fn contents(record: &Record) -> [String; 3] {
     if record.kind != Kind::Data {
-        return ("0".into(), "0".into());
+        return ["0", "0", "null"].map(String::from);
     }
     match DataHeader::decode(&record.body) {
         Ok(header) => {
             let runs = header.blocks.iter().flat_map(|block| &block.runs);
             let tables: std::collections::BTreeSet<_> = runs.map(|run| run.table).collect();
-            (tables.len().to_string(), header.rows().to_string())
+            let first_row = header.first_row.map_or_else(|| "null".to_owned(), |row| row.to_string());
+            [tables.len().to_string(), header.rows().to_string(), first_row]
         }
-        Err(_) => ("null".into(), "null".into()),
+        Err(_) => ["null"; 3].map(String::from),
     }
 }
 
@@ -373,6 +374,7 @@ mod tests {
             (&7.into(), &6.into(), &3.into())
         );
         assert_eq!((&lines[1]["kind"], &lines[1]["bytes"]), (&"noop".into(), &3.into()));
+        assert_eq!(lines[1].get("first_row"), Some(&serde_json::Value::Null));
         assert_eq!(lines[1]["time"], "1970-01-01T00:00:00.000001000Z");
     }
 

@@ -10,7 +10,7 @@ use super::format::FORMAT;
 use super::tables::Contents;
 use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, Writers, inspect};
 use crate::options::VnodeOptions;
-use crate::state::VnodeState;
+use crate::state::{RowNumbers, VnodeState};
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
 
 /// What opening a vnode's files takes.
@@ -70,6 +70,7 @@ impl Loading {
             format,
             shown_end,
             keep,
+            rows,
             split,
             producers,
             change_ids,
@@ -91,6 +92,7 @@ impl Loading {
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }
+        state.rows = rows.unwrap_or_else(|| RowNumbers::starting_at(state.shown_end()));
         if let Some(keep) = keep {
             state.restore_keep_version(keep);
         }

@@ -13,7 +13,7 @@ use super::{CheckpointFile, Header, Loading, Snapshot};
 use crate::options::VnodeOptions;
 use crate::record::{OffsetRecord, OwnerRecord};
 use crate::replica::Schemas;
-use crate::state::VnodeState;
+use crate::state::{JUMP_ROWS, VnodeState};
 use crate::store::VnodeMemory;
 
 /// The replay flushes whenever its rows approach this size.
@@ -22,6 +22,12 @@ const MEMORY_BYTES: usize = 512 << 20;
 const PADDING_MIN: u64 = 1 << 14;
 /// The most padding for versions that later backups show to be used. It takes 64 MiB.
 const PADDING_MAX: u64 = 1 << 20;
+/// The least jump of the row numbers. It covers this many crashes of the original after its last restored record.
+const JUMP_ROWS_MIN: u64 = 256 * JUMP_ROWS;
+/// The jump also grows with the age of that record, faster than a vgroup takes rows.
+const JUMP_ROWS_PER_S: u64 = 1 << 24;
+/// The age counts up to eight years. An empty vnode has that age.
+const AGE_S_MAX: u64 = 1 << 28;
 
 /// A vnode to restore.
 #[derive(Clone, Debug)]
@@ -82,7 +88,11 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredV
     }
     let end = log.next_version();
     let padding = used_next.0.saturating_sub(end.0).min(PADDING_MAX) + PADDING_MIN;
-    log.pad_to(Version(end.0.saturating_add(padding)))?;
+    let received_ns = state.received_ns();
+    let age_s = u64::try_from(source.now_ns.saturating_sub(received_ns) / 1_000_000_000).unwrap_or(0);
+    let jump = state.jump_by(JUMP_ROWS_MIN + JUMP_ROWS_PER_S * age_s.min(AGE_S_MAX));
+    log.pad_to(Version(end.0.saturating_add(padding)), jump.clone())?;
+    state.apply_record(end, received_ns, Kind::Noop, &jump);
     remove_owners(&mut state, &log, *epoch)?;
     let header = Header {
         vgroup: *vgroup,

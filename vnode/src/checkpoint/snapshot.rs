@@ -8,7 +8,7 @@ use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 use crate::record::TopicDefinition;
 use crate::state::{
     ChangeIds, Dirty, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Producers,
-    SplitState, StableEntry, TypeGuards, VnodeState,
+    RowNumbers, SplitState, StableEntry, TypeGuards, VnodeState,
 };
 use crate::store::Manifest;
 
@@ -35,12 +35,13 @@ impl Header {
 }
 
 /// Places in the log, as they were when the checkpoint was taken.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Marks {
     /// Version after the last record of a kind that topics show.
     pub(crate) shown_end: Version,
     /// From where on the log survives retention.
     pub(crate) keep: Option<KeepVersion>,
+    pub(crate) rows: RowNumbers,
 }
 
 /// Entries by key; `None` for one that is gone.
@@ -107,7 +108,11 @@ impl Snapshot {
             |key: &(TableUid, SchemaVersion)| (*key, state.stables.schemas.stored(key.0, key.1).cloned());
         let group = |key: &GroupKey| (key.clone(), state.groups.get(key.0, &key.1).cloned());
         Self {
-            marks: Some(Marks { shown_end: state.shown_end(), keep: state.keep_version() }),
+            marks: Some(Marks {
+                shown_end: state.shown_end(),
+                keep: state.keep_version(),
+                rows: state.rows.clone(),
+            }),
             split: state.split.clone(),
             producers: state.producers.clone(),
             change_ids: state.change_ids.clone(),

@@ -13,8 +13,8 @@ use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
 use crate::state::{
-    ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics,
-    TypeGuards,
+    ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Producers, RowNumbers, SplitState, Stables,
+    Tables, Topics, TypeGuards,
 };
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
@@ -31,6 +31,7 @@ pub(super) const FORMAT_KEY: &str = "format";
 const SHOWN_END_KEY: &str = "shown_end";
 const HEADER_KEY: &str = "header";
 const KEEP_KEY: &str = "keep";
+const ROWS_KEY: &str = "rows";
 const SPLIT_KEY: &str = "split";
 const PRODUCERS_KEY: &str = "producers";
 const CHANGES_KEY: &str = "changes";
@@ -45,6 +46,7 @@ pub(crate) struct Contents {
     pub(super) format: u64,
     pub(super) shown_end: Option<Version>,
     pub(super) keep: Option<KeepVersion>,
+    pub(super) rows: Option<RowNumbers>,
     pub(crate) split: SplitState,
     pub(super) producers: Producers,
     pub(super) change_ids: ChangeIds,
@@ -103,6 +105,7 @@ impl Reader {
             format: self.format,
             shown_end: self.shown_end,
             keep,
+            rows: self.header_entry(ROWS_KEY)?,
             split: self.header_entry(SPLIT_KEY)?.unwrap_or_default(),
             producers: self.header_entry(PRODUCERS_KEY)?.unwrap_or_default(),
             change_ids: self.header_entry(CHANGES_KEY)?.unwrap_or_default(),
@@ -147,6 +150,7 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
         if let Some(marks) = &snapshot.marks {
             about.insert(SHOWN_END_KEY, marks.shown_end.0).map_err(of_redb)?;
             put(&write, HEADER, [(KEEP_KEY, marks.keep.as_ref())])?;
+            put(&write, HEADER, [(ROWS_KEY, Some(&marks.rows))])?;
         }
     }
     let Snapshot { tables, stables, schemas, gone, groups, topics, .. } = snapshot;

@@ -32,6 +32,8 @@ pub struct Digest {
     pub rows: u64,
     /// Covers schemas, table names, tags and rows. It is not cryptographic, and may change between releases.
     pub hash: u64,
+    /// The number of the next row that is written.
+    pub next_row: u64,
 }
 
 /// Computes a digest in steps. Holds one chunk of tables and one scan at a time.
@@ -48,7 +50,7 @@ pub(crate) struct Digester {
 
 impl Digester {
     pub(crate) fn new(state: Arc<RwLock<VnodeState>>, view: Arc<CheckView>) -> Self {
-        let digest = Digest { version: view.version, tables: 0, rows: 0, hash: 0 };
+        let digest = Digest { version: view.version, tables: 0, rows: 0, hash: 0, next_row: view.next_row };
         Self { state, view, digest, next_table: Some(TableUid(0)), unread: BTreeMap::new(), scan: None }
     }
 

@@ -3,11 +3,13 @@
 use model::{Code, Error, Result, TopicId, TypeCheck, Version};
 use wal::Kind;
 
-use super::{Checked, CommitRequest, Context, OwnerChange, SnapshotCommit, TopicDdl};
+use super::{
+    Checked, CommitRequest, Context, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, TopicDdl,
+};
 use crate::record::{
     Fence, OffsetRecord, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord,
 };
-use crate::state::VnodeState;
+use crate::state::{Committed, VnodeState};
 
 pub(crate) fn topic(state: &VnodeState, ddl: TopicDdl) -> Result<Option<Checked>> {
     let is_known = |new: &TopicDefinition| {
@@ -58,8 +60,9 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) 
         state.groups.get(topic, &group).filter(|group_state| group_state.is_owned_by(consumer, epoch));
     let group_state = group_state.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
     let is_stored = group_state.committed.as_ref().is_some_and(|last| last.offset == offset);
+    let is_row = group_state.committed.as_ref().is_some_and(|last| last.rows.is_some());
     if !group_state.is_next_commit(consumer, sequence)
-        || (is_idle && is_stored && group_state.snapshot.is_none())
+        || (is_idle && is_stored && !is_row && group_state.snapshot.is_none())
     {
         return Ok(None);
     }
@@ -70,6 +73,36 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) 
         return Err(beyond_end(offset, end));
     }
     let record = OffsetRecord::Commit { topic, group, offset, consumer, epoch, sequence };
+    Checked::new(Kind::Offset, record.encode()).map(Some)
+}
+
+/// Like [`commit`], for a row that the record at `offset` holds.
+pub(crate) fn commit_row(
+    state: &VnodeState,
+    request: RowCommit,
+    offset: Version,
+    is_idle: bool,
+) -> Result<Option<Checked>> {
+    let RowCommit { topic, group, consumer, epoch, sequence, row, metadata } = request;
+    if metadata.len() > ROW_METADATA_BYTES_MAX {
+        let what = format_args!("offset metadata is too long: group={group} bytes={}", metadata.len());
+        return Err(Error::with(Code::BadRequest, what)
+            .hint(format!("store at most {ROW_METADATA_BYTES_MAX} bytes with an offset")));
+    }
+    let group_state =
+        state.groups.get(topic, &group).filter(|group_state| group_state.is_owned_by(consumer, epoch));
+    let group_state = group_state.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
+    // The last row can be followed by Meta and Delete records, which would count as the group's lag.
+    let is_stored = |last: &Committed| {
+        last.rows.as_ref().is_some_and(|rows| rows.row == Some(row) && rows.metadata == metadata)
+            && (row < state.rows.next() || last.offset >= state.shown_end())
+    };
+    if !group_state.is_next_commit(consumer, sequence)
+        || (is_idle && group_state.committed.as_ref().is_some_and(is_stored))
+    {
+        return Ok(None);
+    }
+    let record = OffsetRecord::CommitRow { topic, group, offset, consumer, epoch, sequence, row, metadata };
     Checked::new(Kind::Offset, record.encode()).map(Some)
 }
 

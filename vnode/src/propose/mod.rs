@@ -1,6 +1,6 @@
 //! Validates requests and appends them to the WAL. Each vnode has one proposer. It checks a request against the applied
 //! state and its own proposals in flight, assigns the values that must be equal on every replica (table ids, schema
-//! version, receive time), and queues the record. Applying a record then cannot fail.
+//! version, row numbers, receive time), and queues the record. Applying a record then cannot fail.
 //!
 //! Writes and commits are pipelined: the lock is held from validation until the record is queued, not until it is
 //! applied. Their only effect on later validation is the child tables that they create, which the `overlay` tracks
@@ -45,8 +45,8 @@ pub(crate) use proposer::{AcceptedWrite, Proposer};
 pub(crate) use record_builder::RecordBuilder;
 pub use request::{
     ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
-    DropTable, NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest,
-    TopicDdl, WriteOutcome, WriteRequest,
+    DropTable, NewChildren, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, StableDdl,
+    TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub(crate) use rows::ticks;
 pub(crate) use schema_blocks::SchemaBlocks;

@@ -73,6 +73,10 @@ struct Pipeline {
     generated: GeneratedTimes,
     /// The value of [`VnodeState::own_records`] once everything that was queued in this term is applied.
     queued: u64,
+    /// The number of the first row of the next Data record.
+    next_row: u64,
+    /// The WAL could not be written at opening, so its padding may have yet to move the row numbers.
+    may_be_unpadded: bool,
     /// An exclusive record may be in flight, because its caller was cancelled. Nothing may be validated until it is
     /// applied.
     is_exclusive: bool,
@@ -203,13 +207,14 @@ impl Proposer {
         clock: Arc<dyn Clock>,
         flush_trigger: Arc<FlushTrigger>,
     ) -> Self {
+        let pipeline = Pipeline { may_be_unpadded: group.failure().is_some(), ..Pipeline::default() };
         Self {
             vgroup,
             group,
             state,
             database: RwLock::new(database),
             clock,
-            pipeline: Arc::default(),
+            pipeline: Arc::new(Mutex::new(pipeline)),
             recovery: Arc::default(),
             flush_trigger,
             is_dropped: AtomicBool::new(false),
@@ -315,6 +320,11 @@ impl Proposer {
                 return self.confirm_leadership(context.term, Err(error)).await;
             }
         };
+        if pipeline.may_be_unpadded {
+            self.group.make_writable().await.map_err(|error| self.report_error(error))?;
+            pipeline.next_row = self.state.read().rows.next();
+            pipeline.may_be_unpadded = false;
+        }
         if !request.generated.is_empty() {
             Self::assigner(&mut pipeline, &context).write(request, &mut resolved)?;
         }
@@ -336,13 +346,15 @@ impl Proposer {
         let children = std::mem::take(&mut write.children);
         let mut record = RecordBuilder::default();
         record.add(write);
-        let queued = |pipeline: &mut Pipeline, queued: Result<Queued>| {
+        let (first_row, rows) = (pipeline.next_row, record.rows());
+        let queued = move |pipeline: &mut Pipeline, queued: Result<Queued>| {
             if queued.is_ok() {
+                pipeline.next_row = first_row.saturating_add(rows);
                 children.into_iter().for_each(|(name, child)| pipeline.overlay.add(name, child));
             }
             queued
         };
-        self.queue(pipeline, record.checked()?, queued).await?.1
+        self.queue(pipeline, record.checked(first_row)?, queued).await?.1
     }
 
     /// Adds a write to the batch. The first write of a batch spawns the task that flushes it.
@@ -387,8 +399,10 @@ impl Proposer {
             return Ok(pipeline);
         }
         let WriteBatch { record, children, replies, .. } = pipeline.batch.take();
+        let (first_row, rows) = (pipeline.next_row, record.rows());
         let on_queued = move |pipeline: &mut Pipeline, queued: Result<Queued>| match queued {
             Ok(queued) => {
+                pipeline.next_row = first_row.saturating_add(rows);
                 tokio::spawn(async move {
                     let outcome = queued.outcome().await;
                     for reply in replies {
@@ -401,7 +415,7 @@ impl Proposer {
                 WriteBatch { replies, ..WriteBatch::default() }.reject(&error);
             }
         };
-        match record.checked() {
+        match record.checked(first_row) {
             Ok(checked) => self.queue(pipeline, checked, on_queued).await.map(|(pipeline, ())| pipeline),
             Err(error) => {
                 on_queued(&mut pipeline, Err(error));
@@ -694,6 +708,7 @@ impl Proposer {
         pipeline.ids.clear();
         let state = self.state.read();
         pipeline.queued = state.own_records();
+        pipeline.next_row = state.rows.next();
         pipeline.generated.clone_from(&state.generated);
         pipeline.received_ns = state.received_ns();
         (pipeline.is_recovering, pipeline.is_exclusive) = (false, false);

@@ -59,12 +59,17 @@ impl RecordBuilder {
         }
     }
 
-    /// Encodes the record.
-    pub(crate) fn checked(mut self) -> Result<Checked> {
+    /// How many row numbers the record takes.
+    pub(crate) fn rows(&self) -> u64 {
+        self.blocks.iter().map(|block| u64::from(block.rows())).sum()
+    }
+
+    /// Encodes the record, with rows that are numbered from `first_row`.
+    pub(crate) fn checked(mut self, first_row: u64) -> Result<Checked> {
         self.schemas.sort_unstable_by_key(|schema| schema.key);
         self.schemas.dedup_by_key(|schema| schema.key);
         let blocks = self.blocks.into_iter().map(BlockBuilder::finish).collect::<Result<_>>()?;
-        let body = DataRecord { writes: self.writes, blocks }.encode()?;
+        let body = DataRecord { first_row: Some(first_row), writes: self.writes, blocks }.encode()?;
         Ok(Checked { kind: Kind::Data, flags: 0, body, schemas: self.schemas })
     }
 }

@@ -342,6 +342,28 @@ pub struct CommitRequest {
     pub snapshot: Option<SnapshotCommit>,
 }
 
+/// The longest [`RowCommit::metadata`].
+pub const ROW_METADATA_BYTES_MAX: usize = 4_096;
+
+/// A commit of a row number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowCommit {
+    /// Topic.
+    pub topic: TopicId,
+    /// Group.
+    pub group: String,
+    /// The committing consumer.
+    pub consumer: ConsumerId,
+    /// Its fencing token.
+    pub epoch: Epoch,
+    /// See [`CommitRequest::sequence`].
+    pub sequence: u64,
+    /// The number of the next row to deliver. That row may have expired, or not be written yet.
+    pub row: u64,
+    /// Text that the client stores with the offset.
+    pub metadata: String,
+}
+
 /// What a commit does in snapshot mode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotCommit {

@@ -1,7 +1,7 @@
 //! Data: one or more writes, the tables that they made, and their rows.
 //!
 //! ```text
-//! u8 format | varint writes
+//! u8 format | varint number of the first row | varint writes
 //! per write:  i64 receive time | varint affected rows | u8 flags (bit 0: replicated, bit 1: id, bit 2: mark)
 //!             [u64 producer | varint sequence] [varint mark]
 //!             varint length, that many bytes of postcard: tables made by this write (length 0: none)
@@ -14,8 +14,8 @@
 //! then per block, on 64 bytes: the frame (see proto::frame)
 //! ```
 //!
-//! All descriptors come first, so that a reader sees whose rows these are before it touches a frame. Format 1 had the
-//! blocks of each write behind it and no shares; it is still read.
+//! All descriptors come first, so that a reader sees whose rows these are before it touches a frame. Older formats are
+//! still read. Format 2 has no row number. Format 1 also has no shares, and the blocks of each write follow that write.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -31,7 +31,8 @@ use super::meta::NewTable;
 use super::{RecordError, small};
 use crate::block::{BlockRun, RowBlock};
 
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
+const FORMAT_UNNUMBERED: u8 = 2;
 const FORMAT_BLOCKS_BY_WRITE: u8 = 1;
 const WRITE_REPLICATED: u8 = 1;
 const WRITE_HAS_ID: u8 = 2;
@@ -45,6 +46,9 @@ const FRAME_ALIGN: usize = 64;
 /// Body of a Data record.
 #[derive(Clone, Debug, Default)]
 pub struct DataRecord {
+    /// The number of its first row in the vgroup. The others follow in the order of the blocks. `None` in a record of an
+    /// earlier release.
+    pub first_row: Option<u64>,
     /// In the order they were received.
     pub writes: Vec<WriteRecord>,
     /// Rows of all writes. Of two rows with one key that of the later block wins.
@@ -100,6 +104,8 @@ pub struct Share {
 /// Everything of a Data record but its rows.
 #[derive(Clone, Debug)]
 pub struct DataHeader {
+    /// See [`DataRecord::first_row`].
+    pub first_row: Option<u64>,
     /// In the order they were received.
     pub writes: Vec<WriteRecord>,
     /// Descriptors of the blocks.
@@ -136,7 +142,13 @@ impl DataRecord {
     /// When a column's type cannot lie in a log, or a block's runs or shares do not rise.
     pub fn encode(&self) -> Result<Bytes, RecordError> {
         let mut out = Vec::with_capacity(self.size_hint());
-        out.push(FORMAT);
+        match self.first_row {
+            Some(first_row) => {
+                out.push(FORMAT);
+                put_varint(first_row, &mut out);
+            }
+            None => out.push(FORMAT_UNNUMBERED),
+        }
         put_varint(self.writes.len() as u64, &mut out);
         for write in &self.writes {
             write.put(&mut out)?;
@@ -171,7 +183,7 @@ impl DataRecord {
             values + 8 * columns.len() + 4 * runs.len() + 8 * block.shares.len() + 96
         });
         let ids = self.writes.iter().filter(|write| write.id.is_some()).count();
-        blocks.sum::<usize>() + 24 * self.writes.len() + WRITE_ID_BYTES_MAX * ids + 16
+        blocks.sum::<usize>() + 24 * self.writes.len() + WRITE_ID_BYTES_MAX * ids + 26
     }
 
     /// Reads a body with all its rows. Their buffers are shared with `body`.
@@ -179,12 +191,12 @@ impl DataRecord {
     /// # Errors
     /// When the bytes are none.
     pub fn decode(body: &Bytes) -> Result<Self, RecordError> {
-        let DataHeader { writes, blocks } = DataHeader::decode(body)?;
+        let DataHeader { first_row, writes, blocks } = DataHeader::decode(body)?;
         let blocks = blocks.into_iter().map(|block| {
             let rows = block.rows(body)?;
             Ok(SharedBlock { rows, shares: block.shares, is_generated: block.is_generated })
         });
-        Ok(Self { writes, blocks: blocks.collect::<Result<_, RecordError>>()? })
+        Ok(Self { first_row, writes, blocks: blocks.collect::<Result<_, RecordError>>()? })
     }
 }
 
@@ -290,9 +302,11 @@ impl DataHeader {
     pub fn decode(body: &Bytes) -> Result<Self, RecordError> {
         let mut cursor = Cursor::new(body);
         let format = cursor.u8()?;
-        if !matches!(format, FORMAT | FORMAT_BLOCKS_BY_WRITE) {
-            return Err(RecordError::Format(format));
-        }
+        let first_row = match format {
+            FORMAT => Some(cursor.varint()?),
+            FORMAT_UNNUMBERED | FORMAT_BLOCKS_BY_WRITE => None,
+            _ => return Err(RecordError::Format(format)),
+        };
         let count = cursor.count()?;
         let (mut writes, mut blocks) = (Vec::with_capacity(count), Vec::new());
         for write in (0_u32..).take(count) {
@@ -312,7 +326,7 @@ impl DataHeader {
         if at > body.len() && !blocks.is_empty() {
             return Err(RecordError::Truncated { at, have: body.len() });
         }
-        Ok(Self { writes, blocks })
+        Ok(Self { first_row, writes, blocks })
     }
 
     /// Number of rows over all writes.

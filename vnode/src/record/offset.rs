@@ -79,6 +79,25 @@ pub enum OffsetRecord {
     /// The stored values fit these changes of super tables. Writes must too, until each change is applied or the next such
     /// record replaces the list.
     TypeGuards(Vec<TypeCheck>),
+    /// A commit of a client whose offsets are row numbers.
+    CommitRow {
+        /// Topic.
+        topic: TopicId,
+        /// Group.
+        group: String,
+        /// The version that holds the row, or the end of the WAL if it is not written yet.
+        offset: Version,
+        /// Who commits.
+        consumer: ConsumerId,
+        /// Under which ownership.
+        epoch: Epoch,
+        /// As in [`Self::Commit`].
+        sequence: u64,
+        /// The number of the next row to deliver.
+        row: u64,
+        /// Text that the client stores with the offset.
+        metadata: String,
+    },
 }
 
 /// Timestamps that were generated for a table, or that its only replica may generate without another record.

@@ -20,6 +20,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct CheckView {
     pub(crate) version: Version,
+    pub(crate) next_row: u64,
     pub(crate) store: StoreSnapshot,
     pub(crate) stables: Vec<Arc<StableInfo>>,
     /// Of super tables and normal tables.
@@ -81,7 +82,8 @@ impl VnodeState {
         let owners = stables.iter().map(|stable| stable.uid).chain(self.tables.normal_from(TableUid(0)));
         let schemas =
             owners.filter_map(|owner| Some((owner, Arc::clone(self.current_schema(owner)?)))).collect();
-        let view = CheckView { version, store: self.store.snapshot(), stables, schemas };
+        let view =
+            CheckView { version, next_row: self.rows.next(), store: self.store.snapshot(), stables, schemas };
         self.checks.add(Arc::new(view));
     }
 }

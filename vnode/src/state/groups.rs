@@ -38,6 +38,24 @@ pub struct Committed {
     pub consumer: ConsumerId,
     /// With which number.
     pub sequence: u64,
+    /// Set if the client has committed a row number. `offset` is then the version that holds that row.
+    pub rows: Option<RowMark>,
+}
+
+/// What a client whose offsets are row numbers has committed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowMark {
+    /// The next row to deliver. `None` once the offset has been moved past expired records that the topic hides.
+    pub row: Option<u64>,
+    /// The client's text.
+    pub metadata: String,
+}
+
+impl Committed {
+    /// The committed row number.
+    pub(crate) fn row(&self) -> Option<u64> {
+        self.rows.as_ref()?.row
+    }
 }
 
 impl GroupState {
@@ -54,10 +72,11 @@ impl GroupState {
         self.committed.as_ref().is_none_or(|last| last.consumer != consumer || last.sequence < sequence)
     }
 
-    /// The committed offset, unless the group has an owner or reads a snapshot.
+    /// The committed offset, unless the group reads a snapshot or has an owner that passes hidden records by itself. One
+    /// that commits rows does not: its readers have no group.
     pub(crate) fn idle_offset(&self) -> Option<Version> {
-        let committed = self.committed.as_ref().filter(|_| self.owner.is_none() && self.snapshot.is_none());
-        committed.map(|committed| committed.offset)
+        let committed = self.committed.as_ref().filter(|_| self.snapshot.is_none())?;
+        (self.owner.is_none() || committed.rows.is_some()).then_some(committed.offset)
     }
 
     /// Whether a change of owner is news. One with an older epoch has been overtaken, one with the same is a retry.
@@ -96,7 +115,7 @@ impl Groups {
     }
 
     /// Every group with its topic and name.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (TopicId, &str, &GroupState)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (TopicId, &str, &GroupState)> {
         let topics = self.by_topic.iter();
         topics
             .flat_map(|(topic, groups)| groups.iter().map(move |(name, held)| (*topic, name.as_str(), held)))
@@ -130,20 +149,25 @@ impl Groups {
         state.hold_ns = state.hold_ns.map(|_| time_ns);
     }
 
-    pub(super) fn commit(
-        &mut self,
-        topic: TopicId,
-        group: &str,
-        epoch: Epoch,
-        Committed { offset, consumer, sequence }: Committed,
-    ) {
+    /// Ends the hold that a snapshot has left, if the group has committed everything before `end`.
+    pub(super) fn release_hold_at(&mut self, topic: TopicId, group: &str, end: Version) {
+        let has_caught_up = |state: &GroupState| {
+            state.hold_ns.is_some() && state.snapshot.is_none() && state.resume_point() >= Some(end)
+        };
+        if self.get(topic, group).is_some_and(has_caught_up) {
+            self.entry(topic, group).hold_ns = None;
+        }
+    }
+
+    pub(super) fn commit(&mut self, topic: TopicId, group: &str, epoch: Epoch, committed: Committed) {
+        let Committed { consumer, sequence, .. } = committed;
         // The proposer has checked this; checked again, since what follows from the log must not depend on who wrote it.
         let is_current = self.get(topic, group).is_some_and(|state| {
             state.is_owned_by(consumer, epoch) && state.is_next_commit(consumer, sequence)
         });
         if is_current {
             let state = self.entry(topic, group);
-            state.committed = Some(Committed { offset, consumer, sequence });
+            state.committed = Some(committed);
             state.start = None;
             state.snapshot = None;
         }
@@ -161,6 +185,9 @@ impl Groups {
             && let Some(committed) = &mut self.entry(topic, group).committed
         {
             committed.offset = hidden.end;
+            if let Some(rows) = &mut committed.rows {
+                rows.row = None;
+            }
         }
     }
 
@@ -189,7 +216,8 @@ mod tests {
     }
 
     fn commit(groups: &mut Groups, consumer: u64, epoch: u64, sequence: u64, offset: u64) -> Option<Version> {
-        let committed = Committed { offset: Version(offset), consumer: ConsumerId(consumer), sequence };
+        let committed =
+            Committed { offset: Version(offset), consumer: ConsumerId(consumer), sequence, rows: None };
         groups.commit(T, "g", Epoch(epoch), committed);
         groups.get(T, "g").and_then(|state| state.committed.as_ref()).map(|committed| committed.offset)
     }

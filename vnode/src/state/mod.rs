@@ -13,6 +13,7 @@ mod forgotten;
 mod generated;
 mod groups;
 mod producers;
+mod row_numbers;
 mod schemas;
 mod snapshots;
 mod split;
@@ -36,8 +37,8 @@ use wal::Kind;
 use crate::flush_trigger::FlushTrigger;
 use crate::record::meta::all_tags;
 use crate::record::{
-    ChangeHeader, DataRecord, DeleteRecord, DeleteScope, Fence, MetaRecord, NewTable, NewTableKind,
-    OffsetRecord, OrderHeader, OwnerRecord, RecordError, ReservedTime, TopicRecord,
+    ChangeHeader, DataRecord, DeleteRecord, DeleteScope, Fence, JumpRecord, MetaRecord, NewTable,
+    NewTableKind, OffsetRecord, OrderHeader, OwnerRecord, RecordError, ReservedTime, TopicRecord,
 };
 use crate::store::{DeleteScope as Hidden, Store};
 
@@ -48,8 +49,10 @@ pub(crate) use fences::Fences;
 pub(crate) use forgotten::ForgottenIds;
 pub use generated::GENERATED_AHEAD_MAX_NS;
 pub(crate) use generated::{GeneratedTimes, TimeSpan, table_key, ticks_of};
-pub use groups::{Committed, GroupKey, GroupState, Groups};
+pub use groups::{Committed, GroupKey, GroupState, Groups, RowMark};
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
+pub use row_numbers::RowNumbers;
+pub(crate) use row_numbers::{JUMP_ROWS, RowGap};
 pub use schemas::Schemas;
 pub(crate) use snapshots::HOLD_IDLE_NS;
 pub use snapshots::SnapshotState;
@@ -80,6 +83,8 @@ pub struct VnodeState {
     pub groups: Groups,
     /// Topics.
     pub topics: Topics,
+    /// The counter of rows.
+    pub rows: RowNumbers,
     pub(crate) store: Store,
     pub(crate) dirty: Dirty,
     pub(crate) split: SplitState,
@@ -114,6 +119,7 @@ impl VnodeState {
             tables: Tables::default(),
             groups: Groups::default(),
             topics: Topics::default(),
+            rows: RowNumbers::starting_at(applied.next()),
             store,
             dirty: Dirty::default(),
             split: SplitState::default(),
@@ -236,12 +242,15 @@ impl VnodeState {
                 self.groups.renew_hold(record.topic, &record.group, time_ns);
             }
             Kind::Topic => self.apply_topic(TopicRecord::decode(body)?),
+            Kind::Noop if !body.is_empty() => self.rows.skip_to(JumpRecord::decode(body)?.next_row),
             _ => {}
         }
         Ok(())
     }
 
     fn apply_data(&mut self, version: Version, time_ns: i64, record: DataRecord) {
+        let rows = record.blocks.iter().map(|block| block.rows.rows() as u64).sum();
+        self.rows.add(version, record.first_row, rows);
         for write in record.writes {
             if let Some(id) = write.id {
                 self.producers.record(id, version);
@@ -401,7 +410,17 @@ impl VnodeState {
     fn apply_offset(&mut self, version: Version, time_ns: i64, record: OffsetRecord) {
         match record {
             OffsetRecord::Commit { topic, group, offset, consumer, epoch, sequence } => {
-                self.groups.commit(topic, &group, epoch, Committed { offset, consumer, sequence });
+                self.groups.commit(
+                    topic,
+                    &group,
+                    epoch,
+                    Committed { offset, consumer, sequence, rows: None },
+                );
+            }
+            OffsetRecord::CommitRow { topic, group, offset, consumer, epoch, sequence, row, metadata } => {
+                let rows = Some(RowMark { row: Some(row), metadata });
+                self.groups.commit(topic, &group, epoch, Committed { offset, consumer, sequence, rows });
+                self.groups.release_hold_at(topic, &group, self.shown_end);
             }
             OffsetRecord::Start { topic, group, at } => self.groups.start(topic, &group, at),
             OffsetRecord::Pass { topic, group, from, to } => self.groups.pass(topic, &group, from..to),
@@ -549,6 +568,11 @@ impl raft::StateMachine for VnodeState {
             self.flush_trigger.request();
         }
         is_full
+    }
+
+    /// A repair can discard earlier jumps, and the new numbers must lie beyond those too.
+    fn padding_note(&self, terms: u64) -> Bytes {
+        self.jump_by(JUMP_ROWS.saturating_mul(terms))
     }
 }
 

@@ -63,7 +63,7 @@ impl VnodeState {
         let sequence = sequence.or(last.map(|last| last.sequence)).unwrap_or_default();
         match step {
             SnapshotStep::Begin => {
-                held.committed = Some(Committed { offset: at, consumer, sequence });
+                held.committed = Some(Committed { offset: at, consumer, sequence, rows: None });
                 held.start = None;
                 // A sealed vnode keeps its rows only for snapshots that began earlier. Its children serve the others.
                 if !is_sealed || held.snapshot.is_some() {
@@ -73,7 +73,7 @@ impl VnodeState {
                 }
             }
             SnapshotStep::Commit { version, cursor } => {
-                held.committed = Some(Committed { offset: version, consumer, sequence });
+                held.committed = Some(Committed { offset: version, consumer, sequence, rows: None });
                 held.hold_ns = Some(time_ns);
                 let unfinished = held.snapshot.take().filter(|_| cursor != SnapshotCursor::End);
                 held.snapshot = unfinished.map(|snapshot| SnapshotState { cursor, ..snapshot });

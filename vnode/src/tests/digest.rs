@@ -44,6 +44,7 @@ async fn replicas_agree_whatever_their_files_and_options_until_one_loses_a_row()
     let version = leader.begin_check().await.unwrap();
     let expected = leader.digest(version).await.unwrap();
     assert_eq!((expected.version, expected.tables, expected.rows), (version, 2, 5));
+    assert_eq!(expected.next_row, 12);
     for (_, vnode) in cluster.vnodes.iter().filter(|(node, _)| **node != leader_node) {
         assert_eq!(vnode.digest(version).await.unwrap(), expected);
     }

@@ -9,8 +9,8 @@ use model::{Result, TableSchema};
 use super::Header;
 use crate::record::TopicDefinition;
 use crate::state::{
-    ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Producers, SplitState, StableEntry,
-    TableEntry, TypeGuards,
+    ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Producers, RowNumbers, SplitState,
+    StableEntry, TableEntry, TypeGuards,
 };
 
 /// The format that this version writes. All values of a file have the same format.
@@ -64,6 +64,7 @@ entry!(SplitState, pb::SplitState);
 entry!(Producers, pb::Producers);
 entry!(ChangeIds, pb::ChangeIds);
 entry!(GeneratedTimes, pb::GeneratedTimes);
+entry!(RowNumbers, pb::RowNumbers);
 entry!(Fences, pb::Fences);
 entry!(TypeGuards, pb::TypeGuards);
 
@@ -93,6 +94,7 @@ mod tests {
                 "ChangeIds" => check::<ChangeIds>(&golden),
                 "GeneratedTimes" => check::<GeneratedTimes>(&golden),
                 "TypeGuards" => check::<TypeGuards>(&golden),
+                "RowNumbers" => check::<RowNumbers>(&golden),
                 "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),
             }

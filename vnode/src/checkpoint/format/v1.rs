@@ -56,7 +56,7 @@ frozen!(struct GroupState => state::GroupState {
     committed: Option<Committed>,
     start: Option<u64>,
 } with { snapshot: None, hold_ns: None, was_new_at_split: false });
-frozen!(struct Committed => state::Committed { offset: u64, consumer: u64, sequence: u64 });
+frozen!(struct Committed => state::Committed { offset: u64, consumer: u64, sequence: u64 } with { rows: None });
 frozen!(struct StableEntry => state::StableEntry {
     info: StableInfo,
     tags_since: u32,

@@ -54,7 +54,10 @@ message!(
         pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split }
 );
 message!(state::SnapshotState = pb::SnapshotState { version, cursor, schemas });
-message!(state::Committed = pb::Committed { offset, consumer, sequence });
+message!(state::Committed = pb::Committed { offset, consumer, sequence, rows });
+message!(state::RowMark = pb::RowMark { row, metadata });
+message!(state::RowNumbers = pb::RowNumbers { next, numbered_from, data_end, gaps });
+message!(state::RowGap = pb::RowGap { first, next });
 message!(state::StableEntry = pb::StableEntry { info, tags_since, dropped_at });
 message!(state::TableEntry = pb::TableEntry { info, tags_schema, since, older, dropped_at });
 message!(state::OlderTags = pb::OlderTags { since, tags, tags_schema });

@@ -29,6 +29,7 @@ fn lone_row() -> DataRecord {
         creates: vec![],
     };
     DataRecord {
+        first_row: None,
         writes: vec![write],
         blocks: vec![SharedBlock { rows, shares: vec![Share { write: 0, end: 1 }], is_generated: false }],
     }
@@ -53,7 +54,7 @@ fn room_is_made_for_the_rows_and_not_for_their_message() {
 }
 
 fn several_writes() -> DataRecord {
-    let mut record = lone_row();
+    let mut record = DataRecord { first_row: Some(1 << 40), ..lone_row() };
     let create = NewTable {
         uid: TableUid::issued(2, 5).unwrap(),
         name: "d\"5".into(),
@@ -101,7 +102,7 @@ fn several_writes() -> DataRecord {
 }
 
 fn assert_same(one: &DataRecord, other: &DataRecord) {
-    assert_eq!(one.writes, other.writes);
+    assert_eq!((one.first_row, &one.writes), (other.first_row, &other.writes));
     assert_eq!(one.blocks.len(), other.blocks.len());
     for (a, b) in one.blocks.iter().zip(&other.blocks) {
         assert_eq!(a.shares, b.shares);
@@ -144,7 +145,7 @@ fn golden_bytes_of_a_write_with_a_mark() {
 
 #[test]
 fn a_lone_row_stays_small() {
-    let body = lone_row().encode().unwrap();
+    let body = DataRecord { first_row: Some(u64::MAX), ..lone_row() }.encode().unwrap();
     assert!(64 + body.len() <= 192, "header and body take {} bytes", 64 + body.len());
     assert!(wal::record_bytes(body.len()) <= 192, "{}", wal::record_bytes(body.len()));
 }
@@ -163,10 +164,14 @@ fn lone_row_descriptor(format: u8) -> Vec<u8> {
 
 #[test]
 fn bytes_on_disk_stay() {
-    let body = lone_row().encode().unwrap();
-    let expected = lone_row_descriptor(2);
-    assert_eq!(body[..expected.len()], expected[..]);
-    assert_eq!(body.len(), 64 + 44);
+    let mut numbered = lone_row_descriptor(3);
+    numbered.splice(1..1, [0xac, 2]);
+    for (first_row, expected) in [(None, lone_row_descriptor(2)), (Some(300), numbered)] {
+        let body = DataRecord { first_row, ..lone_row() }.encode().unwrap();
+        assert_eq!(body[..expected.len()], expected[..]);
+        assert_eq!(body.len(), 64 + 44);
+        assert_eq!(DataHeader::decode(&body).unwrap().first_row, first_row);
+    }
 }
 
 #[test]
