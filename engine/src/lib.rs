@@ -68,8 +68,8 @@ pub use select::{ColumnDescription, RelationDescription, SchemaDescription, Sche
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::{
-    GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart, TopicStatus,
-    TopicTail, VgroupProgress,
+    GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart,
+    TopicRowReader, TopicStatus, TopicTail, VgroupProgress,
 };
 #[doc(hidden)] // Public for the simulation of consumer groups.
 pub use subscription::{assignment as assignment_to_wire, message as message_to_wire, position_report};
@@ -77,7 +77,11 @@ pub use system::{
     ClusterOverview, ClusterStatistics, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview,
 };
 pub use system::{TableDescription, TablePage, TableSearch, TableSet, TableType};
-pub use vnode::subscribe::{Batch as TopicBatch, Block as TopicBlock, Read as TopicRead};
+pub use vnode::subscribe::{
+    Batch as TopicBatch, Block as TopicBlock, NumberedBlock, Read as TopicRead, RowBatch, RowBounds,
+    RowPosition, RowRequest, RowSearch,
+};
+pub use vnode::{ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
 pub use write::{
     LoadProgress, PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite,
     StartedWrite, WriteTarget,

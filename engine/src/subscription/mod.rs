@@ -5,6 +5,7 @@
 //! into the stream's `outbox`, as far as the client's credit allows. `split_order` holds back the children of a split vgroup.
 //!
 //! `status`, `tail` and `reset` serve operators, who inspect topics and groups without being consumers.
+//! `row_reader` reads by row number, for consumers that keep their own position.
 
 mod membership;
 mod offsets;
@@ -12,6 +13,8 @@ mod outbox;
 mod pace;
 mod reader;
 mod reset;
+mod row_offsets;
+mod row_reader;
 mod schemas;
 mod service;
 mod split_order;
@@ -21,6 +24,7 @@ mod tail;
 mod wire;
 
 pub use reset::{ResetOffset, ResetTarget};
+pub use row_reader::TopicRowReader;
 pub use service::Subscriptions;
 pub use status::{GroupManager, GroupStatus, GroupVgroup, TopicStatus, VgroupProgress};
 pub use tail::{TailStart, TopicTail};

@@ -10,6 +10,7 @@ mod names;
 mod plan_cache;
 mod recording;
 mod remote_vnodes;
+mod row_reader;
 mod schemaless;
 mod sessions;
 mod split;

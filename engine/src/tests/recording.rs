@@ -106,8 +106,12 @@ forward! {
     list_normal_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     select_children(request: [TableListRequest]) -> Vec<TableUid>;
     subscribe(request: [SubscribeRequest]) -> Box<dyn TopicReader>;
+    row_reader(topic: [TopicId]) -> Box<dyn RowReader>;
+    find_row(search: [vnode::subscribe::RowSearch]) -> vnode::subscribe::RowPosition;
     commit(commits: [Vec<CommitRequest>]) -> Vec<Result<()>>;
     offsets(group: [&str], topics: [&[TopicId]]) -> Vec<GroupOffsets>;
+    commit_rows(commits: [Vec<vnode::RowCommit>]) -> Vec<Result<Version>>;
+    row_offsets(group: [&str], topics: [&[TopicId]]) -> Vec<Result<Option<vnode::RowOffset>>>;
     since(time_ns: [i64]) -> vnode::subscribe::Since;
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
     topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
