@@ -6,7 +6,9 @@ use std::sync::Arc;
 use model::{ConsumerId, DnodeId, Result, TableUid, Version, VgroupId};
 
 use crate::pb::common::Keep;
-use crate::pb::mnode::{DnodeList, Group, GroupEntry, GroupKey, OptionalConsumer};
+use crate::pb::mnode::{
+    DnodeList, Group, GroupEntry, GroupKey, KafkaPartition, KafkaPartitionList, OptionalConsumer,
+};
 use crate::pb::vnode::{DroppedTables, TableList};
 use crate::{FromStored, ToStored, invalid, required};
 
@@ -45,6 +47,18 @@ impl ToStored<DnodeList> for Vec<DnodeId> {
 impl FromStored<DnodeList> for Vec<DnodeId> {
     fn from_stored(stored: DnodeList) -> Result<Self> {
         Self::from_stored(stored.ids)
+    }
+}
+
+impl<T: ToStored<KafkaPartition>> ToStored<KafkaPartitionList> for Vec<T> {
+    fn to_stored(&self) -> KafkaPartitionList {
+        KafkaPartitionList { partitions: self.iter().map(T::to_stored).collect() }
+    }
+}
+
+impl<T: FromStored<KafkaPartition>> FromStored<KafkaPartitionList> for Vec<T> {
+    fn from_stored(stored: KafkaPartitionList) -> Result<Self> {
+        stored.partitions.into_iter().map(T::from_stored).collect()
     }
 }
 

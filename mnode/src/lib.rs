@@ -1,5 +1,6 @@
-//! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices and sessions, users,
-//! dnodes), where each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
+//! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices and sessions, Kafka
+//! partitions, users, dnodes), where each vgroup is, who consumes what, and the statements that several vnodes must carry
+//! out together.
 //!
 //! It parses no SQL (callers pass specs), reads no rows and serves no socket. Committed offsets belong to the vnodes.
 //! `docs/decisions/0006-fencing-epoch.md` describes how the hand-over of a vgroup is fenced.
@@ -31,8 +32,9 @@ pub use coordinator::{
     PlaceReport, Progress, TopicAssignment, Work,
 };
 pub use node::{
-    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, MissedDrops, Mnode, MnodeOptions, MnodeRestore,
-    PasswordCost, PendingDdl, SettingRow, SubscriptionRow, TopicRow, stored_state,
+    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, KafkaLease, KafkaMember, KafkaMembers, KafkaTerm, Listening,
+    MissedDrops, Mnode, MnodeOptions, MnodeRestore, PasswordCost, PendingDdl, SettingRow, SubscriptionRow,
+    TopicRow, stored_state,
 };
 pub use rebalance::{Assignment, rebalance};
 pub use registry::{ExecutorRow, Executors};
@@ -43,15 +45,16 @@ pub use spec::{
 };
 pub use state::{
     CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode,
-    Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, LostVgroup,
-    Metadata, MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice,
-    MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch,
+    Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, KafkaAddress,
+    KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition, KafkaPartitionState, LostVgroup, Metadata,
+    MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice, MqttFormat,
+    MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch,
     MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe,
     MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance,
     RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables, StreamChange,
     Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
-pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
+pub use vnode_control::{FinalState, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 
 #[cfg(test)]
 mod tests {

@@ -2,9 +2,18 @@
 
 use model::{
     ColumnDef, ColumnId, ColumnStorage, Compression, ConsumerId, DataType, DatabaseOptions, DnodeId,
-    Encoding, Level, VgroupId,
+    Encoding, Level, TopicId, VgroupId,
 };
 use serde::{Deserialize, Serialize};
+
+/// Names a group on a topic. Each is balanced, fenced and shown on its own.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct GroupKey {
+    /// The topic.
+    pub topic: TopicId,
+    /// The group's name.
+    pub group: String,
+}
 
 /// CREATE DATABASE. Ranges of the options are the parser's to check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

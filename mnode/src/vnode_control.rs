@@ -11,7 +11,7 @@ use model::{
 use serde::{Deserialize, Serialize};
 use wal::Watermark;
 
-use crate::spec::{StableChange, TopicKind, TopicMeta};
+use crate::spec::{GroupKey, StableChange, TopicKind, TopicMeta};
 
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +105,15 @@ pub struct OwnerChange {
     pub epoch: Epoch,
     /// The consumer; `None` fences whoever owned it, and says that the group has no members.
     pub owner: Option<ConsumerId>,
+}
+
+/// What Kafka clients need to know of a retired vgroup after its vnode is gone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinalState {
+    /// The number after its last row.
+    pub next_row: u64,
+    /// The groups that have a commit in it.
+    pub groups: Vec<GroupKey>,
 }
 
 /// What the mnode asks of the vnodes.
@@ -223,6 +232,12 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// # Errors
     /// If the vgroup does not serve.
     async fn is_drained(&self, vgroup: VgroupId) -> Result<bool>;
+
+    /// The state of a retired vgroup that is about to be dropped.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState>;
 
     /// Whether a retired vgroup retains records that `group` has yet to read.
     ///

@@ -417,6 +417,9 @@ codes! {
     MqttDefinition = 0x7146, Invalid, false, "invalid MQTT device or mapping", "docs/mqtt.md has the syntax";
     MqttLimit = 0x7147, Limit, false, "MQTT limit reached", "docs/mqtt.md lists the limits";
     MqttTakenOver = 0x7148, State, false, "another connection has taken over the MQTT session", "give each client its own client id";
+    KafkaMappingExists = 0x7160, Exists, false, "Kafka mapping already exists", "choose another name, or drop it first";
+    KafkaMappingNotExist = 0x7161, NotFound, false, "Kafka mapping does not exist", "SHOW KAFKA MAPPINGS lists them";
+    KafkaMappingInvalid = 0x7162, Invalid, false, "invalid Kafka mapping", "docs/kafka.md has the syntax";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

@@ -2,6 +2,7 @@
 
 mod alter;
 mod extend;
+mod kafka;
 mod retype;
 mod retype_readers;
 mod stables;
@@ -21,6 +22,20 @@ use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
+    /// Runs `DROP CONSUMER GROUP IF EXISTS group ON topic`.
+    #[inline(never)]
+    pub fn drop_consumer_group<'a>(
+        &'a self,
+        session: &'a Session,
+        topic: String,
+        group: String,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let statement = Statement::DropConsumerGroup { if_exists: true, force: false, group, topic };
+            self.define(session, &self.context(None, self.time_zone()), statement).await
+        })
+    }
+
     /// Runs a DDL statement, without the notes that [`Self::execute`] adds about affected topics and views.
     #[inline(never)]
     pub fn define<'a>(

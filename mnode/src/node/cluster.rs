@@ -30,7 +30,7 @@ pub(super) use vnode_steps::{create_vgroup, replace_vgroup, split_vgroup};
 
 use super::Inner;
 use super::jobs::bounded;
-use crate::state::{ClusterCommand, Command};
+use crate::state::{ClusterCommand, Command, MnodeState};
 
 /// How often the leader looks for dnodes that came online, and retries a step that failed.
 const POLL: Duration = Duration::from_millis(250);
@@ -128,12 +128,19 @@ impl Inner {
     }
 
     async fn forget_if_drained(&self, vgroup: VgroupId) -> Result<()> {
-        let forget = |drained| ClusterCommand::ForgetRetired { vgroup, drained };
+        let forget = |drained| ClusterCommand::ForgetRetired { vgroup, drained, final_state: None };
         let drained = !self.can_apply(forget(false));
         if drained && !(self.can_apply(forget(true)) && bounded(self.vnodes.is_drained(vgroup)).await?) {
             return Ok(());
         }
-        self.submit_cluster(forget(drained)).await?;
+        let final_state = if self.read(MnodeState::has_kafka_partitions) {
+            let asked = bounded(self.vnodes.final_state(vgroup)).await;
+            // A vgroup that nothing reads is dropped even while it is offline.
+            if drained { Some(asked?) } else { asked.ok() }
+        } else {
+            None
+        };
+        self.submit_cluster(ClusterCommand::ForgetRetired { vgroup, drained, final_state }).await?;
         info!(%vgroup, "retired vgroup dropped");
         Ok(())
     }

@@ -174,6 +174,10 @@ impl VnodeControl for TestVnodes {
         self.call(vgroup, |_| false)
     }
 
+    async fn final_state(&self, vgroup: VgroupId) -> Result<crate::FinalState> {
+        self.call(vgroup, |_| crate::FinalState::default())
+    }
+
     async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {
         self.call(vgroup, |_| false)
     }

@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 use super::password::{DEFAULT_PASSWORD, check_password};
 use super::{DdlOutcome, Inner, Mnode};
 use crate::state::settings::STRONG_PASSWORD;
-use crate::state::{Command, MqttChange, ROOT, TokenOptions, TokenSpec, User};
+use crate::state::{Command, KafkaChange, MqttChange, ROOT, TokenOptions, TokenSpec, User};
 
 /// Users.
 impl Mnode {
@@ -136,6 +136,16 @@ impl Mnode {
     #[inline(never)]
     pub fn change_mqtt<'a>(&'a self, by: &'a str, change: MqttChange) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.submit(Command::Mqtt { by: by.into(), change }).await.map(drop) })
+    }
+
+    /// Changes a Kafka mapping or a dnode's Kafka address, as a super user.
+    ///
+    /// # Errors
+    /// [`Code::KafkaMappingExists`], [`Code::KafkaMappingNotExist`], [`Code::KafkaMappingInvalid`], [`Code::TopicExists`],
+    /// [`Code::NoPrivilege`], or an unknown database or dnode.
+    #[inline(never)]
+    pub fn change_kafka<'a>(&'a self, by: &'a str, change: KafkaChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.submit(Command::Kafka { by: by.into(), change }).await.map(drop) })
     }
 
     /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.

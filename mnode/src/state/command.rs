@@ -9,6 +9,7 @@ use super::changes::Identified;
 use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
+use super::kafka::KafkaChange;
 use super::mqtt::MqttChange;
 use super::mqtt_sessions::MqttSessionBatch;
 use super::rules::RuleChange;
@@ -105,6 +106,8 @@ pub enum Command {
     Mqtt { by: String, change: MqttChange },
     /// Changes of persistent MQTT sessions.
     MqttSessions(MqttSessionBatch),
+    /// A change of the Kafka catalog.
+    Kafka { by: String, change: KafkaChange },
     /// A change of the queues or the rule chains.
     Rules { by: String, change: RuleChange },
     /// CREATE VIEW

@@ -155,6 +155,7 @@ impl MnodeState {
             self.cancel_intents(&info, time_ns, |kind| !matches!(kind, IntentKind::DropVgroups { .. }));
         self.forget_rights(None, Some(info.id));
         self.drop_mqtt_writers_of(&info.name);
+        self.drop_kafka_database(&info);
         if info.name == model::mqtt::DATABASE {
             self.end_all_mqtt_sessions();
         }
@@ -167,6 +168,7 @@ impl MnodeState {
 
     pub(super) fn finish_create_database(&mut self, info: Arc<DatabaseInfo>, creator: String) {
         let creator = self.owner_of(creator);
+        self.list_kafka_partitions(&info);
         let database = Database {
             info,
             creator,

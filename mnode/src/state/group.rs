@@ -3,20 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use model::{ConsumerId, Epoch, TopicId, VgroupId};
+use model::{ConsumerId, Epoch, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::rebalance::Assignment;
+pub use crate::spec::GroupKey;
 use crate::spec::OffsetReset;
-
-/// Names a group on a topic. Each is balanced, fenced and shown on its own.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct GroupKey {
-    /// The topic.
-    pub topic: TopicId,
-    /// The group's name.
-    pub group: String,
-}
 
 /// Who owns a vgroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

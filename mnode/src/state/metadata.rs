@@ -12,10 +12,10 @@ use model::{DnodeId, Result, Version, VgroupId};
 use super::privileges::Privileges;
 use super::rules::Rules;
 use super::streams::Streams;
-use super::{Catalog, Dnode, MnodeState, MqttCatalog, Placement, Token, User, settings};
+use super::{Catalog, Dnode, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token, User, settings};
 
-/// An immutable snapshot of the catalog, the integrations, the MQTT catalog, the queues and rule chains, the users, their
-/// tokens, the settings, the dnodes and the placement.
+/// An immutable snapshot of the catalog, the integrations, the MQTT and Kafka catalogs, the queues and rule chains, the users,
+/// their tokens, the settings, the dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -31,6 +31,7 @@ pub struct Metadata {
     mqtt: Arc<MqttCatalog>,
     rules: Arc<Rules>,
     streams: Streams,
+    kafka: Arc<KafkaCatalog>,
 }
 
 impl Metadata {
@@ -55,6 +56,7 @@ impl Metadata {
             mqtt: Arc::clone(&state.mqtt),
             rules: Arc::clone(state.rule_state()),
             streams: state.streams.clone(),
+            kafka: Arc::clone(&state.kafka),
         }
     }
 
@@ -170,6 +172,12 @@ impl Metadata {
     #[must_use]
     pub const fn mqtt(&self) -> &Arc<MqttCatalog> {
         &self.mqtt
+    }
+
+    /// Kafka addresses, partitions and mappings.
+    #[must_use]
+    pub const fn kafka(&self) -> &Arc<KafkaCatalog> {
+        &self.kafka
     }
 
     /// Whether an integration of `user` may forward the MQTT messages that `filter` matches.

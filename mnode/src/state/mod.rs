@@ -13,6 +13,8 @@ mod format;
 mod group;
 mod integrations;
 mod intent;
+mod kafka;
+mod leases;
 mod metadata;
 mod mqtt;
 mod mqtt_sessions;
@@ -55,6 +57,7 @@ pub use integrations::IntegrationChange;
 #[cfg(test)]
 pub(crate) use integrations::tests as integration_tests;
 pub use intent::{Intent, IntentKind};
+pub use kafka::{KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition, KafkaPartitionState};
 pub use metadata::Metadata;
 pub use mqtt::{
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
@@ -89,7 +92,8 @@ pub enum Event {
         /// The statement for the vgroups that it logged.
         intent: Option<u64>,
     },
-    /// The catalog, the streams, the integrations, the queues and rule chains, the dnodes or the placement changed.
+    /// The catalog, the streams, the integrations, the queues and rule chains, the Kafka catalog, the dnodes or the
+    /// placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
@@ -162,6 +166,7 @@ pub struct MnodeState {
     streams: streams::Streams,
     changes: changes::Changes,
     mqtt_sessions: Arc<MqttSessions>,
+    kafka: Arc<KafkaCatalog>,
 }
 
 impl Default for MnodeState {
@@ -186,6 +191,7 @@ impl Default for MnodeState {
             streams: streams::Streams::default(),
             changes: changes::Changes::default(),
             mqtt_sessions: Arc::default(),
+            kafka: Arc::default(),
         }
     }
 }
@@ -273,6 +279,7 @@ impl MnodeState {
             Command::Cluster(command) => self.check_cluster(command),
             Command::Integration { by, change } => self.check_integration(by, change),
             Command::Mqtt { by, change } => self.check_mqtt(by, change),
+            Command::Kafka { by, change } => self.check_kafka(by, change),
             // Each change has its own outcome.
             Command::MqttSessions(_) => Ok(()),
             Command::Rules { by, change } => self.check_rules(by, change),
@@ -350,6 +357,7 @@ impl MnodeState {
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
+            Command::Kafka { change, .. } => self.apply_kafka(change, time_ns),
             Command::MqttSessions(batch) => self.apply_mqtt_sessions(batch, time_ns),
             Command::Rules { by, change } => self.apply_rules(by, change, time_ns),
             Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),

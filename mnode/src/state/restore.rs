@@ -120,6 +120,7 @@ impl MnodeState {
     /// Puts every vgroup on dnode 1 alone. Returns the databases that had more replicas.
     fn leave_cluster(&mut self) -> Vec<String> {
         self.cluster = Cluster::default();
+        Arc::make_mut(&mut self.kafka).addresses.clear();
         let unreplicate = |database: &mut Arc<DatabaseInfo>| Arc::make_mut(database).options.replica = 1;
         for intent in self.intents.values_mut() {
             if let IntentKind::CreateDatabase { database, .. } | IntentKind::AlterDatabase { database } =

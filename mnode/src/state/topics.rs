@@ -56,6 +56,7 @@ impl MnodeState {
         if taken.is_some() {
             return Err(exists());
         }
+        self.check_no_kafka_mapping(&spec.name)?;
         if matches!(spec.kind, TopicKind::Query { .. }) && spec.meta != TopicMeta::Without {
             return Err(Error::of(Code::TopicOptionInvalid));
         }
@@ -159,6 +160,7 @@ impl MnodeState {
         let mut events = Vec::from_iter(spec.keeps_other_topics.then(|| self.take_topic(topic.id, None)));
         events.extend(self.drop_consumers(&cause, hint, |c| c.concerns(topic.id)));
         self.groups.retain(|key, _| key.topic != topic.id);
+        self.forget_kafka_groups(|key| key.topic == topic.id);
         self.catalog_mut().remove_topic(topic.id);
         self.forget_rights(Some(topic.id), None);
         events.extend(self.log_intent(topic.database, IntentKind::Topic(TopicDdl::Drop(topic.id)), time_ns));
@@ -240,6 +242,7 @@ impl MnodeState {
         let cause = format!("{cause} topic={}", self.topic_name(key.topic));
         let is_user = |c: &Consumer| c.group == key.group && c.concerns(key.topic);
         let mut events = self.drop_consumers(&cause, hint, is_user);
+        events.extend(self.forget_kafka_groups(|listed| *listed == key).then_some(Event::Catalog));
         events.extend(self.log_intent(database, IntentKind::DropGroup { key }, time_ns));
         Some(events)
     }

@@ -90,6 +90,9 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// Follows a consumer's assignment.
     fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream;
 
+    /// The term in which this node leads the mnode, for the Kafka coordinator. Does no I/O.
+    fn kafka_term(&self) -> Result<mnode::KafkaTerm>;
+
     /// The rows of SHOW CONSUMERS that `user` may see.
     async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>>;
 
@@ -217,4 +220,5 @@ pub enum MetadataChange {
         database: String,
         tables: Vec<NeededTable>,
     },
+    Kafka(mnode::KafkaChange),
 }

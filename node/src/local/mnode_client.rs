@@ -73,6 +73,7 @@ impl MnodeClient for LocalMnode {
             Change::Rules(change) => mnode.change_rules(by, change).await,
             Change::Stream(change) => mnode.change_stream(by, change).await,
             Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
+            Change::Kafka(change) => mnode.change_kafka(by, change).await,
         }
     }
 
@@ -143,6 +144,10 @@ impl MnodeClient for LocalMnode {
             },
         )
         .boxed()
+    }
+
+    fn kafka_term(&self) -> Result<mnode::KafkaTerm> {
+        self.0.kafka_term()
     }
 
     async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{DnodeId, VgroupId};
 
+use crate::vnode_control::FinalState;
+
 /// A change of dnodes or placement. The leader checks privileges and liveness before it proposes one, and the record holds
 /// every choice that it made, so applying it is deterministic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +32,8 @@ pub enum ClusterCommand {
     FinishMove { vgroup: VgroupId, id: u64 },
     /// SPLIT VGROUP
     Split { vgroup: VgroupId },
-    /// Drops a retired vgroup that is `drained`, or that no topic or stream reads.
-    ForgetRetired { vgroup: VgroupId, drained: bool },
+    /// Drops a retired vgroup that is `drained`, or that no topic or stream reads. Its Kafka partition keeps `final_state`.
+    ForgetRetired { vgroup: VgroupId, drained: bool, final_state: Option<FinalState> },
     /// BALANCE VGROUP LEADER, for one vgroup, one database or all.
     BalanceLeaders { vgroup: Option<VgroupId>, database: Option<String> },
     /// The leader balance `id` has succeeded or was given up.

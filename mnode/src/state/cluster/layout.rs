@@ -8,6 +8,7 @@ use model::{Code, DatabaseId, DatabaseInfo, DnodeId, Error, Result, VgroupId};
 use crate::state::databases::VGROUPS_MAX;
 use crate::state::intent::stale;
 use crate::state::{Event, IntentKind, MnodeState};
+use crate::vnode_control::FinalState;
 
 impl MnodeState {
     pub(super) fn check_split(&self, vgroup: VgroupId) -> Result<()> {
@@ -46,6 +47,7 @@ impl MnodeState {
                 database.info = Arc::new(after);
             }
         });
+        self.append_kafka_partitions(database, parent, &children);
         let mut events = self.announce_layout(database, time_ns);
         events.push(Event::Membership);
         events
@@ -93,7 +95,7 @@ impl MnodeState {
             return Vec::new();
         };
         if database.is_retired(lost) {
-            return self.forget_retired(lost, time_ns);
+            return self.forget_retired(lost, None, time_ns);
         }
         let mut events = self.cancel_intents(
             &database,
@@ -112,7 +114,8 @@ impl MnodeState {
         vgroup: VgroupId,
         time_ns: i64,
     ) -> Vec<Event> {
-        let mut events = self.remove_vgroup(lost, time_ns, |database| replaced(database, lost, vgroup));
+        self.append_kafka_partitions(database, lost, &[vgroup]);
+        let mut events = self.remove_vgroup(lost, None, time_ns, |database| replaced(database, lost, vgroup));
         events.extend(self.announce_layout(database, time_ns));
         events
     }
@@ -129,8 +132,13 @@ impl MnodeState {
         self.check_free(database.id)
     }
 
-    pub(super) fn forget_retired(&mut self, vgroup: VgroupId, time_ns: i64) -> Vec<Event> {
-        self.remove_vgroup(vgroup, time_ns, |database| {
+    pub(super) fn forget_retired(
+        &mut self,
+        vgroup: VgroupId,
+        last: Option<&FinalState>,
+        time_ns: i64,
+    ) -> Vec<Event> {
+        self.remove_vgroup(vgroup, last, time_ns, |database| {
             let mut after = database.clone();
             after.forget_retired(vgroup);
             after
@@ -141,12 +149,14 @@ impl MnodeState {
     fn remove_vgroup(
         &mut self,
         vgroup: VgroupId,
+        last: Option<&FinalState>,
         time_ns: i64,
         without: impl FnOnce(&DatabaseInfo) -> DatabaseInfo,
     ) -> Vec<Event> {
         let Some(database) = self.catalog.database_of(vgroup) else { return Vec::new() };
         let after = Arc::new(without(&database.info));
         self.catalog_mut().edit_database(after.id, |database| database.info = Arc::clone(&after));
+        self.end_kafka_partition(after.id, vgroup, last);
         for intent in self.intents.values_mut().filter(|intent| intent.database == after.id) {
             if let IntentKind::AlterDatabase { database } = &mut intent.kind {
                 let options = database.options.clone();

@@ -58,7 +58,9 @@ impl MnodeState {
             }
             ClusterCommand::FinishMove { vgroup, id } => self.check_finish_move(*vgroup, *id),
             ClusterCommand::Split { vgroup } => self.check_split(*vgroup),
-            ClusterCommand::ForgetRetired { vgroup, drained } => self.check_forget_retired(*vgroup, *drained),
+            ClusterCommand::ForgetRetired { vgroup, drained, .. } => {
+                self.check_forget_retired(*vgroup, *drained)
+            }
             ClusterCommand::BalanceLeaders { vgroup, database } => {
                 self.check_leader_balance(*vgroup, database.as_deref())
             }
@@ -80,6 +82,7 @@ impl MnodeState {
             }
             ClusterCommand::RemoveDnode { dnode } => {
                 self.cluster.dnodes.remove(dnode);
+                self.forget_kafka_address(*dnode);
             }
             ClusterCommand::PlanMoves { targets } => {
                 targets.iter().for_each(|(vgroup, target)| self.plan_move(*vgroup, target, time_ns));
@@ -87,8 +90,8 @@ impl MnodeState {
             ClusterCommand::StartMoves { ids } => self.start_moves(ids),
             ClusterCommand::FinishMove { vgroup, .. } => events.extend(self.finish_move(*vgroup, time_ns)),
             ClusterCommand::Split { vgroup } => events.extend(self.apply_split(*vgroup, time_ns)),
-            ClusterCommand::ForgetRetired { vgroup, .. } => {
-                events.extend(self.forget_retired(*vgroup, time_ns))
+            ClusterCommand::ForgetRetired { vgroup, final_state, .. } => {
+                events.extend(self.forget_retired(*vgroup, final_state.as_ref(), time_ns))
             }
             ClusterCommand::BalanceLeaders { vgroup, database } => {
                 self.begin_leader_balance(*vgroup, database.clone(), time_ns)

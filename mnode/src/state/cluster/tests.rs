@@ -40,11 +40,11 @@ pub(crate) fn topic_spec(name: &str) -> TopicSpec {
     }
 }
 
-struct Log(MnodeState);
+pub(in crate::state) struct Log(pub(in crate::state) MnodeState);
 
 impl Log {
     /// `dnodes` dnodes, and database `d` with vgroups 2 and up on `replicas`.
-    fn new(dnodes: u32, replicas: &[&[u32]]) -> Self {
+    pub(in crate::state) fn new(dnodes: u32, replicas: &[&[u32]]) -> Self {
         let mut log = Self(MnodeState::default());
         log.apply(Command::Bootstrap { root_hash: "h".into() }).unwrap();
         log.cluster(ClusterCommand::Init { id: 7, endpoint: "n1:1".into() }).unwrap();
@@ -59,11 +59,12 @@ impl Log {
         log
     }
 
-    fn apply(&mut self, command: Command) -> Result<(), Code> {
+    pub(in crate::state) fn apply(&mut self, command: Command) -> Result<(), Code> {
         assert_eq!(Command::decode(&command.encode()).unwrap(), command);
         self.0.check(&command).map_err(|error| error.code())?;
-        let shown =
-            |state: &MnodeState| (state.placements(), state.cluster.dnodes.clone(), state.catalog.clone());
+        let shown = |state: &MnodeState| {
+            (state.placements(), state.cluster.dnodes.clone(), state.catalog.clone(), state.kafka.clone())
+        };
         let (before, version) = (shown(&self.0), self.0.applied().next());
         self.0.apply(version, &command, 5);
         assert!(shown(&self.0) == before || self.0.metadata_version() == version, "unpublished: {command:?}");
@@ -81,7 +82,7 @@ impl Log {
         Ok(())
     }
 
-    fn cluster(&mut self, command: ClusterCommand) -> Result<(), Code> {
+    pub(in crate::state) fn cluster(&mut self, command: ClusterCommand) -> Result<(), Code> {
         self.apply(Command::Cluster(command))
     }
 
@@ -90,7 +91,7 @@ impl Log {
         Ok(self.0.dnode_at(endpoint).unwrap().id.0)
     }
 
-    fn drain(&mut self, dnode: u32, lost: &[(u32, u32)]) -> Result<(), Code> {
+    pub(in crate::state) fn drain(&mut self, dnode: u32, lost: &[(u32, u32)]) -> Result<(), Code> {
         let lost = lost.iter().map(|&(vgroup, host)| (VgroupId(vgroup), DnodeId(host))).collect();
         self.cluster(ClusterCommand::DrainDnode { dnode: DnodeId(dnode), successor: None, lost })
     }
@@ -110,7 +111,7 @@ impl Log {
     }
 
     /// Returns the vgroups that the intents visited.
-    fn finish_intents(&mut self) -> Vec<u32> {
+    pub(in crate::state) fn finish_intents(&mut self) -> Vec<u32> {
         let mut visited = Vec::new();
         while let Some(intent) = self.0.intents.values().next().cloned() {
             visited.extend(self.0.intent_vgroups(&intent).iter().map(|vgroup| vgroup.0));
@@ -235,7 +236,11 @@ fn retired_vgroups_get_topic_ddl_and_are_forgotten_oldest_first() {
     assert_eq!(log.finish_intents(), [2, 3, 4, 5, 6]);
     log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec(), has_exact_names: true }).unwrap();
     assert_eq!(log.finish_intents(), [4, 5, 6]);
-    let forget = |vgroup, drained| ClusterCommand::ForgetRetired { vgroup: VgroupId(vgroup), drained };
+    let forget = |vgroup, drained| ClusterCommand::ForgetRetired {
+        vgroup: VgroupId(vgroup),
+        drained,
+        final_state: None,
+    };
     for refused in [forget(2, false), forget(3, true), forget(4, true)] {
         assert_eq!(log.cluster(refused), Err(Code::Conflict));
     }

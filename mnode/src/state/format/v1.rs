@@ -42,6 +42,7 @@ frozen!(struct MnodeState => state::MnodeState {
     streams: state::streams::Streams::default(),
     changes: state::changes::Changes::default(),
     mqtt_sessions: std::sync::Arc::default(),
+    kafka: std::sync::Arc::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

@@ -26,7 +26,8 @@ message!(
         rules,
         streams,
         changes,
-        mqtt_sessions
+        mqtt_sessions,
+        kafka
     }
 );
 message!(state::changes::Changes = pb::Changes { recent, forgotten } or default);
@@ -80,6 +81,7 @@ oneof!(state::Command = pb::Command in command {
     CheckpointStream { id, epoch, progress },
     Identified(value),
     MqttSessions(value),
+    Kafka { by, change },
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {
@@ -105,7 +107,7 @@ oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     StartMoves { ids },
     FinishMove { vgroup, id },
     Split { vgroup },
-    ForgetRetired { vgroup, drained },
+    ForgetRetired { vgroup, drained, final_state },
     BalanceLeaders { vgroup, database },
     FinishLeaderBalance { id },
 });

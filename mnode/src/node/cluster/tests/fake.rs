@@ -8,7 +8,7 @@ use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, VgroupI
 use parking_lot::Mutex;
 use wal::Watermark;
 
-use crate::vnode_control::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use crate::vnode_control::{FinalState, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 
 #[derive(Clone, Debug)]
 pub(super) struct FakeVgroup {
@@ -185,6 +185,10 @@ impl VnodeControl for FakeVnodes {
 
     async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
         Ok(self.0.lock().drained.contains(&vgroup))
+    }
+
+    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
+        Ok(FinalState { next_row: u64::from(vgroup.0) * 100, groups: Vec::new() })
     }
 
     async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {

@@ -3,7 +3,7 @@ use model::{ConsumerId, DatabaseChange};
 use super::*;
 use crate::node::cluster::moves::MOVES_MAX;
 use crate::spec::{ConsumerParameters, ConsumerSpec, DropTopicSpec};
-use crate::state::ChangeId;
+use crate::state::{ChangeId, KafkaAddress, KafkaChange, KafkaPartitionState};
 
 #[tokio::test]
 async fn a_single_node_splits_but_has_no_other_dnodes() {
@@ -41,6 +41,18 @@ async fn retired_vgroups_go_when_drained_or_without_a_topic() {
         .unwrap();
     until("the other is dropped", || !exists(2)).await;
     assert_eq!(f.loads(), [4]);
+}
+
+#[tokio::test]
+async fn a_kafka_partition_keeps_the_end_of_its_dropped_vgroup() {
+    let f = Fixture::new(0, 1, 1).await;
+    let address = Some(KafkaAddress { host: "h".into(), port: 9092 });
+    f.mnode.change_kafka(ROOT, KafkaChange::Advertise { dnode: DnodeId::FIRST, address }).await.unwrap();
+    f.run(ClusterChange::SplitVgroup(VgroupId(2))).await;
+    f.vnodes.0.lock().drained.insert(VgroupId(2));
+    let parent = || f.mnode.watch_metadata().borrow().kafka().partitions(model::DatabaseId(1))[0].state;
+    until("the parent is dropped", || parent() != KafkaPartitionState::Served).await;
+    assert_eq!(parent(), KafkaPartitionState::Ended { next_row: 200 });
 }
 
 #[tokio::test]
