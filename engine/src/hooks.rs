@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use ingest::RejectedValue;
 use model::{Code, Error, Result, TableInfo};
 use query::ast::{
-    IntegrationStatement, MqttStatement, RuleStatement, ShowIntegration, ShowMqtt, ShowRejected, ShowRules,
-    StreamStatement,
+    IntegrationStatement, KafkaStatement, MqttStatement, RuleStatement, ShowIntegration, ShowMqtt,
+    ShowRejected, ShowRules, StreamStatement,
 };
 use query::source::Relation;
 
@@ -25,6 +25,10 @@ pub enum ServiceStatement {
     Mqtt(Box<MqttStatement>),
     /// Shows devices, mappings or grants.
     ShowMqtt(ShowMqtt),
+    /// Changes a Kafka mapping.
+    Kafka(Box<KafkaStatement>),
+    /// Shows the Kafka mappings.
+    ShowKafkaMappings,
     /// Changes a queue, a rule chain or an alarm.
     Rules(Box<RuleStatement>),
     /// Shows queues, rule chains or alarms.

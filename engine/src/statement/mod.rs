@@ -81,13 +81,13 @@ impl Engine {
             if parser::is_insert(sql) {
                 return self.insert(session, cx, sql).await.map(Outcome::Affected);
             }
-            let statement = if cx.takes_standard_values()
-                && let Some(delete) = parser::StatementTemplate::of_delete(sql, self.sql_bytes_max())?
+            if cx.takes_standard_values()
+                && let Some(selection) = parser::QueryTemplate::of_delete(sql, self.sql_bytes_max())?
             {
-                self.bind_statement(session, cx, &delete, &[], &[]).await?
-            } else {
-                parser::parse_with(sql, &self.parse_options(cx))?
-            };
+                query::binding::check_count(selection.parameter_count(), 0)?;
+                return self.delete_selected(session, cx, selection.bind(&[], &[])?).await;
+            }
+            let statement = parser::parse_with(sql, &self.parse_options(cx))?;
             self.execute_listed(session, cx, sql, statement).await
         })
     }
@@ -186,6 +186,7 @@ impl Engine {
                     service(ServiceStatement::Integration(statement.into())).await
                 }
                 Statement::Mqtt(statement) => service(ServiceStatement::Mqtt(statement)).await,
+                Statement::Kafka(statement) => service(ServiceStatement::Kafka(statement)).await,
                 Statement::Rules(statement) => service(ServiceStatement::Rules(statement.into())).await,
                 Statement::Stream(statement) => service(ServiceStatement::Stream(statement)).await,
                 Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),

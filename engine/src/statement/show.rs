@@ -112,6 +112,7 @@ impl Engine {
                     Listing::of("ins_transaction_details").where_id("transaction_id", id)
                 }
                 Show::Mqtt(show) => return service(ServiceStatement::ShowMqtt(show)).await,
+                Show::KafkaMappings => return service(ServiceStatement::ShowKafkaMappings).await,
                 Show::Integration(show) => return service(ServiceStatement::ShowIntegration(show)).await,
                 Show::Rules(show) => return service(ServiceStatement::ShowRules(show)).await,
                 Show::Rejected(show) => return service(ServiceStatement::ShowRejected(*show)).await,

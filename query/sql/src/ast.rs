@@ -6,6 +6,7 @@
 mod cluster;
 mod expr;
 mod integration;
+mod kafka;
 mod mqtt;
 mod query;
 mod rejected;
@@ -33,6 +34,7 @@ pub use integration::{
     AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement,
     ShowIntegration,
 };
+pub use kafka::KafkaStatement;
 pub use model::source::PayloadFormat;
 pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, SessionOwner, ShowMqtt,

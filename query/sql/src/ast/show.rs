@@ -35,6 +35,7 @@ pub enum Show {
     },
     Integration(ShowIntegration),
     Mqtt(ShowMqtt),
+    KafkaMappings,
     Rules(ShowRules),
     /// REJECTED VALUES
     Rejected(Box<ShowRejected>),

@@ -4,8 +4,8 @@ use model::{DatabaseChange, DatabaseOptions, DnodeId, SqlDialect, Zone};
 
 use super::{
     AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
-    IntegrationStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement, SetTags, Show,
-    StreamStatement, TableOptions,
+    IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement,
+    SetTags, Show, StreamStatement, TableOptions,
 };
 
 /// One statement.
@@ -246,6 +246,8 @@ pub enum Statement {
     Integration(IntegrationStatement),
     /// A statement that changes MQTT devices, mappings or grants.
     Mqtt(Box<MqttStatement>),
+    /// A statement that changes a Kafka mapping.
+    Kafka(Box<KafkaStatement>),
     /// A statement that changes a queue, a rule chain or an alarm.
     Rules(RuleStatement),
     /// A statement that changes a stream.

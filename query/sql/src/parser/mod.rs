@@ -14,6 +14,7 @@ mod fill;
 mod from;
 mod grant;
 mod integration;
+mod kafka;
 mod mode_hint;
 mod mqtt;
 mod options;

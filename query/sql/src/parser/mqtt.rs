@@ -271,7 +271,7 @@ impl Parser<'_> {
         Ok(MqttStatement::Grant { give: toward == "TO", publish, filter, kind, name })
     }
 
-    fn identifier_or_string(&mut self) -> Result<String> {
+    pub(super) fn identifier_or_string(&mut self) -> Result<String> {
         if self.at(TokenKind::Text) {
             return self.string();
         }
@@ -409,7 +409,13 @@ impl Parser<'_> {
     }
 
     fn invalid_at(&self, token: Token, what: impl std::fmt::Display) -> Error {
-        let code = if self.is_about_source() { Code::IntegrationConfig } else { Code::MqttDefinition };
+        let code = if self.is_about_source() {
+            Code::IntegrationConfig
+        } else if self.is_about_kafka_mapping() {
+            Code::KafkaMappingInvalid
+        } else {
+            Code::MqttDefinition
+        };
         Error::with(code, what).at(self.place_of(token))
     }
 

@@ -24,6 +24,7 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["QUERIES"], Show::SystemTable("perf_queries")),
     (&["APPS"], Show::SystemTable("perf_apps")),
     (&["TOPICS"], Show::Topics),
+    (&["KAFKA", "MAPPINGS"], Show::KafkaMappings),
     (&["CONSUMERS"], Show::Consumers),
     (&["USERS"], Show::Users),
     (&["TOKENS"], Show::Tokens),

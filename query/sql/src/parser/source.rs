@@ -96,7 +96,7 @@ impl Parser<'_> {
     }
 
     /// INTO and all that follows.
-    fn source_target(&mut self) -> Result<SourceTarget> {
+    pub(super) fn source_target(&mut self) -> Result<SourceTarget> {
         let target = self.expect_word("INTO").and_then(|()| {
             if self.peek_at(1).kind != TokenKind::Dot && self.take_word("DATABASE") {
                 return self.line_target();

@@ -3,8 +3,8 @@
 use model::DatabaseChange;
 use query::ast::{
     AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DnodeName, DropMode, IntegrationStatement,
-    MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement, Statement, StreamStatement,
-    TableOptions,
+    KafkaStatement, MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement, Statement,
+    StreamStatement, TableOptions,
 };
 
 /// The most tables that one sentence names.
@@ -69,6 +69,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         Statement::Cluster(statement) => return of_cluster(statement),
         Statement::Integration(statement) => return of_integration(statement),
         Statement::Mqtt(statement) => return of_mqtt(statement),
+        Statement::Kafka(statement) => return of_kafka(statement),
         Statement::Rules(statement) => return of_rules(statement),
         Statement::Stream(statement) => return of_stream(statement),
         Statement::CreateDatabase { .. }
@@ -188,6 +189,15 @@ fn of_source(statement: &SourceStatement) -> Option<String> {
         | SourceStatement::Disable(_)
         | SourceStatement::Restart(_)
         | SourceStatement::Check(_) => None,
+    }
+}
+
+fn of_kafka(statement: &KafkaStatement) -> Option<String> {
+    match statement {
+        KafkaStatement::DropMapping { name, .. } => {
+            Some(format!("Drop the Kafka mapping {name}. Its producers can no longer write."))
+        }
+        KafkaStatement::CreateMapping { .. } => None,
     }
 }
 

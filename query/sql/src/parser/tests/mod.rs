@@ -5,6 +5,7 @@ mod ddl;
 mod errors;
 mod expressions;
 mod integration;
+mod kafka;
 mod mqtt;
 mod newer;
 mod oracle;

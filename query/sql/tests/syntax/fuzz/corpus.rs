@@ -27,6 +27,7 @@ pub(super) const DIALECT: &[&str] = &[
     "CREATE INTEGRATION i TYPE HTTP FROM TOPIC p WITH ('url' = 'x', 'batch' = 1)",
     "CREATE SOURCE s TYPE KAFKA WITH ('topics' = 'x') INTO d.s TABLE 't${key}' COLUMNS (*) FORMAT JSON",
     "CREATE MQTT MAPPING p FOR 'a/+' INTO db.m TABLE 't' COLUMNS (v = 'x') FORMAT JSON",
+    "CREATE KAFKA MAPPING IF NOT EXISTS p INTO db.m TABLE 't' COLUMNS (*) WITH ('timeUnit' = 's')",
     "ALTER QUEUE q SKIP PARTITION 1 TO VERSION 5",
     "REDISTRIBUTE VGROUP 2 DNODE 1 DNODE 3",
 ];
