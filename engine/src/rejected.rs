@@ -15,12 +15,21 @@ pub enum IngestProtocol {
     Prometheus,
     /// A message that a source has read from a broker.
     Source,
+    /// A record of a Kafka producer.
+    Kafka,
 }
 
 impl IngestProtocol {
     /// Every protocol.
-    pub const ALL: [Self; 6] =
-        [Self::Mqtt, Self::RuleChain, Self::Line, Self::OpenTsdb, Self::Prometheus, Self::Source];
+    pub const ALL: [Self; 7] = [
+        Self::Mqtt,
+        Self::RuleChain,
+        Self::Line,
+        Self::OpenTsdb,
+        Self::Prometheus,
+        Self::Source,
+        Self::Kafka,
+    ];
 
     /// Its name in the log and in metrics.
     pub const fn name(self) -> &'static str {
@@ -31,6 +40,7 @@ impl IngestProtocol {
             Self::OpenTsdb => "opentsdb",
             Self::Prometheus => "prometheus",
             Self::Source => "source",
+            Self::Kafka => "kafka",
         }
     }
 }
@@ -48,7 +58,7 @@ pub struct RejectedSource<'a> {
     pub user: &'a str,
     /// The MQTT device, or the originator of a rule message.
     pub device: &'a str,
-    /// The MQTT client identifier, or the name of the rule chain or the source.
+    /// The MQTT or Kafka client identifier, or the name of the rule chain or the source.
     pub client: &'a str,
     /// The MQTT or Kafka topic.
     pub topic: &'a str,

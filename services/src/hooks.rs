@@ -9,6 +9,7 @@ use ingest::RejectedValue;
 use model::{Result, TableInfo};
 use query::source::Relation;
 
+use crate::kafka_mappings;
 use crate::services::Services;
 
 impl ServiceHooks for Services {
@@ -23,6 +24,10 @@ impl ServiceHooks for Services {
             ServiceStatement::ShowIntegration(show) => self.integrations.show(session, cx, show),
             ServiceStatement::Mqtt(statement) => self.mqtt.execute(session, cx, *statement),
             ServiceStatement::ShowMqtt(show) => self.mqtt.show(session, cx, show),
+            ServiceStatement::Kafka(statement) => {
+                Box::pin(kafka_mappings::execute(&self.engine, session, cx, *statement))
+            }
+            ServiceStatement::ShowKafkaMappings => Box::pin(kafka_mappings::show(&self.engine, session, cx)),
             ServiceStatement::Rules(statement) => self.rules.execute(session, *statement),
             ServiceStatement::ShowRules(show) => self.rules.show(session, cx, show),
             ServiceStatement::ShowRejected(show) => self.rejected.show(session, cx, show),

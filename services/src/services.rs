@@ -6,7 +6,7 @@ use std::time::Duration;
 use engine::{Engine, Limits, SqlSettings};
 use futures::future::BoxFuture;
 use integrations::Integrations;
-use mappings::SourceWriter;
+use mappings::{ProducerWriter, SourceWriter};
 use model::rules::ChainCompiler;
 use model::{Clock as _, Result};
 use mqtt_state::{MqttState, MqttStoreSettings};
@@ -41,6 +41,8 @@ pub struct Services {
     pub rules: Arc<RuleState>,
     /// Integrations and their executors.
     pub integrations: Arc<Integrations>,
+    /// Stores the records of Kafka producers.
+    pub producers: ProducerWriter,
     /// The values that were not stored as they were sent.
     pub rejected: RejectedLog,
     pub(crate) streams: Streams,
@@ -69,6 +71,7 @@ impl Services {
         );
         let sources = Arc::new(SourceWriter::new(engine.clone(), writer.clone()));
         let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone(), sources);
+        let producers = ProducerWriter::new(engine.clone(), writer.clone());
         let rules =
             RuleState::new(engine.clone(), logs.clone(), writer, relay, leaders, settings.chain_compiler);
         let services = Arc::new(Self {
@@ -77,6 +80,7 @@ impl Services {
             rejected: RejectedLog::new(engine.clone()),
             streams: Streams::new(engine.clone()),
             _state_leader: StateLeader::register(rules.clone()),
+            producers,
             rules,
             logs,
             engine,

@@ -1,11 +1,14 @@
 //! Refuses a definition that could not store its messages.
 
-use mnode::{Database, MqttMapping};
+use mnode::{Database, KafkaMapping, MqttMapping};
 use model::source::{Inbound, Mapping, PayloadFormat};
 use model::template::{self, Piece};
 use model::{Code, Error, Result, Zone};
 
 use crate::mapping::{definition_of, time_rules};
+
+/// Besides headers. A produced record has no offset, and its partition is always 0.
+const PRODUCER_VARIABLES: [&str; 5] = ["topic", "key", "timestamp", "partition", "clientId"];
 
 /// Checks a mapping of the MQTT listener against its `database`. `zone` is the server's.
 ///
@@ -24,11 +27,35 @@ pub fn check_source(inbound: &Inbound, database: &Database, zone: Zone) -> Resul
     check(Code::IntegrationConfig, inbound.mapping.as_ref(), &inbound.options, database, zone)
 }
 
+/// Checks a mapping for Kafka producers against its `database`. `zone` is the server's.
+///
+/// # Errors
+/// [`Code::KafkaMappingInvalid`].
+pub fn check_producer_mapping(stored: &KafkaMapping, database: &Database, zone: Zone) -> Result<()> {
+    let code = Code::KafkaMappingInvalid;
+    check_database(code, &stored.database)?;
+    for piece in stored.mapping.iter().flat_map(pieces) {
+        if let Piece::Variable(name) = piece
+            && !PRODUCER_VARIABLES.contains(&name.as_str())
+            && name.strip_prefix("header.").is_none_or(str::is_empty)
+        {
+            return Err(Error::with(code, format_args!("unknown variable ${{{name}}}")).hint(
+                "use ${key}, ${timestamp}, ${header.NAME}, ${topic} or ${clientId}, or $[field] for the value",
+            ));
+        }
+    }
+    check(code, stored.mapping.as_ref(), &stored.options, database, zone)
+}
+
 pub(crate) fn check_source_database(name: &str) -> Result<()> {
+    check_database(Code::IntegrationConfig, name)
+}
+
+fn check_database(code: Code, name: &str) -> Result<()> {
     if !model::is_server_database(name) {
         return Ok(());
     }
-    Err(Error::with(Code::IntegrationConfig, format_args!("{name} is a system database"))
+    Err(Error::with(code, format_args!("{name} is a system database"))
         .hint("write to a database of your own"))
 }
 
@@ -97,8 +124,7 @@ fn check_fields(code: Code, mapping: &Mapping) -> Result<()> {
     if !mapping.takes_all_keys && mapping.columns.iter().all(|(name, _)| name == "ts") {
         return Err(Error::with(code, "COLUMNS has only ts").hint("add * or a column for a value"));
     }
-    let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
-    for piece in templates.flat_map(|text| template::parse(text).unwrap_or_default()) {
+    for piece in pieces(mapping) {
         let Piece::Field(path) = piece else { continue };
         let hint = match mapping.format {
             PayloadFormat::Text if path != "*" => "with FORMAT TEXT, write $[*] for the payload",
@@ -110,4 +136,10 @@ fn check_fields(code: Code, mapping: &Mapping) -> Result<()> {
         return Err(Error::with(code, format_args!("unknown field $[{path}]")).hint(hint));
     }
     Ok(())
+}
+
+/// The parts of all templates.
+fn pieces(mapping: &Mapping) -> impl Iterator<Item = Piece> {
+    let templates = mapping.tags.iter().chain(&mapping.columns).map(|(_, text)| text).chain([&mapping.table]);
+    templates.flat_map(|text| template::parse(text).unwrap_or_default())
 }

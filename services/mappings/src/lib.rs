@@ -1,10 +1,10 @@
-//! Turns the messages of topics into rows by a mapping, for the MQTT listener and for sources.
+//! Turns the messages of topics into rows by a mapping, for the MQTT listener, sources and Kafka producers.
 //!
 //! It stores no definition and connects to no broker. The rules for values and schemas are those of `ingest`.
 //!
 //! A module imports only those that are listed after it:
 //!
-//! 1. `source`: stores the packs of sources.
+//! 1. `source`: stores the packs of sources and the batches of producers.
 //! 2. `check`: validates a definition before it is saved.
 //! 3. `mapping`: templates, payload formats and table names.
 
@@ -12,9 +12,9 @@ mod check;
 mod mapping;
 mod source;
 
-pub use check::{check_listener_mapping, check_roles, check_source};
+pub use check::{check_listener_mapping, check_producer_mapping, check_roles, check_source};
 pub use mapping::{Claims, Envelope, Mapping, Record, decoded_bytes};
-pub use source::SourceWriter;
+pub use source::{PendingOutcomes, ProducerWriter, SourceWriter};
 
 #[cfg(test)]
 mod tests {

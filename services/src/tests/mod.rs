@@ -4,6 +4,7 @@ mod alarms;
 mod dead_letters;
 mod ignored_rows;
 mod integrations;
+mod kafka_producers;
 mod mappings;
 mod mqtt_catalog;
 mod mqtt_gateway;

@@ -77,12 +77,13 @@ impl<'a> PointLog<'a> {
     fn record(&self, offset: usize, table: &str, value: &RejectedValue) {
         let sender = self.decoder.sender(offset);
         let protocol = match self.decoder.protocol() {
+            _ if sender.is_some_and(|sender| sender.is_producer) => IngestProtocol::Kafka,
             _ if sender.is_some() => IngestProtocol::Source,
             "line" => IngestProtocol::Line,
             "telnet" | "json" => IngestProtocol::OpenTsdb,
             _ => IngestProtocol::Prometheus,
         };
-        let Sender { source: client, topic } = sender.unwrap_or_default();
+        let Sender { client, topic, .. } = sender.unwrap_or_default();
         let unknown = RejectedSource::new(protocol, &self.database);
         let source = RejectedSource { table, user: self.user, client, topic, ..unknown };
         self.engine.record_rejected(&source, value);

@@ -1,4 +1,4 @@
-//! The messages of a source as one request of line protocol.
+//! The messages of a source or a Kafka producer as one request of line protocol.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,7 +15,8 @@ use crate::points::point::PointError;
 /// Reads each message by itself, so that an unclosed string ends with it, and counts what becomes of its points. A point
 /// without a timestamp gets one of its own, because the messages were not sent at the same time.
 pub struct LineMessages {
-    source: String,
+    client: String,
+    is_producer: bool,
     messages: Arc<Messages>,
     precision: LinePrecision,
     /// The payloads, each followed by a line break.
@@ -40,9 +41,9 @@ struct Points {
 }
 
 impl LineMessages {
-    /// `source` is the name of the source that has read them.
+    /// `client` and `is_producer` are those of the [`Sender`].
     #[must_use]
-    pub fn new(source: String, messages: Arc<Messages>, precision: LinePrecision) -> Self {
+    pub fn new(client: String, is_producer: bool, messages: Arc<Messages>, precision: LinePrecision) -> Self {
         let mut body = Vec::with_capacity(messages.bytes() + messages.len());
         let mut ends = Vec::with_capacity(messages.len());
         for message in messages.iter() {
@@ -52,7 +53,7 @@ impl LineMessages {
         }
         let text = TextDecoder { protocol: Protocol::Influx(precision), body: body.into() };
         let tally = Mutex::new(Tally { counted_to: 0, messages: vec![Points::default(); ends.len()] });
-        Self { source, messages, precision, text, ends, tally }
+        Self { client, is_producer, messages, precision, text, ends, tally }
     }
 
     /// The outcome of each message, once a partial write has succeeded. One is refused if all its points are rejected.
@@ -124,7 +125,7 @@ impl Decoder for LineMessages {
 
     fn sender(&self, offset: usize) -> Option<Sender<'_>> {
         let topic = self.messages.get(self.index_at(offset)).map_or("", |message| message.topic);
-        Some(Sender { source: &self.source, topic })
+        Some(Sender { client: &self.client, is_producer: self.is_producer, topic })
     }
 
     fn note_rejected(&self, errors: &[PointError]) {

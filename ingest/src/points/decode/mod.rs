@@ -42,7 +42,7 @@ pub trait Decoder: Send + Sync {
     /// The start of the point that an error's byte offset is in, as text.
     fn excerpt(&self, offset: usize) -> String;
 
-    /// Where the point at a byte offset came from, if a source has read it.
+    /// Where the point at a byte offset came from, if it is part of a message.
     fn sender(&self, _offset: usize) -> Option<Sender<'_>> {
         None
     }
@@ -54,8 +54,10 @@ pub trait Decoder: Send + Sync {
 /// The origin of a point, for the rejected log.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sender<'a> {
-    /// The name of the source.
-    pub source: &'a str,
+    /// The name of the source, or the client id of the Kafka producer.
+    pub client: &'a str,
+    /// Whether it is a Kafka producer.
+    pub is_producer: bool,
     /// The topic of the message.
     pub topic: &'a str,
 }

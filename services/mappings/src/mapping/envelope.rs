@@ -15,7 +15,7 @@ pub struct Envelope<'a> {
 #[derive(Clone, Copy)]
 enum Origin<'a> {
     Listener { client_id: &'a str },
-    Source { messages: &'a Messages, index: usize },
+    Source { messages: &'a Messages, index: usize, client_id: Option<&'a str> },
 }
 
 /// What `${..}` names.
@@ -58,14 +58,15 @@ impl<'a> Envelope<'a> {
         Self { topic: &message.topic, received_ns: message.received_ns, origin }
     }
 
-    /// For the message at `index`, which has this `topic`.
+    /// For the message at `index`, which has this `topic`. Only a Kafka producer has a `client_id`.
     pub(crate) const fn of_source(
         messages: &'a Messages,
         index: usize,
         topic: &'a str,
+        client_id: Option<&'a str>,
         received_ns: i64,
     ) -> Self {
-        Self { topic, received_ns, origin: Origin::Source { messages, index } }
+        Self { topic, received_ns, origin: Origin::Source { messages, index, client_id } }
     }
 
     /// Topics, client ids, keys and headers are names, so their columns are text even if the first looks like a number.
@@ -75,19 +76,20 @@ impl<'a> Envelope<'a> {
             (Variable::Topic, _) => Datum::Label(self.topic.into()),
             (Variable::Level(level), _) => Datum::Label(self.topic.split('/').nth(*level)?.into()),
             (Variable::ClientId, Origin::Listener { client_id }) => Datum::Label(client_id.into()),
+            (Variable::ClientId, Origin::Source { client_id, .. }) => Datum::Label(client_id?.into()),
             (Variable::Key, _) => name(self.record()?.key?),
             (Variable::Partition, _) => number(self.record()?.partition.into()),
             (Variable::Offset, _) => number(self.record()?.offset),
             (Variable::Timestamp, _) => number(self.record()?.timestamp_ms?),
-            (Variable::Header(header), Origin::Source { messages, index }) => {
+            (Variable::Header(header), Origin::Source { messages, index, .. }) => {
                 name(messages.headers(index).rfind(|(given, _)| *given == header.as_str())?.1)
             }
-            (Variable::ClientId | Variable::Header(_) | Variable::Unknown, _) => return None,
+            (Variable::Header(_) | Variable::Unknown, _) => return None,
         })
     }
 
     fn record(self) -> Option<KafkaRecord<'a>> {
-        let Origin::Source { messages, index } = self.origin else { return None };
+        let Origin::Source { messages, index, .. } = self.origin else { return None };
         messages.get(index)?.record
     }
 }

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use engine::{PointOptions, Session};
+use engine::{Engine, PointOptions, Session};
 use ingest::points::{LineMessages, LinePrecision};
 use model::mqtt::MAPPING_OPTIONS;
-use model::source::Inbound;
 use model::source_pack::{Messages, Outcome};
 use model::{Result, TimeUnit};
+use row_writer::RowWriter;
 
-use super::SourceWriter;
-use super::order::Turn;
+use super::sender::Sender;
 
 const UNITS: [(&str, TimeUnit); 4] = [
     ("s", TimeUnit::Second),
@@ -19,33 +18,29 @@ const UNITS: [(&str, TimeUnit); 4] = [
     ("ns", TimeUnit::Nanosecond),
 ];
 
-impl SourceWriter {
-    /// `session` is that of the owner of the source called `name`.
-    pub(super) async fn write_lines(
-        &self,
-        session: &Session,
-        name: &str,
-        inbound: &Inbound,
-        messages: Arc<Messages>,
-        turn: Turn,
-    ) -> Result<Vec<Outcome>> {
-        let lines = Arc::new(LineMessages::new(name.to_owned(), messages, precision(&inbound.options)));
-        let options = PointOptions {
-            database: inbound.database.clone(),
-            ttl_days: None,
-            table_name_key: None,
-            retention_policy: None,
-            partial: true,
-            errors_max: 1,
-        };
-        turn.wait().await;
-        let written = self.engine.write_points(session, options, Arc::<LineMessages>::clone(&lines)).await?;
-        let database = Arc::clone(&self.engine.cache().catalog().database(&inbound.database)?.info);
-        for (table, rows) in &written.generated {
-            self.writer.pace(&database, table, *rows).await?;
-        }
-        Ok(lines.outcomes())
+/// Stores the messages in `database`, by the `options` of their mapping. `session` is that of the sender's user.
+pub(super) async fn write_lines(
+    (engine, writer): (&Engine, &RowWriter),
+    session: &Session,
+    sender: Sender,
+    (database, options): (&str, &[(String, String)]),
+    messages: Arc<Messages>,
+) -> Result<Vec<Outcome>> {
+    let lines = Arc::new(LineMessages::new(sender.client, sender.is_producer, messages, precision(options)));
+    let options = PointOptions {
+        database: database.to_owned(),
+        ttl_days: None,
+        table_name_key: None,
+        retention_policy: None,
+        partial: true,
+        errors_max: 1,
+    };
+    let written = engine.write_points(session, options, Arc::<LineMessages>::clone(&lines)).await?;
+    let database = Arc::clone(&engine.cache().catalog().database(database)?.info);
+    for (table, rows) in &written.generated {
+        writer.pace(&database, table, *rows).await?;
     }
+    Ok(lines.outcomes())
 }
 
 fn precision(options: &[(String, String)]) -> LinePrecision {

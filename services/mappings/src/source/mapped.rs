@@ -1,16 +1,16 @@
-//! Writes a pack whose source has a mapping.
+//! Writes a pack by a mapping.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use engine::{Engine, IngestProtocol, RejectedSource, RequestMemory};
 use ingest::messages::{Rejections, bad_payload};
-use model::integration::Integration;
 use model::source_pack::{Messages, Outcome};
 use model::{Clock as _, Code, Error, Result};
 use row_writer::{Binding, Bound, Receipt, RowWriter, Stored, is_bad_content};
 
 use super::order::Turn;
+use super::sender::Sender;
 use super::slice::{Link, Loss, Slice};
 use crate::mapping::{Mapping, decoded_bytes};
 
@@ -19,16 +19,11 @@ const UNRESERVED_BYTES_MAX: usize = 64 << 10;
 /// Messages up to this size together are decoded in less time than a switch of threads takes.
 const INLINE_BYTES_MAX: usize = 2 << 10;
 
-/// One revision of a source, with its mapping parsed.
-pub(super) struct MappedSource {
-    pub stored: Arc<Integration>,
-    pub mapping: Mapping,
-}
-
-pub(super) struct MappedPack<'a> {
-    engine: &'a Engine,
-    writer: &'a Arc<RowWriter>,
-    source: Arc<MappedSource>,
+pub(super) struct MappedPack {
+    engine: Arc<Engine>,
+    writer: Arc<RowWriter>,
+    mapping: Arc<Mapping>,
+    sender: Arc<Sender>,
     messages: Arc<Messages>,
     received_ns: i64,
     outcomes: Vec<Outcome>,
@@ -36,18 +31,21 @@ pub(super) struct MappedPack<'a> {
     writes: Vec<(Vec<Link>, Stored)>,
 }
 
-impl<'a> MappedPack<'a> {
+impl MappedPack {
     pub fn new(
-        engine: &'a Engine,
-        writer: &'a Arc<RowWriter>,
-        source: Arc<MappedSource>,
+        engine: Arc<Engine>,
+        writer: Arc<RowWriter>,
+        mapping: Arc<Mapping>,
+        sender: Sender,
         messages: Arc<Messages>,
     ) -> Self {
         let (outcomes, received_ns) = (vec![Outcome::Stored; messages.len()], engine.clock().now_ns());
-        Self { engine, writer, source, messages, received_ns, outcomes, writes: Vec::new() }
+        let sender = Arc::new(sender);
+        Self { engine, writer, mapping, sender, messages, received_ns, outcomes, writes: Vec::new() }
     }
 
-    pub async fn write(mut self, turn: Turn) -> Vec<Outcome> {
+    /// Queues the rows of all messages, once it is their `turn`.
+    pub async fn queue_all(&mut self, turn: Turn) {
         let (mut first, mut count_max) = (0, usize::MAX);
         while first < self.messages.len() {
             let range = self.next_range(first, count_max);
@@ -74,7 +72,10 @@ impl<'a> MappedPack<'a> {
             self.outcomes.get_mut(first..).unwrap_or_default().fill(Outcome::Failed(error));
             break;
         }
-        drop(turn);
+    }
+
+    /// Waits for the rows that [`Self::queue_all`] has queued.
+    pub async fn outcomes(mut self) -> Vec<Outcome> {
         for (links, stored) in std::mem::take(&mut self.writes) {
             self.settle(&links, &stored.await);
         }
@@ -89,12 +90,12 @@ impl<'a> MappedPack<'a> {
     /// Decodes the messages of `range`, or the first ones, and makes the schema change that they need.
     async fn bind(&self, range: Range<usize>) -> Result<(Slice, Vec<Bound>)> {
         let _memory = self.reserve(range.start).await?;
-        let (mapping, mut attempt) = (&self.source.mapping, 0);
+        let (mapping, mut attempt) = (&self.mapping, 0);
         loop {
             match self.decode(range.clone()).await? {
                 (slice, Binding::Ready(mut tables)) => {
                     if !slice.claims.is_empty() {
-                        mapping.settle_names(self.engine, &slice.claims, &mut tables).await?;
+                        mapping.settle_names(&self.engine, &slice.claims, &mut tables).await?;
                     }
                     return Ok((slice, tables));
                 }
@@ -120,13 +121,13 @@ impl<'a> MappedPack<'a> {
     }
 
     async fn decode(&self, range: Range<usize>) -> Result<(Slice, Binding)> {
-        let (writer, source, messages) =
-            (Arc::clone(self.writer), Arc::clone(&self.source), Arc::clone(&self.messages));
-        let received_ns = self.received_ns;
+        let (writer, mapping, messages) =
+            (Arc::clone(&self.writer), Arc::clone(&self.mapping), Arc::clone(&self.messages));
+        let (sender, received_ns) = (Arc::clone(&self.sender), self.received_ns);
         let work = move || -> Result<(Slice, Binding)> {
-            let (mapping, mut slice) = (&source.mapping, Slice::default());
+            let mut slice = Slice::default();
             let binding = writer.try_bind(&mapping.destination(), &mut |binder| {
-                slice.bind(binder, mapping, &messages, range.clone(), received_ns)
+                slice.bind(binder, &mapping, &messages, range.clone(), sender.client_id(), received_ns)
             })?;
             Ok((slice, binding))
         };
@@ -138,7 +139,7 @@ impl<'a> MappedPack<'a> {
         let (receipt, stored) = Receipt::new(tables.len());
         self.writes.push((slice.links, stored));
         for mut loss in slice.losses {
-            self.source.mapping.rename_tables(&slice.claims, &mut loss.rejected);
+            self.mapping.rename_tables(&slice.claims, &mut loss.rejected);
             self.report(loss);
         }
         let count = tables.len();
@@ -162,12 +163,15 @@ impl<'a> MappedPack<'a> {
         Ok(())
     }
 
-    fn report(&mut self, Loss { message, has_rows, rejected }: Loss) {
+    fn report(&mut self, Loss { message, has_rows, mut rejected }: Loss) {
         if !has_rows {
             let values = || rejected.entries().iter().map(|(_, value)| value);
             let cause = values().find(|value| value.key.is_empty()).or_else(|| values().next());
             let error = cause.map_or_else(no_value, |value| value.reason.clone());
             self.set(message, Outcome::Refused(reworded(&error)));
+            if self.sender.is_producer && rejected.is_empty() {
+                rejected.payload(self.payload(message), error);
+            }
         }
         self.log(message, rejected);
     }
@@ -201,13 +205,14 @@ impl<'a> MappedPack<'a> {
     }
 
     fn log(&self, index: usize, mut rejected: Rejections) {
-        let (to, stored) = (self.source.mapping.destination(), &self.source.stored);
+        let (to, sender) = (self.mapping.destination(), &self.sender);
+        let protocol = if sender.is_producer { IngestProtocol::Kafka } else { IngestProtocol::Source };
         let source = RejectedSource {
             table: to.stable,
-            user: &stored.owner,
-            client: &stored.name,
+            user: &sender.user,
+            client: &sender.client,
             topic: self.messages.get(index).map_or("", |message| message.topic),
-            ..RejectedSource::new(IngestProtocol::Source, to.database)
+            ..RejectedSource::new(protocol, to.database)
         };
         rejected.map_reasons(&reworded);
         self.writer.record(&source, &rejected);
@@ -226,7 +231,7 @@ impl<'a> MappedPack<'a> {
 
 fn no_value() -> Error {
     bad_payload("no column of the mapping has a value")
-        .hint("compare the payload with the source's COLUMNS and FORMAT, or read fewer topics")
+        .hint("compare the payload with the mapping's COLUMNS and FORMAT")
 }
 
 /// The shared errors of payloads speak of MQTT, which is wrong for Kafka.

@@ -1,4 +1,4 @@
-//! Stores the packs that executors have read from brokers.
+//! Stores the packs that executors have read from brokers, and the batches of Kafka producers (`producers`).
 //!
 //! Packs are decoded in parallel, and queue their rows in the `order` in which they were read. Messages with a mapping go
 //! through the [`RowWriter`] (`mapped`), and line protocol through the engine's writer of points (`lines`).
@@ -7,6 +7,8 @@ mod durable;
 mod lines;
 mod mapped;
 mod order;
+mod producers;
+mod sender;
 mod slice;
 
 use std::collections::BTreeMap;
@@ -26,8 +28,11 @@ use parking_lot::Mutex;
 use row_writer::RowWriter;
 use serde_json::Value as Json;
 
-use self::mapped::{MappedPack, MappedSource};
+use self::lines::write_lines;
+use self::mapped::MappedPack;
 use self::order::{Readers, Turn};
+pub use self::producers::{PendingOutcomes, ProducerWriter};
+use self::sender::Sender;
 use crate::check::check_source_database;
 use crate::mapping::{Mapping, time_rules};
 
@@ -35,7 +40,8 @@ use crate::mapping::{Mapping, time_rules};
 pub struct SourceWriter {
     engine: Arc<Engine>,
     writer: Arc<RowWriter>,
-    mappings: Mutex<BTreeMap<IntegrationId, Arc<MappedSource>>>,
+    /// Each with the revision of its source.
+    mappings: Mutex<BTreeMap<IntegrationId, (u64, Arc<Mapping>)>>,
     readers: Readers,
 }
 
@@ -89,32 +95,38 @@ impl SourceWriter {
             Ok(found) => found,
             Err(error) => return Err(admission.explain(error).await),
         };
-        let Some(mapped) = self.mapped_source(&metadata, source, inbound)? else {
+        let sender = Sender { user: source.owner.clone(), client: source.name.clone(), is_producer: false };
+        let Some(mapping) = self.mapping(&metadata, source, inbound)? else {
             let session = self.engine.owner_session(&source.owner, owner.credential_version);
-            return self.write_lines(&session, &source.name, inbound, messages, turn).await;
+            let target = (inbound.database.as_str(), inbound.options.as_slice());
+            turn.wait().await;
+            return write_lines((&self.engine, &self.writer), &session, sender, target, messages).await;
         };
-        Ok(MappedPack::new(&self.engine, &self.writer, mapped, messages).write(turn).await)
+        let (engine, writer) = (Arc::clone(&self.engine), Arc::clone(&self.writer));
+        let mut pack = MappedPack::new(engine, writer, mapping, sender, messages);
+        pack.queue_all(turn).await;
+        Ok(pack.outcomes().await)
     }
 
     /// The parsed mapping of a source. `None` for line protocol.
-    fn mapped_source(
+    fn mapping(
         &self,
         metadata: &Metadata,
-        source: &Arc<Integration>,
+        source: &Integration,
         inbound: &Inbound,
-    ) -> Result<Option<Arc<MappedSource>>> {
+    ) -> Result<Option<Arc<Mapping>>> {
         let Some(definition) = &inbound.mapping else { return Ok(None) };
         let mut all = self.mappings.lock();
-        if let Some(known) = all.get(&source.id).filter(|known| known.stored.revision == source.revision) {
+        if let Some((_, known)) = all.get(&source.id).filter(|(revision, _)| *revision == source.revision) {
             return Ok(Some(Arc::clone(known)));
         }
         // This node may lack the time zone, which is not the fault of the messages.
         let time = time_rules(&inbound.options, self.engine.time_zone())?;
         let mapping = Mapping::new(inbound.database.clone(), definition.clone(), filters(source), Ok(time));
-        let mapped = Arc::new(MappedSource { stored: Arc::clone(source), mapping });
+        let mapping = Arc::new(mapping);
         all.retain(|id, _| metadata.integration_by_id(*id).is_some());
-        all.insert(source.id, Arc::clone(&mapped));
-        Ok(Some(mapped))
+        all.insert(source.id, (source.revision, Arc::clone(&mapping)));
+        Ok(Some(mapping))
     }
 }
 

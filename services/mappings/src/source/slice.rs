@@ -48,6 +48,7 @@ impl Slice {
         mapping: &Mapping,
         messages: &Messages,
         range: Range<usize>,
+        client_id: Option<&str>,
         received_ns: i64,
     ) -> Vec<ChildRows> {
         let mut tables = Tables::default();
@@ -57,7 +58,7 @@ impl Slice {
             let Some(message) = messages.get(index) else { continue };
             let (mut rejected, links) = (Rejections::default(), self.links.len());
             let records = mapping.parse(message.payload, &mut rejected);
-            let envelope = Envelope::of_source(messages, index, message.topic, received_ns);
+            let envelope = Envelope::of_source(messages, index, message.topic, client_id, received_ns);
             for series in mapping.series(envelope, &records, &mut self.claims, &mut rejected) {
                 self.links.extend(tables.add(binder, &series).map(|table| Link { message: index, table }));
             }
