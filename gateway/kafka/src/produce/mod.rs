@@ -1,0 +1,273 @@
+//! Produce and InitProducerId. A topic that can be written is a mapping, which turns records into rows.
+//!
+//! A batch that Kafka would refuse is refused whole, before anything is stored. A record that gives no row goes to the rejected
+//! log. Its batch is still acknowledged, because no client sends the rest of a refused batch again. If no record of a batch
+//! gives a row, a refusal costs no other, so the producer is told.
+
+mod decoding;
+mod message;
+mod sequences;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use mnode::KafkaMapping;
+use model::Error;
+use model::source_pack::Outcome;
+use parking_lot::Mutex;
+use rand::Rng as _;
+use services::Services;
+use tokio::task::JoinHandle;
+
+use self::decoding::{Content, Fault, content, failure};
+use self::message::{ByPartition, Produce, has_transactional_id, write_response};
+use self::sequences::{Arrival, Attempt, Key, Sequences};
+#[cfg(test)]
+pub(crate) use crate::batch::read::tests::sample_batches;
+use crate::batch::read::{Batch, Refusal, Sequence};
+use crate::codec::{Decoded, Reader, Writer};
+use crate::errors::ErrorCode;
+use crate::request::{Client, Request};
+use crate::topics;
+
+/// The most that the records of one request have without compression. It is also the limit of the request itself.
+const RECORDS_BYTES_MAX: usize = 32 << 20;
+/// Producer ids are random, so that nodes need not agree on them. JavaScript's numbers hold them up to here.
+const PRODUCER_ID_MAX: i64 = 1 << 53;
+
+/// The write of one batch. It is a task, so that it ends for the batches that wait for it, whatever its connection does.
+type Write = JoinHandle<Result<(), Refusal>>;
+
+/// The producers of one port.
+pub(crate) struct Producers {
+    services: Arc<Services>,
+    sequences: Mutex<Sequences>,
+}
+
+impl Producers {
+    pub fn new(services: &Arc<Services>) -> Arc<Self> {
+        Arc::new(Self { services: Arc::clone(services), sequences: Mutex::default() })
+    }
+
+    /// Fixes the order of a request's rows. The future gives the response, which is empty for `acks=0`. It gives `None` if
+    /// such a request has failed, because closing the connection is the only way to tell its producer.
+    pub async fn begin(
+        self: &Arc<Self>,
+        request: Request,
+        mut out: Writer,
+    ) -> Decoded<BoxFuture<'static, Option<Writer>>> {
+        let Produce { wants_response, refusal, batches } = Produce::read(request.version, &request.body)?;
+        let (mut writes, mut bytes_left) = (Vec::new(), RECORDS_BYTES_MAX);
+        for (topic, partitions) in batches {
+            let mut started = Vec::new();
+            for (partition, bytes) in partitions {
+                let write = match &refusal {
+                    Some(refusal) => Err(Fault::Refused(refusal.clone())),
+                    None => self.start(&request, &topic, partition, &bytes, &mut bytes_left).await,
+                };
+                match write {
+                    Ok(write) => started.push((partition, Ok(write))),
+                    Err(Fault::Refused(refusal)) => started.push((partition, Err(refusal))),
+                    Err(Fault::Fatal(malformed)) => return Err(malformed),
+                }
+            }
+            writes.push((topic, started));
+        }
+        Ok(Box::pin(async move {
+            let results = finish(&request, writes).await;
+            if wants_response {
+                write_response(&mut out, request.version, &results);
+                return Some(out);
+            }
+            results.iter().flat_map(|(_, all)| all).all(|(_, result)| result.is_ok()).then(Writer::default)
+        }))
+    }
+
+    pub fn init_producer_id(&self, request: &Request, out: &mut Writer) -> Decoded<()> {
+        let is_transactional = read_init_producer_id(&mut request.reader())?;
+        out.i32(0); // throttle time
+        if is_transactional {
+            out.error(ErrorCode::TransactionalIdAuthorizationFailed).i64(-1).i16(-1);
+        } else {
+            out.error(ErrorCode::None).i64(rand::rng().random_range(0..PRODUCER_ID_MAX)).i16(0);
+        }
+        Ok(())
+    }
+
+    async fn start(
+        &self,
+        request: &Request,
+        topic: &str,
+        partition: i32,
+        bytes: &Bytes,
+        bytes_left: &mut usize,
+    ) -> Result<Write, Fault> {
+        let client = &*request.client;
+        let (mapping, batch, arrival) = self.admit(client, topic, partition, bytes)?;
+        let Content { mut messages, fingerprint, memory } =
+            content(&client.engine, batch, topic, bytes_left).await?;
+        let attempt = match arrival {
+            Some(arrival) => Some(arrival.attempt(fingerprint).await?),
+            None => None,
+        };
+        if let Some(unstored) = attempt.as_ref().and_then(Attempt::unstored) {
+            messages = messages.select(unstored.iter().copied());
+        }
+        let outcomes = match messages.is_empty() {
+            true => None,
+            false => Some(
+                self.services
+                    .producers
+                    .begin(&client.session, &request.client_id, &mapping, messages)
+                    .await?,
+            ),
+        };
+        Ok(tokio::spawn(async move {
+            let outcomes = match outcomes {
+                Some(outcomes) => outcomes.await,
+                None => Vec::new(),
+            };
+            drop(memory);
+            settle(&outcomes, attempt)
+        }))
+    }
+
+    /// Checks the topic, WRITE, the batch's header and its sequence.
+    fn admit(
+        &self,
+        client: &Client,
+        topic: &str,
+        partition: i32,
+        bytes: &Bytes,
+    ) -> Result<(Arc<KafkaMapping>, Batch, Option<Arrival>), Refusal> {
+        let refuse = |code| Refusal { code, text: None };
+        let mapping = topics::writable(client, topic);
+        if partition != 0 {
+            return Err(refuse(mapping.err().unwrap_or(ErrorCode::UnknownTopicOrPartition)));
+        }
+        // A batch that is refused for its topic still takes its place, or the next one would be acknowledged before it.
+        let is_denied = matches!(mapping, Err(ErrorCode::TopicAuthorizationFailed | ErrorCode::InvalidTopic));
+        let arrived = Batch::parse(bytes).and_then(|batch| {
+            let arrival = batch.sequence.and_then(|sequence| self.arrive(client, topic, sequence, is_denied));
+            Ok((batch, arrival.transpose()?))
+        });
+        let (mapping, (batch, arrival)) = (mapping.map_err(refuse)?, arrived?);
+        Ok((mapping, batch, arrival))
+    }
+
+    /// `None` for a new producer that `is_denied`, which must not push others out.
+    fn arrive(
+        &self,
+        client: &Client,
+        topic: &str,
+        sequence: Sequence,
+        is_denied: bool,
+    ) -> Option<Result<Arrival, Refusal>> {
+        let user = Arc::clone(&client.session.user);
+        let key = Key { user, topic: topic.to_owned(), producer: sequence.producer };
+        let is_cluster = client.engine.metadata().dnodes().count() > 1;
+        let mut sequences = self.sequences.lock();
+        (!is_denied || sequences.knows(&key))
+            .then(|| sequences.arrive(key, client.peer, sequence, is_cluster))
+    }
+}
+
+/// Records what an attempt has stored, and gives the answer. A refused record is in the rejected log, and counts as stored.
+fn settle(outcomes: &[Outcome], attempt: Option<Attempt>) -> Result<(), Refusal> {
+    let is_whole_batch = attempt.as_ref().and_then(Attempt::unstored).is_none();
+    if let [Outcome::Refused(error), rest @ ..] = outcomes
+        && is_whole_batch
+        && rest.iter().all(|outcome| matches!(outcome, Outcome::Refused(_)))
+    {
+        let text = format!("no record gives a row (SHOW REJECTED VALUES lists them): {error}");
+        return Err(Refusal::new(ErrorCode::InvalidRecord, text));
+    }
+    let failures = || {
+        outcomes.iter().enumerate().filter_map(|(index, outcome)| match outcome {
+            Outcome::Failed(error) => Some((index, error)),
+            Outcome::Stored | Outcome::Refused(_) => None,
+        })
+    };
+    let failed = Vec::from_iter(failures().map(|(index, _)| index));
+    let has_progress = failed.is_empty() || failed.len() < outcomes.len();
+    if let Some(attempt) = attempt.filter(|_| has_progress) {
+        attempt.finish(failed);
+    }
+    failures().next().map_or(Ok(()), |(_, error)| Err(failure(error)))
+}
+
+async fn finish(
+    request: &Request,
+    writes: ByPartition<Result<Write, Refusal>>,
+) -> ByPartition<Result<(), Refusal>> {
+    let mut results = Vec::new();
+    for (topic, partitions) in writes {
+        let mut finished = Vec::new();
+        for (partition, write) in partitions {
+            let result = match write {
+                Ok(write) => write.await.unwrap_or_else(|error| Err(failure(&Error::internal(error)))),
+                Err(refusal) => Err(refusal),
+            };
+            if let Err(Refusal { code, text }) = &result {
+                let (peer, reason) = (request.client.peer, text.as_deref().unwrap_or_default());
+                tracing::debug!(%peer, topic = topic.as_str(), ?code, reason, "a Kafka batch is not stored");
+            }
+            finished.push((partition, result));
+        }
+        results.push((topic, finished));
+    }
+    results
+}
+
+/// Whether the producer is transactional.
+fn read_init_producer_id(input: &mut Reader<'_>) -> Decoded<bool> {
+    let (is_transactional, _timeout_ms) = (has_transactional_id(input)?, input.i32()?);
+    Ok(is_transactional)
+}
+
+/// Runs all decoders on a request, for the fuzz test.
+#[cfg(test)]
+pub(crate) fn decode(api: crate::api::Api, version: i16, body: &[u8]) -> Decoded<()> {
+    if api == crate::api::Api::InitProducerId {
+        return read_init_producer_id(&mut Reader::new(body)).map(drop);
+    }
+    let produce = Produce::read(version, &Bytes::copy_from_slice(body))?;
+    for (_, bytes) in produce.batches.iter().flat_map(|(_, partitions)| partitions) {
+        if let Ok(Some(records)) = Batch::parse(bytes).and_then(|batch| batch.records(64 << 10)) {
+            assert!(!records.messages("t").unwrap().is_empty());
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Code;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_batch_is_acknowledged_once_no_record_has_failed_unless_all_are_refused() {
+        let mut sequences = Sequences::default();
+        // `+` is stored, `-` refused and `!` failed. Returns what was left to store, and the answer.
+        let mut send = async |marks: &str| {
+            let key = Key { user: "u".into(), topic: "t".into(), producer: 1 };
+            let sequence = Sequence { producer: 1, epoch: 0, first: 0, next: 3 };
+            let arrival = sequences.arrive(key, ([127, 0, 0, 1], 1).into(), sequence, false).unwrap();
+            let attempt = arrival.attempt(0).await.unwrap();
+            let unstored = attempt.unstored().map(<[usize]>::to_vec);
+            let outcomes = Vec::from_iter(marks.chars().map(|mark| match mark {
+                '+' => Outcome::Stored,
+                '-' => Outcome::Refused(Error::of(Code::MqttPayload)),
+                _ => Outcome::Failed(Error::of(Code::NoDiskSpace)),
+            }));
+            (unstored, settle(&outcomes, Some(attempt)).map_err(|refusal| refusal.code))
+        };
+        assert_eq!(send("!!!").await, (None, Err(ErrorCode::NotLeaderOrFollower)));
+        assert_eq!(send("---").await, (None, Err(ErrorCode::InvalidRecord)));
+        assert_eq!(send("-+!").await, (None, Err(ErrorCode::NotLeaderOrFollower)));
+        assert_eq!(send("-").await, (Some(vec![2]), Ok(())));
+        assert_eq!(send("").await, (Some(Vec::new()), Ok(())));
+    }
+}
