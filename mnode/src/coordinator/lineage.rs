@@ -2,7 +2,7 @@
 //!
 //! A retired parent and its descendants go to one consumer until the group has drained the parent. A descendant is never
 //! assigned without it, so the replicated owners show that a group is past a parent: a descendant has a settled owner
-//! entry and the parent has none.
+//! entry and the parent has none. A lease keeps every parent, because Kafka clients can commit there at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,9 +80,10 @@ impl Coordinator {
                 passed.insert(retired.vgroup);
             }
         }
+        let keeps_parents = !database.splits.retired.is_empty() && state.is_leased(key);
         for retired in &database.splits.retired {
             let parent = retired.vgroup;
-            if !passed.contains(&parent) && !self.drained.contains(key, group, parent) {
+            if keeps_parents || (!passed.contains(&parent) && !self.drained.contains(key, group, parent)) {
                 lineage.vgroups.insert(parent);
                 lineage.parents.extend(retired.children.map(|child| (child, parent)));
             }
@@ -98,7 +99,7 @@ impl Coordinator {
         for (key, group) in state.groups() {
             let was_split =
                 database_of(state, key).is_some_and(|database| !database.splits.retired.is_empty());
-            if !was_split || group.members.is_empty() || group.pending.is_some() {
+            if !was_split || group.members.is_empty() || group.pending.is_some() || state.is_leased(key) {
                 continue;
             }
             let lineage = self.lineage(state, key, group);

@@ -49,7 +49,7 @@ impl Liveness {
 
     /// Counts one tick, and returns the consumers that have timed out.
     ///
-    /// A new leader starts every counter at zero, so each consumer gets its full timeout.
+    /// A new leader starts every counter at zero, so each consumer gets its full timeout. A lease has no timeout.
     pub(super) fn tick(&mut self, state: &MnodeState) -> Vec<Overdue> {
         self.0.retain(|id, _| state.consumer_or_expired(*id).is_some());
         let interval_ms = state.setting(REBALANCE_INTERVAL_S).saturating_mul(1_000);
@@ -57,7 +57,7 @@ impl Liveness {
             i64::from(ticks).saturating_mul(interval_ms) >= i64::from(timeout_ms)
         };
         let mut expired = Vec::new();
-        for consumer in state.consumers().filter(|c| !c.expired && !c.is_clear()) {
+        for consumer in state.consumers().filter(|c| !c.expired && !c.is_clear() && !c.is_lease()) {
             let counters = self.0.entry(consumer.id).or_default();
             counters.since_heartbeat = counters.since_heartbeat.saturating_add(1);
             counters.since_poll = counters.since_poll.saturating_add(1);

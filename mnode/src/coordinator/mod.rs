@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{ConsumerId, Result, TopicId, VgroupId};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{Command, GroupKey, MnodeState};
+use crate::state::{Command, GroupKey, MnodeState, Place, ReportedOffset};
 
 pub use assignment::{ConsumerAssignment, HandOver, OfflineVgroup, TopicAssignment};
 pub use progress::{OwnerCommit, PlaceReport, Progress};
@@ -125,7 +125,19 @@ impl Coordinator {
     pub fn committed(&mut self, state: &MnodeState, commit: &OwnerCommit) {
         if let Ok(consumer) = state.consumer(commit.consumer) {
             let key = GroupKey { topic: commit.topic, group: consumer.group.clone() };
-            self.progress.committed(&key, commit);
+            if consumer.is_lease() {
+                // It sends no heartbeats.
+                let &OwnerCommit { topic, vgroup, epoch, offset, .. } = commit;
+                let place = Place { offset: ReportedOffset::Log(offset.0), end: offset.0 };
+                self.progress.report(
+                    state,
+                    consumer.id,
+                    key,
+                    &PlaceReport { topic, vgroup, epoch, place, rows: 0 },
+                );
+            } else {
+                self.progress.committed(&key, commit);
+            }
         }
     }
 

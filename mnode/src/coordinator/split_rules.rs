@@ -3,6 +3,7 @@
 use model::{Code, ConsumerId, Error, VgroupId};
 
 use super::world::World;
+use crate::spec::ConsumerSpec;
 use crate::state::{ClusterCommand, Command};
 
 fn split(world: &mut World, vgroup: u32) {
@@ -95,5 +96,19 @@ fn an_answer_about_a_dropped_group_does_not_apply_to_its_successor() {
     world.subscribe(3, &["t"]).unwrap();
     world.coordinator.drained(&key, epoch, parent);
     world.drive();
+    assert_eq!(assigned(&world, 3), [2, 3, 4]);
+}
+
+#[test]
+fn a_lease_gets_a_parent_that_native_members_have_drained() {
+    let mut world = split_under_two_members();
+    drain(&mut world);
+    for id in [1, 2] {
+        world.subscribe(id, &[]).unwrap();
+    }
+    let consumer = ConsumerSpec::lease(ConsumerId(3), "g");
+    world.run(Command::Subscribe { consumer, topics: vec!["t".into()] }).unwrap();
+    world.drive();
+    assert!(drain(&mut world).is_empty());
     assert_eq!(assigned(&world, 3), [2, 3, 4]);
 }

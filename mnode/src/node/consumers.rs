@@ -48,10 +48,13 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x03EE parameters; 0x0118 over-long name; 0x03E1; 0x0303; 0x4014, 0x4013 replay; 0x4005; 0x03EA while an earlier,
-    /// different subscribe is being applied. The earlier subscription runs on.
+    /// different subscribe is being applied; 0x03EC if the group has Kafka members. The earlier subscription runs on.
     #[inline(never)]
     pub fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { self.submit(Command::Subscribe { consumer, topics }).await.map(|_| ()) })
+        Box::pin(async move {
+            self.inner.end_idle_leases(&topics, Some(&consumer.group)).await?;
+            self.submit(Command::Subscribe { consumer, topics }).await.map(|_| ())
+        })
     }
 
     /// The empty subscription: success also for a consumer that is gone.
@@ -205,7 +208,7 @@ impl Inner {
         why.flatten().unwrap_or(error)
     }
 
-    async fn wait(
+    pub(super) async fn wait(
         &self,
         term: u64,
         id: ConsumerId,

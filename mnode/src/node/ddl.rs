@@ -218,7 +218,10 @@ impl Mnode {
     /// 0x03E1; 0x0303; 0x03EB subscribed; 0x03EF its last members are just leaving.
     #[inline(never)]
     pub fn drop_topic<'a>(&'a self, by: &'a str, spec: DropTopicSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
-        Box::pin(async move { self.command(Command::DropTopic { by: by.into(), spec }).await })
+        Box::pin(async move {
+            self.inner.release_idle_leases(&spec.name, None).await?;
+            self.command(Command::DropTopic { by: by.into(), spec }).await
+        })
     }
 
     /// DROP CONSUMER GROUP with its committed offsets on the topic.
@@ -229,6 +232,7 @@ impl Mnode {
     #[inline(never)]
     pub fn drop_group<'a>(&'a self, by: &'a str, spec: DropGroupSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
         Box::pin(async move {
+            self.inner.release_idle_leases(&spec.topic, Some(&spec.group)).await?;
             let vgroups = self.inner.read(|state| {
                 let topic = state.catalog().topic(&spec.topic).ok()?;
                 state.group(&GroupKey { topic: topic.id, group: spec.group.clone() })?;

@@ -157,6 +157,9 @@ impl Inner {
             }
             self.submit_in(term, &command).await?;
         }
+        if let Some(command) = self.abandoned_leases(term) {
+            self.submit_in(term, &command).await?;
+        }
         self.probe_offline();
         self.probe_backlogs();
         self.notices.look_at_membership();

@@ -127,13 +127,23 @@ impl Metadata {
 }
 
 impl Mnode {
-    /// Consumers of topics that `by` may see, and their own; those without topics are hidden.
+    /// Consumers of topics that `by` may see, and their own; those without topics are hidden. A lease is shown as its Kafka
+    /// members.
     #[must_use]
     pub fn show_consumers(&self, by: &str) -> Vec<ConsumerRow> {
+        let mut kafka = self.inner.kafka_members();
         let machine = self.inner.machine.read();
         let coordinator = self.inner.notices.coordinator.lock();
         let mut rows = Vec::new();
         for consumer in machine.state.consumers() {
+            if consumer.is_lease() {
+                let members = kafka.remove(&consumer.id).filter(|_| !consumer.expired).unwrap_or_default();
+                let is_visible = |row: &ConsumerRow| {
+                    row.user == by || machine.state.privileges(by).topic(&row.topic).is_ok()
+                };
+                rows.extend(members.into_iter().map(|member| member.row).filter(is_visible));
+                continue;
+            }
             let mut topics: Vec<_> = consumer
                 .shown
                 .iter()
@@ -164,6 +174,7 @@ impl Mnode {
     /// Subscriptions of topics that `by` may see.
     #[must_use]
     pub fn show_subscriptions(&self, by: &str) -> Vec<SubscriptionRow> {
+        let kafka = self.inner.kafka_members();
         let machine = self.inner.machine.read();
         let coordinator = self.inner.notices.coordinator.lock();
         let state: &MnodeState = &machine.state;
@@ -176,15 +187,23 @@ impl Mnode {
             let lineage = coordinator.lineage(state, key, group);
             for (vgroup, owner) in group.owners.iter().filter(|(vgroup, _)| lineage.contains(**vgroup)) {
                 let consumer = owner.consumer.and_then(|id| state.consumer_or_expired(id));
+                let (id, user, host) = match consumer {
+                    Some(lease) if lease.is_lease() => {
+                        let mut members = kafka.get(&lease.id).into_iter().flatten();
+                        let row = members.find(|member| member.vgroups.contains(vgroup)).map(|it| &it.row);
+                        (row.map(|row| row.id), row.map(|row| &row.user), row.map(|row| &row.host))
+                    }
+                    _ => (owner.consumer, consumer.map(|c| &c.user), consumer.map(|c| &c.host)),
+                };
                 let progress = coordinator.progress(group, key, *vgroup);
                 rows.push(SubscriptionRow {
                     topic: topic.name.clone(),
                     topic_id: topic.id,
                     group: key.group.clone(),
                     vgroup: *vgroup,
-                    consumer: owner.consumer,
-                    user: consumer.map(|c| c.user.clone()),
-                    host: consumer.map(|c| c.host.clone()),
+                    consumer: id,
+                    user: user.cloned(),
+                    host: host.cloned(),
                     place: progress.place,
                     rows: progress.rows,
                     epoch: owner.epoch,

@@ -56,6 +56,7 @@ impl MnodeState {
         check_spec(spec)?;
         self.check_managed_subscribe(&spec.group, topics)?;
         let target = self.resolve(spec, topics)?;
+        self.check_one_protocol(spec, &target)?;
         for topic in target.iter().map(|t| t.id) {
             let key = GroupKey { topic, group: spec.group.clone() };
             // An existing group never fails on the limit, or its members could not come back.
@@ -157,6 +158,7 @@ impl MnodeState {
             events.push(Event::Membership);
         }
         events.extend(self.replace_executor(spec));
+        events.extend(self.replace_lease(spec));
         events
     }
 
