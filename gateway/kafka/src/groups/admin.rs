@@ -1,0 +1,149 @@
+//! ListGroups, DescribeGroups and DeleteGroups. A group that the user may not see is answered like one that does not exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::Code;
+
+use super::active::ActiveGroup;
+use super::consumer_protocol::CONSUMER;
+use super::registry::{Groups, group_error, in_time};
+use super::state::{Group, Phase};
+use crate::codec::Writer;
+use crate::errors::ErrorCode;
+use crate::request::{Client, Request};
+
+/// The protocol type of a group with native members.
+const NATIVE: &str = "tidemark";
+/// In place of the authorized operations, which are not reported.
+const OPERATIONS_OMITTED: i32 = i32::MIN;
+
+/// The topics of each group.
+type Stored = BTreeMap<String, BTreeSet<String>>;
+
+/// The groups in the mnode, on the topics that the user may see. Those of integrations and queues are left out.
+pub(super) async fn stored_groups(client: &Client) -> Result<Stored, ErrorCode> {
+    let rows = in_time(client.engine.mnode().subscriptions(&client.session.user)).await?;
+    let (metadata, mut groups) = (client.engine.metadata(), Stored::new());
+    for row in rows.into_iter().filter(|row| !metadata.is_managed_group(&row.group)) {
+        groups.entry(row.group).or_default().insert(row.topic);
+    }
+    Ok(groups)
+}
+
+/// The group, if it has Kafka members and the user may see it.
+fn visible(groups: &Groups, client: &Client, name: &str) -> Option<Arc<ActiveGroup>> {
+    let group = groups.get(name).filter(|group| group.is_visible_to(&client.session.user))?;
+    group.with(|group, _| !group.members().is_empty()).then_some(group)
+}
+
+/// Clients ask every broker and join the lists, so only the coordinator lists groups.
+pub(super) async fn list(groups: &Groups, request: &Request, out: &mut Writer) {
+    let client = &*request.client;
+    let stored = match groups.engine.mnode().kafka_term() {
+        Ok(_) => stored_groups(client).await,
+        Err(_) => Ok(Stored::new()),
+    };
+    out.error(stored.as_ref().err().copied().unwrap_or(ErrorCode::None));
+    let mut names = BTreeSet::from_iter(stored.unwrap_or_default().into_keys());
+    names.extend(groups.names().into_iter().filter(|name| visible(groups, client, name).is_some()));
+    out.array(names, |out, name| {
+        out.string(&name).string(CONSUMER);
+    });
+}
+
+pub(super) async fn describe(groups: &Groups, request: &Request, names: Vec<&str>, out: &mut Writer) {
+    let client = &*request.client;
+    let known = async {
+        let consumers = in_time(client.engine.mnode().consumers(&client.session.user)).await?;
+        let with_members = BTreeSet::from_iter(consumers.into_iter().map(|row| row.group));
+        Ok::<_, ErrorCode>((stored_groups(client).await?, with_members))
+    };
+    let known = known.await;
+    out.array(distinct(names), |out, name| {
+        let known = groups.check(name).and(known.as_ref().map_err(|code| *code));
+        out.error(known.err().unwrap_or(ErrorCode::None)).string(name);
+        match known.ok().and_then(|_| visible(groups, client, name)) {
+            Some(group) => group.with(|group, _| write_group(out, request.version, group)),
+            None => {
+                let (state, protocol_type) = match known {
+                    Ok((_, with_members)) if with_members.contains(name) => ("Stable", NATIVE),
+                    Ok((stored, _)) if stored.contains_key(name) => ("Empty", CONSUMER),
+                    _ => ("Dead", ""),
+                };
+                out.string(state).string(protocol_type).string("").count(0);
+            }
+        }
+        if request.version >= 3 {
+            out.i32(OPERATIONS_OMITTED);
+        }
+    });
+}
+
+fn write_group(out: &mut Writer, version: i16, group: &Group) {
+    let state = match group.phase() {
+        Phase::Empty => "Empty",
+        Phase::Joining { .. } => "PreparingRebalance",
+        Phase::Syncing { .. } => "CompletingRebalance",
+        Phase::Stable => "Stable",
+    };
+    out.string(state).string(CONSUMER).string(group.protocol());
+    out.array(group.members(), |out, (id, member)| {
+        let profile = &member.profile;
+        out.string(id);
+        if version >= 4 {
+            out.nullable_string(profile.instance_id.as_deref());
+        }
+        out.string(&profile.client_id).string(&format!("/{}", profile.peer.ip()));
+        let subscription = profile.subscription(group.protocol()).cloned().unwrap_or_default();
+        out.bytes(&subscription).bytes(&member.assignment);
+    });
+}
+
+pub(super) async fn delete(groups: &Groups, request: &Request, names: Vec<&str>, out: &mut Writer) {
+    let (client, names) = (&*request.client, distinct(names));
+    let stored = stored_groups(client).await;
+    out.count(names.len());
+    for name in names {
+        let outcome = match groups.check(name).and(stored.as_ref().map_err(|code| *code)) {
+            Ok(stored) => delete_group(groups, client, name, stored.get(name)).await,
+            Err(code) => Err(code),
+        };
+        out.string(name).error(outcome.err().unwrap_or(ErrorCode::None));
+    }
+}
+
+/// Runs DROP CONSUMER GROUP on each topic of the group, after checking that none would be refused.
+async fn delete_group(
+    groups: &Groups,
+    client: &Client,
+    name: &str,
+    topics: Option<&BTreeSet<String>>,
+) -> Result<(), ErrorCode> {
+    let Client { engine, session, .. } = client;
+    if !topics.into_iter().flatten().all(|topic| engine.topic(session, topic).is_ok_and(|it| it.may_drop)) {
+        return Err(ErrorCode::GroupAuthorizationFailed);
+    }
+    if visible(groups, client, name).is_some() {
+        return Err(ErrorCode::NonEmptyGroup);
+    }
+    let topics = topics.ok_or(ErrorCode::GroupIdNotFound)?;
+    if in_time(engine.mnode().consumers(&session.user)).await?.iter().any(|row| row.group == name) {
+        return Err(ErrorCode::NonEmptyGroup);
+    }
+    for topic in topics {
+        match engine.drop_consumer_group(session, topic.clone(), name.to_owned()).await {
+            Ok(()) => {}
+            Err(error) if error.code() == Code::GroupInUse => return Err(ErrorCode::NonEmptyGroup),
+            Err(error) => return Err(group_error(error)),
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the order. A repeated name would multiply the size of the response.
+fn distinct(mut names: Vec<&str>) -> Vec<&str> {
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(*name));
+    names
+}

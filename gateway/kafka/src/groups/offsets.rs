@@ -1,0 +1,287 @@
+//! OffsetCommit and OffsetFetch.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
+use futures::future::join_all;
+use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
+use model::{Code, Error, VgroupId};
+
+use super::active::ActiveGroup;
+use super::admin::stored_groups;
+use super::membership::MemberRequest;
+use super::registry::{Groups, in_time, topic_error};
+use crate::codec::{Decoded, Reader, Writer};
+use crate::errors::ErrorCode;
+use crate::request::{Client, Request};
+use crate::topics::{self, Topic};
+
+/// A negative offset clears the position: KafkaJS commits one to apply its reset policy. It is stored as row 0 with this
+/// metadata, so a native consumer that takes over skips nothing.
+const CLEARED: &str = "\0cleared";
+
+pub(super) struct OffsetCommit<'a> {
+    member: MemberRequest<'a>,
+    /// The offset and metadata by topic and partition. The last of several counts.
+    topics: BTreeMap<&'a str, BTreeMap<i32, (i64, &'a str)>>,
+}
+
+impl<'a> OffsetCommit<'a> {
+    pub fn decode(version: i16, r: &mut Reader<'a>) -> Decoded<Self> {
+        let member = MemberRequest::decode(version >= 7, r)?;
+        if (2..=4).contains(&version) {
+            let _retention_ms = r.i64()?;
+        }
+        let partition = |r: &mut Reader<'a>| {
+            let (index, offset) = (r.i32()?, r.i64()?);
+            if version == 1 {
+                let _time_ms = r.i64()?;
+            } else if version >= 6 {
+                let _leader_epoch = r.i32()?;
+            }
+            Ok((index, (offset, r.nullable_string()?.unwrap_or_default())))
+        };
+        let mut topics = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (name, partitions) in r.array(|r| Ok((r.string()?, r.array(partition)?)))? {
+            topics.entry(name).or_default().extend(partitions);
+        }
+        Ok(Self { member, topics })
+    }
+
+    pub async fn answer(self, groups: &Groups, request: &Request, out: &mut Writer) {
+        let (mut codes, mut parts) = (Vec::new(), Vec::new());
+        let checked = groups.check(self.member.group).map(drop);
+        for (name, partitions) in &self.topics {
+            let topic = checked.and_then(|()| topics::readable(&request.client, name).map_err(topic_error));
+            for (&index, &(offset, metadata)) in partitions {
+                match topic.clone().and_then(|topic| Part::new(topic, index, offset, metadata)) {
+                    Ok(part) => {
+                        parts.push(part);
+                        codes.push(None);
+                    }
+                    Err(code) => codes.push(Some(code)),
+                }
+            }
+        }
+        let stored = self.store(groups, request, &parts).await;
+        let mut stored = stored.unwrap_or_else(|code| vec![code; parts.len()]).into_iter();
+        let mut codes = codes.into_iter().filter_map(|refusal| refusal.or_else(|| stored.next()));
+        out.array(&self.topics, |out, (name, partitions)| {
+            out.string(name).array(partitions.keys(), |out, &index| {
+                out.i32(index).error(codes.next().unwrap_or(ErrorCode::UnknownServerError));
+            });
+        });
+    }
+
+    async fn store(
+        &self,
+        groups: &Groups,
+        request: &Request,
+        parts: &[Part<'_>],
+    ) -> Result<Vec<ErrorCode>, ErrorCode> {
+        if parts.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (name, sender) = (self.member.group, self.member.sender(request));
+        let group = if sender.generation < 0 { groups.open(name) } else { groups.find(name) }?;
+        let commit = group.begin_commit(sender)?;
+        let mut writes = Vec::new();
+        for part in parts {
+            writes.push(in_time(part.store(&groups.engine, &group, name, commit.sequence)));
+        }
+        let outcomes = join_all(writes).await;
+        Ok(Vec::from_iter(outcomes.into_iter().map(|outcome| match outcome {
+            Ok(()) => ErrorCode::None,
+            // Native members. This is Kafka's answer to an outsider's commit to a group with members.
+            Err(ErrorCode::InconsistentGroupProtocol) => ErrorCode::UnknownMemberId,
+            Err(code) => code,
+        })))
+    }
+}
+
+/// The commit of one partition.
+struct Part<'a> {
+    topic: Topic,
+    /// `None` if the partition's vnode is gone. The commit then succeeds without effect.
+    vgroup: Option<VgroupId>,
+    row: u64,
+    metadata: &'a str,
+}
+
+impl<'a> Part<'a> {
+    fn new(topic: Topic, index: i32, offset: i64, metadata: &'a str) -> Result<Self, ErrorCode> {
+        let partition = partition_of(&topic, index)?;
+        let vgroup = matches!(partition.state, KafkaPartitionState::Served).then_some(partition.vgroup);
+        if metadata.len() > ROW_METADATA_BYTES_MAX {
+            return Err(ErrorCode::OffsetMetadataTooLarge);
+        }
+        let (row, metadata) = u64::try_from(offset).map_or((0, CLEARED), |row| (row, metadata));
+        Ok(Self { topic, vgroup, row, metadata })
+    }
+
+    /// Returns when the commit is as durable as a native one.
+    async fn store(
+        &self,
+        engine: &Engine,
+        group: &Arc<ActiveGroup>,
+        name: &str,
+        sequence: u64,
+    ) -> model::Result<()> {
+        let Some(vgroup) = self.vgroup else { return Ok(()) };
+        let lease = group.lease(&self.topic.info).await?;
+        let epoch = lease.epoch(vgroup).await?;
+        let commit = RowCommit {
+            topic: self.topic.info.id,
+            group: name.to_owned(),
+            consumer: lease.id(),
+            epoch,
+            sequence,
+            row: self.row,
+            metadata: self.metadata.to_owned(),
+        };
+        let outcome = only(engine.commit_rows(vec![(vgroup, commit)]).await);
+        if outcome.as_ref().is_err_and(|error| error.code() == Code::ConsumerMismatch) {
+            lease.fenced(vgroup, epoch);
+        }
+        outcome
+    }
+}
+
+type Position = Result<Option<RowOffset>, ErrorCode>;
+
+pub(super) struct OffsetFetch<'a> {
+    group: &'a str,
+    /// `None` asks for all partitions in which the group has a position.
+    topics: Option<Vec<(&'a str, Vec<i32>)>>,
+}
+
+impl<'a> OffsetFetch<'a> {
+    pub fn decode(r: &mut Reader<'a>) -> Decoded<Self> {
+        Ok(Self {
+            group: r.string()?,
+            topics: r.nullable_array(|r| Ok((r.string()?, r.array(Reader::i32)?)))?,
+        })
+    }
+
+    pub async fn answer(self, groups: &Groups, request: &Request, out: &mut Writer) {
+        let mut asked = BTreeMap::<String, BTreeSet<i32>>::new();
+        for (name, partitions) in self.topics.iter().flatten() {
+            asked.entry((*name).to_owned()).or_default().extend(partitions);
+        }
+        let mut checked = groups.check(self.group).map(drop);
+        if checked.is_ok() && self.topics.is_none() {
+            checked = self.all_partitions(&request.client).await.map(|all| asked = all);
+        }
+        let mut lookups = Vec::new();
+        for (name, partitions) in &asked {
+            let topic = checked.and_then(|()| topics::readable(&request.client, name).map_err(topic_error));
+            lookups.push(positions(&groups.engine, self.group, topic, partitions));
+        }
+        let mut topics = Vec::from_iter(asked.keys().zip(join_all(lookups).await));
+        if self.topics.is_none() {
+            for (_, positions) in &mut topics {
+                positions.retain(|(_, position)| !matches!(position, Ok(None)));
+            }
+            topics.retain(|(_, positions)| !positions.is_empty());
+        }
+        // librdkafka repeats the request only if the error is also that of the whole response.
+        let mut all = topics.iter().flat_map(|(_, positions)| positions);
+        if all.any(|(_, position)| matches!(position, Err(ErrorCode::CoordinatorLoadInProgress))) {
+            checked = Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        out.array(topics, |out, (name, positions)| {
+            out.string(name).array(positions, |out, (index, position)| {
+                write_position(out.i32(index), request.version, position);
+            });
+        });
+        if request.version >= 2 {
+            out.error(checked.err().unwrap_or(ErrorCode::None));
+        }
+    }
+
+    async fn all_partitions(&self, client: &Client) -> Result<BTreeMap<String, BTreeSet<i32>>, ErrorCode> {
+        let names = stored_groups(client).await?.remove(self.group).unwrap_or_default();
+        let with_partitions = |name: String| {
+            let partitions = topics::readable(client, &name).ok()?.partitions();
+            Some((name, partitions.into_iter().map(|(index, _)| index).collect()))
+        };
+        Ok(names.into_iter().filter_map(with_partitions).collect())
+    }
+}
+
+fn write_position(out: &mut Writer, version: i16, position: Position) {
+    let code = position.as_ref().err().copied().unwrap_or(ErrorCode::None);
+    let found = position.ok().flatten();
+    out.i64(found.as_ref().map_or(-1, |found| i64::try_from(found.row).unwrap_or(i64::MAX)));
+    if version >= 5 {
+        // No leader epoch.
+        out.i32(-1);
+    }
+    out.string(found.as_ref().map_or("", |found| &found.metadata)).error(code);
+}
+
+async fn positions(
+    engine: &Engine,
+    group: &str,
+    topic: Result<Topic, ErrorCode>,
+    indexes: &BTreeSet<i32>,
+) -> Vec<(i32, Position)> {
+    let (mut found, mut known, mut lookups) = (Vec::new(), Vec::new(), Vec::new());
+    for &index in indexes {
+        let topic = topic.as_ref().map_err(|code| *code);
+        match topic.and_then(|topic| Ok((topic, partition_of(topic, index)?))) {
+            Ok((topic, partition)) => {
+                known.push(index);
+                lookups.push(in_time(position(engine, group, topic, partition)));
+            }
+            Err(code) => found.push((index, Err(code))),
+        }
+    }
+    found.extend(known.into_iter().zip(join_all(lookups).await));
+    found
+}
+
+/// A group that has read the parent of a split starts at the first row of each child, whatever its reset policy.
+async fn position(
+    engine: &Engine,
+    group: &str,
+    topic: &Topic,
+    partition: &KafkaPartition,
+) -> model::Result<Option<RowOffset>> {
+    let (kafka, database) = (topic.metadata.kafka(), topic.info.database);
+    let key = GroupKey { topic: topic.info.id, group: group.to_owned() };
+    let at = |row| RowOffset { row, metadata: String::new() };
+    match partition.state {
+        KafkaPartitionState::Served => {}
+        KafkaPartitionState::Ended { next_row } => {
+            return Ok(partition.groups.contains(&key).then(|| at(next_row)));
+        }
+        KafkaPartitionState::Lost => return Ok(None),
+    }
+    if let Some(own) = only(engine.row_offsets(group, vec![(partition.vgroup, key.topic)]).await)? {
+        return Ok((own.row != 0 || own.metadata != CLEARED).then_some(own));
+    }
+    if kafka.has_followed(database, partition.vgroup, &key) {
+        return Ok(Some(at(0)));
+    }
+    let ancestors = Vec::from_iter(
+        kafka
+            .ancestors(database, partition.vgroup)
+            .filter(|ancestor| matches!(ancestor.state, KafkaPartitionState::Served))
+            .map(|ancestor| (ancestor.vgroup, key.topic)),
+    );
+    let offsets: model::Result<Vec<_>> = engine.row_offsets(group, ancestors).await.into_iter().collect();
+    Ok(offsets?.iter().any(Option::is_some).then(|| at(0)))
+}
+
+/// A topic has no partitions until the first node has registered its address.
+fn partition_of(topic: &Topic, index: i32) -> Result<&KafkaPartition, ErrorCode> {
+    let is_listed = topic.partition(0).is_ok();
+    topic.partition(index).map_err(|code| if is_listed { code } else { ErrorCode::CoordinatorLoadInProgress })
+}
+
+/// The result of a batch of one.
+fn only<T>(mut results: Vec<model::Result<T>>) -> model::Result<T> {
+    results.pop().unwrap_or_else(|| Err(Error::internal("a vgroup gave no result")))
+}
