@@ -12,6 +12,7 @@ mod extend;
 mod failover_tests;
 mod jobs;
 mod leadership;
+mod leases;
 mod machine;
 mod missed_drops;
 mod mqtt_sessions;
@@ -54,6 +55,7 @@ use crate::vnode_control::{OwnerChange, VnodeControl};
 
 pub use consumers::Listening;
 pub use ddl::DdlOutcome;
+pub use leases::{KafkaLease, KafkaMember, KafkaMembers, KafkaTerm};
 pub use missed_drops::MissedDrops;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};
 pub use pending_ddl::PendingDdl;
@@ -62,6 +64,7 @@ pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
 pub use stored::stored_state;
 
 use executors::TermRegistry;
+use leases::Leases;
 use machine::{Machine, Outcome};
 use notify::Notices;
 use password::Hasher;
@@ -126,6 +129,7 @@ struct Inner {
     notices: Arc<Notices>,
     hasher: Hasher,
     probes: Probes,
+    leases: Leases,
     checkpointed: AtomicU64,
     /// Held during a checkpoint or an export.
     checkpointing: tokio::sync::Mutex<()>,
@@ -192,6 +196,7 @@ impl Mnode {
                 notices,
                 hasher,
                 probes: Probes::default(),
+                leases: Leases::default(),
                 checkpointed,
                 checkpointing: tokio::sync::Mutex::default(),
                 checks: AtomicU64::new(0),

@@ -203,6 +203,10 @@ impl MnodeClient for ClusterMnode {
         .boxed()
     }
 
+    fn kafka_term(&self) -> Result<mnode::KafkaTerm> {
+        self.mnode.get()?.kafka_term()
+    }
+
     async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
         self.call(Request::Consumers { user: user.to_owned() }).await
     }
