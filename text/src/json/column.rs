@@ -6,11 +6,11 @@ use arrow_array::types::{
     TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type,
     UInt32Type, UInt64Type,
 };
-use arrow_array::{Array as _, ArrayAccessor, ArrayRef, ArrowPrimitiveType};
+use arrow_array::{ArrayAccessor, ArrayRef, ArrowPrimitiveType};
 use model::{DataType, Error, Precision, Result};
 
 use super::Encoder;
-use super::value::{NULL, write_bool, write_integer, write_unescaped};
+use super::value::{NULL, write_bool, write_decimal, write_integer};
 
 /// Appends the value in a row of one array. The row must exist.
 pub type ColumnWriter<'a> = Box<dyn Fn(usize, &mut Vec<u8>) + 'a>;
@@ -63,13 +63,8 @@ fn typed_writer(
         }
         DataType::Decimal { .. } => {
             let array = array.as_primitive_opt::<Decimal128Type>()?;
-            Box::new(|row, out| {
-                if array.is_null(row) {
-                    out.extend_from_slice(NULL);
-                } else {
-                    write_unescaped(&array.value_as_string(row), out);
-                }
-            })
+            let scale = usize::try_from(array.scale()).ok()?;
+            writer(array, move |unscaled, out| write_decimal(unscaled, scale, out))
         }
         DataType::Varchar(_) | DataType::NChar(_) | DataType::Json => {
             writer(array.as_string_opt::<i32>()?, move |text, out| encoder.write_text(text, data_type, out))

@@ -7,6 +7,7 @@ mod object;
 mod options;
 #[cfg(test)]
 mod tests;
+mod time;
 mod value;
 
 pub use self::column::ColumnWriter;

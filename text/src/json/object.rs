@@ -19,6 +19,16 @@ impl<'a> Object<'a> {
         Self { out, is_empty: true }
     }
 
+    /// Opens the object of a topic's row. It starts with `tbname` if the topic names the row's table.
+    #[inline]
+    pub fn for_row_of(table: Option<&str>, out: &'a mut Vec<u8>) -> Self {
+        let mut object = Self::new(out);
+        if let Some(table) = table {
+            write_string(table, object.encoded_member(r#""tbname""#));
+        }
+        object
+    }
+
     /// Starts a member, and returns the buffer to which its value must be appended.
     pub fn member(&mut self, name: &str) -> &mut Vec<u8> {
         self.separate();

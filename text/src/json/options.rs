@@ -36,7 +36,10 @@ impl Encoder {
         documents: Documents::ObjectsAndArrays,
     };
 
-    /// For the REST API, the console and MQTT subscriptions to a topic.
+    /// For the rows of a topic, as MQTT subscribers and Kafka consumers receive them.
+    pub const TOPIC: Self = Self::rest(Zone::UTC);
+
+    /// For the REST API and the console.
     #[must_use]
     pub const fn rest(zone: Zone) -> Self {
         Self {

@@ -137,3 +137,19 @@ fn array_of_another_type_is_an_error() {
     let array: ArrayRef = Arc::new(Int8Array::from(vec![1]));
     assert!(Encoder::SINK.column(&array, DataType::Double, Precision::Ms).is_err());
 }
+
+#[test]
+fn decimals_equal_arrows_text() {
+    let widest = 10_i128.pow(38) - 1;
+    for scale in [0, 1, 2, 5, 38] {
+        let values = Decimal128Array::from(vec![0, 1, -1, 10, -99, 100, 12_345, widest, -widest]);
+        let values = values.with_precision_and_scale(38, scale).unwrap();
+        let array: ArrayRef = Arc::new(values.clone());
+        let write = Encoder::TOPIC.column(&array, DataType::decimal(38, 0).unwrap(), Precision::Ms).unwrap();
+        for row in 0..values.values().len() {
+            let mut out = Vec::new();
+            write(row, &mut out);
+            assert_eq!(String::from_utf8(out).unwrap(), string(&values.value_as_string(row)));
+        }
+    }
+}

@@ -5,11 +5,12 @@ use std::io::Write as _;
 
 use base64::engine::general_purpose::STANDARD;
 use base64::write::EncoderWriter;
-use model::{DataType, Precision, Value, format_timestamp};
+use model::{DataType, Precision, Value};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 
+use super::time::write_rfc3339;
 use super::{Binary, Documents, Encoder, Floats, NonFinite, Time};
 
 pub(super) const NULL: &[u8] = b"null";
@@ -80,7 +81,7 @@ impl Encoder {
 
     pub(super) fn write_time(&self, ticks: i64, precision: Precision, out: &mut Vec<u8>) {
         match self.time {
-            Time::Rfc3339(zone) => write_unescaped(&format_timestamp(ticks, precision, zone), out),
+            Time::Rfc3339(zone) => write_rfc3339(ticks, precision, zone, out),
             Time::Ticks => write_integer(ticks, out),
             Time::Milliseconds => write_integer(precision.convert(ticks, Precision::Ms), out),
         }
@@ -150,6 +151,21 @@ pub(super) fn write_bool(value: bool, out: &mut Vec<u8>) {
 
 pub(super) fn write_integer(value: impl itoa::Integer, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+}
+
+/// Appends `unscaled` with `scale` digits after the point, as a string.
+pub(super) fn write_decimal(unscaled: i128, scale: usize, out: &mut Vec<u8>) {
+    let mut buffer = itoa::Buffer::new();
+    let digits = buffer.format(unscaled.unsigned_abs()).as_bytes();
+    let (whole, fraction) = digits.split_at(digits.len().saturating_sub(scale));
+    out.extend_from_slice(if unscaled < 0 { b"\"-" } else { b"\"" });
+    out.extend_from_slice(if whole.is_empty() { b"0" } else { whole });
+    if scale > 0 {
+        out.push(b'.');
+        out.resize(out.len() + scale - fraction.len(), b'0');
+        out.extend_from_slice(fraction);
+    }
+    out.push(b'"');
 }
 
 /// `ten` is the digit for ten: `a` or `A`.

@@ -1,0 +1,79 @@
+//! Writes RFC 3339 timestamps without allocating.
+
+use model::{Precision, Zone, format_timestamp};
+
+use super::value::write_unescaped;
+
+const SECONDS_PER_DAY: i64 = 86_400;
+/// The seconds of the years 0001 to 9999.
+const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -62_135_596_800..253_402_300_800;
+
+/// Appends what [`format_timestamp`] returns, as a JSON string.
+pub(super) fn write_rfc3339(ticks: i64, precision: Precision, zone: Zone, out: &mut Vec<u8>) {
+    // Constant divisors are several times faster than a variable one.
+    let (seconds, fraction) = match precision {
+        Precision::Ms => (ticks.div_euclid(1_000), ticks.rem_euclid(1_000)),
+        Precision::Us => (ticks.div_euclid(1_000_000), ticks.rem_euclid(1_000_000)),
+        Precision::Ns => (ticks.div_euclid(1_000_000_000), ticks.rem_euclid(1_000_000_000)),
+    };
+    if zone != Zone::UTC || !FOUR_DIGIT_YEARS.contains(&seconds) {
+        return write_unescaped(&format_timestamp(ticks, precision, zone), out);
+    }
+    let (year, month, day) = date(seconds.div_euclid(SECONDS_PER_DAY));
+    let time = seconds.rem_euclid(SECONDS_PER_DAY);
+    let mut text = *b"\"0000-00-00T00:00:00.";
+    fill(&mut text[1..5], year);
+    fill(&mut text[6..8], month);
+    fill(&mut text[9..11], day);
+    fill(&mut text[12..14], time / 3_600);
+    fill(&mut text[15..17], time / 60 % 60);
+    fill(&mut text[18..20], time % 60);
+    out.extend_from_slice(&text);
+    let digits = &mut [0; 9][..precision.digits()];
+    fill(digits, fraction);
+    out.extend_from_slice(digits);
+    out.extend_from_slice(b"Z\"");
+}
+
+/// The year, month and day that are `days` after 1970-01-01. It counts years from March, so that a leap day comes last.
+const fn date(days: i64) -> (i64, i64, i64) {
+    let days = days + 719_468;
+    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
+    let month = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * month + 2) / 5 + 1;
+    if month < 10 { (era * 400 + year, month + 3, day) } else { (era * 400 + year + 1, month - 9, day) }
+}
+
+/// Writes the last decimal digits of `value`, with leading zeros.
+#[inline]
+fn fill(digits: &mut [u8], value: i64) {
+    let mut rest = value.unsigned_abs();
+    for digit in digits.iter_mut().rev() {
+        *digit = b'0' + (rest % 10) as u8;
+        rest /= 10;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_equal_those_of_the_general_formatter() {
+        let (first, next) = (FOUR_DIGIT_YEARS.start * 1_000, FOUR_DIGIT_YEARS.end * 1_000);
+        let edges = [i64::MIN, first - 1, first, -1, 0, next - 1, next, i64::MAX];
+        let all_years = (first..next).step_by(30_000_000_007);
+        // Every day from 1999 to 2004.
+        let days = (10_592..12_784).map(|day| day * 86_400_001);
+        for ticks in edges.into_iter().chain(all_years).chain(days) {
+            for precision in [Precision::Ms, Precision::Us, Precision::Ns] {
+                let mut out = Vec::new();
+                write_rfc3339(ticks, precision, Zone::UTC, &mut out);
+                let expected = format!("\"{}\"", format_timestamp(ticks, precision, Zone::UTC));
+                assert_eq!(String::from_utf8(out).unwrap(), expected);
+            }
+        }
+    }
+}
