@@ -61,6 +61,25 @@ impl RequestMemory {
         }
         Ok(())
     }
+
+    /// Like [`Self::grow_to`], for work that can do with less. It fails unless half of the budget stays free for writes.
+    #[must_use]
+    pub fn grow_if_spare(&mut self, bytes: usize) -> bool {
+        let missing = (bytes / UNIT_BYTES).saturating_sub(self.permits.num_permits());
+        let spare =
+            self.permits.semaphore().available_permits().saturating_sub(self.bytes_max / UNIT_BYTES / 2);
+        missing <= spare && self.grow_to(bytes).is_ok()
+    }
+
+    /// Releases what exceeds `bytes`.
+    pub fn shrink_to(&mut self, bytes: usize) {
+        let excess = self.permits.num_permits().saturating_sub(bytes / UNIT_BYTES);
+        if excess > 0 {
+            // Only growing can fail.
+            let _ = self.charged.resize((self.permits.num_permits() - excess) * UNIT_BYTES);
+            drop(self.permits.split(excess));
+        }
+    }
 }
 
 fn units(bytes: usize, bytes_max: usize) -> Result<u32> {
@@ -96,5 +115,16 @@ mod tests {
         drop(first);
         let _second = second.await.unwrap();
         short.grow_to(1 << 20).unwrap();
+    }
+
+    #[tokio::test]
+    async fn optional_work_leaves_half_of_the_budget_free() {
+        let budget = RequestBudget::new(QueryMemory::default(), 8 << 20);
+        let (mut first, mut second) = (budget.reserve(0).await.unwrap(), budget.reserve(0).await.unwrap());
+        assert!(first.grow_if_spare(2 << 20) && first.grow_if_spare(1 << 20));
+        assert!(!second.grow_if_spare(1 << 20));
+        first.shrink_to(1 << 20);
+        assert!(second.grow_if_spare(1 << 20));
+        budget.reserve(2 << 20).now_or_never().unwrap().unwrap();
     }
 }
