@@ -1,0 +1,128 @@
+//! ListOffsets, in versions 0 to 5: the first and the next offset of a partition, and the offset for a time.
+
+use std::time::Duration;
+
+use engine::RowSearch;
+use futures::{FutureExt as _, StreamExt as _, stream};
+use mnode::KafkaPartitionState;
+use tokio::time::{Instant, timeout_at};
+
+use super::message::offset_of;
+use super::source::error_code;
+use crate::codec::{Decoded, Reader, Writer};
+use crate::errors::ErrorCode;
+use crate::request::{Client, Request};
+use crate::topics;
+
+/// The times that stand for the ends of a partition.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+/// Below the request timeout of every client. It asks again for the partitions that took longer.
+const TIMEOUT: Duration = Duration::from_secs(4);
+const SEARCHES_MAX: usize = 16;
+
+/// The partitions of a topic, each with a time in milliseconds.
+type Asked<'a> = (&'a str, Vec<(i32, i64)>);
+
+#[derive(Clone, Copy)]
+struct Found {
+    time_ms: i64,
+    offset: i64,
+}
+
+impl Found {
+    const NOTHING: Self = Self { time_ms: -1, offset: -1 };
+
+    fn end(number: u64) -> Self {
+        Self { time_ms: -1, offset: offset_of(number) }
+    }
+}
+
+pub(super) fn decode<'a>(version: i16, input: &mut Reader<'a>) -> Decoded<Vec<Asked<'a>>> {
+    let _replica = input.i32()?;
+    if version >= 2 {
+        let _isolation = input.i8()?;
+    }
+    let partition = |input: &mut Reader<'a>| {
+        let index = input.i32()?;
+        if version >= 4 {
+            let _leader_epoch = input.i32()?;
+        }
+        let time_ms = input.i64()?;
+        if version == 0 {
+            let _offsets_max = input.i32()?;
+        }
+        Ok((index, time_ms))
+    };
+    input.array(|input| Ok((input.string()?, input.array(partition)?)))
+}
+
+pub(super) async fn list(request: &Request, out: &mut Writer) -> Decoded<()> {
+    let (version, deadline) = (request.version, Instant::now() + TIMEOUT);
+    let asked = decode(version, &mut request.reader())?;
+    if version >= 2 {
+        let throttle_ms = 0;
+        out.i32(throttle_ms);
+    }
+    let mut searches = Vec::new();
+    for (name, partitions) in &asked {
+        for &(index, time_ms) in partitions {
+            searches.push((*name, index, time_ms));
+        }
+    }
+    let mut answers = stream::iter(0..searches.len())
+        .map(|at| find(&request.client, searches[at], deadline).boxed())
+        .buffered(SEARCHES_MAX);
+    out.count(asked.len());
+    for (name, partitions) in &asked {
+        out.string(name).count(partitions.len());
+        for (index, _) in partitions {
+            let answer = answers.next().await.unwrap_or(Err(ErrorCode::UnknownServerError));
+            write_answer(version, answer, out.i32(*index));
+        }
+    }
+    Ok(())
+}
+
+fn write_answer(version: i16, answer: Result<Found, ErrorCode>, out: &mut Writer) {
+    let (Found { time_ms, offset }, leader_epoch) = (answer.unwrap_or(Found::NOTHING), -1);
+    out.error(answer.err().unwrap_or(ErrorCode::None));
+    match version {
+        0 if offset < 0 => out.count(0),
+        0 => out.count(1).i64(offset),
+        1..=3 => out.i64(time_ms).i64(offset),
+        _ => out.i64(time_ms).i64(offset).i32(leader_epoch),
+    };
+}
+
+async fn find(
+    client: &Client,
+    (name, index, time_ms): (&str, i32, i64),
+    deadline: Instant,
+) -> Result<Found, ErrorCode> {
+    let topic = topics::readable(client, name)?;
+    let partition = topic.partition(index)?;
+    let search = match time_ms {
+        LATEST => RowSearch::Next,
+        EARLIEST => RowSearch::First,
+        0.. => RowSearch::Time(time_ms.saturating_mul(1_000_000)),
+        _ => return Err(ErrorCode::UnsupportedVersion),
+    };
+    match partition.state {
+        KafkaPartitionState::Served => {}
+        _ if time_ms >= 0 => return Ok(Found::NOTHING),
+        KafkaPartitionState::Ended { next_row } => return Ok(Found::end(next_row)),
+        KafkaPartitionState::Lost => return Ok(Found::end(0)),
+    }
+    if Instant::now() >= deadline {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+    let position = client.engine.find_row(&client.session, topic.info.id, partition.vgroup, search);
+    let position = timeout_at(deadline, position).await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+    let position = position.map_err(|error| error_code(&error))?;
+    Ok(match position.received_ns {
+        _ if time_ms < 0 => Found::end(position.number),
+        Some(time_ns) => Found { time_ms: time_ns.div_euclid(1_000_000), offset: offset_of(position.number) },
+        None => Found::NOTHING,
+    })
+}
