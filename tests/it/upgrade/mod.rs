@@ -4,6 +4,7 @@ mod backups;
 mod damaged_metadata;
 mod data_directory;
 mod fixture;
+mod kafka;
 mod sdk_0_1;
 mod sdk_b5403cca;
 #[cfg(target_os = "linux")]
