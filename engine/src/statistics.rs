@@ -45,6 +45,8 @@ pub struct ConsumerLag {
     pub vgroup: VgroupId,
     /// WAL versions left to read.
     pub versions: u64,
+    /// Rows in those versions, if they can be counted.
+    pub rows: Option<u64>,
     /// The age of the oldest unread message. `None` unless the topic is known to have one.
     pub oldest_ms: Option<u64>,
 }
@@ -112,6 +114,7 @@ impl Engine {
                 group: row.group,
                 vgroup: row.vgroup,
                 versions: progress?.lag?,
+                rows: progress?.lag_rows,
                 oldest_ms: progress?.oldest_ms(self.clock.now_ns()),
             })
         });

@@ -167,6 +167,9 @@ fn render(statistics: Statistics) -> String {
                 ("vgroup", lag.vgroup.to_string()),
             ];
             gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
+            if let Some(rows) = lag.rows {
+                gauge!("tidemark_consumer_lag_rows", &labels).set(rows as f64);
+            }
             gauge!("tidemark_consumer_oldest_seconds", &labels).set(lag.oldest_ms.unwrap_or(0) as f64 / 1e3);
         }
         for (name, ignored) in statistics.streams {

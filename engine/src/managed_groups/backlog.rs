@@ -51,6 +51,8 @@ pub struct PartitionBacklog {
     pub position: Version,
     /// `None` if the vgroup is offline.
     pub backlog: Option<Backlog>,
+    /// The rows in the backlog's versions, if they can be counted.
+    pub rows: Option<u64>,
 }
 
 impl Engine {
@@ -83,12 +85,13 @@ impl Engine {
             let now_ns = self.clock.now_ns();
             let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
             for ((index, _, partition, position), progress) in partitions.into_iter().zip(progress) {
+                let rows = progress.as_ref().ok().and_then(|known| known.lag_rows);
                 let backlog = progress.ok().and_then(|known| {
                     Some(Backlog { versions: known.lag?, oldest_ms: known.oldest_ms(now_ns).unwrap_or(0) })
                 });
                 if let Some(parts) = backlogs.get_mut(index) {
                     let (topic, vgroup) = (partition.name.to_owned(), partition.vgroup);
-                    parts.push(PartitionBacklog { topic, vgroup, position, backlog });
+                    parts.push(PartitionBacklog { topic, vgroup, position, backlog, rows });
                 }
             }
             backlogs

@@ -74,6 +74,8 @@ pub struct VgroupProgress {
     pub committed: Option<Version>,
     /// Versions left to read, or `None` if the group has no position yet.
     pub lag: Option<u64>,
+    /// Rows in those versions, or `None` if they cannot be counted, as in a snapshot.
+    pub lag_rows: Option<u64>,
     /// Versions lost to retention or truncation.
     pub skipped: u64,
     /// The age of the oldest unread message, if there is one.
@@ -210,9 +212,10 @@ impl Engine {
         // A managed group lags from its start versions until it commits, and is done with a row only when it commits.
         for (group, backlogs) in groups.iter_mut().filter(|group| group.manager.is_some()).zip(backlogs) {
             for part in &mut group.vgroups {
-                let backlog = backlogs.iter().find(|of| of.vgroup == part.vgroup).and_then(|of| of.backlog);
-                if let (Ok(progress), Some(backlog)) = (&mut part.progress, backlog) {
+                let Some(found) = backlogs.iter().find(|of| of.vgroup == part.vgroup) else { continue };
+                if let (Ok(progress), Some(backlog)) = (&mut part.progress, found.backlog) {
                     progress.lag = Some(backlog.versions);
+                    progress.lag_rows = found.rows;
                     progress.oldest_ms = (backlog.versions > 0).then_some(backlog.oldest_ms);
                 }
             }
@@ -234,6 +237,7 @@ impl Engine {
             reply.map(|known| VgroupProgress {
                 committed: known.committed,
                 lag: known.lag,
+                lag_rows: known.lag_rows,
                 skipped: known.skipped,
                 oldest_ms: known.oldest_ms(now_ns),
                 log: None,

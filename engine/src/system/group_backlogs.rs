@@ -27,6 +27,10 @@ pub struct GroupBacklog {
     pub owners: BTreeSet<ConsumerId>,
     /// WAL versions left to read, in the vgroups that answer.
     pub versions: u64,
+    /// Rows in those versions, where they can be counted.
+    pub rows: u64,
+    /// Whether a vgroup knows the versions but not the rows, as in a snapshot.
+    pub has_uncounted_rows: bool,
     /// The vgroups that do not answer.
     pub vgroups_unknown: usize,
     /// Whether it has a position in any vgroup.
@@ -95,6 +99,8 @@ impl GroupBacklog {
         };
         self.has_position |= progress.lag.is_some();
         self.versions = self.versions.saturating_add(progress.lag.unwrap_or(0));
+        self.rows = self.rows.saturating_add(progress.lag_rows.unwrap_or(0));
+        self.has_uncounted_rows |= progress.lag.is_some() && progress.lag_rows.is_none();
         self.skipped = self.skipped.saturating_add(progress.skipped);
         self.oldest_ms = self.oldest_ms.max(progress.oldest_ms(now_ns));
     }

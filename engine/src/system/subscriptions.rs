@@ -60,6 +60,7 @@ impl Engine {
             ("skipped", Kind::Big),
             ("oldest_ms", Kind::Big),
             ("internal", Kind::Bool),
+            ("lag_rows", Kind::Big),
         ]);
         let rows = self.mnode.subscriptions(&session.user).await?;
         let rows = self.with_progress(rows).await;
@@ -81,6 +82,7 @@ impl Engine {
                 progress.map(|progress| progress.skipped).into(),
                 progress.and_then(|progress| progress.oldest_ms(now_ns)).into(),
                 Cell::Bool(is_internal),
+                progress.and_then(|progress| progress.lag_rows).into(),
             ]);
         }
         Ok(table)

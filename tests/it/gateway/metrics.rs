@@ -39,9 +39,15 @@ fn metrics_follow_the_work_and_name_no_table_or_user() {
 
     let scrape = get(&server, "/metrics");
     let login = r#"http_requests_total{route="/rest/login",status="200"}"#;
-    for (series, value) in
-        [("written_rows_total", 3.0), ("query_failures_total", 1.0), ("tables ", 1.0), (login, 1.0)]
-    {
+    let unread = r#"consumer_lag_rows{topic="p",group="g\"1""#;
+    assert_eq!(server.sql("SELECT lag_rows FROM information_schema.ins_subscriptions"), "lag_rows\r\n2\r\n");
+    for (series, value) in [
+        ("written_rows_total", 3.0),
+        ("query_failures_total", 1.0),
+        ("tables ", 1.0),
+        (login, 1.0),
+        (unread, 2.0),
+    ] {
         assert_eq!(sample(&scrape, series), Some(value), "{series}\n{scrape}");
     }
     let lag = r#"consumer_lag_versions{topic="p",group="g\"1""#;
