@@ -141,8 +141,10 @@ def test_a_group_is_reset_only_while_idle(page, http, grpc, sql, database, write
     write(8, 9)
     page.goto("/console/topics")
     expect(page.locator("#groups")).to_contain_text(group)
+    expect(page.locator("#groups")).to_contain_text("2 rows")
     screenshot(page, "topics")
     page.get_by_role("link", name=group).click()
+    expect(page.locator(".stat", has_text="Lag in rows").locator(".value")).to_have_text("2")
 
     with member(grpc, database, group):
         expect(page.get_by_role("region", name="Members")).to_contain_text("billing-1")

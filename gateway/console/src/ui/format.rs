@@ -15,6 +15,15 @@ pub(crate) fn count(number: u64) -> String {
     text
 }
 
+/// `1,200`, or `≥ 1,200` for a sum that leaves something out. `None` if such a sum is 0, which says nothing.
+pub(crate) fn sum(number: u64, is_complete: bool) -> Option<String> {
+    match (number, is_complete) {
+        (_, true) => Some(count(number)),
+        (0, false) => None,
+        (_, false) => Some(format!("≥ {}", count(number))),
+    }
+}
+
 /// `1.5 GiB`
 pub(crate) fn bytes(bytes: u64) -> String {
     let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];

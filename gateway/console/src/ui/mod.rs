@@ -9,4 +9,6 @@ mod widgets;
 
 pub(super) use self::frame::{Frame, Section, document};
 pub(super) use self::pager::Pager;
-pub(super) use self::widgets::{Action, Tone, badge, empty, error, failed_page, href, notice, stat, table};
+pub(super) use self::widgets::{
+    Action, Tone, badge, empty, error, failed_page, href, notice, rows_line, stat, table,
+};

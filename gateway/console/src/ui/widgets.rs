@@ -65,6 +65,11 @@ pub(crate) fn stat(label: &str, value: impl Render, detail: impl Render) -> Mark
     html! { dl.stat { dt { (label) } dd.value { (value) } dd.muted { (detail) } } }
 }
 
+/// The second line of a cell that shows a lag in versions: the same lag in rows, if it is known.
+pub(crate) fn rows_line(rows: Option<String>) -> Markup {
+    html! { @if let Some(rows) = rows { div.muted { (rows) (if rows == "1" { " row" } else { " rows" }) } } }
+}
+
 /// A table of `rows`. A heading that starts with `#` is aligned for numbers, whose cells are `td.number`.
 pub(crate) fn table(label: &str, headings: &[&str], rows: Markup) -> Markup {
     html! {

@@ -57,6 +57,7 @@ const HEADINGS: [&str; 5] = ["Group and topic", "State", "#Lag (versions)", "#Ol
 fn row(verdict: Verdict, group: &Group, trend: &Markup) -> Markup {
     let backlog = &group.backlog;
     let versions = format::count(backlog.versions);
+    let has_all_rows = backlog.has_position && backlog.vgroups_unknown == 0 && !backlog.has_uncounted_rows;
     html! {
         tr data-key=(href(group)) {
             td.name {
@@ -70,6 +71,7 @@ fn row(verdict: Verdict, group: &Group, trend: &Markup) -> Markup {
                     (_, 0) => "–",
                     _ => { "at least " (versions) },
                 }
+                (ui::rows_line(format::sum(backlog.rows, has_all_rows)))
             }
             td.number { (backlog.oldest_ms.map_or_else(|| "–".to_owned(), format::duration)) }
             td { (trend) }

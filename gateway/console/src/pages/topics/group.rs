@@ -83,7 +83,8 @@ fn stats(Judged { group, lag, oldest_ms, .. }: &Judged) -> Markup {
     let assignment = format!("{assigned} of {} assigned", counted(group.vgroups.len(), "vgroup"));
     html! {
         div.stats {
-            (stat("Lag", lag, lag.caveat().unwrap_or_else(|| "unread WAL versions, not rows".to_owned())))
+            (stat("Lag", lag, lag.caveat().unwrap_or_else(|| "unread WAL versions".to_owned())))
+            (stat("Lag in rows", lag.rows_text().unwrap_or_else(|| "unknown".to_owned()), "before the topic's filter"))
             (stat("Oldest unread record", oldest, "time since it was written"))
             (stat("Members", group.members.len(), assignment))
         }
@@ -96,8 +97,17 @@ fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Mar
         parts.sort_by_key(|part| Lag::of(std::slice::from_ref(*part)).rank());
     }
     let pager = Pager::new(&operator.params, "vgroups", parts.len());
-    let headings =
-        ["Vgroup", "Member", "#Log start", "#Committed", "#Position", "#Log end", "#Lag", "#Oldest unread"];
+    let headings = [
+        "Vgroup",
+        "Member",
+        "#Log start",
+        "#Committed",
+        "#Position",
+        "#Log end",
+        "#Lag",
+        "#Lag in rows",
+        "#Oldest unread",
+    ];
     let rows = html! { @for part in pager.select(&parts) { (vgroup_row(topic, group, part)) } };
     html! {
         (table("Vgroups", &headings, rows))
@@ -127,9 +137,10 @@ fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> M
                     (version(part.position))
                     (version(progress.log.as_ref().map(|log| log.end)))
                     td.number { (Lag::of(std::slice::from_ref(part))) }
+                    (cell(progress.lag_rows.map(format::count)))
                     (cell(progress.oldest_ms.map(format::duration)))
                 }
-                Err(error) => { td colspan="6" { (badge(Tone::Bad, "Offline")) " " (error.to_string()) } }
+                Err(error) => { td colspan="7" { (badge(Tone::Bad, "Offline")) " " (error.to_string()) } }
             }
         }
     }

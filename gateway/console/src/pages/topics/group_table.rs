@@ -7,7 +7,7 @@ use super::links;
 use super::state::Judged;
 use crate::history::History;
 use crate::ui::chart::sparklines;
-use crate::ui::{Pager, Tone, badge, format, table};
+use crate::ui::{Pager, Tone, badge, format, rows_line, table};
 
 /// One page of `groups`. The URL parameter `groups` selects it.
 pub(super) fn render(
@@ -36,7 +36,7 @@ pub(super) fn render(
                 }
                 @if shows_topic { td { a href=(links::topic(&group.topic)) { (group.topic) } } }
                 td { (judged) }
-                td.number { (judged.lag) }
+                td.number { (judged.lag) (rows_line(judged.lag.rows_text())) }
                 td.number { (judged.oldest_ms.map_or_else(|| "–".to_owned(), format::duration)) }
                 td.number { (group.members.len()) }
                 td { (trend) }

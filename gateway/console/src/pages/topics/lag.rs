@@ -12,6 +12,10 @@ use crate::ui::format;
 pub(super) struct Lag {
     /// `None` if no vgroup knows it.
     pub versions: Option<u64>,
+    /// The rows in those versions, where they can be counted.
+    pub rows: u64,
+    /// Whether a vgroup knows the versions but not the rows.
+    pub has_uncounted_rows: bool,
     pub offline: usize,
     /// Vgroups in which the group has no position yet.
     pub without_offset: usize,
@@ -28,6 +32,8 @@ impl Lag {
                 continue;
             };
             lag.lost = lag.lost.saturating_add(progress.skipped);
+            lag.rows = lag.rows.saturating_add(progress.lag_rows.unwrap_or(0));
+            lag.has_uncounted_rows |= progress.lag.is_some() && progress.lag_rows.is_none();
             match progress.lag {
                 Some(versions) => lag.versions = Some(versions.saturating_add(lag.versions.unwrap_or(0))),
                 None => lag.without_offset += 1,
@@ -48,6 +54,11 @@ impl Lag {
             (0, count) => Some(format!("no offset in {}", counted(count, "vgroup"))),
             (count, _) => Some(format!("{} offline", counted(count, "vgroup"))),
         }
+    }
+
+    /// The figure in rows, or `None` if nothing is known of it.
+    pub fn rows_text(self) -> Option<String> {
+        format::sum(self.rows, self.caveat().is_none() && !self.has_uncounted_rows)
     }
 
     fn text(self) -> String {
@@ -97,5 +108,23 @@ mod tests {
         assert_eq!(lag(&[Ok(None)]).text(), "no offset");
         let ranks = [offline(), Ok(Some(9)), Ok(Some(0)), Ok(None)].map(|part| lag(&[part]).rank());
         assert!(ranks.is_sorted());
+    }
+
+    #[test]
+    fn rows_that_cannot_be_counted_make_the_sum_a_lower_bound() {
+        let text = |parts: &[(Option<u64>, Option<u64>)]| {
+            let part = |&(lag, lag_rows): &(Option<u64>, Option<u64>)| GroupVgroup {
+                vgroup: VgroupId(2),
+                consumer: None,
+                position: None,
+                progress: Ok(VgroupProgress { lag, lag_rows, ..VgroupProgress::default() }),
+            };
+            Lag::of(&Vec::from_iter(parts.iter().map(part))).rows_text()
+        };
+        assert_eq!(text(&[(Some(1), Some(1_000)), (Some(2), Some(5))]).as_deref(), Some("1,005"));
+        assert_eq!(text(&[(Some(0), Some(0))]).as_deref(), Some("0"));
+        assert_eq!(text(&[(Some(1), Some(7)), (Some(2), None)]).as_deref(), Some("≥ 7"));
+        assert_eq!(text(&[(Some(1), Some(7)), (None, None)]).as_deref(), Some("≥ 7"));
+        assert_eq!(text(&[(Some(0), Some(0)), (Some(2), None)]), None);
     }
 }

@@ -12,7 +12,7 @@ use super::lag::Lag;
 use super::state::{self, Judged};
 use super::{definition, group_table, links};
 use crate::history::History;
-use crate::ui::{self, Pager, Section, Tone, empty, notice, table};
+use crate::ui::{self, Pager, Section, Tone, empty, notice, rows_line, table};
 use crate::web::Operator;
 
 const DEFINITION_CHARS_MAX: usize = 160;
@@ -99,7 +99,11 @@ fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Ju
                 td.nowrap { (definition::kind(&topic.kind, topic.meta)) }
                 td.definition { code { (definition::source(&topic.sql, DEFINITION_CHARS_MAX)) } }
                 td.number { @if groups.is_some() { (count) } @else { "unknown" } }
-                td.number { @if let Some(worst) = worst { (worst) } @else { span.muted { "–" } } }
+                td.number {
+                    @if let Some(worst) = worst {
+                        (worst) (rows_line(worst.rows_text()))
+                    } @else { span.muted { "–" } }
+                }
             }
         }
     };

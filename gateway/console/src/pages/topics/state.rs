@@ -47,6 +47,8 @@ impl Judged {
             is_managed: group.manager.is_some(),
             owners: group.members.iter().map(|member| member.id).collect(),
             versions,
+            rows: lag.rows,
+            has_uncounted_rows: lag.has_uncounted_rows,
             vgroups_unknown: lag.offline,
             has_position: lag.versions.is_some(),
             skipped: lag.lost,
