@@ -1,6 +1,9 @@
 //! The protocols of existing clients. Most of these tests run real clients from `tests/clients`.
 
 mod flight;
+#[cfg(target_os = "linux")]
+mod kafka;
+pub(crate) mod kafka_wire;
 mod listener;
 mod metrics;
 #[cfg(target_os = "linux")]

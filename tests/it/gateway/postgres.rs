@@ -2,9 +2,7 @@
 
 use std::ffi::OsStr;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-
-use crate::support::{Server, fetch, pytest_in};
+use crate::support::{Server, fetch, pytest_in, write_certificates};
 
 fn start() -> Server {
     Server::start_with(&["--postgres", "127.0.0.1:0"])
@@ -12,24 +10,6 @@ fn start() -> Server {
 
 fn address(server: &Server) -> (&'static str, &OsStr) {
     ("TIDEMARK_TEST_POSTGRES", server.listener("postgres").unwrap().as_ref())
-}
-
-/// Writes `ca.pem`, `server.pem` and `server.key` into the scratch folder, for a second server with TLS.
-fn write_certificates(server: &Server) {
-    let subject = |name: &str| {
-        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params
-    };
-    let mut authority = subject("ca");
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
-    let own = CertifiedIssuer::signed_by(subject("server"), KeyPair::generate().unwrap(), &ca).unwrap();
-    for (name, text) in
-        [("ca.pem", ca.pem()), ("server.pem", own.pem()), ("server.key", own.key().serialize_pem())]
-    {
-        std::fs::write(server.scratch().join(name), text).unwrap();
-    }
 }
 
 /// Runs one file of `tests/clients/postgres_port/` against a new server.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use parking_lot::Mutex;
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use super::{Server, tidemark_path};
 
@@ -24,6 +25,24 @@ pub fn fetch(arguments: &[&str]) -> PathBuf {
         String::from_utf8_lossy(&output.stderr)
     );
     String::from_utf8(output.stdout).unwrap().trim_end().into()
+}
+
+/// Writes `ca.pem`, `server.pem` and `server.key` into the scratch folder, for a second server with TLS.
+pub fn write_certificates(server: &Server) {
+    let subject = |name: &str| {
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params
+    };
+    let mut authority = subject("ca");
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let ca = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+    let own = CertifiedIssuer::signed_by(subject("server"), KeyPair::generate().unwrap(), &ca).unwrap();
+    for (name, text) in
+        [("ca.pem", ca.pem()), ("server.pem", own.pem()), ("server.key", own.key().serialize_pem())]
+    {
+        std::fs::write(server.scratch().join(name), text).unwrap();
+    }
 }
 
 /// Runs the tests of one file in `tests/clients` against `server`.

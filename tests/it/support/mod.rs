@@ -24,7 +24,7 @@ mod server;
 
 pub use binaries::{example_path, repository, tidemark_path};
 pub use by_hand::{ByHand, Held, patient, send};
-pub use clients::{fetch, node_test, pytest, pytest_in, pytest_in_browser, pytest_with};
+pub use clients::{fetch, node_test, pytest, pytest_in, pytest_in_browser, pytest_with, write_certificates};
 #[cfg(target_os = "linux")]
 pub use cluster::{Cluster, ClusterOptions, SECRET, Turn};
 pub use data::{Csv, Dataset};

@@ -1,0 +1,56 @@
+//! Real clients on the Kafka port. `tests/clients/kafka_port/` has the tests.
+
+use std::ffi::OsStr;
+
+use crate::support::{Server, Turn, fetch, pytest_in, write_certificates};
+
+/// Runs one file of `tests/clients/kafka_port/` against a new server.
+fn run(file: &str) {
+    run_with(file, &[]);
+}
+
+fn run_with(file: &str, more_variables: &[(&str, &OsStr)]) {
+    let server = Server::start_with(&["--kafka", "127.0.0.1:0"]);
+    write_certificates(&server);
+    let (kcat, node, modules) = (fetch(&["debian", "kcat"]), fetch(&["node"]).join("node"), fetch(&["npm"]));
+    let variables = [
+        ("TIDEMARK_TEST_KAFKA", server.listener("kafka").unwrap().as_ref()),
+        ("TIDEMARK_TEST_KCAT", kcat.as_os_str()),
+        ("TIDEMARK_TEST_NODE", node.as_os_str()),
+        ("NODE_PATH", modules.as_os_str()),
+    ];
+    let variables = [&variables, more_variables].concat();
+    pytest_in("requirements-kafka.txt", &server, &format!("kafka_port/{file}"), &variables);
+}
+
+#[test]
+fn every_client_with_its_defaults() {
+    run("test_clients.py");
+}
+
+#[test]
+fn fetching() {
+    run("test_fetch.py");
+}
+
+#[test]
+fn groups() {
+    run("test_groups.py");
+}
+
+#[test]
+fn producing() {
+    run("test_produce.py");
+}
+
+#[test]
+fn failover() {
+    let _turn = Turn::wait();
+    run("test_cluster.py");
+}
+
+#[test]
+#[ignore = "extended suite: downloads Burrow and waits for its polls"]
+fn burrow() {
+    run_with("test_burrow.py", &[("TIDEMARK_TEST_BURROW", fetch(&["debian", "burrow"]).as_os_str())]);
+}
