@@ -81,7 +81,8 @@ async fn no_fault_loses_a_row_or_an_offset() {
 }
 
 async fn run(seed: u64, faults: usize) {
-    let cluster = Cluster::start_with(ClusterOptions { nodes: NODES, ..ClusterOptions::default() }).await;
+    let cluster =
+        Cluster::start_with(ClusterOptions { nodes: NODES, kafka: true, ..ClusterOptions::default() }).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let deletes = Deletes::start(&cluster, seed);
     let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
@@ -92,9 +93,12 @@ async fn run(seed: u64, faults: usize) {
         }
         let (fault, victim) = (deck[number % deck.len()], chaos.rng.random_range(1..=NODES));
         eprintln!("{} fault {number}: {fault:?} on dnode {victim}", chrono::Utc::now().format("%T%.3f"));
+        let earlier_rows = chaos.workload.acknowledged();
         chaos.inject(fault, victim).await;
         await_settled(&mut chaos.cluster).await;
         chaos.workload.await_delivery().await;
+        // Kafka clients take seconds to recover, so the next fault does not wait for their newest rows.
+        chaos.workload.await_fetched(earlier_rows).await;
     }
 
     let Chaos { mut cluster, workload, .. } = chaos;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{Event, History, Partition, Row};
+use super::kafka;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Violation {
@@ -31,6 +32,11 @@ pub enum Violation {
         group: String,
         row: Row,
     },
+    /// Two rows were fetched at one Kafka offset.
+    OffsetReused {
+        partition: i32,
+        offset: i64,
+    },
     OffsetWentBack {
         partition: Partition,
         from: i64,
@@ -49,6 +55,7 @@ pub enum Violation {
 pub fn check(history: &History) -> Result<(), Violation> {
     assert!(!history.contents.is_empty(), "the final contents were not read");
     let writes = check_writes(&history.events)?;
+    let fetched = in_log_order(&history.events)?;
     for (&dnode, contents) in &history.contents {
         let mut stored = BTreeSet::new();
         if let Some(&row) =
@@ -60,7 +67,10 @@ pub fn check(history: &History) -> Result<(), Violation> {
             return Err(Violation::Lost { dnode, row });
         }
         for group in &history.groups {
-            check_delivery(&history.events, group, &writes.acknowledged, &stored)?;
+            check_delivery(&delivered_to(group, &history.events), group, &writes.acknowledged, &stored)?;
+        }
+        if history.has_kafka_group {
+            check_delivery(&fetched, kafka::GROUP, &writes.acknowledged, &stored)?;
         }
     }
     check_offsets(history)?;
@@ -104,19 +114,37 @@ fn check_writes(events: &[Event]) -> Result<Writes, Violation> {
     Ok(writes)
 }
 
+fn delivered_to(group: &str, events: &[Event]) -> Vec<Row> {
+    let delivered = events.iter().filter_map(|event| match event {
+        Event::Delivered { group: to, rows } if to == group => Some(rows),
+        _ => None,
+    });
+    delivered.flatten().copied().collect()
+}
+
+/// The rows that the Kafka group got, by partition and offset. It may read the children of a split before their parent,
+/// but their partitions have higher numbers, so this is each table's order.
+fn in_log_order(events: &[Event]) -> Result<Vec<Row>, Violation> {
+    let mut rows = BTreeMap::new();
+    for event in events {
+        if let &Event::Fetched { partition, offset, row } = event
+            && *rows.entry((partition, offset)).or_insert(row) != row
+        {
+            return Err(Violation::OffsetReused { partition, offset });
+        }
+    }
+    Ok(rows.into_values().collect())
+}
+
 /// Delivery may go back and repeat rows, but it never skips one.
 fn check_delivery(
-    events: &[Event],
+    delivered: &[Row],
     group: &str,
     acknowledged: &BTreeSet<Row>,
     stored: &BTreeSet<Row>,
 ) -> Result<(), Violation> {
     let mut next_by_table: BTreeMap<u32, u32> = BTreeMap::new();
-    let delivered = events.iter().filter_map(|event| match event {
-        Event::Delivered { group: to, rows } if to == group => Some(rows),
-        _ => None,
-    });
-    for &row @ (table, number) in delivered.flatten() {
+    for &row @ (table, number) in delivered {
         let next = next_by_table.entry(table).or_default();
         if number > *next {
             return Err(Violation::OutOfOrder { group: group.to_owned(), row });
@@ -201,6 +229,7 @@ mod tests {
             Contents { rows: vec![(0, 0), (0, 1), (0, 2), (1, 0)], offsets: [(partition(), 7)].into() };
         History {
             groups: ["g".into()].into(),
+            has_kafka_group: false,
             events,
             contents: [(1, contents.clone()), (2, contents)].into(),
         }
@@ -254,6 +283,24 @@ mod tests {
             planted(|h| h.groups.extend(["idle".to_owned()])),
             Violation::Undelivered { group: "idle".into(), row: (0, 0) }
         );
+    }
+
+    #[test]
+    fn the_kafka_group_may_read_a_child_first_but_not_skip_a_row() {
+        let check_fetches = |fetches: &[(i32, i64, Row)]| {
+            let mut history = History { has_kafka_group: true, ..valid() };
+            let event =
+                |&(partition, offset, row): &(i32, i64, Row)| Event::Fetched { partition, offset, row };
+            history.events.extend(fetches.iter().map(event));
+            check(&history)
+        };
+        let all = [(2, 0, (0, 2)), (0, 0, (0, 0)), (1, 0, (1, 0)), (0, 0, (0, 0)), (0, 5, (0, 1))];
+        let (group, row) = (|| kafka::GROUP.to_owned(), (0, 2));
+        assert_eq!(check_fetches(&all), Ok(()));
+        assert_eq!(check_fetches(&all[1..]), Err(Violation::Undelivered { group: group(), row }));
+        assert_eq!(check_fetches(&all[..4]), Err(Violation::OutOfOrder { group: group(), row }));
+        let reused = Violation::OffsetReused { partition: 0, offset: 5 };
+        assert_eq!(check_fetches(&[&all[..], &[(0, 5, row)]].concat()), Err(reused));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// write until it is acknowledged.
 pub type Row = (u32, u32);
 
-/// A consumer group and a vgroup.
+/// A consumer group and a vgroup, or for the Kafka group a partition.
 pub type Partition = (String, u32);
 
 #[derive(Clone, Debug)]
@@ -17,6 +17,8 @@ pub enum Event {
     Acknowledged { writer: u32 },
     /// A member of the group got a message.
     Delivered { group: String, rows: Vec<Row> },
+    /// A member of the Kafka group got a record.
+    Fetched { partition: i32, offset: i64, row: Row },
     /// A commit was acknowledged.
     Committed { partition: Partition, offset: i64 },
     /// A committed offset was read. The read began when the history had `began` events.
@@ -38,6 +40,8 @@ pub struct Contents {
 pub struct History {
     /// The groups that must get every row.
     pub groups: BTreeSet<String>,
+    /// Whether the Kafka group must get every row too.
+    pub has_kafka_group: bool,
     pub events: Vec<Event>,
     /// The final contents, by the dnode that answered.
     pub contents: BTreeMap<u32, Contents>,

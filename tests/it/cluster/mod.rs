@@ -15,6 +15,7 @@ mod full_disk;
 mod history;
 mod http;
 mod joining;
+mod kafka;
 mod links;
 mod membership;
 mod metrics;

@@ -1,4 +1,5 @@
-//! Four writers and two consumer groups on the database `d`, which record a [`History`].
+//! Four writers and two consumer groups on the database `d`, which record a [`History`]. A cluster with Kafka
+//! listeners also gets a Kafka group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,8 +12,10 @@ use tokio::task::JoinSet;
 
 use super::checker;
 use super::history::{Contents, Event, History, Partition, Row};
+use super::kafka::{self, KafkaGroup};
 use crate::support::{Cluster, PATIENCE, consumer, query};
 
+pub const TOPIC: &str = "rows_of_s";
 const WRITERS: u32 = 4;
 const TABLES_PER_WRITER: u32 = 4;
 const ROWS_PER_TABLE_AND_WRITE: u32 = 2;
@@ -27,10 +30,11 @@ pub struct Workload {
     shared: Arc<Shared>,
     writers: JoinSet<()>,
     readers: JoinSet<()>,
+    kafka: Option<KafkaGroup>,
 }
 
 #[derive(Default)]
-struct Shared {
+pub struct Shared {
     record: Mutex<Record>,
     writers_stop: AtomicBool,
     readers_stop: AtomicBool,
@@ -54,7 +58,7 @@ impl Workload {
         query(&connection, &format!("CREATE DATABASE d KEEP 36500 WAL_RETENTION_PERIOD 86400 {options}"))
             .await;
         query(&connection, "CREATE STABLE d.s (ts TIMESTAMP, t INT, n INT) TAGS (g INT)").await;
-        query(&connection, "CREATE TOPIC rows_of_s AS SELECT t, n FROM d.s").await;
+        query(&connection, &format!("CREATE TOPIC {TOPIC} AS SELECT t, n FROM d.s")).await;
         let shared = Arc::new(Shared::default());
         shared.record.lock().history.groups.extend(MEMBERS.map(str::to_owned));
         let (mut writers, mut readers) = (JoinSet::new(), JoinSet::new());
@@ -70,7 +74,9 @@ impl Workload {
             readers.spawn(consume(Arc::clone(&shared), cluster.connect().await, group));
         }
         readers.spawn(read_offsets(Arc::clone(&shared), connection));
-        let workload = Self { shared, writers, readers };
+        let kafka = cluster.kafka_servers().map(|servers| KafkaGroup::start(&servers, &shared));
+        shared.record.lock().history.has_kafka_group = kafka.is_some();
+        let workload = Self { shared, writers, readers, kafka };
         workload.await_delivery().await;
         workload
     }
@@ -102,6 +108,22 @@ impl Workload {
     pub async fn await_delivery(&self) {
         self.await_writes().await;
         self.await_caught_up().await;
+    }
+
+    /// The rows of the writes that have been acknowledged.
+    pub fn acknowledged(&self) -> Vec<Row> {
+        let writes = self.shared.record.lock().writes;
+        let count = |table: u32| writes[(table / TABLES_PER_WRITER) as usize] * ROWS_PER_TABLE_AND_WRITE;
+        (0..WRITERS * TABLES_PER_WRITER)
+            .flat_map(|table| (0..count(table)).map(move |n| (table, n)))
+            .collect()
+    }
+
+    /// Waits until the Kafka group, if there is one, has got these rows.
+    pub async fn await_fetched(&self, rows: Vec<Row>) {
+        if let Some(kafka) = &self.kafka {
+            kafka.await_rows(rows).await;
+        }
     }
 
     async fn await_caught_up(&self) {
@@ -136,7 +158,11 @@ impl Workload {
         self.shared.writers_stop.store(true, Ordering::Relaxed);
         join(&mut self.writers).await;
         self.await_caught_up().await;
+        self.await_fetched(self.acknowledged()).await;
         self.shared.readers_stop.store(true, Ordering::Relaxed);
+        if let Some(kafka) = self.kafka.take() {
+            kafka.stop().await;
+        }
         join(&mut self.readers).await;
         std::mem::take(&mut self.shared.record.lock().history)
     }
@@ -157,8 +183,12 @@ async fn join(tasks: &mut JoinSet<()>) {
 }
 
 impl Shared {
-    fn push(&self, event: Event) {
+    pub fn push(&self, event: Event) {
         self.record.lock().history.events.push(event);
+    }
+
+    pub fn event_count(&self) -> usize {
+        self.record.lock().history.events.len()
     }
 
     async fn fail(&self, what: &str, error: &Error) {
@@ -224,7 +254,7 @@ async fn consume(shared: Arc<Shared>, connection: Connection, group: &'static st
             continue;
         }
         if !is_member {
-            match consumer.subscribe(["rows_of_s"]).await {
+            match consumer.subscribe([TOPIC]).await {
                 Ok(()) => is_member = true,
                 Err(error) => shared.fail(&format!("subscribe of {group}"), &error).await,
             }
@@ -259,7 +289,7 @@ async fn consume(shared: Arc<Shared>, connection: Connection, group: &'static st
 
 async fn read_offsets(shared: Arc<Shared>, connection: Connection) {
     while !shared.readers_stop.load(Ordering::Relaxed) {
-        let began = shared.record.lock().history.events.len();
+        let began = shared.event_count();
         for (partition, offset) in offsets(&connection).await.unwrap_or_default() {
             shared.push(Event::OffsetRead { partition, offset, began });
         }
@@ -267,15 +297,16 @@ async fn read_offsets(shared: Arc<Shared>, connection: Connection) {
     }
 }
 
-/// The committed offsets in the vgroups that answer. It is -1 where there is a position but no commit.
+/// The committed offsets of the native groups in the vgroups that answer. It is -1 where there is a position but no commit.
 async fn offsets(connection: &Connection) -> client::Result<BTreeMap<Partition, i64>> {
     let mut offsets = BTreeMap::new();
     for row in &connection.sql("SHOW SUBSCRIPTIONS").await?.rows().await? {
         let has_answered = row.by_name::<Option<i64>>("skipped")?.is_some();
         let committed = row.by_name::<Option<String>>("committed")?;
         let offset = committed.map_or(-1, |text| text.strip_prefix("wal:").unwrap().parse().unwrap());
-        if has_answered {
-            offsets.insert((row.by_name("consumer_group")?, row.by_name("vgroup_id")?), offset);
+        let group: String = row.by_name("consumer_group")?;
+        if has_answered && group != kafka::GROUP {
+            offsets.insert((group, row.by_name("vgroup_id")?), offset);
         }
     }
     Ok(offsets)

@@ -36,6 +36,8 @@ pub struct ClusterOptions {
     pub proxies: bool,
     /// The CA file with which [`Cluster::connect`] uses TLS.
     pub ca_file: Option<String>,
+    /// Give each node a Kafka listener, which [`Cluster::kafka_servers`] needs.
+    pub kafka: bool,
 }
 
 impl Default for ClusterOptions {
@@ -47,6 +49,7 @@ impl Default for ClusterOptions {
             fake_clocks: false,
             proxies: true,
             ca_file: None,
+            kafka: false,
         }
     }
 }
@@ -94,7 +97,8 @@ struct Node {
     is_up: bool,
     /// Its arguments without `--join`.
     own_args: Vec<String>,
-    _ports: [ReservedPort; 2],
+    /// For gRPC, HTTP and Kafka.
+    ports: [ReservedPort; 3],
 }
 
 impl Cluster {
@@ -116,12 +120,13 @@ impl Cluster {
 
     /// Starts a node that joins the others, and returns its id.
     pub fn add_node(&mut self) -> u32 {
-        let ports = [ReservedPort::new(), ReservedPort::new()];
+        let ports = [ReservedPort::new(), ReservedPort::new(), ReservedPort::new()];
         let mut proxy = self.options.proxies.then(|| Proxy::new(ports[0].address));
         let mut args = self.options.args.clone();
         args.extend(
             [("--grpc", &ports[0]), ("--http", &ports[1])]
                 .into_iter()
+                .chain(self.options.kafka.then_some(("--kafka", &ports[2])))
                 .flat_map(|(flag, port)| [flag.to_owned(), port.address.to_string()]),
         );
         if let Some(proxy) = &mut proxy {
@@ -139,7 +144,7 @@ impl Cluster {
         let args = Vec::from_iter(args.iter().map(String::as_str));
         let server = Server::try_start_with_variables(&args, Some(SECRET), variables)
             .unwrap_or_else(|log| panic!("a new node does not start:\n{log}"));
-        self.nodes.push(Node { server, proxy, clock, is_up: true, _ports: ports, own_args });
+        self.nodes.push(Node { server, proxy, clock, is_up: true, ports, own_args });
         self.nodes.len() as u32
     }
 
@@ -169,6 +174,12 @@ impl Cluster {
     /// The endpoints of all nodes, separated by commas.
     pub fn endpoints(&self) -> String {
         Vec::from_iter((1..=self.nodes.len() as u32).map(|id| self.endpoint(id))).join(",")
+    }
+
+    /// The addresses of all Kafka listeners, separated by commas, if the nodes have them.
+    pub fn kafka_servers(&self) -> Option<String> {
+        let addresses = self.nodes.iter().map(|node| node.ports[2].address.to_string());
+        self.options.kafka.then(|| Vec::from_iter(addresses).join(","))
     }
 
     /// A connection that is given the addresses of all nodes.
