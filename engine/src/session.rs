@@ -197,7 +197,7 @@ pub struct StatementContext {
     /// The value of `NOW` throughout the statement.
     pub now_ns: i64,
     /// Whether the statement comes from a PostgreSQL client. Then `public` is a name of the current database, and in
-    /// standard mode INSERT and DELETE take any value of standard SQL.
+    /// standard mode the values of INSERT and the condition of DELETE are standard SQL.
     pub is_postgres: bool,
 }
 

@@ -13,6 +13,7 @@ use compute::error::{from_datafusion, to_datafusion};
 use compute::memory::{Budget, QueryMemory, SpillSettings};
 use compute::operator::cooperative::hide_yields;
 use compute::operator::scan::VnodeTable;
+use compute::source::Relation;
 use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result as DfResult};
@@ -33,7 +34,8 @@ use tokio::runtime::Handle;
 
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
 use crate::plan::{
-    OutputColumn, Plan, Relations, Session, finish_standard, plan, standard_error, unify_floats,
+    DeletePlan, OutputColumn, Plan, Relations, Session, delete_of_query, finish_standard, plan,
+    standard_error, unify_floats,
 };
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
 use states::States;
@@ -209,13 +211,17 @@ impl Engine {
         Box::pin(async move { self.optimize(plan).await.map_err(error_converter(plan.has_standard)) })
     }
 
-    async fn optimize(&self, plan: &Plan) -> DfResult<Prepared> {
+    async fn optimize_logical(&self, plan: &Plan) -> DfResult<LogicalPlan> {
         let state = self.state(plan);
         let analyzed =
             state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
         let optimized = unify_floats(state.optimizer().optimize(analyzed, state, |_, _| {})?)?;
-        let optimized = if plan.has_standard { finish_standard(optimized)? } else { optimized };
+        if plan.has_standard { finish_standard(optimized) } else { Ok(optimized) }
+    }
+
+    async fn optimize(&self, plan: &Plan) -> DfResult<Prepared> {
+        let (state, optimized) = (self.state(plan), self.optimize_logical(plan).await?);
         tokio::task::yield_now().await;
         let bytes = (self.budget.bytes() / BATCH_BUDGET_PART).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX);
         let rows = (bytes / row_bytes_max(&optimized)?.max(1)).max(BATCH_ROWS_MIN);
@@ -307,6 +313,19 @@ impl Engine {
         let convert = error_converter(prepared.has_standard);
         let stream = named(execute_stream(plan, context).map_err(convert)?, &prepared.columns, convert);
         Ok(QueryStream { columns: prepared.columns.clone(), stream, memory, batches_between })
+    }
+
+    /// The DELETE of exactly the rows that a query over `relation` would return.
+    #[inline(never)]
+    pub fn plan_delete<'a>(
+        &'a self,
+        plan: &'a Plan,
+        relation: &'a Relation,
+    ) -> BoxFuture<'a, Result<DeletePlan>> {
+        Box::pin(async move {
+            let optimized = self.optimize_logical(plan).await.map_err(error_converter(plan.has_standard))?;
+            delete_of_query(&optimized, relation)
+        })
     }
 
     /// The plan as EXPLAIN shows it, a line an operator.

@@ -17,7 +17,8 @@ use proto::size::batch_bytes;
 use query::distributed::{Dnodes, WorkerService, is_transient};
 use query::engine::{EngineSettings, QueryRequest, QueryStream};
 use query::memory::{QueryMemory, SpillSettings};
-use query::plan::{OutputColumn, Plan};
+use query::plan::{DeletePlan, OutputColumn, Plan};
+use query::source::Relation;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, yield_now};
@@ -192,6 +193,16 @@ impl QueryRuntime {
             let plan = plan()?;
             yield_now().await;
             if analyze { engine.analyze(&plan).await } else { engine.explain(&plan).await }
+        })
+        .await
+    }
+
+    /// The DELETE of the rows that a query over `relation` would return.
+    pub(crate) async fn plan_delete(&self, request: QueryRequest, relation: Relation) -> Result<DeletePlan> {
+        let engine = self.engine.clone();
+        self.complete(async move {
+            let plan = query::plan::plan(&request.query, &request.relations, &request.session)?;
+            engine.plan_delete(&plan, &relation).await
         })
         .await
     }

@@ -7,7 +7,6 @@ use model::{Result, SqlDialect};
 use query::ast::Statement;
 use query::binding::{ParameterType, SqlType};
 use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
-use query::lexer::Lexer;
 use query::parser::{self, QueryTemplate, StatementTemplate};
 use query::plan::infer_parameters;
 
@@ -46,12 +45,11 @@ impl Engine {
                 Body::Read(Template::Standard(query)) | Body::InsertSelect(Template::Standard(query)) => {
                     queries.push(to_read(query));
                 }
-                Body::Read(Template::Dialect(query)) | Body::InsertSelect(Template::Dialect(query)) => {
+                Body::Delete(Template::Standard(query)) => queries.push((query.clone(), Purpose::Delete)),
+                Body::Read(Template::Dialect(query))
+                | Body::InsertSelect(Template::Dialect(query))
+                | Body::Delete(Template::Dialect(query)) => {
                     query.infer_parameters(&[], &mut types);
-                }
-                Body::Delete(template) => {
-                    template.infer_parameters(&[], &mut types);
-                    queries.extend(self.query_of_delete(sql).map(|query| (query, Purpose::Delete)));
                 }
                 Body::InsertValues(insert) => {
                     let resolve = |_: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
@@ -68,7 +66,7 @@ impl Engine {
                 }
                 Body::Text { .. } => {}
             }
-            let is_query = matches!(body, Body::Read(_) | Body::InsertSelect(_));
+            let is_query = matches!(body, Body::Read(_) | Body::InsertSelect(_) | Body::Delete(_));
             for (query, purpose) in queries {
                 if types.iter().take(query.parameter_count()).any(Option::is_none) {
                     let inferred = self.infer_types(session, cx, query, purpose, types).await;
@@ -96,19 +94,16 @@ impl Engine {
         if is_standard && let Some(query) = QueryTemplate::parse(sql, bytes_max)? {
             return Ok(Body::Read(Template::Standard(query)));
         }
-        let template =
-            match is_standard.then(|| StatementTemplate::of_delete(sql, bytes_max)).transpose()?.flatten() {
-                Some(template) => template,
-                None => match StatementTemplate::of_parameters(sql, bytes_max, cx.dialect)? {
-                    template if template.parameter_count() > 0 => template,
-                    _ => {
-                        let statement = parser::parse_with(sql, &self.parse_options(cx))?;
-                        return Ok(Body::Text { returns_rows: returns_rows(&statement) });
-                    }
-                },
-            };
+        if is_standard && let Some(selection) = QueryTemplate::of_delete(sql, bytes_max)? {
+            return Ok(Body::Delete(Template::Standard(selection)));
+        }
+        let template = StatementTemplate::of_parameters(sql, bytes_max, cx.dialect)?;
+        if template.parameter_count() == 0 {
+            let statement = parser::parse_with(sql, &self.parse_options(cx))?;
+            return Ok(Body::Text { returns_rows: returns_rows(&statement) });
+        }
         Ok(match template.unbound()? {
-            Statement::Delete { .. } => Body::Delete(template),
+            Statement::Delete { .. } => Body::Delete(Template::Dialect(template)),
             _ => Body::Read(Template::Dialect(template)),
         })
     }
@@ -148,12 +143,6 @@ impl Engine {
         Ok((body.parameter_count() > 0).then_some(body))
     }
 
-    /// A query with the table and the condition of a DELETE, if that is also valid in standard SQL.
-    fn query_of_delete(&self, sql: &str) -> Option<QueryTemplate> {
-        let from = sql.get(Lexer::new(sql).next_token().end..)?;
-        QueryTemplate::parse(&format!("SELECT 1{from}"), self.sql_bytes_max()).ok()?
-    }
-
     fn infer_types<'a>(
         &'a self,
         session: &'a Session,
@@ -176,12 +165,10 @@ impl Engine {
 impl Body {
     fn parameter_count(&self) -> usize {
         match self {
-            Self::Read(Template::Standard(query)) | Self::InsertSelect(Template::Standard(query)) => {
-                query.parameter_count()
-            }
-            Self::Read(Template::Dialect(template))
-            | Self::InsertSelect(Template::Dialect(template))
-            | Self::Delete(template) => template.parameter_count(),
+            Self::Read(template) | Self::InsertSelect(template) | Self::Delete(template) => match template {
+                Template::Standard(query) => query.parameter_count(),
+                Template::Dialect(statement) => statement.parameter_count(),
+            },
             Self::InsertValues(insert) => insert.values.parameter_count(),
             Self::Text { .. } => 0,
         }

@@ -34,7 +34,8 @@ pub struct TypedStatement {
 pub(super) enum Body {
     /// A query or EXPLAIN.
     Read(Template),
-    Delete(StatementTemplate),
+    /// A DELETE. In standard mode, the query for its rows.
+    Delete(Template),
     InsertValues(Box<InsertValues>),
     /// The query of an `INSERT .. SELECT`.
     InsertSelect(Template),
@@ -163,9 +164,11 @@ impl Engine {
                     self.execute_listed(session, cx, sql, bound).await?
                 }
                 Body::Delete(template) => {
-                    self.check_parameter_bytes(arguments.iter().map(Argument::bytes).sum())?;
-                    let bound = self.bind_statement(session, cx, template, arguments, types).await?;
-                    self.execute_listed(session, cx, sql, bound).await?
+                    let bound = self.bind_query(session, cx, template, arguments, types).await?;
+                    match template {
+                        Template::Standard(_) => self.delete_selected(session, cx, bound).await?,
+                        Template::Dialect(_) => self.execute_listed(session, cx, sql, bound).await?,
+                    }
                 }
                 Body::InsertValues(insert) => {
                     Outcome::Affected(self.insert_executions(session, cx, insert, &[arguments], types).await?)

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::{Code, DatabaseInfo, Error, Result, Retry, TableUid, VgroupId, VgroupOutcomes};
-use query::ast::{Expr, ObjectName};
-use query::plan::plan_delete;
+use query::ast::{Expr, ObjectName, Statement};
+use query::engine::QueryRequest;
+use query::plan::{DeletePlan, plan_delete};
 use query::source::{Relation, RelationKind, TableFilter, TableListRequest, TimeRange};
 use routing::layout::{successors, vgroup_for};
 use vnode::{DeleteRequest, DeleteTarget};
@@ -33,6 +34,39 @@ impl Engine {
             self.require_write(session, database)?;
             let relation = self.relation(session, cx, table, Purpose::Delete).await?;
             let plan = plan_delete(filter, &relation, &self.plan_session(session, cx))?;
+            self.apply_delete(session, relation, plan).await
+        })
+    }
+
+    /// Deletes the rows of a bound [`query::parser::QueryTemplate::of_delete`], so that the condition means what it does in a
+    /// standard query.
+    pub(crate) fn delete_selected<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        selection: Statement,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(self.cache.guard(async move {
+            let Statement::Query(query) = selection else { return Err(Error::of(Code::DeleteWhere)) };
+            let [table] = query.tables()[..] else {
+                return Err(Error::of(Code::DeleteWhere).hint("name one table, and use no subquery"));
+            };
+            self.require_write(session, cx.database_of(table)?)?;
+            let relations = self.relations(session, cx, &query, Purpose::Delete).await?;
+            let relation = relations.get(table)?.clone();
+            let request = QueryRequest { query: *query, relations, session: self.plan_session(session, cx) };
+            let plan = self.queries.plan_delete(request, relation.clone()).await?;
+            self.apply_delete(session, relation, plan).await
+        }))
+    }
+
+    fn apply_delete<'a>(
+        &'a self,
+        session: &'a Session,
+        relation: Relation,
+        plan: DeletePlan,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
             if plan.range.is_empty() {
                 return Ok(Outcome::Affected(0));
             }

@@ -89,6 +89,57 @@ async fn writes_take_parameters_casts_and_expressions() {
 }
 
 #[tokio::test]
+async fn delete_takes_exactly_the_rows_that_select_finds() {
+    let fixture = Fixture::new().await;
+    fixture.sql("CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (place VARCHAR(8), g INT)").await;
+    let tags = ["'a', 1", "'b', 2", "NULL, NULL", "'A', 0", "'01', 3"];
+    let rows = "VALUES ('2024-01-01T00:00:00Z', 1) ('2024-01-02T00:00:00Z', 2)";
+    let tables =
+        tags.iter().enumerate().map(|(index, tags)| format!("m{index} USING m TAGS ({tags}) {rows}"));
+    let fill = format!("INSERT INTO {}", Vec::from_iter(tables).join(" "));
+    let count =
+        async |from: &str| fixture.run_once(&format!("SELECT count(*) FROM {from}"), &[]).await.unwrap();
+    for (from, expected) in [
+        ("m", 10),
+        ("m WHERE tbname LIKE 'M%'", 0),
+        ("m WHERE place LIKE 'a'", 2),
+        ("m WHERE place ~* 'a'", 4),
+        ("m WHERE NOT place = 'a'", 6),
+        ("m WHERE place IS DISTINCT FROM 'a'", 8),
+        ("m AS x WHERE x.g / 2 = 1", 4),
+        ("m WHERE g = NULL", 0),
+        ("m WHERE ts >= '2024-01-01 00:00:00.0005Z'", 5),
+        ("m WHERE ts < '2024-01-01 00:00:00.0005Z' AND g > 1", 2),
+        ("m WHERE ts = '2024-01-01 00:00:00.0005Z'", 0),
+        ("m WHERE ts < now() - INTERVAL '1 day'", 10),
+        ("m0 WHERE place = 'b'", 0),
+        ("public.m1 WHERE place = 'b'", 2),
+    ] {
+        fixture.sql(&fill).await;
+        assert_eq!(count(from).await, expected.to_string(), "{from}");
+        let deleted = fixture.run_once(&format!("DELETE FROM {from}"), &[]).await.unwrap();
+        assert_eq!((deleted, count(from).await), (expected.to_string(), "0".to_owned()), "{from}");
+        assert_eq!(count("m").await, (10 - expected).to_string(), "{from}");
+    }
+    fixture.sql(&fill).await;
+    for from in [
+        "m WHERE place = 0",
+        "m WHERE g",
+        "m WHERE ts > 1700000000",
+        "m WHERE v = 1",
+        "m WHERE g = 1 OR ts > '2024-01-01'",
+        "m WHERE random() < 2",
+        "m WHERE g IN (SELECT max(g) FROM m)",
+        "m LIMIT 1",
+        "m, m0",
+        "information_schema.ins_databases",
+    ] {
+        assert!(fixture.run_once(&format!("DELETE FROM {from}"), &[]).await.is_err(), "{from}");
+    }
+    assert_eq!(count("m").await, "10");
+}
+
+#[tokio::test]
 async fn values_are_read_as_postgresql_reads_them() {
     let fixture = Fixture::new().await;
     fixture.sql("CREATE TABLE t (ts TIMESTAMP, b BOOL, f DOUBLE, s VARCHAR(8), r VARBINARY(8))").await;

@@ -1,4 +1,4 @@
-//! INSERT and DELETE whose values are written as for PostgreSQL: with casts, parameters and expressions.
+//! Statements whose values are written as for PostgreSQL: with casts, parameters and expressions.
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect};
@@ -84,7 +84,7 @@ impl Engine {
         })
     }
 
-    /// The DELETE, or the query of the dialect, that `template` gives with these arguments.
+    /// The DELETE or query of the dialect that `template` gives with these arguments.
     pub(crate) fn bind_statement<'a>(
         &'a self,
         session: &'a Session,
@@ -141,7 +141,7 @@ impl Engine {
     }
 }
 
-/// The database of the table after `INSERT INTO` or `DELETE FROM`.
+/// The database of the table after `INSERT INTO`.
 fn target_database(sql: &str, cx: &StatementContext) -> Option<String> {
     let mut lexer = Lexer::in_dialect(sql, SqlDialect::Standard);
     let [_, _, first, next] = std::array::from_fn(|_| lexer.next_token());

@@ -2,10 +2,11 @@
 
 use compute::error::from_datafusion;
 use compute::expr::{Typed, conjuncts};
-use compute::operator::scan::Reading;
+use compute::operator::scan::{Reading, VnodeTable};
 use compute::session::Session;
 use compute::source::{Relation, RelationKind, TableFilter, TimeRange};
-use datafusion::logical_expr::Expr as DfExpr;
+use datafusion::datasource::source_as_provider;
+use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use datafusion::scalar::ScalarValue;
 use model::{Code, DataType, Error, Precision, Result, StableInfo, Value};
 use sql::ast::{BinaryOp, Expr};
@@ -14,6 +15,12 @@ use crate::binder::scope::Scope;
 use crate::binder::visit::{any, walk};
 use crate::binder::{BindContext, Binder, Clause};
 use crate::plan::from::vnode_table;
+
+const NOTHING: DeletePlan = DeletePlan {
+    range: TimeRange { first: i64::MAX, last_inclusive: i64::MIN },
+    children: None,
+    if_selected: None,
+};
 
 /// What a DELETE takes.
 #[derive(Clone, Debug)]
@@ -54,21 +61,45 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
     let mut parts = Vec::new();
     conjuncts(&bound, &mut parts);
     let mut conditions: Vec<&DfExpr> = Vec::with_capacity(parts.len());
-    let nothing = TimeRange { first: i64::MAX, last_inclusive: i64::MIN };
     for part in parts {
         if !part.column_refs().is_empty() {
             conditions.push(part);
         } else if !holds(part)? {
-            return Ok(DeletePlan { range: nothing, children: None, if_selected: None });
+            return Ok(NOTHING);
         }
     }
+    Ok(DeletePlan { if_selected, ..selection(&source, &conditions, relation)? })
+}
+
+/// The rows that an optimized query over `relation` returns.
+///
+/// # Errors
+/// [`Code::DeleteWhere`] unless its scan alone selects them, by one range of time and a condition on tags and names.
+pub(crate) fn delete_of_query(mut optimized: &LogicalPlan, relation: &Relation) -> Result<DeletePlan> {
     let refused = || Error::of(Code::DeleteWhere);
-    let definite = source.definite(conditions.into_iter()).map_err(from_datafusion)?;
+    loop {
+        optimized = match optimized {
+            LogicalPlan::Projection(projection) => &projection.input,
+            LogicalPlan::SubqueryAlias(alias) => &alias.input,
+            LogicalPlan::EmptyRelation(empty) if !empty.produce_one_row => return Ok(NOTHING),
+            LogicalPlan::TableScan(scan) if scan.fetch.is_none() => {
+                let provider = source_as_provider(&scan.source).map_err(|_| refused())?;
+                let table = provider.downcast_ref::<VnodeTable>().ok_or_else(refused)?;
+                return selection(table, &Vec::from_iter(&scan.filters), relation);
+            }
+            _ => return Err(refused()),
+        };
+    }
+}
+
+fn selection(table: &VnodeTable, conditions: &[&DfExpr], relation: &Relation) -> Result<DeletePlan> {
+    let refused = || Error::of(Code::DeleteWhere);
+    let definite = table.definite(conditions.iter().copied()).map_err(from_datafusion)?;
     let (range, children) = definite.ok_or_else(refused)?;
     if children.is_some() && matches!(relation.kind, RelationKind::Normal(_)) {
         return Err(refused());
     }
-    Ok(DeletePlan { range, children, if_selected })
+    Ok(DeletePlan { range, children, if_selected: None })
 }
 
 fn refuse_text_for_numbers(filter: &Expr, relation: &Relation) -> Result<()> {

@@ -34,6 +34,7 @@ mod window;
 
 pub use compute::session::Session;
 pub use compute::source::{Relations, no_table};
+pub(crate) use delete::delete_of_query;
 pub use delete::{DeletePlan, plan_delete};
 pub(crate) use dependencies::without_dependencies;
 pub(crate) use filter_pushdown::FilterPushdown;

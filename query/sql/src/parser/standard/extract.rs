@@ -1,4 +1,4 @@
-//! Takes the values out of an INSERT or DELETE, and leaves a statement that the dialect's parsers can read.
+//! Takes the values out of a statement, and leaves text that the dialect's parsers can read.
 
 use model::{Code, Error, Place, Result, SqlDialect};
 use sqlparser::tokenizer::Token;
@@ -13,11 +13,6 @@ use crate::parser::{SQL_BYTES_MAX_LIMIT, check_length, is_insert};
 /// Values of one statement that the planner has to compute, and those that one query computes.
 const EXPRESSIONS_MAX: usize = 10_000;
 const EXPRESSIONS_PER_QUERY: usize = 100;
-
-/// The words between the operands of a condition.
-const CONNECTIVES: &[&str] = &["WHERE", "AND", "OR", "NOT", "BETWEEN", "IN", "IS", "LIKE", "MATCH", "NMATCH"];
-/// Words that begin a value in standard SQL, and none in the dialect.
-const STANDARD_WORDS: &[&str] = &["INTERVAL", "CURRENT_TIMESTAMP", "CURRENT_DATE", "LOCALTIMESTAMP"];
 
 impl StatementTemplate {
     /// Reads `INSERT .. VALUES` with one table clause and the values of standard SQL. `None` for any other INSERT.
@@ -60,39 +55,6 @@ impl StatementTemplate {
         let Some(width) = rows.first().map(Vec::len) else { return Ok(None) };
         extractor.replace(end..sql.len(), &placeholders(width));
         extractor.finish(head, rows, SqlDialect::Standard).map(Some)
-    }
-
-    /// Reads a DELETE whose condition has parameters or other values that the dialect lacks. `None` for any other statement.
-    ///
-    /// # Errors
-    /// If an expression is invalid.
-    pub fn of_delete(sql: &str, bytes_max: usize) -> Result<Option<Self>> {
-        let (text, mut extractor) = (Text(sql), Extractor::new(sql));
-        let mut tokens = Lexer::new(sql, 0);
-        if !tokens.next().is_some_and(|first| text.is_one_of(&first, &["DELETE"])) {
-            return Ok(None);
-        }
-        check_length(sql, bytes_max)?;
-        let condition: Vec<Lexeme> = tokens.skip_while(|token| !text.is_one_of(token, &["WHERE"])).collect();
-        let mut row = Vec::new();
-        for tokens in operands(text, &condition) {
-            let is_standard = tokens.iter().any(|token| {
-                matches!(token.kind, Kind::Parameter | Kind::SpecialText)
-                    || is_symbol(token, &Token::DoubleColon)
-                    || text.is_one_of(token, STANDARD_WORDS)
-            });
-            if let (Some(first), Some(last)) = (tokens.first(), tokens.last())
-                && (is_standard || text.operand(tokens).is_some_and(|operand| operand.cast.is_some()))
-            {
-                let Some(operand) = extractor.operand(tokens) else { return Ok(None) };
-                extractor.replace(first.start..last.end, " ?");
-                row.push(operand);
-            }
-        }
-        if row.is_empty() {
-            return Ok(None);
-        }
-        extractor.finish(Vec::new(), vec![row], SqlDialect::Standard).map(Some)
     }
 
     /// Reads a statement in the dialect's grammar, and takes out only its `$n` or `?`.
@@ -139,44 +101,6 @@ fn refuse_clause(text: Text<'_>, token: &Lexeme) -> Result<()> {
         return Ok(());
     };
     Err(Error::not_supported(clause).at(Place::of(text.0, token.start)).hint(hint))
-}
-
-/// Divides a condition at its comparisons, its connectives and the parentheses around them.
-fn operands<'t>(text: Text<'_>, tokens: &'t [Lexeme]) -> Vec<&'t [Lexeme]> {
-    let (mut operands, mut start, mut depth) = (Vec::new(), 0, 0_usize);
-    for (index, token) in tokens.iter().enumerate() {
-        let separates = match token.kind {
-            Kind::Symbol(Token::LParen) if index > start => {
-                depth += 1;
-                false
-            }
-            Kind::Symbol(Token::RParen) if depth > 0 => {
-                depth -= 1;
-                false
-            }
-            _ if depth > 0 => false,
-            Kind::Semicolon
-            | Kind::Symbol(
-                Token::LParen
-                | Token::RParen
-                | Token::Comma
-                | Token::Eq
-                | Token::DoubleEq
-                | Token::Neq
-                | Token::Lt
-                | Token::LtEq
-                | Token::Gt
-                | Token::GtEq,
-            ) => true,
-            _ => text.is_one_of(token, CONNECTIVES),
-        };
-        if separates {
-            operands.extend(tokens.get(start..index));
-            start = index + 1;
-        }
-    }
-    operands.extend(tokens.get(start..));
-    operands
 }
 
 /// Builds the text of a template from left to right.

@@ -40,6 +40,21 @@ impl QueryTemplate {
         })
     }
 
+    /// The query for the rows that a DELETE takes. `None` for any other statement.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    pub fn of_delete(sql: &str, bytes_max: usize) -> Result<Option<Self>> {
+        let first = Lexer::in_dialect(sql, SqlDialect::Standard).next_token();
+        match (sql.get(..first.start), sql.get(first.start..first.end), sql.get(first.end..)) {
+            // The rest keeps its place, for errors.
+            (Some(before), Some(word), Some(rest)) if word.eq_ignore_ascii_case("DELETE") => {
+                Self::parse(&format!("{before}SELECT*{}", rest.strip_prefix(' ').unwrap_or(rest)), bytes_max)
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// The highest n of its `$n`.
     #[must_use]
     pub fn parameter_count(&self) -> usize {

@@ -82,18 +82,6 @@ fn other_forms_are_refused_or_left_to_the_dialect() {
 }
 
 #[test]
-fn a_delete_keeps_what_the_dialect_can_read() {
-    let delete = |condition: &str| {
-        let sql = format!("DELETE FROM t WHERE {condition}");
-        StatementTemplate::of_delete(&sql, SQL_BYTES_MAX_DEFAULT).unwrap()
-    };
-    assert!(delete("ts < now - 1d AND CAST(k AS INT) IN (1, 2)").is_none());
-    let template = delete("(ts BETWEEN $1 AND now() - INTERVAL '1 day') AND k IN (1,'2'::int)").unwrap();
-    assert_eq!(template.text(), "DELETE FROM t WHERE (ts BETWEEN  ? AND  ?) AND k IN (1, ?)");
-    assert_eq!(template.queries().len(), 1);
-}
-
-#[test]
 fn a_semicolon_in_an_escaped_string_ends_no_insert() {
     let (first, second) = (r"INSERT INTO t VALUES (1, E'\';')", "INSERT INTO t VALUES (2, $$;$$)");
     assert_eq!(split_statements_in(&format!("{first}; {second}"), SqlDialect::Standard), [first, second]);
@@ -135,7 +123,6 @@ proptest! {
         let inputs = Inputs { arguments: &arguments, ..INPUTS };
         let templates = [
             insert(&format!("INSERT INTO t VALUES ({middle})")),
-            StatementTemplate::of_delete(&format!("DELETE FROM t WHERE {middle}"), SQL_BYTES_MAX_DEFAULT),
             StatementTemplate::of_parameters(&middle, SQL_BYTES_MAX_DEFAULT, SqlDialect::Tdengine).map(Some),
         ];
         for template in templates.iter().flatten().flatten() {
