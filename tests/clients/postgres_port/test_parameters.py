@@ -63,6 +63,14 @@ def test_psycopg(connection: Connection, cursor_type: type[psycopg.Cursor[Any]])
     assert cursor.execute("DELETE FROM meters WHERE ts > %s AND site = %s", [ROWS[0][2], 0]).rowcount == 1
 
 
+def test_rows_that_replace_each_other_give_a_notice(connection: Connection) -> None:
+    notices = []
+    connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+    connection.execute("CREATE TABLE twice (ts TIMESTAMP, v INT)")
+    connection.execute("INSERT INTO twice VALUES (%s, 1), (%s, 2)", [START, START])
+    assert [notice.split(": ")[-1] for notice in notices] == ["1"]
+
+
 def test_psycopg2(port: Port, database: str, connection: Connection) -> None:
     with closing(psycopg2.connect(**port.options(database))) as other, other, other.cursor() as cursor:
         cursor.execute(INSERT + PLACES, ROWS[0])

@@ -225,12 +225,20 @@ impl State {
                 let renewed = self.renew(&cx, target, types).await?;
                 let typed = renewed.as_ref().unwrap_or(&target.typed);
                 let rows = executions.iter().map(|row| row.decode(types)).collect::<PgResult<Vec<_>>>()?;
-                match rows.as_slice() {
+                let outcome = match rows.as_slice() {
                     [arguments] => self.engine.execute_typed(&self.session, &cx, typed, arguments).await?,
                     rows => {
                         Outcome::Affected(self.engine.insert_typed(&self.session, &cx, typed, rows).await?)
                     }
+                };
+                if let (Outcome::Affected(stored), Some(each)) = (&outcome, typed.inserted_rows())
+                    && let replaced @ 1.. = (each * rows.len() as u64).saturating_sub(*stored)
+                {
+                    self.control.note(format!(
+                        "rows replaced by others with the same timestamp, at the database's precision: {replaced}"
+                    ));
                 }
+                outcome
             }
         };
         self.accept(outcome)
