@@ -186,9 +186,9 @@ fn a_truncated_batch_never_gives_fewer_records() {
             assert_eq!(read(&batch[..end], 1_000).unwrap_err(), ErrorCode::InvalidRecord);
             // LZ4 does not miss the mark that ends a frame.
             if end >= CRC_START
-                && let Ok(records) = read(&sealed(batch[..end].to_vec()), 1_000)
+                && let Ok(Some(records)) = read(&sealed(batch[..end].to_vec()), 1_000)
             {
-                assert_eq!(records.unwrap().fingerprint, fingerprint, "{end}");
+                assert_eq!(records.fingerprint, fingerprint, "{end}");
             }
         }
     }
