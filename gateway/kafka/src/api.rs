@@ -1,0 +1,69 @@
+//! The requests that the listener answers, and ApiVersions, which lists them.
+
+use std::ops::RangeInclusive;
+
+use crate::codec::Writer;
+use crate::errors::ErrorCode;
+
+macro_rules! apis {
+    ($($name:ident = $key:literal, $versions:expr;)+) => {
+        /// A kind of request. Its number is its key in the protocol.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[repr(i16)]
+        pub(crate) enum Api { $($name = $key),+ }
+
+        impl Api {
+            pub const ALL: &'static [Self] = &[$(Self::$name),+];
+
+            /// Only ConsumerGroupHeartbeat, which is refused unread, has tagged fields.
+            pub const fn versions(self) -> RangeInclusive<i16> {
+                match self { $(Self::$name => $versions),+ }
+            }
+        }
+    };
+}
+
+// Before 2.11.1, librdkafka turns features off unless the oldest versions are listed. So Produce starts at 0, although
+// its versions before 3 are refused.
+apis! {
+    Produce = 0, 0..=8;
+    Fetch = 1, 4..=11;
+    ListOffsets = 2, 0..=5;
+    Metadata = 3, 0..=8;
+    OffsetCommit = 8, 1..=7;
+    OffsetFetch = 9, 1..=5;
+    FindCoordinator = 10, 0..=2;
+    JoinGroup = 11, 0..=5;
+    Heartbeat = 12, 0..=3;
+    LeaveGroup = 13, 0..=3;
+    SyncGroup = 14, 0..=3;
+    DescribeGroups = 15, 0..=4;
+    ListGroups = 16, 0..=2;
+    SaslHandshake = 17, 0..=1;
+    Versions = 18, 0..=2;
+    CreateTopics = 19, 0..=4;
+    DeleteTopics = 20, 0..=3;
+    InitProducerId = 22, 0..=1;
+    DescribeConfigs = 32, 0..=2;
+    SaslAuthenticate = 36, 0..=1;
+    DeleteGroups = 42, 0..=1;
+    ConsumerGroupHeartbeat = 68, 0..=1;
+}
+
+impl Api {
+    pub fn of_key(key: i16) -> Option<Self> {
+        Self::ALL.iter().copied().find(|api| *api as i16 == key)
+    }
+}
+
+/// Answers ApiVersions. A newer version is refused in the layout of version 0, from which its client learns what to send.
+pub(crate) fn list_versions(version: i16, out: &mut Writer) {
+    let is_supported = Api::Versions.versions().contains(&version);
+    out.error(if is_supported { ErrorCode::None } else { ErrorCode::UnsupportedVersion });
+    out.array(Api::ALL, |out, api| {
+        out.i16(*api as i16).i16(*api.versions().start()).i16(*api.versions().end());
+    });
+    if is_supported && version >= 1 {
+        out.i32(0); // throttle_time_ms
+    }
+}

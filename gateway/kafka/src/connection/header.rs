@@ -1,0 +1,38 @@
+//! The headers of a request and of its response.
+
+use bytes::Bytes;
+
+use crate::api::Api;
+use crate::codec::{Decoded, Reader, Writer};
+
+/// The fields that the header has in every version.
+pub(crate) struct Header {
+    /// `None` for a kind of request that is not supported.
+    pub api: Option<Api>,
+    pub version: i16,
+    pub client_id: String,
+    pub body: Bytes,
+    correlation_id: i32,
+}
+
+impl Header {
+    /// `frame` is a request without its size.
+    pub fn decode(frame: &Bytes) -> Decoded<Self> {
+        let mut input = Reader::new(frame);
+        let (api, version, correlation_id) = (Api::of_key(input.i16()?), input.i16()?, input.i32()?);
+        let client_id = input.nullable_string()?.unwrap_or_default().to_owned();
+        Ok(Self { api, version, client_id, body: frame.slice_ref(input.rest()), correlation_id })
+    }
+
+    /// The kind of the request, if its version is supported. ApiVersions has an answer in every version.
+    pub fn supported(&self) -> Option<Api> {
+        self.api.filter(|api| *api == Api::Versions || api.versions().contains(&self.version))
+    }
+
+    /// The start of the response. Its size is filled in when it is sent.
+    pub fn response(&self) -> Writer {
+        let mut out = Writer::default();
+        out.i32(0).i32(self.correlation_id);
+        out
+    }
+}
