@@ -30,6 +30,12 @@ pub struct ServeArgs {
     /// PostgreSQL protocol listen address, or `off`; the ready line gains postgres=ADDR [default: off]
     #[arg(long, value_name = "ADDR")]
     pub postgres: Option<String>,
+    /// Kafka protocol listen address, or `off`; the ready line gains kafka=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub kafka: Option<String>,
+    /// HOST or HOST:PORT at which Kafka clients reach this node [default: the Kafka address]
+    #[arg(long, value_name = "ADDR")]
+    pub kafka_advertise: Option<String>,
     /// MQTT listen address, or `off`; the ready line gains mqtt=ADDR [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt: Option<String>,
@@ -90,6 +96,9 @@ pub struct ServeArgs {
     /// Most open connections on the PostgreSQL port [default: 10000]
     #[arg(long, value_name = "N")]
     pub postgres_connections_max: Option<usize>,
+    /// Most open connections on the Kafka port [default: 10000]
+    #[arg(long, value_name = "N")]
+    pub kafka_connections_max: Option<usize>,
     /// Serve /metrics without credentials on a non-loopback address
     #[arg(long)]
     pub public_metrics: bool,

@@ -12,6 +12,7 @@ use services::Services;
 
 use super::accept::Listener;
 use super::config::{Config, is_loopback};
+use super::kafka::KafkaListener;
 use super::mqtt::MqttListeners;
 use super::postgres::PostgresListener;
 use super::tls::Tls;
@@ -21,6 +22,7 @@ use super::{accept, descriptors};
 pub(super) struct Listeners {
     pub grpc: Listener,
     pub http: Option<Listener>,
+    pub kafka: Option<KafkaListener>,
     mqtt: MqttListeners,
     postgres: Option<PostgresListener>,
     tls: Option<Tls>,
@@ -44,17 +46,19 @@ impl Listeners {
         }
         let mqtt = MqttListeners::bind(config, tls.as_ref()).await?;
         let postgres = PostgresListener::bind(config, tls.as_ref()).await?;
+        let kafka = KafkaListener::bind(config, tls.as_ref()).await?;
         if http.is_some() {
             // Before the data directory opens, because its components look up their gauges once.
             gateway::install_metrics()?;
         }
-        Ok(Self { grpc, http, mqtt, postgres, tls, settings: http_settings(config) })
+        Ok(Self { grpc, http, kafka, mqtt, postgres, tls, settings: http_settings(config) })
     }
 
     /// The addresses that the ready line has only if they are configured, with their names there.
     pub fn optional_ports(&self) -> Vec<(&'static str, SocketAddr)> {
         let postgres = self.postgres.as_ref().map(|listener| ("postgres", listener.address()));
-        self.mqtt.addresses().into_iter().chain(postgres).collect()
+        let kafka = self.kafka.as_ref().map(|listener| ("kafka", listener.address()));
+        self.mqtt.addresses().into_iter().chain(postgres).chain(kafka).collect()
     }
 
     /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
@@ -72,6 +76,8 @@ impl Listeners {
         let mqtt = self.mqtt.start(&services).map(Ok);
         let postgres = self.postgres.map(|listener| listener.serve(Arc::clone(&services.engine)));
         let postgres = OptionFuture::from(postgres).map(Ok);
+        let kafka =
+            OptionFuture::from(self.kafka.map(|listener| listener.serve(Arc::clone(&services)))).map(Ok);
         let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
         let flight = gateway::flight_routes(Arc::clone(&services.engine));
         let grpc =
@@ -84,7 +90,7 @@ impl Listeners {
             }
             Ok(())
         };
-        async { tokio::try_join!(grpc, http, mqtt, postgres).map(drop) }
+        async { tokio::try_join!(grpc, http, mqtt, postgres, kafka).map(drop) }
     }
 }
 

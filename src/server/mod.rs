@@ -4,7 +4,7 @@
 //!
 //! 1. `serve`, `args`: the command and its flags.
 //! 2. `running`, `held_clock`: startup and shutdown in order, and the clock of tests.
-//! 3. `executor`, `listeners`, `mqtt`, `postgres`, `cluster`, `node`: the parts of a server.
+//! 3. `executor`, `listeners`, `kafka`, `mqtt`, `postgres`, `cluster`, `node`: the parts of a server.
 //! 4. `accept`, `tls`, `config`: ports, certificates, and settings.
 //! 5. `allocator`, `descriptors`, `machine`: the resources of the process.
 
@@ -16,6 +16,7 @@ mod config;
 pub(crate) mod descriptors;
 mod executor;
 mod held_clock;
+mod kafka;
 mod listeners;
 mod machine;
 mod mqtt;

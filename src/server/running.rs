@@ -19,7 +19,7 @@ use wal::disk::DescriptorCache;
 use super::config::{Config, Roles, is_loopback};
 use super::listeners::Listeners;
 use super::node::Node;
-use super::{allocator, cluster, descriptors, executor};
+use super::{allocator, cluster, descriptors, executor, kafka};
 
 /// How long shutdown waits for calls in progress.
 const DRAIN: Duration = Duration::from_secs(2);
@@ -71,7 +71,9 @@ impl Server {
             options.join.push(peer);
         }
         let addresses =
-            [Some(config.grpc.value), config.http.value, config.postgres.value].into_iter().flatten();
+            [Some(config.grpc.value), config.http.value, config.postgres.value, config.kafka.value]
+                .into_iter()
+                .flatten();
         let mut addresses = addresses.chain(config.executor.mqtt.addresses());
         let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
         if let Some(address) = exposed
@@ -109,13 +111,23 @@ impl Server {
             services.engine.accept_executors(&password);
         }
         let peers = node.cluster().map(ClusterNode::peer_service);
+        let kafka_address =
+            listeners.kafka.as_ref().map(|listener| listener.registered_address(&services.engine));
         let serving = tokio::spawn(listeners.serve(Arc::clone(&services), peers));
         if let Some(cluster) = node.cluster() {
             cluster.settle().await;
         }
+        if let Some(address) = kafka_address.clone() {
+            kafka::register(&services.engine, address).await;
+        }
         let cleaner = Arc::clone(&services);
         let cleanup = tokio::spawn(async move {
-            tokio::join!(cleaner.clean_up(), cleaner.rejected.keep_writing(), allocator::keep_releasing());
+            tokio::join!(
+                cleaner.clean_up(),
+                cleaner.rejected.keep_writing(),
+                allocator::keep_releasing(),
+                kafka::keep_registered(&cleaner.engine, kafka_address)
+            );
         });
         let streams = StreamSupervisor::start(&services.engine);
         let mut server =
@@ -155,7 +167,7 @@ impl Server {
         self.http
     }
 
-    /// The addresses of the MQTT and PostgreSQL listeners that are on, with their names in the ready line.
+    /// The addresses of the MQTT, PostgreSQL and Kafka listeners that are on, with their names in the ready line.
     #[must_use]
     pub fn optional_ports(&self) -> &[(&'static str, SocketAddr)] {
         &self.optional_ports

@@ -64,6 +64,13 @@ impl Tls {
         Arc::new(config).into()
     }
 
+    /// The acceptor of the Kafka port, which has no ALPN name.
+    pub fn kafka(&self) -> TlsAcceptor {
+        let mut config = ServerConfig::clone(self.http.config());
+        config.alpn_protocols.clear();
+        Arc::new(config).into()
+    }
+
     /// The acceptor of the MQTT port. With `client_ca`, a client may present a certificate that this file has issued.
     pub fn mqtt(&self, client_ca: Option<&Path>) -> Result<TlsAcceptor> {
         let http = self.http.config();

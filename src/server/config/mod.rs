@@ -1,6 +1,7 @@
 //! Settings of `tidemark serve`: file, then environment, then flags; the last that speaks wins.
 
 mod executor;
+mod kafka;
 mod layer;
 mod mqtt;
 mod roles;
@@ -18,6 +19,7 @@ use query::engine::EngineSettings;
 use wal::ReadMode;
 
 pub use self::executor::ExecutorConfig;
+pub use self::kafka::Advertised;
 pub use self::layer::Layer;
 pub(super) use self::layer::read_file;
 pub use self::mqtt::MqttPort;
@@ -87,6 +89,12 @@ pub struct Config {
     pub postgres: Setting<Option<SocketAddr>>,
     /// The most open connections on the PostgreSQL port.
     pub postgres_connections_max: Setting<usize>,
+    /// Address of the Kafka listener, or `None` if it is off.
+    pub kafka: Setting<Option<SocketAddr>>,
+    /// Where Kafka clients reach this node, if that is not `kafka`.
+    pub kafka_advertise: Setting<Option<Advertised>>,
+    /// The most open connections on the Kafka port.
+    pub kafka_connections_max: Setting<usize>,
     /// Listen beyond loopback although root still has the default password.
     pub insecure: Setting<bool>,
     /// Memory for rows that are not yet in files, caches and queries together, in bytes.
@@ -153,6 +161,9 @@ impl Config {
             http: Setting::by_default(Some(HTTP)),
             postgres: Setting::by_default(None),
             postgres_connections_max: Setting::by_default(10_000),
+            kafka: Setting::by_default(None),
+            kafka_advertise: Setting::by_default(None),
+            kafka_connections_max: Setting::by_default(10_000),
             insecure: Setting::by_default(false),
             memory_bytes: Setting::by_default((machine_bytes / 2).max(MEMORY_BYTES_MIN)),
             query_memory_bytes: Setting::by_default(EngineSettings::default().memory_bytes),
@@ -184,6 +195,10 @@ impl Config {
             lay(&mut config.http, origin, optional_address("http", layer.http)?);
             lay(&mut config.postgres, origin, optional_address("postgres", layer.postgres)?);
             lay(&mut config.postgres_connections_max, origin, layer.postgres_connections_max);
+            lay(&mut config.kafka, origin, optional_address("kafka", layer.kafka)?);
+            let advertised = layer.kafka_advertise.as_deref().map(Advertised::parse).transpose()?;
+            lay(&mut config.kafka_advertise, origin, advertised);
+            lay(&mut config.kafka_connections_max, origin, layer.kafka_connections_max);
             lay(&mut config.insecure, origin, layer.insecure);
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
@@ -274,6 +289,7 @@ impl Config {
             ("http_connections_max", self.http_connections_max.value as u64, 1..=1_000_000),
             ("http_timeout_ms", self.http_timeout_ms.value, 100..=86_400_000),
             ("postgres_connections_max", self.postgres_connections_max.value as u64, 1..=1_000_000),
+            ("kafka_connections_max", self.kafka_connections_max.value as u64, 1..=1_000_000),
         ] {
             if !range.contains(&value) {
                 let hint = format!("write a number from {} to {}", range.start(), range.end());
@@ -420,6 +436,11 @@ impl fmt::Display for Config {
         print(f, "roles", &self.roles, |roles| serde_json::json!(roles.names()).to_string())?;
         print(f, "postgres", &self.postgres, listener)?;
         print(f, "postgres_connections_max", &self.postgres_connections_max, ToString::to_string)?;
+        print(f, "kafka", &self.kafka, listener)?;
+        print(f, "kafka_advertise", &self.kafka_advertise, |address| {
+            address.as_ref().map_or_else(|| quoted(&""), quoted)
+        })?;
+        print(f, "kafka_connections_max", &self.kafka_connections_max, ToString::to_string)?;
         self.executor.fmt(f)
     }
 }

@@ -102,6 +102,8 @@ pub struct ServerProcess {
     pub http_address: String,
     /// Likewise, if it was started with `--postgres`.
     pub postgres_address: Option<String>,
+    /// Likewise, if it was started with `--kafka`.
+    pub kafka_address: Option<String>,
 }
 
 impl ServerProcess {
@@ -142,6 +144,7 @@ impl ServerProcess {
             address: address.to_owned(),
             http_address: http_address.to_owned(),
             postgres_address,
+            kafka_address: field("kafka=").map(str::to_owned),
         })
     }
 }

@@ -31,6 +31,9 @@ pub struct DemoArgs {
     /// With --keep: PostgreSQL protocol listen address, for psql and Grafana [default: off]
     #[arg(long, value_name = "ADDR", requires = "keep")]
     pub postgres: Option<SocketAddr>,
+    /// With --keep: Kafka protocol listen address, for kcat and other Kafka clients [default: off]
+    #[arg(long, value_name = "ADDR", requires = "keep")]
+    pub kafka: Option<SocketAddr>,
     /// With --keep: allow a non-loopback address, although root has the default password
     #[arg(long, requires = "keep")]
     pub insecure: bool,

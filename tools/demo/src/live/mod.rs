@@ -27,7 +27,12 @@ pub(super) async fn run(args: &DemoArgs, dir: &Path, signals: &mut Signals) -> R
     let screen = Screen::new();
     screen.print(format_args!("Tidemark live demo: starting in {}", dir.display()));
     let mut servers = Servers::start(args, dir)?;
-    let addresses = Addresses { grpc: servers.grpc(), http: servers.http(), postgres: servers.postgres() };
+    let addresses = Addresses {
+        grpc: servers.grpc(),
+        http: servers.http(),
+        postgres: servers.postgres(),
+        kafka: servers.kafka(),
+    };
     let outcome = tokio::select! {
         biased;
         () = signals.next() => Ok(()),
@@ -48,6 +53,7 @@ struct Addresses {
     grpc: String,
     http: String,
     postgres: Option<String>,
+    kafka: Option<String>,
 }
 
 const fn servers_count(args: &DemoArgs) -> u32 {
@@ -98,6 +104,13 @@ fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSetti
     screen.print(format_args!("SQL:      tidemark sql -h {}", addresses.grpc));
     if let Some(postgres) = &addresses.postgres {
         screen.print(format_args!("psql:     psql postgresql://{}@{postgres}/demo", login.user));
+    }
+    if let Some(kafka) = &addresses.kafka {
+        screen.print(format_args!(
+            "Kafka:    kcat -C -t high_voltage -b {kafka} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN \
+             -X sasl.username={} -X sasl.password={}",
+            login.user, login.password
+        ));
     }
     screen.print("\nPress Ctrl-C to stop.");
 }

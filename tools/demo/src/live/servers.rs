@@ -43,6 +43,10 @@ impl Servers {
                 if let Some(postgres) = args.postgres.filter(|_| nodes.is_empty()) {
                     command.args(["--postgres", &postgres.to_string()]);
                 }
+                if let Some(kafka) = args.kafka {
+                    let port = if nodes.is_empty() { kafka.port() } else { 0 };
+                    command.args(["--kafka", &SocketAddr::new(kafka.ip(), port).to_string()]);
+                }
                 command.args(args.insecure.then_some("--insecure"));
                 command.args(nodes.first().into_iter().flat_map(|first| ["--join", &first.address]));
                 command.envs(secret.iter().map(|secret| ("TIDEMARK_CLUSTER_SECRET", secret)));
@@ -70,6 +74,11 @@ impl Servers {
     /// The first node's PostgreSQL address, if it has one.
     pub(super) fn postgres(&self) -> Option<String> {
         self.nodes.first()?.postgres_address.clone()
+    }
+
+    /// The first node's Kafka address, if it has one.
+    pub(super) fn kafka(&self) -> Option<String> {
+        self.nodes.first()?.kafka_address.clone()
     }
 
     /// Returns when no server is left.
