@@ -13,6 +13,7 @@ import pytest
 import requests
 from adbc_driver_flightsql import dbapi
 
+import kafka_frames
 from test_prometheus_messages import field, series
 from ws_frames import Socket
 
@@ -103,6 +104,14 @@ class Client:
         except psycopg.errors.InsufficientPrivilege as error:
             raise Refused(str(error)) from error
 
+    def kafka(self, request, topic, value=b""):
+        address = os.environ["TIDEMARK_TEST_KAFKA"]
+        code = kafka_frames.error_code(address, self.user, self.password, request, topic, value)
+        if code != 0:
+            # TOPIC_AUTHORIZATION_FAILED, or a closed connection.
+            assert code == (29 if self.user else None)
+            raise Refused(code)
+
 
 def check(reply):
     if reply["code"]:
@@ -171,6 +180,10 @@ ROUTES = {
         "/opentsdb/v1/put/json/plant", None, json={"metric": "m", "timestamp": s, "value": 1, "tags": {"k": "a"}}
     ),
     ("write", "prometheus"): lambda c, s: c.prometheus("write", series("m", [(s * 1000, 1.0)], k="a")),
+    ("write", "kafka"): lambda c, s: c.kafka("produce", "lines", line(s).encode()),
+    ("subscribe", "kafka fetch"): lambda c, s: c.kafka("fetch", "p"),
+    ("subscribe", "kafka offsets"): lambda c, s: c.kafka("list offsets", "p"),
+    ("subscribe", "kafka commit"): lambda c, s: c.kafka("commit", "p"),
     ("subscribe", "grpc"): lambda c, s: c.cli("subscribe", "p", "-g", "grpc", "--timeout", "1ms"),
     ("subscribe", "ws"): lambda c, s: c.tmq(),
     ("administer", "influxql"): lambda c, s: c.post("/query", {"q": "CREATE DATABASE other"}),
@@ -183,6 +196,7 @@ def clients(http, grpc, sql):
     sql("CREATE TABLE plant.t (ts TIMESTAMP, v INT)")
     sql("CREATE STABLE plant.m (_ts TIMESTAMP, _value DOUBLE) TAGS (k NCHAR(8))")
     sql(f"CREATE TOPIC p AS {SELECT}")
+    sql("CREATE KAFKA MAPPING lines INTO DATABASE plant FORMAT LINE")
     clients = {"anonymous": Client(http, grpc, "", "")}
     for role in RIGHTS.keys() - clients.keys():
         sql(f"CREATE USER {role} PASS '{PASSWORD}'")

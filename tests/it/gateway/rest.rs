@@ -19,9 +19,11 @@ fn system_tables() {
 
 #[test]
 fn every_route_applies_the_same_grants() {
-    let server = Server::start_with(&["--postgres", "127.0.0.1:0"]);
-    let postgres = server.listener("postgres").unwrap();
-    pytest_with(&server, "test_route_roles.py", &[("TIDEMARK_TEST_POSTGRES", postgres.as_ref())]);
+    let server = Server::start_with(&["--postgres", "127.0.0.1:0", "--kafka", "127.0.0.1:0"]);
+    let ports = [("TIDEMARK_TEST_POSTGRES", "postgres"), ("TIDEMARK_TEST_KAFKA", "kafka")];
+    let variables =
+        ports.map(|(variable, name)| (variable, std::ffi::OsStr::new(server.listener(name).unwrap())));
+    pytest_with(&server, "test_route_roles.py", &variables);
 }
 
 #[test]
