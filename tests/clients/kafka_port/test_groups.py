@@ -12,11 +12,11 @@ import confluent_kafka
 import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
-from processes import BINARY
 
 from kafka_port.broker import PATIENCE_S, Broker, Failed, eventually, together
 from kafka_port.nodes import Node
 from kafka_port.ovens import START_MS, Ovens
+from processes import BINARY
 
 QUICK = {
     "heartbeat_interval_ms": 100,
