@@ -53,12 +53,12 @@ pub use digest::Digest;
 pub use options::{OptionsSource, VnodeOptions};
 pub use propose::{
     ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
-    DropTable, NewChildren, Order, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl,
-    TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
+    DropTable, NewChildren, Order, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, StableDdl,
+    TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub use record::{ChangeAttempt, Fence, WriteId};
 pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
-pub use status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
+pub use status::{GroupOffsets, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions};
 pub use store::VnodeMemory;
 pub use verify::{FileReport, check_recoverable, has_released_rows, verify_files};
 pub use vnode::{Backlog, BacklogRequest, PendingWrite, Vnode};

@@ -83,6 +83,15 @@ pub struct GroupOffsets {
     pub snapshot: Option<SnapshotOffsets>,
 }
 
+/// Where a consumer group resumes, as a row number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowOffset {
+    /// The number of the next row to deliver.
+    pub row: u64,
+    /// The text that was committed with it. Empty if the group has committed a version.
+    pub metadata: String,
+}
+
 /// The committed position of a group in its snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotOffsets {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use mnode::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use mnode::{FinalState, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,7 @@ enum Order {
     HasBacklog(TopicId, String),
     /// It could undo a newer one if it arrived late, so it is sent with the mnode's version.
     Fenced(Box<vnode::Order>),
+    FinalState,
 }
 
 /// The leader's side.
@@ -60,6 +61,7 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         }
         Order::Seal => encode(&vnodes.get(vgroup)?.seal().await?),
         Order::IsDrained => encode(&vnodes.is_drained(vgroup).await?),
+        Order::FinalState => encode(&vnodes.final_state(vgroup).await?),
         Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
         Order::Fenced(order) => encode(&vnodes.carry_out(vgroup, (**order).clone(), issued_at).await?),
     }
@@ -184,6 +186,10 @@ impl VnodeControl for ClusterControl {
 
     async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
         self.order(vgroup, Order::IsDrained).await
+    }
+
+    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
+        self.order(vgroup, Order::FinalState).await
     }
 
     async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {

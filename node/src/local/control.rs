@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use mnode::{Database, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use mnode::{Database, FinalState, GroupKey, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId};
 use vnode::{Order, Vnode};
 use wal::{Disk, Watermark};
@@ -159,6 +159,13 @@ impl VnodeControl for Vnodes {
         let vnode = self.get(vgroup)?;
         vnode.read_barrier().await?;
         Ok(vnode.is_drained())
+    }
+
+    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
+        let vnode = self.get(vgroup)?;
+        vnode.read_barrier().await?;
+        let groups = vnode.committed_groups().into_iter().map(|(topic, group)| GroupKey { topic, group });
+        Ok(FinalState { next_row: vnode.next_row(), groups: groups.collect() })
     }
 
     async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {

@@ -41,13 +41,14 @@ fn contents(disk: &SimDisk) -> Contents {
     decode(MemoryFile::new(file_bytes(disk))).unwrap().unwrap()
 }
 
-/// Everything but the format number, in a form that can be compared.
+/// Everything but the format number and the row numbers, which a migration adds, in a form that can be compared.
 fn describe(contents: &Contents) -> String {
     let Contents {
         format: _,
         header,
         shown_end,
         keep,
+        rows: _,
         split,
         producers,
         change_ids,
@@ -83,6 +84,7 @@ fn migration_survives_a_crash_at_each_step() {
             load(disk).unwrap();
             let migrated = contents(disk);
             assert_eq!((migrated.format, describe(&migrated)), (FORMAT, describe(&expected)));
+            assert_eq!(migrated.rows.map(|rows| rows.next()), Some(0));
             assert_eq!(disk.files().len(), original.files().len());
         },
     );

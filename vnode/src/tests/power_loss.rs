@@ -11,16 +11,16 @@ fn assert_synced(vnode: &Vnode, what: &str) {
     assert_eq!(positions.durable, Some(positions.applied), "{what} was answered before its fsync");
 }
 
-async fn lose_power(vnode: Arc<Vnode>, disk: &SimDisk, seed: u64) {
+pub(super) async fn lose_power(vnode: Arc<Vnode>, disk: &SimDisk, seed: u64) {
     disk.crash(seed);
     crash(vnode).await;
 }
 
-async fn reopen(dir: &Path, disk: &SimDisk) -> Arc<Vnode> {
+pub(super) async fn reopen(dir: &Path, disk: &SimDisk) -> Arc<Vnode> {
     Vnode::open(options(dir, database(1)), Arc::new(disk.clone()), clock()).await.unwrap()
 }
 
-async fn write_each(vnode: &Arc<Vnode>, values: std::ops::Range<i32>) {
+pub(super) async fn write_each(vnode: &Arc<Vnode>, values: std::ops::Range<i32>) {
     for v in values {
         vnode.write(rows(&[("a", v.into(), v)], Some(1))).await.unwrap();
     }

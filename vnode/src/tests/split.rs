@@ -6,6 +6,8 @@ use model::{Code, DnodeId, Version};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
+use super::row_numbers::kill;
+use super::row_offsets::{resumes_at, row_commit};
 use super::*;
 
 const PARENT: VgroupId = VgroupId(2);
@@ -103,6 +105,30 @@ async fn commit(vnode: &Vnode, offset: Version, sequence: u64, keep: bool) {
         })
         .await
         .unwrap();
+}
+
+#[tokio::test]
+async fn the_parent_keeps_its_final_row_number_and_the_children_count_from_zero() {
+    let mut node = Node::start().await;
+    let table = name_in(CHILDREN[0], "t");
+    let write = |tick| rows(&[(&table, tick, 1), (&table, tick + 1, 2)], Some(1));
+    node.vnodes[&PARENT].write(write(0)).await.unwrap();
+    node.vnodes[&PARENT].commit_row(row_commit(1, 1)).await.unwrap();
+    node.split(PARENT, CHILDREN).await;
+
+    kill(node.vnodes.remove(&PARENT).unwrap(), &node.dir(PARENT)).await;
+    let parent = node.open(PARENT).await;
+    assert_eq!((parent.next_row(), parent.committed_groups()), (2, vec![(T, "g".to_owned())]));
+    assert!(parent.has_backlog(T, "g"));
+    parent.commit_row(row_commit(2, 2)).await.unwrap();
+    assert!(!parent.has_backlog(T, "g"));
+
+    node.vnode_of(&table).write(write(2)).await.unwrap();
+    assert_eq!(node.vnode_of(&table).next_row(), 2);
+    for child in CHILDREN {
+        assert_eq!(resumes_at(&node.vnodes[&child]).await, Some(0));
+    }
+    node.stop().await;
 }
 
 #[tokio::test]

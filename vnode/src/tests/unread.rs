@@ -8,7 +8,8 @@ use super::*;
 use crate::subscribe::Behind;
 use crate::{Backlog, BacklogRequest};
 
-const NOTHING: Backlog = Backlog { behind: Behind { lag: Some(0), skipped: 0 }, oldest_ns: None };
+const NOTHING: Backlog =
+    Backlog { behind: Behind { lag: Some(0), skipped: 0 }, rows: Some(0), oldest_ns: None };
 const MINUTE_NS: i64 = 60_000_000_000;
 
 async fn backlog(vnode: &Vnode, position: Version) -> Backlog {
@@ -39,7 +40,8 @@ async fn other_tables_and_filtered_rows_are_no_backlog() {
     // The lag and the age begin at the first message.
     time.advance_ns(MINUTE_NS);
     vnode.write(rows(&[("b", 2, 6)], Some(1))).await.unwrap();
-    let Backlog { behind, oldest_ns } = backlog(&vnode, position).await;
+    let Backlog { behind, rows: unread_rows, oldest_ns } = backlog(&vnode, position).await;
+    assert_eq!(unread_rows, Some(1));
     assert_eq!((behind.lag, oldest_ns.map(|ns| (ns - START_NS) / MINUTE_NS)), (Some(1), Some(2)));
 
     // Rows of a dropped table are not delivered, and a new filter applies to old rows.

@@ -7,7 +7,7 @@ use model::{Result, TopicId, Version};
 
 use super::Vnode;
 use crate::blocking::blocking;
-use crate::subscribe::{Behind, Unread, UnreadSearch};
+use crate::subscribe::{Behind, RowSearch, Unread, UnreadSearch};
 
 /// How long one call searches the WAL, for all its groups.
 const SEARCH_NS_MAX: i64 = 250_000_000;
@@ -30,6 +30,8 @@ pub struct BacklogRequest {
 pub struct Backlog {
     /// Its lag and losses. The lag is 0 if the topic shows none of the later records.
     pub behind: Behind,
+    /// The lag in rows, which `docs/internals/positions.md` defines. `None` if it is unknown.
+    pub rows: Option<u64>,
     /// When its oldest unread message was written, or its snapshot begun. `None` if it has none, or if the search has yet
     /// to find one.
     pub oldest_ns: Option<i64>,
@@ -41,20 +43,24 @@ impl Vnode {
     /// # Errors
     /// If the blocking thread fails.
     #[inline(never)]
-    pub fn backlogs(&self, requests: Vec<BacklogRequest>) -> BoxFuture<'_, Result<Vec<Backlog>>> {
+    pub fn backlogs(&self, mut requests: Vec<BacklogRequest>) -> BoxFuture<'_, Result<Vec<Backlog>>> {
         Box::pin(async move {
+            let committed_rows = Vec::from_iter(requests.iter_mut().map(|of| self.use_row_commit(of)));
             let behind = |of: &BacklogRequest| self.behind(of.topic, &of.group, of.position);
-            let mut backlogs =
-                Vec::from_iter(requests.iter().map(|of| Backlog { behind: behind(of), oldest_ns: None }));
+            let mut backlogs = Vec::from_iter(requests.iter().map(|of| {
+                let behind = behind(of);
+                let rows = behind.lag.filter(|lag| *lag == 0 && !of.is_in_snapshot);
+                Backlog { behind, rows, oldest_ns: None }
+            }));
             let end = self.shown_end();
             let (mut lagging, mut ranges, mut snapshots) = (Vec::new(), Vec::new(), Vec::new());
-            for (request, backlog) in requests.iter().zip(&mut backlogs) {
+            for ((request, row), backlog) in requests.iter().zip(committed_rows).zip(&mut backlogs) {
                 let Some(position) = request.position else { continue };
                 if request.is_in_snapshot {
                     snapshots.push((position, backlog));
                 } else if backlog.behind.lag > Some(0) {
                     ranges.push(((request.topic, request.group.clone()), position..end));
-                    lagging.push((request, backlog));
+                    lagging.push((request, row, backlog));
                 }
             }
             if lagging.is_empty() && snapshots.is_empty() {
@@ -67,11 +73,13 @@ impl Vnode {
                 Ok((search.find_all(&ranges, SEARCH_NS_MAX), begun))
             })
             .await?;
-            for ((request, backlog), Unread { next, oldest_ns }) in lagging.into_iter().zip(found) {
-                *backlog = Backlog { behind: behind(request), oldest_ns };
+            for ((request, row, backlog), Unread { next, oldest_ns }) in lagging.into_iter().zip(found) {
+                *backlog = Backlog { behind: behind(request), rows: Some(0), oldest_ns };
                 // Writes that arrived during the search are left to the next one.
                 if next >= end {
                     backlog.behind.lag = Some(0);
+                } else if backlog.behind.lag > Some(0) {
+                    backlog.rows = self.rows_from(next, row).await;
                 }
             }
             for ((_, backlog), begun_ns) in snapshots.into_iter().zip(begun) {
@@ -80,6 +88,26 @@ impl Vnode {
             }
             Ok(backlogs)
         })
+    }
+
+    /// The committed row of a group that resumes there. A consumer that commits rows has no other position.
+    fn use_row_commit(&self, request: &mut BacklogRequest) -> Option<u64> {
+        let state = self.replica.state.read();
+        let held = state.groups.get(request.topic, &request.group)?;
+        let committed = held.committed.as_ref().filter(|committed| committed.rows.is_some())?;
+        if held.owner.is_none_or(|owner| owner == committed.consumer) {
+            request.position = Some(committed.offset);
+        }
+        committed.row().filter(|_| request.position == Some(committed.offset))
+    }
+
+    /// The rows from `version` on, without those below `row`. `None` if some have no numbers, or cannot be read.
+    async fn rows_from(&self, version: Version, row: Option<u64>) -> Option<u64> {
+        if version < self.replica.state.read().rows.numbered_from() {
+            return None;
+        }
+        let first = self.find_row(RowSearch::Version(version)).await.ok()?.number;
+        Some(self.replica.state.read().rows.count_from(first.max(row.unwrap_or_default())))
     }
 
     pub(crate) fn unread_search(&self) -> UnreadSearch {

@@ -1,0 +1,48 @@
+//! Commits and reads the offsets of consumer groups that count rows. The caller checks privileges.
+
+use futures::future::BoxFuture;
+use mnode::OwnerCommit;
+use model::{Result, TopicId, VgroupId};
+use vnode::{RowCommit, RowOffset};
+
+use crate::engine::Engine;
+
+impl Engine {
+    /// Commits in order within each vgroup, and concurrently across vgroups. Returns one result for each commit.
+    #[inline(never)]
+    pub fn commit_rows(&self, commits: Vec<(VgroupId, RowCommit)>) -> BoxFuture<'_, Vec<Result<()>>> {
+        Box::pin(async move {
+            let owners = commits.iter().map(|(vgroup, of)| (of.consumer, of.topic, *vgroup, of.epoch));
+            let owners = Vec::from_iter(owners);
+            let outcomes = self
+                .router
+                .scatter(commits, |vnode, commits| async move { vnode.commit_rows(commits).await })
+                .await;
+            let mut stored = Vec::new();
+            let results =
+                owners.into_iter().zip(outcomes).map(|((consumer, topic, vgroup, epoch), outcome)| {
+                    stored.push(OwnerCommit { consumer, topic, vgroup, epoch, offset: outcome.flatten()? });
+                    Ok(())
+                });
+            let results: Vec<Result<()>> = results.collect();
+            self.mnode.report_commits(&stored).await;
+            results
+        })
+    }
+
+    /// The row at which a group resumes in each vgroup and topic, or `None` if it has no position there.
+    #[inline(never)]
+    pub fn row_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        parts: Vec<(VgroupId, TopicId)>,
+    ) -> BoxFuture<'a, Vec<Result<Option<RowOffset>>>> {
+        Box::pin(async move {
+            let offsets = self
+                .router
+                .scatter(parts, |vnode, topics| async move { vnode.row_offsets(group, &topics).await })
+                .await;
+            offsets.into_iter().map(Result::flatten).collect()
+        })
+    }
+}

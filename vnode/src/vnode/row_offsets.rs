@@ -1,0 +1,82 @@
+//! The methods of a [`Vnode`] for consumer groups whose offsets are row numbers.
+
+use futures::future::BoxFuture;
+use model::{Code, Error, Result, TopicId, Version};
+
+use super::Vnode;
+use crate::propose::{self, RowCommit};
+use crate::record::SnapshotCursor;
+use crate::state::{GroupState, VnodeState};
+use crate::status::{GroupOffsets, RowOffset};
+use crate::subscribe::RowSearch;
+
+impl Vnode {
+    /// The number that the next written row gets. It is final once the vnode is sealed.
+    #[must_use]
+    pub fn next_row(&self) -> u64 {
+        self.replica.state.read().rows.next()
+    }
+
+    /// The topic and name of each group that has a committed offset.
+    #[must_use]
+    pub fn committed_groups(&self) -> Vec<(TopicId, String)> {
+        let state = self.replica.state.read();
+        let groups = state.groups.iter().filter(|(_, _, held)| held.committed.is_some());
+        groups.map(|(topic, group, _)| (topic, group.to_owned())).collect()
+    }
+
+    /// Like [`commit`](Self::commit), for a row number. Returns the group's committed offset, which is the version that
+    /// holds the row.
+    ///
+    /// # Errors
+    /// [`Code::ConsumerMismatch`] if the consumer does not own the vgroup in this epoch; [`Code::BadRequest`] if the
+    /// metadata is too long; WAL errors.
+    #[inline(never)]
+    pub fn commit_row(&self, request: RowCommit) -> BoxFuture<'_, Result<Version>> {
+        Box::pin(async move {
+            self.serving_term()?;
+            let (topic, group) = (request.topic, request.group.clone());
+            let found = self.find_row(RowSearch::Number(request.row.min(self.next_row()))).await?;
+            let mut offset = found.version;
+            if found.is_trimmed {
+                // The row's version is unknown. A deleted one makes the group's loss show as a gap.
+                let GroupOffsets { committed, log_first, .. } = self.offsets(topic, &group);
+                let deleted = log_first.prev().unwrap_or_default();
+                offset = committed.map_or(deleted, |committed| committed.min(deleted));
+            }
+            let commit = |state: &VnodeState, _: &propose::Context, is_idle| {
+                propose::control::commit_row(state, request, offset, is_idle)
+            };
+            self.replica.proposer.pipelined(commit).await?;
+            Ok(self.offsets(topic, &group).committed.unwrap_or(offset))
+        })
+    }
+
+    /// The row at which a group resumes: the committed one, or else the first at or after its committed offset or start.
+    ///
+    /// # Errors
+    /// [`Code::SnapshotUnfinished`] if the group has yet to read stored rows, which have no numbers; WAL errors.
+    #[inline(never)]
+    pub fn row_offset<'a>(
+        &'a self,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<Option<RowOffset>>> {
+        Box::pin(async move {
+            let held = self.replica.state.read().groups.get(topic, group).cloned();
+            let Some(version) = held.as_ref().and_then(GroupState::resume_point) else { return Ok(None) };
+            let GroupState { committed, snapshot, .. } = held.unwrap_or_default();
+            if let Some(snapshot) = snapshot {
+                // The same rule as for a reader that is not in snapshot mode.
+                let is_unread = snapshot.cursor == SnapshotCursor::Start && self.sealed_at().is_none();
+                return if is_unread { Ok(None) } else { Err(Error::of(Code::SnapshotUnfinished)) };
+            }
+            let rows = committed.and_then(|committed| committed.rows);
+            let row = match rows.as_ref().and_then(|rows| rows.row) {
+                Some(row) => row,
+                None => self.find_row(RowSearch::Version(version)).await?.number,
+            };
+            Ok(Some(RowOffset { row, metadata: rows.map(|rows| rows.metadata).unwrap_or_default() }))
+        })
+    }
+}
