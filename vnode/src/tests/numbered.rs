@@ -8,6 +8,7 @@ use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::reading::select_topic;
+use super::row_numbers::kill;
 use super::*;
 use crate::record::DataRecord;
 use crate::subscribe::{NumberedReader, RowBatch, RowBounds, RowRequest, RowSearch};
@@ -227,17 +228,10 @@ async fn a_time_finds_the_first_row_received_since() {
 #[tokio::test]
 async fn expired_and_future_numbers_are_refused_and_a_jump_is_crossed() {
     let (dir, time) = (tempfile::tempdir().unwrap(), clock());
-    let disk = wal_sim::SimDisk::new();
-    let open =
-        || Vnode::open(options(dir.path(), database(1)), Arc::new(disk.clone()), Arc::clone(&time) as _);
-    let vnode = open().await.unwrap();
-    with_meter(&vnode).await;
+    let vnode = with_database_topic(dir.path(), &time).await;
     write_values(&vnode, 0..5).await;
-    // This fsyncs the rows too.
-    with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
-    disk.crash(1);
-    crash(vnode).await;
-    let vnode = open().await.unwrap();
+    kill(vnode, dir.path()).await;
+    let vnode = open(dir.path(), &time).await;
     let mut reader = vnode.row_reader(T);
     let batch = reader.read(from(0)).await.unwrap();
     let jumped = batch.bounds.next;
