@@ -8,6 +8,7 @@ from pathlib import Path
 
 import consumers
 import ingest
+import kafka_port
 import mqtt
 import point_query
 import postgres_queries
@@ -33,24 +34,33 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "mqtt-fan-out": mqtt.fan_out,
     "mqtt-drain": mqtt.drain,
     "mqtt-sessions": mqtt.sessions,
+    "kafka-backlog": kafka_port.backlog,
+    "kafka-latency": kafka_port.latency,
+    "kafka-idle": kafka_port.idle,
     "kafka-source": sources.kafka,
     "mqtt-source": sources.mqtt,
     "redis-sink": sinks.redis,
     "rabbitmq-sink": sinks.rabbitmq,
 }
+# These compare with an earlier binary.
+COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
+    "mqtt-ingest": mqtt.ingest,
+    "native": kafka_port.native,
+}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, "mqtt-ingest", "all"])
+    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, *COMPARISONS, "all"])
     parser.add_argument("--tidemark", type=Path, default=TARGET / "release/tidemark", help="the binary to measure")
-    parser.add_argument("--earlier", type=Path, help="the binary that mqtt-ingest compares with")
+    parser.add_argument("--earlier", type=Path, help="the binary that mqtt-ingest and native compare with")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
-    if args.earlier:
-        WORKLOADS["mqtt-ingest"] = partial(mqtt.ingest, args.earlier)
-    elif "mqtt-ingest" in args.workloads:
-        parser.error("mqtt-ingest needs --earlier")
+    for name, comparison in COMPARISONS.items():
+        if args.earlier:
+            WORKLOADS[name] = partial(comparison, args.earlier)
+        elif name in args.workloads:
+            parser.error(f"{name} needs --earlier")
     _, open_files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files_max, open_files_max))
     print("| Workload | Tidemark | Reference | Ratio |\n|---|---|---|---|")

@@ -27,6 +27,7 @@ class Server:
     http: str
     grpc: str = ""
     mqtt: str = ""
+    kafka: str = ""
     # The libpq connection string.
     postgres: str = ""
 
@@ -129,13 +130,18 @@ def connection_string(address: str, login: str) -> str:
 
 
 @contextmanager
-def tidemark(binary: Path, has_mqtt: bool = False, has_postgres: bool = False) -> Iterator[Server]:
+def tidemark(
+    binary: Path, has_mqtt: bool = False, has_postgres: bool = False, has_kafka: bool = False
+) -> Iterator[Server]:
     address, grpc, mqtt = free_address(), free_address(), free_address() if has_mqtt else "off"
     flags, postgres = ["--http", address, "--grpc", grpc, "--mqtt", mqtt], free_address()
     if has_postgres:
         flags += ["--postgres", postgres]
+    kafka = free_address() if has_kafka else ""
+    if has_kafka:
+        flags += ["--kafka", kafka]
     with TemporaryDirectory() as data, running([binary, "serve", "--data-dir", data, *flags], address) as server:
-        server.grpc, server.mqtt = grpc, mqtt
+        server.grpc, server.mqtt, server.kafka = grpc, mqtt, kafka
         if has_postgres:
             server.postgres = connection_string(postgres, f"user=root password=taosdata dbname={DATABASE}")
         server.sql(f"CREATE DATABASE {DATABASE} PRECISION 'ns'")
