@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use mnode::{Database, KafkaMapping, KafkaPartition, Metadata, TopicInfo, TopicMeta};
 use model::{Code, Error, VgroupId};
+use tokio::time::Instant;
 
 use crate::errors::ErrorCode;
+use crate::log_limit::LogLimit;
 use crate::request::Client;
 
 const NAME_BYTES_MAX: usize = 249;
@@ -48,13 +50,26 @@ impl Topic {
 
 /// The topic called `name`, if the client has SUBSCRIBE on it.
 pub(crate) fn readable(client: &Client, name: &str) -> Result<Topic, ErrorCode> {
-    let metadata = client.engine.metadata();
-    match metadata.catalog().topic(name) {
-        Ok(info) if metadata.privileges(&client.session.user).may_subscribe(info) => {
-            Topic::new(&metadata, info)
+    static LIMIT: LogLimit = LogLimit::new();
+    match find(client, name)? {
+        Named::Topic(topic) => Ok(topic),
+        Named::Mapping(_) => {
+            if LIMIT.allows(Instant::now()) {
+                tracing::warn!(
+                    peer = %client.peer,
+                    name,
+                    "a Kafka client cannot consume a mapping: run CREATE TOPIC on its table, and consume that"
+                );
+            }
+            Err(ErrorCode::InvalidTopic)
         }
-        Ok(_) | Err(_) => Err(refusal(client, &metadata, name)),
     }
+}
+
+/// `None` if there is no such topic, or `user` lacks SUBSCRIBE on it.
+pub(crate) fn visible(metadata: &Arc<Metadata>, user: &str, name: &str) -> Option<Result<Topic, ErrorCode>> {
+    let info = metadata.catalog().topic(name).ok()?;
+    metadata.privileges(user).may_subscribe(info).then(|| Topic::new(metadata, info))
 }
 
 /// In order of creation.
@@ -67,9 +82,20 @@ pub(crate) fn all_readable(client: &Client) -> Vec<Topic> {
 
 /// The mapping called `name`, if the client has WRITE on its database.
 pub(crate) fn writable(client: &Client, name: &str) -> Result<Arc<KafkaMapping>, ErrorCode> {
-    let metadata = client.engine.metadata();
-    let mapping = metadata.kafka().mapping(name).filter(|mapping| may_write(client, mapping));
-    mapping.cloned().ok_or_else(|| refusal(client, &metadata, name))
+    static LIMIT: LogLimit = LogLimit::new();
+    match find(client, name)? {
+        Named::Mapping(mapping) => Ok(mapping),
+        Named::Topic(_) => {
+            if LIMIT.allows(Instant::now()) {
+                tracing::warn!(
+                    peer = %client.peer,
+                    name,
+                    "a Kafka client cannot produce to a topic: run CREATE KAFKA MAPPING, and produce to that"
+                );
+            }
+            Err(ErrorCode::InvalidTopic)
+        }
+    }
 }
 
 /// In name order.
@@ -92,9 +118,12 @@ pub(crate) enum Named {
 
 /// The topic or mapping called `name`, if the client may use it.
 pub(crate) fn find(client: &Client, name: &str) -> Result<Named, ErrorCode> {
-    readable(client, name)
-        .map(Named::Topic)
-        .or_else(|code| writable(client, name).map(Named::Mapping).map_err(|_| code))
+    let metadata = client.engine.metadata();
+    if let Some(topic) = visible(&metadata, &client.session.user, name) {
+        return topic.map(Named::Topic);
+    }
+    let mapping = metadata.kafka().mapping(name).filter(|mapping| may_write(client, mapping));
+    mapping.cloned().map(Named::Mapping).ok_or_else(|| refusal(client, &metadata, name))
 }
 
 fn may_write(client: &Client, mapping: &KafkaMapping) -> bool {

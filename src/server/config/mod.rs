@@ -300,6 +300,13 @@ impl Config {
             return Err(Error::with(Code::InvalidConfig, "only one of tls_cert and tls_key is set")
                 .hint("set both to serve TLS, or neither"));
         }
+        if self.kafka_advertise.value.is_some() && self.kafka.value.is_none() {
+            return Err(Error::with(
+                Code::InvalidConfig,
+                "kafka_advertise is set, but the Kafka port is off",
+            )
+            .hint("also set kafka, as in --kafka 0.0.0.0:9092, or remove kafka_advertise"));
+        }
         Ok(())
     }
 

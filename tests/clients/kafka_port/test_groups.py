@@ -303,3 +303,45 @@ def test_kafkajs_resets_a_group_with_a_negative_offset(broker: Broker) -> None:
     broker.kafkajs("reset.cjs", name)
     assert committed(admin, name) == {}
     assert native(broker, name, 10) == list(range(300, 310))
+
+
+def create_log(broker: Broker, name: str, readings: range) -> None:
+    """A database with one vgroup, and its topic."""
+    broker.sql(f"CREATE DATABASE {name} KEEP 36500 VGROUPS 1")
+    broker.sql(f"CREATE TABLE {name}.oven (ts TIMESTAMP, celsius INT)")
+    broker.sql(f"INSERT INTO {name}.oven VALUES " + " ".join(f"({START_MS + c}, {c})" for c in readings))
+    broker.sql(f"CREATE TOPIC {name} AS SELECT ts, celsius FROM {name}.oven")
+
+
+@pytest.mark.parametrize("how", ["at_once", "later", "assigned"])
+def test_a_consumer_starts_over_when_its_topic_passes_to_a_new_database(broker: Broker, how: str) -> None:
+    name = f"recreated_{how}"
+    create_log(broker, name, range(40))
+    with Reader(broker, name, enable_auto_commit=True, topic_metadata_refresh_interval_ms=500) as reader:
+        if how == "assigned":
+            reader.client.unsubscribe()
+            reader.client.assign([TopicPartition(name, 0, 0)])
+        poll_until([reader], lambda: len(reader.values) == 40)
+        broker.sql(f"DROP TOPIC FORCE {name}")
+        broker.sql(f"DROP DATABASE {name}")
+        if how == "later":
+            poll_until([reader], lambda: not reader.partitions())
+        create_log(broker, name, range(100, 200))
+        if how == "at_once":
+            with refused(KafkaError.UNKNOWN_MEMBER_ID, KafkaError._ASSIGNMENT_LOST):
+                reader.client.commit(offsets=[TopicPartition(name, 0, 40)], asynchronous=False)
+        poll_until([reader], lambda: 199 in reader.values)
+        assert reader.values[40:140] == list(range(100, 200))
+
+
+def test_a_member_joins_again_when_its_topic_is_recreated(broker: Broker) -> None:
+    name = "recreated_topic"
+    create_log(broker, name, range(40))
+    with Reader(broker, name) as reader:
+        reader.read(40)
+        (before,) = members(broker, name)
+        broker.sql(f"DROP TOPIC FORCE {name}")
+        poll_until([reader], lambda: not reader.partitions())
+        broker.sql(f"CREATE TOPIC {name} AS SELECT ts, celsius FROM {name}.oven")
+        poll_until([reader], lambda: members(broker, name))
+        assert members(broker, name)[0]["consumer_id"] != before["consumer_id"]

@@ -4,11 +4,13 @@ import contextlib
 import functools
 import socket
 import struct
+import subprocess
 import threading
 from collections.abc import Iterator
 from pathlib import Path
 
 import confluent_kafka
+import kafka
 import pytest
 from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka.record.util import calc_crc32c
@@ -17,6 +19,7 @@ from kafka_port.broker import HOST, PATIENCE_S, Broker, eventually, together
 from kafka_port.consumers import CLIENTS
 from kafka_port.nodes import Node
 from kafka_port.producers import confluent, kafka_python, produce
+from processes import BINARY
 
 PRODUCE = 0
 CORRUPT_MESSAGE, NOT_LEADER, TOPIC_AUTHORIZATION_FAILED, OUT_OF_ORDER, INVALID_RECORD = 2, 6, 29, 45, 87
@@ -81,7 +84,7 @@ def test_a_batch_without_any_row_is_refused_and_the_producer_goes_on(broker: Bro
 def test_a_topic_and_a_transaction_are_refused(broker: Broker) -> None:
     name = broker.new_database()
     broker.sql(f"CREATE TOPIC {name} AS DATABASE {name}")
-    assert confluent(broker.librdkafka(), name, "a", [b"{}"]) == ["TOPIC_AUTHORIZATION_FAILED"]
+    assert confluent(broker.librdkafka(), name, "a", [b"{}"]) == ["TOPIC_EXCEPTION"]
     with pytest.raises(confluent_kafka.KafkaException, match="TRANSACTIONAL_ID_AUTHORIZATION_FAILED"):
         confluent_kafka.Producer(broker.librdkafka(transactional_id="t")).init_transactions(PATIENCE_S)
 
@@ -209,3 +212,35 @@ def test_a_compression_bomb_closes_only_its_connection(broker: Broker) -> None:
     # This is also far longer than its compressed size suggests.
     assert other.call(batch(0, b'{"v":0%s}' % (b" " * 500_000), ZSTD)) == [0]
     assert values(broker, name, "a") == [0]
+
+
+def test_the_log_explains_a_wrong_kind_of_name_and_an_invalid_request(node: Node) -> None:
+    broker, name = node.broker, new_mapping(node.broker)
+    broker.sql(f"CREATE TOPIC t AS DATABASE {name}")
+    assert confluent(broker.librdkafka(), "t", "a", [b"{}"]) == ["TOPIC_EXCEPTION"]
+    with contextlib.closing(confluent_kafka.Consumer(broker.librdkafka(group_id="g"))) as consumer:
+        consumer.subscribe([name])
+        assert "Invalid topic" in consumer.poll(PATIENCE_S).error().str()
+    for _ in range(2):
+        with socket.create_connection((HOST, int(node.kafka.split(":")[1])), PATIENCE_S) as connection:
+            connection.sendall(struct.pack(">i", 1 << 30))
+            assert connection.recv(1) == b""
+    lines = ["cannot produce to a topic", "cannot consume a mapping", "after an invalid request"]
+    eventually(lambda: all(line in node.log.read_text() for line in lines))
+
+
+def test_kafka_python_without_idempotence_goes_on_after_a_refused_batch(broker: Broker) -> None:
+    name = new_mapping(broker)
+    with contextlib.closing(kafka.KafkaProducer(**broker.python(enable_idempotence=False))) as producer:
+        send = functools.partial(producer.send, name, key=b"a", headers=[("site", b"north")])
+        with pytest.raises(kafka.errors.InvalidRecordError):
+            send(b"not json").get(PATIENCE_S)
+        send(b'{"v":1}').get(PATIENCE_S)
+    assert values(broker, name, "a") == [1]
+
+
+def test_an_advertised_address_needs_the_port(tmp_path: Path) -> None:
+    listeners = ["--grpc", f"{HOST}:0", "--http", f"{HOST}:0", "--kafka-advertise", "localhost"]
+    command = [BINARY, "serve", "--data-dir", str(tmp_path), *listeners]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.returncode and "the Kafka port is off" in done.stderr

@@ -27,10 +27,13 @@ pub(crate) use self::shared::Shared;
 use self::socket::Socket;
 #[cfg(test)]
 pub(crate) use self::{header::Header, login::decode as decode_login};
+use crate::log_limit::LogLimit;
 use crate::request::Client;
 
 /// For the TLS handshake and the login together.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+static INVALID_REQUESTS: LogLimit = LogLimit::new();
 
 /// Serves a connection until it ends.
 pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
@@ -53,7 +56,14 @@ pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
         End::Closed | End::Stopped => {}
         End::Invalid(reason) => {
             shared.metrics.invalid.increment(1);
-            tracing::debug!(%peer, reason, "closing a Kafka connection after an invalid request");
+            if INVALID_REQUESTS.allows(Instant::now()) {
+                tracing::warn!(
+                    %peer,
+                    reason,
+                    "closing a Kafka connection after an invalid request: check the client's security protocol, \
+                     version and request size"
+                );
+            }
         }
         End::Failed(error) => tracing::debug!(%peer, %error, "closing a Kafka connection"),
     }

@@ -3,11 +3,12 @@
 //! Each module imports only those after it:
 //!
 //! 1. `offsets` answers ListOffsets, and `poll` decides when and with what a fetch is answered.
-//! 2. `cursor` keeps what a connection has read of a partition.
+//! 2. `cursor` keeps what a connection has read of a partition, and `history` from which log.
 //! 3. `source` reads from the engine, and `rows` encodes the rows.
 //! 4. `message` is the layout of Fetch.
 
 mod cursor;
+mod history;
 mod message;
 mod offsets;
 mod poll;
@@ -27,6 +28,7 @@ use model::{Clock as _, TopicId, VgroupId};
 use tokio::time::Instant;
 
 use self::cursor::{Cursor, Wanted};
+use self::history::History;
 use self::message::{Asked, Fetch};
 use self::poll::{LongPoll, Partition};
 use self::source::{READ_BYTES_MIN, TopicSource};
@@ -49,6 +51,7 @@ const UNUSED_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct Fetcher {
     /// Each with the time of the last fetch that asked for it.
     partitions: BTreeMap<Key, (Partition, Instant)>,
+    history: History,
     /// Counts the fetches.
     turn: u64,
 }
@@ -72,7 +75,7 @@ impl Fetcher {
     /// Answers Fetch or ListOffsets.
     pub async fn handle(&mut self, request: &mut Request, out: &mut Writer) -> Decoded<()> {
         if request.api == Api::ListOffsets {
-            return Box::pin(offsets::list(request, out)).await;
+            return Box::pin(offsets::list(request, &mut self.history, out)).await;
         }
         let Request { version, body, client, memory, .. } = request;
         let fetch = Fetch::decode(*version, &mut Reader::new(body))?;
@@ -98,6 +101,7 @@ impl Fetcher {
     async fn gather(&mut self, client: &Arc<Client>, fetch: &Fetch<'_>) -> Vec<Slot> {
         let (started, metadata) = (Instant::now(), client.engine.metadata());
         let slots = self.resolve(client, fetch, started);
+        self.history.prune(|name| metadata.catalog().topic(name).is_ok());
         let turn = self.turn;
         self.partitions
             .retain(|_, (partition, asked)| partition.asked_turn == turn || started < *asked + UNUSED_MAX);
@@ -148,6 +152,9 @@ impl Fetcher {
     ) -> Result<Slot, ErrorCode> {
         let listed = topic.partition(asked.index)?;
         let offset = u64::try_from(asked.offset).map_err(|_| ErrorCode::OffsetOutOfRange)?;
+        if !self.history.admit(&topic.info.name, asked.index, listed.vgroup, offset) {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
         let key = (topic.info.id, listed.vgroup);
         let is_writable =
             matches!(listed.state, KafkaPartitionState::Served) && !topic.database.info.is_retired(key.1);
@@ -204,6 +211,9 @@ impl Fetcher {
             out.string(name).count(partitions.len());
             for (asked, slot) in partitions.iter().zip(&mut slots) {
                 let (error, bounds) = self.status(*slot);
+                if let Some(bounds) = bounds {
+                    self.history.extend(name, asked.index, bounds.next);
+                }
                 message::write_partition(version, asked.index, error, bounds, out);
                 let length_at = out.buffer.len();
                 let start = out.count(0).buffer.len();

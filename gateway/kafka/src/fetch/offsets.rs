@@ -7,6 +7,7 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use mnode::KafkaPartitionState;
 use tokio::time::{Instant, timeout_at};
 
+use super::history::History;
 use super::message::offset_of;
 use super::source::error_code;
 use crate::codec::{Decoded, Reader, Writer};
@@ -57,7 +58,7 @@ pub(super) fn decode<'a>(version: i16, input: &mut Reader<'a>) -> Decoded<Vec<As
     input.array(|input| Ok((input.string()?, input.array(partition)?)))
 }
 
-pub(super) async fn list(request: &Request, out: &mut Writer) -> Decoded<()> {
+pub(super) async fn list(request: &Request, history: &mut History, out: &mut Writer) -> Decoded<()> {
     let (version, deadline) = (request.version, Instant::now() + TIMEOUT);
     let asked = decode(version, &mut request.reader())?;
     if version >= 2 {
@@ -67,6 +68,7 @@ pub(super) async fn list(request: &Request, out: &mut Writer) -> Decoded<()> {
     let mut searches = Vec::new();
     for (name, partitions) in &asked {
         for &(index, time_ms) in partitions {
+            history.reset(name, index);
             searches.push((*name, index, time_ms));
         }
     }

@@ -13,10 +13,11 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::consumer_protocol::assigned_partitions;
+use super::consumer_protocol::{assigned_partitions, subscribed_topics};
 use super::member::{Member, Profile, Ticket};
 use super::state::{Group, Join, Phase, Reply, Sender};
 use crate::errors::ErrorCode;
+use crate::topics;
 
 /// For the subscriptions and assignments of all groups.
 const TOTAL_BYTES_MAX: usize = 64 << 20;
@@ -120,7 +121,8 @@ impl ActiveGroup {
     pub fn join(&self, join: Join) -> Result<Waiting<'_>, ErrorCode> {
         self.ask(|state, ticket, room, now_ms| {
             self.check_users(&state.group, &join.profile)?;
-            if !join.profile.topics.iter().all(|topic| state.leases.contains_key(topic)) {
+            let has_leases = join.profile.topics.iter().all(|topic| state.leases.contains_key(topic));
+            if !has_leases || !new_topics(&self.engine.metadata(), &join.profile).is_empty() {
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
             state.group.join(ticket, join, room, now_ms);
@@ -141,6 +143,12 @@ impl ActiveGroup {
             state.group.begin_commit(sender, now_ms).map(|()| state.counter)
         })?;
         Ok(Commit { group: self, member_id: sender.member_id, sequence })
+    }
+
+    /// The topics that a member has subscribed to before they existed. Its offsets may be those of their predecessors.
+    pub fn new_topics_of(&self, member_id: &str) -> BTreeSet<TopicId> {
+        let (metadata, state) = (self.engine.metadata(), self.state.lock());
+        state.group.members().get(member_id).map(|it| new_topics(&metadata, &it.profile)).unwrap_or_default()
     }
 
     /// The lease on a topic. Takes one if the group has none.
@@ -220,24 +228,23 @@ impl ActiveGroup {
         })
     }
 
-    /// Follows dropped topics and groups, revoked privileges and splits.
+    /// Follows new and dropped topics, dropped groups, changed privileges and splits.
     fn review(&self, state: &mut State, now_ms: u64) {
         let State { group, leases, reviewed, .. } = state;
-        let lost =
-            Vec::from_iter(leases.iter().filter(|(_, it)| !it.lease.is_held()).map(|(topic, _)| *topic));
         let metadata = self.engine.metadata();
+        let lost = leases.iter().filter(|(_, it)| !it.lease.is_held());
+        let lost = Vec::from_iter(lost.map(|(topic, _)| *topic));
         for topic in lost {
             leases.remove(&topic);
-            match metadata.catalog().topic_by_id(topic) {
-                Some(_) => group.evict(&|_, member| member.profile.topics.contains(&topic), now_ms),
-                None => group.forget_topic(topic),
-            }
+            // A rebalance would let them commit their offsets to a new topic with the same name.
+            group.evict(&|_, member| member.profile.topics.contains(&topic), now_ms);
         }
         if std::mem::replace(reviewed, metadata.version()) == metadata.version() {
             return;
         }
         let topics = group.topics();
         group.evict(&|_, member| !may_read(&metadata, &member.profile.user, &topics), now_ms);
+        group.rejoin(&|member| !new_topics(&metadata, &member.profile).is_empty(), now_ms);
         for (topic, held) in leases {
             let Some(info) = metadata.catalog().topic_by_id(*topic) else { continue };
             let partitions = metadata.kafka().partitions(info.database).len();
@@ -349,6 +356,13 @@ fn random_id() -> ConsumerId {
     let mut bytes = [0; 8];
     rand::fill(&mut bytes);
     ConsumerId((u64::from_le_bytes(bytes) >> 1).max(1))
+}
+
+/// The subscribed topics that have been created or granted since the member joined.
+fn new_topics(metadata: &Arc<Metadata>, profile: &Profile) -> BTreeSet<TopicId> {
+    let names = profile.protocols.iter().flat_map(|(_, subscription)| subscribed_topics(subscription));
+    let readable = names.filter_map(|name| topics::visible(metadata, &profile.user, name)?.ok());
+    readable.map(|topic| topic.info.id).filter(|id| !profile.topics.contains(id)).collect()
 }
 
 /// Dropped topics do not count.

@@ -86,9 +86,12 @@ impl<'a> OffsetCommit<'a> {
         let (name, sender) = (self.member.group, self.member.sender(request));
         let group = if sender.generation < 0 { groups.open(name) } else { groups.find(name) }?;
         let commit = group.begin_commit(sender)?;
-        let mut writes = Vec::new();
+        let (mut writes, new_topics) = (Vec::new(), group.new_topics_of(sender.member_id));
         for part in parts {
-            writes.push(in_time(part.store(&groups.engine, &group, name, commit.sequence)));
+            let is_new = new_topics.contains(&part.topic.info.id);
+            let write = in_time(part.store(&groups.engine, &group, name, commit.sequence));
+            writes
+                .push(async move { if is_new { Err(ErrorCode::RebalanceInProgress) } else { write.await } });
         }
         let outcomes = join_all(writes).await;
         Ok(Vec::from_iter(outcomes.into_iter().map(|outcome| match outcome {

@@ -225,10 +225,11 @@ impl Group {
         }
     }
 
-    /// Takes a dropped topic from all members.
-    pub fn forget_topic(&mut self, topic: TopicId) {
-        for member in self.members.values_mut() {
-            member.profile.topics.remove(&topic);
+    /// Has the members that match send a new JoinGroup, even if they have already sent one for the next generation.
+    pub fn rejoin(&mut self, matches: &dyn Fn(&Member) -> bool, now_ms: u64) {
+        if self.members.values().any(matches) {
+            self.rebalance(now_ms);
+            self.evict(&|_, member| member.waiting.is_some() && matches(member), now_ms);
         }
     }
 

@@ -90,7 +90,7 @@ fn each_user_sees_what_she_may_read_or_write() {
 
     server.sql("GRANT WRITE ON d.* TO ann");
     assert_eq!(metadata(&mut ann, 8, &[]).topics, [topic("p", 1), topic("lines", 1)]);
-    assert_eq!(fetch(&mut ann, "lines"), Err(TOPIC_AUTHORIZATION_FAILED));
+    assert_eq!(fetch(&mut ann, "lines"), Err(INVALID_TOPIC));
 }
 
 #[test]
