@@ -191,7 +191,7 @@ def test_a_batch_acknowledges_exactly_the_stored_rows(wire, database, sql, bad, 
 
 def test_a_batch_is_stored_before_what_follows_it(wire):
     rows = [bind(moment(1), 1), execute(), bind(moment(1), 2), execute()]
-    assert wire.ask(parse(INSERT), *rows, parse("SELECT v FROM t"), bind(), execute(), SYNC) == "12C2C12DCZ"
+    assert wire.ask(parse(INSERT), *rows, parse("SELECT v FROM t"), bind(), execute(), SYNC) == "12C2C12NDCZ"
     assert wire.bodies["D"].endswith(b"2")
     assert wire.ask(parse(INSERT), bind(moment(2), 3), execute(), bind(1), SYNC) == "12CEZ"
     assert wire.ask(bind(moment(3), 4), execute(), FLUSH, until="C") == "2C"
