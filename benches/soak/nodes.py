@@ -37,5 +37,5 @@ def cluster(binary: Path, data: Path, logs: Path) -> Iterator[list[Node]]:
             ready = dict(word.split("=") for word in process.stdout.readline().split()[1:])
             if not ready:
                 raise RuntimeError(f"dnode {number} did not start: see {log.name}")
-            nodes.append(Node(process.pid, ready["http"], ready["grpc"], ready["mqtt"], number))
+            nodes.append(Node(process.pid, ready["http"], ready["grpc"], ready["mqtt"], id=number))
         yield nodes
