@@ -5,7 +5,7 @@
 
 mod arrow_file;
 mod hosts;
-#[path = "../../../../src/bench/values.rs"]
+#[path = "../../../../tools/bench/src/values.rs"]
 mod meters;
 
 use std::sync::Arc;
