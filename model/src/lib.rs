@@ -5,12 +5,14 @@
 //! that the server and the command line must treat alike, such as quoting and the literals of time and duration. The one
 //! exception is the system's time zone database, which is read when a zone is first named.
 
+pub mod alert;
 mod backoff;
 pub mod backup;
 mod catalog;
 mod clock;
 pub mod dead_letter;
 mod decimal;
+pub mod document;
 mod duration;
 mod error;
 pub mod executor;

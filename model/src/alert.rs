@@ -1,0 +1,126 @@
+//! Alerts as the catalog stores them, and the details of their alarms.
+//!
+//! An alert is a query topic whose name has [`TOPIC_PREFIX`] and whose definition has an [`Alert`].
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::integration::IntegrationId;
+use crate::rules::Severity;
+
+/// Precedes an alert's name in the name of its topic.
+pub const TOPIC_PREFIX: &str = "_alert.";
+/// The topic of raised and cleared alarms that an integration `FROM ALERTS` reads.
+pub const EVENTS_TOPIC: &str = "_alert_events";
+/// The most alerts in a cluster.
+pub const ALERTS_MAX: usize = 1_000;
+
+/// The settings of an alert. They are stored as JSON and never change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alert {
+    /// Random and positive. It tells the alert from an earlier one of the same name.
+    pub id: i64,
+    /// The user who created it. Its topic passes to root when that user is dropped.
+    pub owner: String,
+    /// The super, child or normal table.
+    pub table: String,
+    /// As it was written. `None` for NO DATA.
+    pub condition: Option<String>,
+    /// The period after FOR, or 0.
+    pub duration_ms: u64,
+    /// That of its alarms.
+    pub severity: Severity,
+    /// The integration after NOTIFY.
+    pub notify: Option<IntegrationId>,
+}
+
+impl Alert {
+    /// The alert in the JSON definition of a topic, if it has one.
+    #[must_use]
+    pub fn in_definition(definition: &str) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Definition {
+            alert: Option<Alert>,
+        }
+        serde_json::from_str::<Definition>(definition).ok()?.alert
+    }
+
+    /// What follows WHEN in its statement, including FOR.
+    #[must_use]
+    pub fn when(&self) -> String {
+        let condition = self.condition.as_deref().unwrap_or("NO DATA");
+        match self.duration_ms {
+            0 => condition.to_owned(),
+            ms => format!("{condition} FOR {}", duration_text(ms)),
+        }
+    }
+}
+
+/// The `details` of an alert's alarm.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Details {
+    /// The condition and the reading in one line.
+    pub text: String,
+    /// [`Alert::when`].
+    pub condition: String,
+    /// The timestamp of the row that raised it, and the columns that the condition reads.
+    pub reading: Map<String, Value>,
+    /// The tags of the table.
+    pub tags: Map<String, Value>,
+    /// Set if the alert has cleared it: the reading that did so, which is empty after a DROP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cleared_by: Option<Map<String, Value>>,
+    /// [`Alert::id`].
+    pub alert_id: i64,
+    /// [`Alert::notify`], as text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify: Option<String>,
+}
+
+/// The name of the alert that has this topic.
+#[must_use]
+pub fn name_of_topic(topic: &str) -> Option<&str> {
+    topic.strip_prefix(TOPIC_PREFIX)
+}
+
+/// Whether the name is reserved for the topics of alerts.
+#[must_use]
+pub fn is_internal_topic(topic: &str) -> bool {
+    topic == EVENTS_TOPIC || name_of_topic(topic).is_some()
+}
+
+/// A duration as an SQL literal, in the largest unit that divides it.
+#[must_use]
+pub fn duration_text(ms: u64) -> String {
+    let units = [(86_400_000, 'd'), (3_600_000, 'h'), (60_000, 'm'), (1_000, 's')];
+    let (size, unit) = units.into_iter().find(|(size, _)| ms.is_multiple_of(*size)).unwrap_or((1, 'a'));
+    format!("{}{unit}", ms / size)
+}
+
+/// `text`, followed by the values of a reading other than its timestamp, as in `v > 5 (v = 7)`.
+#[must_use]
+pub fn with_values(text: &str, reading: &Map<String, Value>) -> String {
+    let values = reading.iter().filter(|(name, _)| *name != "ts");
+    let values = Vec::from_iter(values.map(|(name, value)| format!("{name} = {value}")));
+    if values.is_empty() { text.to_owned() } else { format!("{text} ({})", values.join(", ")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_stays_readable() {
+        let definition = r#"{"sql":"","alert":{"id":7,"owner":"u","table":"m","condition":"v > 5",
+            "duration_ms":90000,"severity":"Major","notify":[1,1,1,1,1,1,1,1,1,1,1,1,1,1,1,1]}}"#;
+        let alert = Alert::in_definition(definition).unwrap();
+        assert_eq!((alert.when().as_str(), alert.notify), ("v > 5 FOR 90s", Some(IntegrationId([1; 16]))));
+        assert_eq!(Alert::in_definition(r#"{"sql":""}"#), None);
+    }
+
+    #[test]
+    fn a_duration_has_its_largest_exact_unit() {
+        assert_eq!([1_500, 300_000, 5_400_000, 604_800_000].map(duration_text), ["1500a", "5m", "90m", "7d"]);
+    }
+}
