@@ -4,6 +4,7 @@
 //! again from that, by a later process too, whatever was renamed, added or dropped since: a renamed column keeps
 //! delivering, a dropped one gives NULL, a new one is not there until RELOAD. Only a change of type is followed.
 
+mod alert;
 mod children;
 mod query;
 mod standard;
@@ -19,6 +20,7 @@ use compute::expr::Ty;
 use compute::session::Session;
 use compute::source::{Relation, RelationKind, ScanColumn};
 use datafusion::common::Column;
+use model::alert::Alert;
 use model::{
     Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, SqlDialect, TableKind, TableUid, Zone,
 };
@@ -56,6 +58,9 @@ pub struct TopicDefinition {
     /// What `current_database()` returns. Only standard SQL records it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
+    /// Set for the topic of an alert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alert: Option<Alert>,
 }
 
 fn is_tdengine(dialect: &SqlDialect) -> bool {
@@ -127,6 +132,7 @@ impl TopicDefinition {
             dialect,
             user: is_standard.then(|| session.user.clone()),
             database: session.database.clone().filter(|_| is_standard),
+            alert: None,
         })
     }
 

@@ -12,6 +12,7 @@ use compute::source::{RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::physical_expr::PhysicalExpr;
+use model::alert::Alert;
 use model::{Code, Error, Result, SqlDialect, TableSchema};
 use sql::ast::{Expr, ObjectName, Query, Select, SetExpr, StandardQuery, TableRef};
 
@@ -20,7 +21,7 @@ use crate::binder::items::expand;
 use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
 use crate::plan::{OutputColumn, Relations, Session, no_table, plan};
-use crate::topic::{Parsed, TopicColumn, TopicDefinition, parse, required, standard};
+use crate::topic::{Parsed, TopicColumn, TopicDefinition, alert, parse, required, standard};
 
 /// A topic over a SELECT, ready to evaluate.
 #[derive(Clone, Debug)]
@@ -35,10 +36,10 @@ pub struct CompiledTopic {
 }
 
 /// The select list of either mode. The vectors have one item for each column.
-struct Projection {
-    output: Vec<OutputColumn>,
-    types: Vec<Arrow>,
-    values: Vec<DfExpr>,
+pub(super) struct Projection {
+    pub output: Vec<OutputColumn>,
+    pub types: Vec<Arrow>,
+    pub values: Vec<DfExpr>,
 }
 
 impl CompiledTopic {
@@ -68,6 +69,12 @@ impl CompiledTopic {
             return Err(Error::of(Code::InvalidTopicQuery));
         };
         Self::compiled(definition, &query)
+    }
+
+    /// This topic as that of an alert. It ignores its select list, and delivers every row as the table's name, the verdict of
+    /// its filter, the timestamp, and the other columns that the filter reads.
+    pub fn for_alert(self, alert: Alert) -> Result<Self> {
+        Self::compile(TopicDefinition { alert: Some(alert), ..self.definition })
     }
 
     /// This topic for the types that MODIFY COLUMN has given its columns in `schema`; `None` if none was converted.
@@ -114,6 +121,9 @@ impl CompiledTopic {
         let session = definition.session()?;
         let cx = BindContext::new(&session);
         let filter = match &select.filter {
+            Some(filter) if definition.alert.is_some() => {
+                Some(alert::verdict(&mut Binder::rows(&cx, &scope, Clause::Where), filter)?)
+            }
             Some(filter) => Some(Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)?),
             None => None,
         };
@@ -137,8 +147,12 @@ impl CompiledTopic {
         definition: TopicDefinition,
         sources: Vec<(ScanColumn, Field)>,
         filter: Option<DfExpr>,
-        Projection { output, types, values }: Projection,
+        projection: Projection,
     ) -> Result<Self> {
+        let (filter, Projection { output, types, values }) = match definition.alert {
+            Some(_) => (None, alert::projection(&definition, &sources, filter)),
+            None => (filter, projection),
+        };
         let (columns, input) = required(sources, filter.iter().chain(&values));
         let df_schema = DFSchema::try_from(Arc::clone(&input)).map_err(from_datafusion)?;
         let physical = |e: &_| physical_expr(e, &df_schema).map_err(from_datafusion);
