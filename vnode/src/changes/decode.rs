@@ -12,7 +12,7 @@ use wal::Kind;
 
 use super::{Change, ChangesRequest, Spacing};
 use crate::propose::ticks;
-use crate::record::{BlockHeader, DataHeader, DeleteRecord, DeleteScope, MetaRecord};
+use crate::record::{BlockHeader, DataHeader, DeleteRecord, DeleteScope, MetaRecord, NewTableKind};
 use crate::state::VnodeState;
 
 /// A record with more ranges is divided at larger gaps, so that its changes fit in a message between dnodes.
@@ -142,6 +142,16 @@ impl<'a> Decoder<'a> {
                 .into_iter()
                 .filter(|child| self.follows(child.stable, child.uid))
                 .map(|child| Change::Table { name: child.name.into(), dropped: false })
+                .collect(),
+            MetaRecord::CreateTables(tables) => tables
+                .into_iter()
+                .filter(|table| match table.kind {
+                    NewTableKind::Child { stable, .. } | NewTableKind::SparseChild { stable, .. } => {
+                        self.follows(stable, table.uid)
+                    }
+                    NewTableKind::Normal { .. } => false,
+                })
+                .map(|table| Change::Created(table.name.into()))
                 .collect(),
             MetaRecord::DropTables(tables) => tables
                 .into_iter()

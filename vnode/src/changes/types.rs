@@ -101,4 +101,6 @@ pub enum Change {
     },
     /// The relation was altered, or the super table was dropped.
     Schema,
+    /// A statement created a child table. One that a write creates appears only with its rows.
+    Created(Arc<str>),
 }

@@ -162,6 +162,7 @@ impl Computation {
                 }
                 Change::Table { name, dropped } => self.note_table(name, *dropped, record.received_ns),
                 Change::Schema => self.needs_reload = true,
+                Change::Created(_) => {}
             }
         }
     }
