@@ -7,6 +7,7 @@
 //! This crate does no I/O. Framing and checksums belong to the owner of each file.
 
 mod convert;
+mod document;
 mod integration;
 mod macros;
 mod mqtt;

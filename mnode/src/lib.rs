@@ -1,5 +1,5 @@
 //! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices and sessions, Kafka
-//! partitions, users, dnodes), where each vgroup is, who consumes what, and the statements that several vnodes must carry
+//! partitions, dashboards, users, dnodes), where each vgroup is, who consumes what, and the statements that several vnodes must carry
 //! out together.
 //!
 //! It parses no SQL (callers pass specs), reads no rows and serves no socket. Committed offsets belong to the vnodes.
@@ -45,14 +45,14 @@ pub use spec::{
 };
 pub use state::{
     CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode,
-    Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, KafkaAddress,
-    KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition, KafkaPartitionState, LostVgroup, Metadata,
-    MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice, MqttFormat,
-    MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch,
-    MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe,
-    MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance,
-    RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables, StreamChange,
-    Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    DocumentChange, Documents, Event, GROUPS_MAX, Group, GroupKey, Identified, IntegrationChange, Intent,
+    IntentKind, KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition, KafkaPartitionState,
+    LostVgroup, Metadata, MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange,
+    MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner, MqttSession,
+    MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome, MqttSessions,
+    MqttSubscribe, MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT,
+    Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables,
+    StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{FinalState, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 

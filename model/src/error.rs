@@ -420,6 +420,11 @@ codes! {
     KafkaMappingExists = 0x7160, Exists, false, "Kafka mapping already exists", "choose another name, or drop it first";
     KafkaMappingNotExist = 0x7161, NotFound, false, "Kafka mapping does not exist", "SHOW KAFKA MAPPINGS lists them";
     KafkaMappingInvalid = 0x7162, Invalid, false, "invalid Kafka mapping", "docs/kafka.md has the syntax";
+    DocumentExists = 0x7170, Exists, false, "dashboard or saved query already exists", "choose another name";
+    DocumentNotExist = 0x7171, NotFound, false, "dashboard or saved query does not exist", "it may have been renamed or deleted";
+    DocumentInvalid = 0x7172, Invalid, false, "invalid dashboard or saved query", "docs/dashboards.md lists the limits";
+    DocumentChanged = 0x7173, State, false, "dashboard or saved query has changed since it was read",
+        "nothing was stored: open it again and repeat the change";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

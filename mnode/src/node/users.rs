@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 use super::password::{DEFAULT_PASSWORD, check_password};
 use super::{DdlOutcome, Inner, Mnode};
 use crate::state::settings::STRONG_PASSWORD;
-use crate::state::{Command, KafkaChange, MqttChange, ROOT, TokenOptions, TokenSpec, User};
+use crate::state::{Command, DocumentChange, KafkaChange, MqttChange, ROOT, TokenOptions, TokenSpec, User};
 
 /// Users.
 impl Mnode {
@@ -146,6 +146,16 @@ impl Mnode {
     #[inline(never)]
     pub fn change_kafka<'a>(&'a self, by: &'a str, change: KafkaChange) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.submit(Command::Kafka { by: by.into(), change }).await.map(drop) })
+    }
+
+    /// Changes a dashboard or a saved query.
+    ///
+    /// # Errors
+    /// [`Code::DocumentExists`], [`Code::DocumentNotExist`], [`Code::DocumentChanged`], [`Code::NoPrivilege`], or
+    /// [`Code::DocumentInvalid`] for a limit.
+    #[inline(never)]
+    pub fn change_document<'a>(&'a self, by: &'a str, change: DocumentChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.submit(Command::Document { by: by.into(), change }).await.map(drop) })
     }
 
     /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.

@@ -7,6 +7,7 @@ use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, NeededTable, Origin, Top
 
 use super::changes::Identified;
 use super::cluster::ClusterCommand;
+use super::documents::DocumentChange;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
 use super::kafka::KafkaChange;
@@ -108,6 +109,8 @@ pub enum Command {
     MqttSessions(MqttSessionBatch),
     /// A change of the Kafka catalog.
     Kafka { by: String, change: KafkaChange },
+    /// A change of a dashboard or a saved query.
+    Document { by: String, change: DocumentChange },
     /// A change of the queues or the rule chains.
     Rules { by: String, change: RuleChange },
     /// CREATE VIEW

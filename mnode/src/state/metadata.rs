@@ -12,10 +12,12 @@ use model::{DnodeId, Result, Version, VgroupId};
 use super::privileges::Privileges;
 use super::rules::Rules;
 use super::streams::Streams;
-use super::{Catalog, Dnode, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token, User, settings};
+use super::{
+    Catalog, Dnode, Documents, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token, User, settings,
+};
 
 /// An immutable snapshot of the catalog, the integrations, the MQTT and Kafka catalogs, the queues and rule chains, the users,
-/// their tokens, the settings, the dnodes and the placement.
+/// their tokens, the documents, the settings, the dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -32,6 +34,7 @@ pub struct Metadata {
     rules: Arc<Rules>,
     streams: Streams,
     kafka: Arc<KafkaCatalog>,
+    documents: Arc<Documents>,
 }
 
 impl Metadata {
@@ -57,6 +60,7 @@ impl Metadata {
             rules: Arc::clone(state.rule_state()),
             streams: state.streams.clone(),
             kafka: Arc::clone(&state.kafka),
+            documents: Arc::clone(&state.documents),
         }
     }
 
@@ -178,6 +182,12 @@ impl Metadata {
     #[must_use]
     pub const fn kafka(&self) -> &Arc<KafkaCatalog> {
         &self.kafka
+    }
+
+    /// Dashboards and saved queries.
+    #[must_use]
+    pub fn documents(&self) -> &Documents {
+        &self.documents
     }
 
     /// Whether an integration of `user` may forward the MQTT messages that `filter` matches.

@@ -181,6 +181,7 @@ impl MnodeState {
                 self.tokens.retain(|_, token| token.user != *name);
                 self.drop_mqtt_grants_of_user(name);
                 self.end_mqtt_sessions_of(super::MqttOwner::User(name.as_str().into()));
+                self.release_documents_of(name);
                 // Or a later user of that name would own it.
                 self.catalog_mut().hand_over(name, ROOT);
             }

@@ -221,4 +221,5 @@ pub enum MetadataChange {
         tables: Vec<NeededTable>,
     },
     Kafka(mnode::KafkaChange),
+    Document(mnode::DocumentChange),
 }

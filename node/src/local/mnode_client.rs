@@ -74,6 +74,7 @@ impl MnodeClient for LocalMnode {
             Change::Stream(change) => mnode.change_stream(by, change).await,
             Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
             Change::Kafka(change) => mnode.change_kafka(by, change).await,
+            Change::Document(change) => mnode.change_document(by, change).await,
         }
     }
 

@@ -1,6 +1,7 @@
 //! The bytes of commands and snapshots. Format 2 is written; formats 1 and 2 are read.
 
 mod command;
+mod documents;
 mod kafka;
 mod mqtt;
 mod mqtt_sessions;

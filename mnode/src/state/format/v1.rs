@@ -43,6 +43,7 @@ frozen!(struct MnodeState => state::MnodeState {
     changes: state::changes::Changes::default(),
     mqtt_sessions: std::sync::Arc::default(),
     kafka: std::sync::Arc::default(),
+    documents: std::sync::Arc::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

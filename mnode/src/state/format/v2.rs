@@ -27,7 +27,8 @@ message!(
         streams,
         changes,
         mqtt_sessions,
-        kafka
+        kafka,
+        documents
     }
 );
 message!(state::changes::Changes = pb::Changes { recent, forgotten } or default);
@@ -82,6 +83,7 @@ oneof!(state::Command = pb::Command in command {
     Identified(value),
     MqttSessions(value),
     Kafka { by, change },
+    Document { by, change },
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {

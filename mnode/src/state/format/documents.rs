@@ -1,0 +1,13 @@
+//! Maps the documents and their changes to `formats/proto/mnode.proto`.
+
+use formats::pb::mnode as pb;
+use formats::{message, oneof};
+
+use crate::state::{DocumentChange, Documents};
+
+message!(Documents = pb::Documents { by_id } or default);
+oneof!(DocumentChange = pb::DocumentChange in document_change {
+    Create { draft, or_replace, if_not_exists },
+    Save { id, revision, draft },
+    Delete { id, if_exists },
+});
