@@ -91,6 +91,9 @@ fn check_owner<'a>(metadata: &Metadata, integration: &'a Integration) -> Result<
         let refused = integration.filters.iter().find(|filter| !metadata.may_subscribe_mqtt(owner, filter));
         return refused.map_or(Ok(()), |filter| Err(Unassigned::NoMqttGrant { owner, filter }));
     }
+    if metadata.catalog().is_alert_sink(integration) {
+        return Ok(());
+    }
     let privileges = metadata.privileges(owner);
     let may_read =
         |name: &str| metadata.catalog().topic(name).is_ok_and(|topic| privileges.may_subscribe(topic));

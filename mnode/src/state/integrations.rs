@@ -144,10 +144,14 @@ impl MnodeState {
         if new.topics.is_empty() || new.topics.iter().collect::<BTreeSet<_>>().len() != new.topics.len() {
             return invalid("configuration.topics", "name at least one topic, and each only once".into());
         }
+        if new.filters.is_empty() && self.catalog.is_alert_sink(new) {
+            return Ok(());
+        }
         if new.filters.is_empty() {
-            // An MQTT source has given no right to read the whole system topic.
-            let kept =
-                stored.filter(|stored| stored.filters.is_empty()).map_or(&[][..], |stored| &stored.topics);
+            // FROM MQTT and FROM ALERTS have given no right to read the whole system topic.
+            let granted =
+                stored.filter(|stored| stored.filters.is_empty() && !self.catalog.is_alert_sink(stored));
+            let kept = granted.map_or(&[][..], |stored| &stored.topics);
             let mut added = new.topics.iter().filter(|topic| !kept.contains(topic));
             return added.try_for_each(|topic| self.topic_to_subscribe(by, topic).map(drop));
         }

@@ -1,6 +1,7 @@
 //! The replicated state and its one way to change: [`MnodeState::apply`]. No clock, no chance, no disk, and nothing but
 //! ordered maps: the same commands give the same state on every node and at every replay.
 
+mod alerts;
 mod alter;
 mod catalog;
 mod changes;
@@ -8,6 +9,7 @@ mod cluster;
 mod command;
 mod consumer;
 mod databases;
+mod documents;
 mod extend;
 mod format;
 mod group;
@@ -51,6 +53,7 @@ pub(crate) use cluster::{Cluster, MNODES_DEFAULT, unknown_dnode};
 pub use cluster::{ClusterCommand, Dnode, Move, Placement};
 pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
+pub use documents::{DocumentChange, Documents};
 pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
 pub use integrations::IntegrationChange;
@@ -92,8 +95,8 @@ pub enum Event {
         /// The statement for the vgroups that it logged.
         intent: Option<u64>,
     },
-    /// The catalog, the streams, the integrations, the queues and rule chains, the Kafka catalog, the dnodes or the
-    /// placement changed.
+    /// The catalog, the streams, the integrations, the queues and rule chains, the Kafka catalog, the documents, the
+    /// dnodes or the placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
@@ -167,6 +170,7 @@ pub struct MnodeState {
     changes: changes::Changes,
     mqtt_sessions: Arc<MqttSessions>,
     kafka: Arc<KafkaCatalog>,
+    documents: Arc<Documents>,
 }
 
 impl Default for MnodeState {
@@ -192,6 +196,7 @@ impl Default for MnodeState {
             changes: changes::Changes::default(),
             mqtt_sessions: Arc::default(),
             kafka: Arc::default(),
+            documents: Arc::default(),
         }
     }
 }
@@ -280,6 +285,7 @@ impl MnodeState {
             Command::Integration { by, change } => self.check_integration(by, change),
             Command::Mqtt { by, change } => self.check_mqtt(by, change),
             Command::Kafka { by, change } => self.check_kafka(by, change),
+            Command::Document { by, change } => self.check_document(by, change),
             // Each change has its own outcome.
             Command::MqttSessions(_) => Ok(()),
             Command::Rules { by, change } => self.check_rules(by, change),
@@ -358,6 +364,7 @@ impl MnodeState {
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
             Command::Kafka { change, .. } => self.apply_kafka(change, time_ns),
+            Command::Document { by, change } => self.apply_document(by, change, time_ns),
             Command::MqttSessions(batch) => self.apply_mqtt_sessions(batch, time_ns),
             Command::Rules { by, change } => self.apply_rules(by, change, time_ns),
             Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),

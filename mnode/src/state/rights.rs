@@ -46,8 +46,9 @@ impl MnodeState {
         topics: impl Iterator<Item = &'a Arc<TopicInfo>>,
         refusal: Error,
     ) -> Result<()> {
-        let mut topics = topics.peekable();
-        if topics.peek().is_none() { Ok(()) } else { Err(self.naming_topics(by, topics, refusal)) }
+        let topics = Vec::from_iter(topics);
+        self.refuse_for_alerts(by, &topics, refusal.code())?;
+        if topics.is_empty() { Ok(()) } else { Err(self.naming_topics(by, topics.into_iter(), refusal)) }
     }
 
     pub(super) fn naming_topics<'a>(

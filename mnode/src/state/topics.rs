@@ -3,20 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, Error, Result, TopicId};
+use model::alert::{EVENTS_TOPIC, name_of_topic};
+use model::{Code, DatabaseId, EXECUTOR_DATABASE, Error, Result, TopicId};
 
 use super::settings::TOPICS_MAX;
-use super::{Consumer, ConsumerState, Event, GroupKey, IntentKind, MnodeState, RemovalReason};
+use super::{Consumer, ConsumerState, Event, GroupKey, IntentKind, MnodeState, RemovalReason, alerts};
 use crate::spec::{Access, DropGroupSpec, DropTopicSpec, ReloadSpec, TopicKind, TopicMeta, TopicSpec};
 use crate::vnode_control::{TopicDdl, TopicInfo};
 
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
 impl MnodeState {
-    /// The topic of MQTT messages and the logs of queues do not count against the topic limit.
+    /// The topic of MQTT messages, the logs of queues and the topics of alerts do not count against the topic limit.
     fn is_system_topic(&self, name: &str, database: &str) -> bool {
         (name == model::mqtt::MESSAGES_TOPIC && database == model::mqtt::DATABASE)
             || self.is_queue_log(name, database)
+            || (name == EVENTS_TOPIC && database == EXECUTOR_DATABASE)
+            || name_of_topic(name).is_some()
     }
 
     /// The order of the checks decides which error a client sees, and follows TDengine.
@@ -39,6 +42,9 @@ impl MnodeState {
         });
         if being_made.clone().any(|t| t.name == spec.name) {
             return Err(Error::of(Code::Conflict));
+        }
+        if name_of_topic(&spec.name).is_some() {
+            alerts::check_room(self.catalog.topics().chain(being_made.clone()))?;
         }
         let is_counted = |topic: &&Arc<TopicInfo>| !self.is_system_topic(&topic.name, &topic.database_name);
         let topics = self.catalog.topics().chain(being_made).filter(is_counted).count();

@@ -1,3 +1,4 @@
+mod alerts;
 mod limits_and_privileges;
 mod sources;
 
