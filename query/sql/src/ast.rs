@@ -4,6 +4,7 @@
 //! parser writes columns directly (see [`crate::insert`]).
 
 mod cluster;
+mod dashboard;
 mod expr;
 mod integration;
 mod kafka;
@@ -28,6 +29,7 @@ use std::fmt;
 use model::Place;
 
 pub use cluster::{ClusterStatement, DnodeName, DropMode};
+pub use dashboard::DashboardStatement;
 pub use expr::{BinaryOp, Expr, Frame, FrameBound, SubqueryKind, WindowSpec};
 pub use expr::{JSON_CONTAINS, JSON_MEMBER};
 pub use integration::{
@@ -42,7 +44,7 @@ pub use mqtt::{
 pub use query::{JoinKind, Limit, OrderBy, PartitionBy, Query, Select, SelectItem, SetExpr, TableRef};
 pub use rejected::{REJECTED_TEXT_COLUMNS, RejectedCondition, ShowRejected};
 pub use rewrite::Rewriter;
-pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
+pub use rules::{AlterQueue, CreateAlert, RuleStatement, ShowAlarms, ShowRules};
 pub use show::{Show, ShowTableKind, ShownTag};
 pub use source::{AlterSource, CreateSource, ShowSource, SourceStatement, SourceTarget};
 pub use standard::{StandardQuery, UNNAMED, cast_name, span_place};

@@ -85,6 +85,8 @@ pub enum IntegrationSource {
     Topics(Vec<String>),
     /// FROM MQTT
     Mqtt(Vec<Filter>),
+    /// FROM ALERTS
+    Alerts,
 }
 
 /// A change of ALTER INTEGRATION.

@@ -1,11 +1,11 @@
-//! Statements on queues, rule chains and alarms.
+//! Statements on queues, rule chains, alerts and alarms.
 
 use model::integration::SecretJson;
-use model::rules::Uuid;
+use model::rules::{Severity, Uuid};
 
-use super::IntegrationSetting;
+use super::{At, IntegrationSetting, ObjectName};
 
-/// A statement that changes a queue, a rule chain or an alarm.
+/// A statement that changes a queue, a rule chain, an alert or an alarm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields repeat the statement")]
 pub enum RuleStatement {
@@ -23,10 +23,38 @@ pub enum RuleStatement {
     SetRoot { name: String, queue: Option<String> },
     /// DROP RULE CHAIN
     DropChain { if_exists: bool, name: String },
+    /// CREATE ALERT
+    CreateAlert(Box<CreateAlert>),
+    /// DROP ALERT
+    DropAlert { if_exists: bool, name: String },
     /// ACK ALARM
     AckAlarm(Uuid),
     /// CLEAR ALARM
     ClearAlarm(Uuid),
+}
+
+/// CREATE ALERT.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CreateAlert {
+    /// OR REPLACE
+    pub or_replace: bool,
+    /// IF NOT EXISTS. Never together with `or_replace`.
+    pub if_not_exists: bool,
+    /// Name.
+    pub name: String,
+    /// ON
+    pub table: ObjectName,
+    /// The text after WHEN, in the session's SQL mode. Its parentheses are balanced, but it is not parsed yet. `None` is NO
+    /// DATA.
+    pub condition: Option<String>,
+    /// Where the condition begins.
+    pub condition_at: At,
+    /// FOR, or 0. NO DATA always has one.
+    pub duration_ms: u64,
+    /// SEVERITY
+    pub severity: Option<Severity>,
+    /// The integration after NOTIFY.
+    pub notify: Option<String>,
 }
 
 /// A change of ALTER QUEUE.
@@ -43,7 +71,7 @@ pub enum AlterQueue {
     Skip { partition: u64, version: Option<u64> },
 }
 
-/// The forms of SHOW for queues, rule chains and alarms.
+/// The forms of SHOW for queues, rule chains, alerts and alarms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields repeat the statement")]
 pub enum ShowRules {
@@ -59,6 +87,10 @@ pub enum ShowRules {
     Chains { like: Option<String> },
     /// SHOW CREATE RULE CHAIN
     CreateChain(String),
+    /// SHOW ALERTS
+    Alerts { like: Option<String> },
+    /// SHOW CREATE ALERT
+    CreateAlert(String),
     /// SHOW ALARMS
     Alarms(ShowAlarms),
 }

@@ -36,6 +36,8 @@ pub enum Show {
     Integration(ShowIntegration),
     Mqtt(ShowMqtt),
     KafkaMappings,
+    Dashboards,
+    CreateDashboard(String),
     Rules(ShowRules),
     /// REJECTED VALUES
     Rejected(Box<ShowRejected>),

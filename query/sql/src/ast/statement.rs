@@ -3,7 +3,7 @@
 use model::{DatabaseChange, DatabaseOptions, DnodeId, SqlDialect, Zone};
 
 use super::{
-    AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
+    AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DashboardStatement, DropTable, Expr,
     IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement,
     SetTags, Show, StreamStatement, TableOptions,
 };
@@ -250,6 +250,8 @@ pub enum Statement {
     Kafka(Box<KafkaStatement>),
     /// A statement that changes a queue, a rule chain or an alarm.
     Rules(RuleStatement),
+    /// A statement that changes a dashboard.
+    Dashboard(DashboardStatement),
     /// A statement that changes a stream.
     Stream(Box<StreamStatement>),
     /// RESET QUERY CACHE: succeeds and does nothing.

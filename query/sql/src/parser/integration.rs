@@ -178,7 +178,11 @@ impl Parser<'_> {
 
     /// What follows FROM.
     fn integration_source(&mut self) -> Result<IntegrationSource> {
-        let usage = |error: Error| error.hint("write FROM TOPIC name, or FROM MQTT ('filter', ..)");
+        let usage =
+            |error: Error| error.hint("write FROM TOPIC name, FROM ALERTS, or FROM MQTT ('filter', ..)");
+        if self.take_word("ALERTS") {
+            return Ok(IntegrationSource::Alerts);
+        }
         if !self.take_word("MQTT") {
             self.expect_word("TOPIC").map_err(usage)?;
             return self

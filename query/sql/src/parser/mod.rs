@@ -5,9 +5,11 @@
 //! Nothing is looked up: whatever needs the catalogue is checked later. What the dialect has and Tidemark does not
 //! answers [`model::Code::NotSupported`] with the construct's name; anything else is a syntax error with its place.
 
+mod alert;
 mod api_token;
 mod call;
 mod cluster;
+mod dashboard;
 mod database;
 mod expr;
 mod fill;
@@ -15,6 +17,7 @@ mod from;
 mod grant;
 mod integration;
 mod kafka;
+pub mod keywords;
 mod mode_hint;
 mod mqtt;
 mod options;

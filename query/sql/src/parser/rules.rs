@@ -34,7 +34,7 @@ impl Parser<'_> {
         } else if self.take_words(&["CLEAR", "ALARM"]) {
             RuleStatement::ClearAlarm(self.alarm_id()?)
         } else {
-            return Ok(None);
+            return self.alert_statement();
         }))
     }
 
@@ -55,6 +55,10 @@ impl Parser<'_> {
             ShowRules::Chains { like: self.like()? }
         } else if self.take_words(&["CREATE", "RULE", "CHAIN"]) {
             ShowRules::CreateChain(self.name_or_string()?)
+        } else if self.take_word("ALERTS") {
+            ShowRules::Alerts { like: self.like()? }
+        } else if self.take_words(&["CREATE", "ALERT"]) {
+            ShowRules::CreateAlert(self.alert_name()?)
         } else if self.take_word("ALARMS") {
             let states = [("ACTIVE", false), ("CLEARED", true)];
             let is_cleared = states.into_iter().find(|(word, _)| self.take_word(word)).map(|state| state.1);

@@ -25,6 +25,7 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["APPS"], Show::SystemTable("perf_apps")),
     (&["TOPICS"], Show::Topics),
     (&["KAFKA", "MAPPINGS"], Show::KafkaMappings),
+    (&["DASHBOARDS"], Show::Dashboards),
     (&["CONSUMERS"], Show::Consumers),
     (&["USERS"], Show::Users),
     (&["TOKENS"], Show::Tokens),
@@ -197,6 +198,9 @@ impl Parser<'_> {
         }
         if self.take_word("TOPIC") {
             return self.name(NameKind::Topic).map(Show::CreateTopic);
+        }
+        if self.take_word("DASHBOARD") {
+            return self.name_or_string().map(Show::CreateDashboard);
         }
         Err(self.unexpected())
     }

@@ -38,6 +38,9 @@ impl Parser<'_> {
         if let Some(statement) = self.kafka_statement()? {
             return Ok(Statement::Kafka(Box::new(statement)));
         }
+        if let Some(statement) = self.dashboard_statement()? {
+            return Ok(Statement::Dashboard(statement));
+        }
         match self.text_of(first).to_ascii_uppercase().as_str() {
             "CREATE" => self.create(),
             "DROP" => self.drop_statement(),

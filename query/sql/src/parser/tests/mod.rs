@@ -1,6 +1,8 @@
 //! Tests of the parser, by subject.
 
+mod alert;
 mod cluster;
+mod dashboard;
 mod ddl;
 mod errors;
 mod expressions;

@@ -1,0 +1,113 @@
+use model::rules::Severity;
+use model::{Code, Place, SqlDialect};
+
+use super::{ParseOptions, error, parse, parse_with};
+use crate::ast::{
+    AlterIntegration, CreateAlert, IntegrationSource, IntegrationStatement, RuleStatement, Show, ShowRules,
+    Statement,
+};
+
+fn alert_in(dialect: SqlDialect, sql: &str) -> CreateAlert {
+    match parse_with(sql, &ParseOptions { dialect, ..ParseOptions::default() }) {
+        Ok(Statement::Rules(RuleStatement::CreateAlert(alert))) => *alert,
+        other => panic!("{sql}: {other:?}"),
+    }
+}
+
+fn alert(sql: &str) -> CreateAlert {
+    alert_in(SqlDialect::Tdengine, sql)
+}
+
+#[test]
+fn clauses_come_in_any_order() {
+    let full =
+        alert("CREATE ALERT IF NOT EXISTS Hot ON d.s WHEN t > 30 FOR 5m SEVERITY critical NOTIFY 'Chat';");
+    assert_eq!((full.name.as_str(), full.table.to_string(), full.if_not_exists), ("hot", "d.s".into(), true));
+    assert_eq!((full.condition.as_deref(), full.duration_ms), (Some("t > 30"), 300_000));
+    assert_eq!((full.severity, full.notify.as_deref()), (Some(Severity::Critical), Some("Chat")));
+    assert_eq!(full.condition_at.0, Some(Place { line: 1, column: 44 }));
+    let other =
+        "create alert if not exists 'hot' on d.s notify `Chat` for '300s' when t > 30 severity 'Critical'";
+    assert_eq!(alert(other), full);
+
+    let silent = alert("CREATE OR REPLACE ALERT a ON s WHEN NO DATA FOR 366d");
+    assert_eq!((silent.or_replace, silent.condition, silent.duration_ms), (true, None, 366 * 86_400_000));
+    let plain = alert("CREATE ALERT a ON s WHEN open");
+    assert_eq!((plain.duration_ms, plain.severity, plain.notify), (0, None, None));
+}
+
+#[test]
+fn a_condition_may_use_the_words_of_the_clauses() {
+    let both = [
+        "severity > 3",
+        "notify AND NOT notify OR level >= severity",
+        "s.severity IS NULL",
+        "x BETWEEN severity AND notify",
+        "CASE severity WHEN 1 THEN notify ELSE severity END",
+        "text = ' FOR 1s;' /* FOR */ AND `for` IN (1, (2))",
+        "no > data",
+    ];
+    let standard = ["v::int ^ 2 > 4 AND name !~ 'a\\'", "substring(name FROM 1 FOR 2) = \"For\""];
+    let cases = both.map(|text| (SqlDialect::Tdengine, text));
+    for (dialect, text) in cases.into_iter().chain(standard.map(|text| (SqlDialect::Standard, text))) {
+        for rest in ["", " -- why", " FOR 1s", " SEVERITY MINOR", " NOTIFY hook"] {
+            let sql = format!("CREATE ALERT a ON s WHEN {text}{rest}");
+            assert_eq!(alert_in(dialect, &sql).condition.as_deref(), Some(text), "{sql}");
+        }
+    }
+}
+
+#[test]
+fn mistakes_get_a_remedy() {
+    for (rest, remedy) in [
+        ("WHEN v > 1", "name ON table"),
+        ("ON s", "WHEN condition"),
+        ("ON s WHERE v > 1", "WHEN condition"),
+        ("ON s WHEN v > 1 FOR 1s FOR 2s", "WHEN condition"),
+        ("ON s WHEN FOR 1s", "write a condition"),
+        ("ON s WHEN NO DATA", "NO DATA FOR 10m"),
+        ("ON s WHEN v > 1 SEVERITY high", "CRITICAL, MAJOR"),
+    ] {
+        let error = error(&format!("CREATE ALERT a {rest}"));
+        assert!(error.help().contains(remedy) && error.place().is_some(), "{rest}: {error}");
+    }
+    for duration in ["", "5", "5 minutes", "5min", "0s", "1u", "1n", "367d", "-1s", "99999999999999w"] {
+        let error = error(&format!("CREATE ALERT a ON s WHEN v > 1 FOR {duration}"));
+        assert!(error.help().contains("30s, 5m"), "{duration}: {error}");
+    }
+    for condition in ["v > 1) OR (1", "(v > 1", "(v; DROP TABLE t)", "v > ?", "v = 'a", "v /* a", "v::int"] {
+        let code = error(&format!("CREATE ALERT a ON s WHEN {condition}")).code();
+        assert!(matches!(code, Code::Syntax | Code::IncompleteSql), "{condition}");
+    }
+    for name in ["' '", "'a\\nb'", &"n".repeat(186)] {
+        assert_eq!(error(&format!("DROP ALERT {name}")).code(), Code::InvalidIdentifier);
+    }
+}
+
+#[test]
+fn alerts_are_dropped_shown_and_forwarded_and_alert_stays_a_name() {
+    let show = |what| Statement::Show(Show::Rules(what));
+    let source = AlterIntegration::Source(IntegrationSource::Alerts);
+    for (sql, expected) in [
+        (
+            "DROP ALERT IF EXISTS A",
+            Statement::Rules(RuleStatement::DropAlert { if_exists: true, name: "a".into() }),
+        ),
+        ("SHOW ALERTS LIKE 'a%'", show(ShowRules::Alerts { like: Some("a%".into()) })),
+        ("SHOW CREATE ALERT `A`", show(ShowRules::CreateAlert("A".into()))),
+        (
+            "ALTER INTEGRATION i FROM ALERTS",
+            Statement::Integration(IntegrationStatement::Alter {
+                name: "i".into(),
+                change: source,
+                check: false,
+            }),
+        ),
+    ] {
+        assert_eq!(parse(sql).unwrap(), expected, "{sql}");
+    }
+    for sql in ["CREATE DATABASE alerts", "SHOW alerts.TABLES", "SELECT alert, severity, notify FROM alerts"]
+    {
+        assert!(parse(sql).is_ok(), "{sql}");
+    }
+}
