@@ -1,11 +1,13 @@
 //! Parses one SQL statement and dispatches it.
 
+mod alert;
 mod bi_mode;
 mod check;
 mod clock;
 mod cluster;
 mod delete;
 mod describe;
+mod documents;
 mod impact;
 mod index;
 mod kill_query;
@@ -189,6 +191,7 @@ impl Engine {
                 Statement::Kafka(statement) => service(ServiceStatement::Kafka(statement)).await,
                 Statement::Rules(statement) => service(ServiceStatement::Rules(statement.into())).await,
                 Statement::Stream(statement) => service(ServiceStatement::Stream(statement)).await,
+                Statement::Dashboard(statement) => self.change_dashboard(session, statement).await,
                 Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
                 Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
                 Statement::SetZone(zone) => Ok(zone_outcome(zone.unwrap_or(self.time_zone()))),

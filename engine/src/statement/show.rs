@@ -1,6 +1,7 @@
 //! SHOW. Most forms are a query on a system table.
 
 use futures::future::BoxFuture;
+use model::document::DocumentKind;
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, Show, ShowTableKind, ShownTag};
 
@@ -116,6 +117,14 @@ impl Engine {
                 Show::Integration(show) => return service(ServiceStatement::ShowIntegration(show)).await,
                 Show::Rules(show) => return service(ServiceStatement::ShowRules(show)).await,
                 Show::Rejected(show) => return service(ServiceStatement::ShowRejected(*show)).await,
+                Show::Dashboards => return self.show_dashboards(session, cx).await,
+                Show::CreateDashboard(name) => {
+                    let dashboard = self.document(session, DocumentKind::Dashboard, &name).await?;
+                    return Outcome::text([
+                        ("name", vec![name]),
+                        ("definition", vec![dashboard.body.clone()]),
+                    ]);
+                }
                 Show::ClusterAlive => return self.show_cluster_alive(),
                 Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
                 Show::DiskInfo { database } => {

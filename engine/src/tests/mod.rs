@@ -2,6 +2,7 @@
 
 mod bi_mode;
 mod consumer;
+mod documents;
 mod extend;
 mod health;
 mod information_schema;
