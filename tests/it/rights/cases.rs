@@ -30,6 +30,9 @@ const ROOT: [u16; 7] = [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, P
 const FOREIGN_TOKEN: [u16; 7] = [0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, OK];
 const FOREIGN_STREAM: [u16; 7] = [0x03F1, 0x03F1, 0x03F1, 0x03F1, 0x03F1, 0x03F1, OK];
 const FOREIGN_CHAIN: [u16; 7] = [0x7127, 0x7127, 0x7127, 0x7127, 0x7127, 0x7127, OK];
+const FOREIGN_ALERT: [u16; 7] = FOREIGN_CHAIN;
+/// The name of another user's alert is in use.
+const TAKEN: u16 = 0x7128;
 
 const fn case(sql: &'static str, codes: [u16; 7]) -> Case {
     Case { sql, codes }
@@ -136,6 +139,12 @@ pub const CASES: &[Case] = &[
     case("CREATE KAFKA MAPPING produced INTO DATABASE {db} FORMAT LINE", ROOT),
     case("DROP KAFKA MAPPING produced", ROOT),
     case("SHOW KAFKA MAPPINGS", ROOT),
+    case("CREATE DASHBOARD d_{role} AS '{}'", ALL),
+    case("CREATE OR REPLACE DASHBOARD d_root AS '{ }'", ROOT),
+    case("SHOW DASHBOARDS", ALL),
+    case("SHOW CREATE DASHBOARD d_root", ALL),
+    case("DROP DASHBOARD d_root", ROOT),
+    case("DROP DASHBOARD IF EXISTS d_{role}", ALL),
     case("RESET QUERY CACHE", ALL),
     case("ALTER ALL DNODES 'tmqMaxTopicNum' '50'", ROOT),
     case("DROP DNODE 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0100]),
@@ -175,6 +184,15 @@ pub const CASES: &[Case] = &[
     case("SHOW CREATE RULE CHAIN c", FOREIGN_CHAIN),
     case("DROP QUEUE q", ROOT),
     case("DROP RULE CHAIN c", FOREIGN_CHAIN),
+    case("CREATE ALERT a_{role} ON {db}.t WHEN v > 5", READS),
+    case(
+        "CREATE OR REPLACE ALERT a_root ON {db}.s WHEN NO DATA FOR 1d",
+        seen(TAKEN, DENIED, TAKEN, DENIED, OK),
+    ),
+    case("SHOW ALERTS", ALL),
+    case("SHOW CREATE ALERT a_root", FOREIGN_ALERT),
+    case("DROP ALERT a_root", FOREIGN_ALERT),
+    case("DROP ALERT IF EXISTS a_{role}", ALL),
     case("SHOW ALARMS", ALL),
     case("SHOW REJECTED VALUES", ALL),
     case("SHOW FUNCTIONS", ALL),

@@ -24,12 +24,13 @@ kinds!(STATEMENTS, statement(Statement):
     CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, CheckDatabase, ConfirmClock, Compact, KillCompact, KillQuery,
     CreateStable, CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUser, SetZone, SetTags, CreateIndex, DropIndex,
-    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, SetDialect, CreateView, DropView, AlterConfig, Cluster, Integration, Mqtt, Kafka, Rules, Stream);
+    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, SetDialect, CreateView, DropView, AlterConfig, Cluster, Integration, Mqtt, Kafka, Rules, Stream,
+    Dashboard);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, CreateView, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,
     SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
-    TableDistributed, Integration, Mqtt, KafkaMappings, Rules, Rejected);
+    TableDistributed, Integration, Mqtt, KafkaMappings, Rules, Rejected, Dashboards, CreateDashboard);
 kinds!(RIGHTS, right(Right): Subscribe, Database, CreateIntegration);
 
 fn filled(case: &Case, role: &str, database: &str, topic: &str) -> String {

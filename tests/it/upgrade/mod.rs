@@ -1,5 +1,6 @@
 //! Data directories and programs of earlier releases keep working.
 
+mod alerts;
 mod backups;
 mod damaged_metadata;
 mod data_directory;
