@@ -25,7 +25,7 @@ pub(super) struct Reader {
 }
 
 enum ReaderQuery {
-    Topic(TopicDefinition),
+    Topic(Box<TopicDefinition>),
     Stream(Box<StreamQuery>),
 }
 
@@ -47,7 +47,11 @@ pub(super) struct ReaderName {
 impl ReaderName {
     /// The error for a change that the reader fails with `cause`.
     pub(super) fn refusal(&self, cause: &Error) -> Error {
+        let alert = self.name.as_deref().filter(|_| self.is_topic).and_then(model::alert::name_of_topic);
         let (code, kind, remedy) = match self.is_topic {
+            true if alert.is_some() => {
+                (Code::TopicMustDrop, "alert", "drop the alert, change the type, and create the alert again")
+            }
             true => (
                 Code::TopicMustDrop,
                 "topic",
@@ -59,7 +63,7 @@ impl ReaderName {
                 "drop the stream, change the type, and create the stream again",
             ),
         };
-        match &self.name {
+        match alert.or(self.name.as_deref()) {
             Some(name) => {
                 Error::text(code, format!("{kind} {name} would fail with the new type: {}", cause.message()))
                     .hint(remedy)
@@ -122,7 +126,7 @@ impl Reader {
             column.data_type = types.get(&column.id).copied().unwrap_or(column.data_type);
         }
         let planned = match &self.query {
-            ReaderQuery::Topic(definition) => CompiledTopic::compile(definition.clone())
+            ReaderQuery::Topic(definition) => CompiledTopic::compile(TopicDefinition::clone(definition))
                 .and_then(|topic| topic.retyped(&after))
                 .map(|_| None),
             ReaderQuery::Stream(query) => query.target_change(&self.name, before, after, types),
@@ -196,7 +200,7 @@ impl Engine {
                 let name = privileges.sees_topic(topic).then(|| topic.name.clone());
                 readers.push(Reader {
                     name: ReaderName { is_topic: true, name },
-                    query: ReaderQuery::Topic(definition),
+                    query: ReaderQuery::Topic(Box::new(definition)),
                 });
             }
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mnode::{ConsumerRow, ROOT, TopicInfo};
+use model::alert::name_of_topic;
 use model::{DatabaseInfo, Result, TopicId};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
 
@@ -118,8 +119,11 @@ impl Engine {
                 catalog.topic(&note.topic).is_err() || self.visible_topic(session, &note.topic).is_ok()
             };
             let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(watch).await.into_iter().partition(is_seen);
-            let mut lines: Vec<_> =
-                seen.iter().map(|note| format!("topic {}: {}", note.topic, note.text)).collect();
+            let line = |note: &Note| match name_of_topic(&note.topic) {
+                Some(alert) => format!("alert {alert}: {}", note.text),
+                None => format!("topic {}: {}", note.topic, note.text),
+            };
+            let mut lines: Vec<_> = seen.iter().map(line).collect();
             let hidden = BTreeSet::from_iter(hidden.iter().map(|note| &note.topic)).len();
             if hidden > 0 {
                 lines
@@ -182,7 +186,12 @@ impl Engine {
         let catalog = self.cache.catalog();
         let note = |(id, now): (TopicId, SourceStatus)| {
             let (topic, before) = (catalog.topic_by_id(id)?, before.get(&id)?);
-            let text = if now.vgroups_with_table < before.vgroups_with_table {
+            let is_dropped = now.vgroups_with_table < before.vgroups_with_table;
+            let text = if name_of_topic(&topic.name).is_some() {
+                let column = now.dropped_columns.difference(&before.dropped_columns).next();
+                let what = if is_dropped { "its table" } else { column?.as_str() };
+                format!("{what} was dropped; use CREATE OR REPLACE ALERT or DROP ALERT")
+            } else if is_dropped {
                 "its table was dropped, so it delivers nothing more; RELOAD TOPIC gives it another query"
                     .to_owned()
             } else {

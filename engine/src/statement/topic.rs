@@ -11,6 +11,7 @@ use query::source::RelationKind;
 use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
 use routing::MetadataChange;
 
+use super::alert::check_topic_name;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::select::Purpose;
@@ -25,6 +26,7 @@ impl Engine {
         topic: CreateTopic,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
+            check_topic_name(session, &topic.name)?;
             if let Ok(known) = self.visible_topic(session, &topic.name) {
                 // A name conflict with a visible topic takes precedence over all other errors.
                 return if topic.if_not_exists {
@@ -84,6 +86,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             let ReloadTopic { if_exists, name, query, sql } = topic;
+            check_topic_name(session, &name)?;
             if let Err(error) = self.visible_topic(session, &name) {
                 return if if_exists { Ok(Outcome::Done) } else { Err(error) };
             }

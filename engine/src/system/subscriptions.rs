@@ -1,5 +1,6 @@
 //! `ins_topics`, `ins_subscriptions` and `perf_consumers`.
 
+use model::alert::is_internal_topic;
 use model::{Clock as _, Result};
 
 use super::table::{Cell, Kind, SystemTable};
@@ -21,9 +22,12 @@ impl Engine {
         ]);
         let metadata = self.cache.metadata();
         let catalog = metadata.catalog();
-        let topics = catalog.topics().map(|topic| topic.id).collect();
+        let topics =
+            catalog.topics().filter(|topic| !is_internal_topic(&topic.name)).map(|topic| topic.id).collect();
         let sources = self.source_statuses(topics).await;
-        for topic in metadata.show_topics(&session.user) {
+        for topic in
+            metadata.show_topics(&session.user).into_iter().filter(|topic| !is_internal_topic(&topic.name))
+        {
             let source =
                 catalog.topic(&topic.name).ok().and_then(|topic| Some((topic, sources.get(&topic.id)?)));
             let note = source.and_then(|(topic, source)| note(topic, source));

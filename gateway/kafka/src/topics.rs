@@ -76,7 +76,10 @@ pub(crate) fn visible(metadata: &Arc<Metadata>, user: &str, name: &str) -> Optio
 pub(crate) fn all_readable(client: &Client) -> Vec<Topic> {
     let metadata = client.engine.metadata();
     let privileges = metadata.privileges(&client.session.user);
-    let readable = metadata.catalog().topics().filter(|info| privileges.may_subscribe(info));
+    let readable = metadata
+        .catalog()
+        .topics()
+        .filter(|info| privileges.may_subscribe(info) && !model::alert::is_internal_topic(&info.name));
     readable.filter_map(|info| Topic::new(&metadata, info).ok()).collect()
 }
 

@@ -1,0 +1,113 @@
+//! Compiles the topic of an alert. The service for rules runs the statements.
+
+use futures::future::BoxFuture;
+use mnode::{TopicKind, TopicMeta, TopicSpec};
+use model::alert::{Alert, TOPIC_PREFIX, is_internal_topic};
+use model::{Code, Error, Place, Result};
+use query::ast::{CreateAlert, ObjectName, Statement};
+use query::parser::parse_with;
+use query::source::RelationKind;
+use query::topic::CompiledTopic;
+
+use crate::engine::Engine;
+use crate::select::Purpose;
+use crate::session::{Session, StatementContext};
+use crate::topic_status::schema_json;
+
+/// Precedes the condition in the query of the topic.
+const WHERE: &str = " WHERE (";
+
+impl Engine {
+    /// The topic that is the alert of `create`. It sets [`Alert::table`].
+    ///
+    /// # Errors
+    /// If the user cannot read the table, or the condition is not a valid filter of a topic.
+    #[inline(never)]
+    pub fn compile_alert<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        create: &'a CreateAlert,
+        mut alert: Alert,
+    ) -> BoxFuture<'a, Result<TopicSpec>> {
+        Box::pin(async move {
+            let CreateAlert { name, table, condition_at, .. } = create;
+            let relation = self.relation(session, cx, table, Purpose::Topic).await;
+            let relation = relation.map_err(|error| match error.code() {
+                Code::InvalidTopicQuery => not_a_table(table),
+                _ => error,
+            })?;
+            let database = relation.database.name.clone();
+            if matches!(relation.kind, RelationKind::System { .. }) || database == model::EXECUTOR_DATABASE {
+                return Err(not_a_table(table));
+            }
+            relation.name().clone_into(&mut alert.table);
+            let quote = |name: &str| cx.dialect.quote_name(name);
+            let filter = alert.condition.as_ref().map(|text| format!("{WHERE}{text})")).unwrap_or_default();
+            let sql = format!("SELECT 1 FROM {}.{}{filter}", quote(&database), quote(&alert.table));
+            let compiled =
+                self.compile_condition(session, cx, &sql).await.and_then(|topic| topic.for_alert(alert));
+            let compiled = compiled.map_err(|error| {
+                let start = Place::of(&sql, sql.len() - filter.len().saturating_sub(WHERE.len()));
+                let within = error.place().and_then(|at| relative_to(start, at));
+                let place = condition_at.0.map(|whole| within.map_or(whole, |at| at.in_whole(whole)));
+                condition_error(error).with_place(place)
+            })?;
+            let columns = compiled.columns().iter().map(|column| (column.name.as_str(), column.data_type));
+            Ok(TopicSpec {
+                name: format!("{TOPIC_PREFIX}{name}"),
+                if_not_exists: false,
+                database,
+                kind: TopicKind::Query { of_stable: matches!(relation.kind, RelationKind::Stable(_)) },
+                meta: TopicMeta::Without,
+                sql,
+                schema_json: Some(schema_json(columns)),
+                definition: serde_json::to_string(compiled.definition()).map_err(Error::internal)?,
+            })
+        })
+    }
+
+    async fn compile_condition(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+    ) -> Result<CompiledTopic> {
+        let Statement::Query(query) = parse_with(sql, &self.parse_options(cx))? else {
+            return Err(Error::of(Code::InvalidTopicQuery));
+        };
+        let relations = self.relations(session, cx, &query, Purpose::Topic).await?;
+        CompiledTopic::create(&query, sql, &relations, &self.plan_session(session, cx))
+    }
+}
+
+/// Keeps users from creating or changing the topics of alerts.
+pub(super) fn check_topic_name(session: &Session, name: &str) -> Result<()> {
+    if is_internal_topic(name) && !session.is_executor() {
+        return Err(Error::with(Code::InvalidIdentifier, format_args!("{name} is reserved for alerts"))
+            .hint("choose another name, or use CREATE OR REPLACE ALERT"));
+    }
+    Ok(())
+}
+
+fn not_a_table(table: &ObjectName) -> Error {
+    Error::text(Code::InvalidTopicQuery, format!("an alert cannot watch a view or a system table: {table}"))
+        .hint("name a super, child or normal table")
+        .or_at(table.at.0)
+}
+
+/// The place `at`, counted from `start`. `None` if it precedes that.
+fn relative_to(start: Place, at: Place) -> Option<Place> {
+    let lines = at.line.checked_sub(start.line)?;
+    let column = if lines == 0 { at.column.checked_sub(start.column)? + 1 } else { at.column };
+    Some(Place { line: lines + 1, column })
+}
+
+fn condition_error(error: Error) -> Error {
+    if !matches!(error.code(), Code::InvalidTopicQuery | Code::NoAggregation) {
+        return error.about("in the alert's condition");
+    }
+    Error::text(Code::InvalidTopicQuery, "the condition of an alert must depend on one row only").hint(
+        "use columns, tags and scalar functions; for an aggregate, put the alert on the target of a stream",
+    )
+}
