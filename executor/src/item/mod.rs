@@ -1,5 +1,6 @@
 //! The messages that a sink receives. They refer to the consumer's columns, and are encoded only when they are sent.
 
+mod alert;
 mod listed;
 mod mqtt;
 mod row;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use model::Precision;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::alert::notifications;
 pub(crate) use self::mqtt::MqttMessage;
 use self::row::Batch;
 pub(crate) use self::row::Row;

@@ -14,7 +14,7 @@ use super::monitor::Counters;
 use super::{Context, Lifecycle, Monitor};
 use crate::envelope::write_payload;
 use crate::events::dead_letter;
-use crate::item::{Item, Splitter};
+use crate::item::{Item, Splitter, notifications};
 use crate::managed::{Handler, Items, PartitionId, Settled, Stop};
 use crate::pack::{Attempt, Attempts, GivenUp, Results, Sender};
 use crate::sink::Sink;
@@ -27,6 +27,7 @@ pub(super) struct Forwarder {
     sink: Arc<dyn Sink>,
     attempts: Attempts,
     splitter: Splitter,
+    reads_alerts: bool,
     send_seconds: Histogram,
 }
 
@@ -48,6 +49,7 @@ impl Forwarder {
             sink,
             attempts,
             splitter: Splitter::new(integration.filters.clone(), is_per_block),
+            reads_alerts: integration.reads_alerts(),
             send_seconds: histogram!("tidemark_integration_send_seconds", &labels),
         }
     }
@@ -107,7 +109,8 @@ impl Handler for Forwarder {
     type Item = Item;
 
     fn items(&self, message: &Message) -> Items<Item> {
-        self.splitter.split(message)
+        let items = self.splitter.split(message);
+        if self.reads_alerts { notifications(items, self.id) } else { items }
     }
 
     async fn settle(&self, partition: &PartitionId, items: &Arc<Vec<Item>>, stop: &Stop) -> Settled {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use model::alert::{EVENTS_TOPIC, is_internal_topic};
 use model::integration::{Direction, Integration, SecretJson, SinkType};
 use model::mqtt::{Filter, MESSAGES_TOPIC};
 use model::source::{self, Inbound};
@@ -44,6 +45,7 @@ impl Definition {
     pub fn of(integration: &Integration) -> Result<Self> {
         let flow = match (&integration.inbound, integration.filters.as_slice()) {
             (Some(inbound), _) => Flow::In(inbound.clone()),
+            (None, []) if integration.reads_alerts() => Flow::Out(IntegrationSource::Alerts),
             (None, []) => Flow::Out(IntegrationSource::Topics(integration.topics.clone())),
             (None, filters) => Flow::Out(IntegrationSource::Mqtt(filters.to_vec())),
         };
@@ -62,6 +64,7 @@ impl Definition {
         match &self.flow {
             Flow::Out(IntegrationSource::Topics(topics)) => topics.clone(),
             Flow::Out(IntegrationSource::Mqtt(_)) => vec![MESSAGES_TOPIC.to_owned()],
+            Flow::Out(IntegrationSource::Alerts) => vec![EVENTS_TOPIC.to_owned()],
             Flow::In(_) => Vec::new(),
         }
     }
@@ -69,8 +72,21 @@ impl Definition {
     /// Empty unless it forwards the messages of the MQTT listener.
     pub fn filters(&self) -> &[Filter] {
         match &self.flow {
-            Flow::Out(IntegrationSource::Topics(_)) | Flow::In(_) => &[],
+            Flow::Out(IntegrationSource::Topics(_) | IntegrationSource::Alerts) | Flow::In(_) => &[],
             Flow::Out(IntegrationSource::Mqtt(filters)) => filters,
+        }
+    }
+
+    pub const fn reads_alerts(&self) -> bool {
+        matches!(self.flow, Flow::Out(IntegrationSource::Alerts))
+    }
+
+    /// Makes it retry a message until it is delivered, unless its user has chosen otherwise.
+    pub fn retry_by_default(&mut self) {
+        let delivery = self.configuration.entry("delivery").or_insert_with(|| Object::new().into());
+        if let Some(delivery) = delivery.as_object_mut().filter(|keys| !keys.contains_key("ackStrategy")) {
+            delivery.insert("ackStrategy".into(), "RETRY_ALL".into());
+            delivery.entry("retries").or_insert(0.into());
         }
     }
 
@@ -96,6 +112,13 @@ impl Definition {
         match &self.flow {
             Flow::Out(IntegrationSource::Topics(topics)) => {
                 check_sources("configuration.topics", "topic", topics.iter().map(String::as_str))?;
+                if let Some(topic) = topics.iter().find(|topic| is_internal_topic(topic)) {
+                    return Err(invalid(
+                        "configuration.topics",
+                        format_args!("{topic:.255} belongs to alerts"),
+                    )
+                    .hint("use FROM ALERTS, and name the integration after NOTIFY in an alert"));
+                }
             }
             Flow::Out(IntegrationSource::Mqtt(filters)) => {
                 check_sources("configuration.topicFilters", "filter", filters.iter().map(Filter::as_str))?;
@@ -103,7 +126,7 @@ impl Definition {
             Flow::In(Inbound { mapping: Some(mapping), .. }) => {
                 target::check_variables(self.sink, &client_list(&self.configuration, "filters"), mapping)?;
             }
-            Flow::In(_) => {}
+            Flow::Out(IntegrationSource::Alerts) | Flow::In(_) => {}
         }
         self.starts_at_latest()?;
         self.is_spread()?;

@@ -225,6 +225,10 @@ fn id_of(entity: &Value) -> Result<Option<IntegrationId>> {
 }
 
 fn take_source(configuration: &mut Object) -> Result<IntegrationSource> {
+    let alerts = configuration.remove("alerts").filter(|value| !value.is_null());
+    let reads_alerts = alerts.map_or(Some(false), |value| value.as_bool());
+    let reads_alerts =
+        reads_alerts.ok_or_else(|| invalid("configuration.alerts", "expected true or false"))?;
     let mut take = |key: &str| {
         let list =
             serde_json::from_value::<Option<Vec<String>>>(configuration.remove(key).unwrap_or_default());
@@ -232,9 +236,19 @@ fn take_source(configuration: &mut Object) -> Result<IntegrationSource> {
             .map_err(|_| invalid(&format!("configuration.{key}"), "expected an array of strings"))
     };
     let (topics, filters) = (take("topics")?, take("topicFilters")?);
-    if topics.is_empty() == filters.is_empty() {
+    if [!topics.is_empty(), !filters.is_empty(), reads_alerts]
+        .into_iter()
+        .filter(|is_given| *is_given)
+        .count()
+        != 1
+    {
         return Err(invalid("configuration.topics", "exactly one of topics and topicFilters is required")
-            .hint("list Tidemark topics in topics, or MQTT filters in topicFilters"));
+            .hint(
+                "list Tidemark topics in topics or MQTT filters in topicFilters, or set only alerts to true",
+            ));
+    }
+    if reads_alerts {
+        return Ok(IntegrationSource::Alerts);
     }
     if filters.is_empty() {
         return Ok(IntegrationSource::Topics(topics));
@@ -260,6 +274,7 @@ pub(crate) fn to_entity(integration: &Integration, condition: &Condition<'_>) ->
     let mut configuration = masked_configuration(integration)?;
     match integration.filters.as_slice() {
         _ if integration.inbound.is_some() => None,
+        _ if integration.reads_alerts() => configuration.insert("alerts".into(), true.into()),
         [] => configuration.insert("topics".into(), integration.topics.clone().into()),
         filters => configuration.insert("topicFilters".into(), filters.iter().map(Filter::as_str).collect()),
     };

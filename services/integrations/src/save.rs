@@ -4,6 +4,7 @@ use engine::Session;
 use engine::service::random_bytes;
 use futures::future::BoxFuture;
 use mnode::IntegrationChange;
+use model::alert::{Alert, name_of_topic};
 use model::executor::{Check, SourceCheck};
 use model::integration::{Direction, Integration, IntegrationId, SecretJson, SinkType};
 use model::mqtt::Filter;
@@ -88,6 +89,7 @@ impl Integrations {
         Box::pin(async move {
             session.check_open()?;
             let stored = self.own_integration_by_id(session, id)?;
+            self.check_not_notified(session, &stored)?;
             self.change_integration(session, id, IntegrationChange::Drop { id }, "DELETED").await?;
             Ok(self.clear_broker_session(&stored).await)
         })
@@ -100,6 +102,9 @@ impl Integrations {
         mut definition: Definition,
         options: SaveOptions,
     ) -> Result<(IntegrationId, Vec<String>)> {
+        if definition.reads_alerts() {
+            definition.retry_by_default();
+        }
         let configuration = self.admit_integration(session, None, &mut definition)?;
         let if_not_exists = options.if_not_exists;
         let limit = self.engine.limits().integrations.count_max;
@@ -116,6 +121,9 @@ impl Integrations {
                 return Err(Error::with(Code::IntegrationExists, &definition.name));
             }
             self.logs.ensure_mqtt_database().await?;
+        }
+        if definition.reads_alerts() {
+            self.logs.ensure_alert_events().await?;
         }
         // The offsets are taken before the filters take effect, so they precede every message stored for the filters.
         let topics = definition.topics();
@@ -159,6 +167,11 @@ impl Integrations {
         }
         if stored.filters.is_empty() && !definition.filters().is_empty() {
             self.logs.ensure_mqtt_database().await?;
+        }
+        match (stored.reads_alerts(), definition.reads_alerts()) {
+            (false, true) => self.logs.ensure_alert_events().await?,
+            (true, false) => self.check_not_notified(session, stored)?,
+            _ => {}
         }
         let topics = definition.topics();
         let resumes_at_latest = stored.is_backlog_dropped && definition.is_enabled;
@@ -251,6 +264,26 @@ impl Integrations {
         self.check_name_is_free(definition).map(|()| configuration)
     }
 
+    /// Fails if an alert names the integration after NOTIFY.
+    fn check_not_notified(&self, session: &Session, integration: &Integration) -> Result<()> {
+        let metadata = self.engine.metadata();
+        let names = Vec::from_iter(metadata.catalog().topics().filter_map(|topic| {
+            let name = name_of_topic(&topic.name)?;
+            let is_visible = metadata.privileges(&session.user).sees_topic(topic);
+            (Alert::in_definition(&topic.definition)?.notify == Some(integration.id))
+                .then_some(if is_visible { name } else { "one that is not visible to you" })
+        }));
+        if names.is_empty() {
+            return Ok(());
+        }
+        Err(Error::text(
+            Code::RuleExists,
+            format!("integration {} is in use by the alerts", integration.name),
+        )
+        .naming(names)
+        .hint("run DROP ALERT, or CREATE OR REPLACE ALERT without this NOTIFY"))
+    }
+
     /// The mnode refuses any name that is taken. This explains a name that SHOW does not list, also with IF NOT EXISTS.
     fn check_name_is_free(&self, definition: &Definition) -> Result<()> {
         match self.engine.metadata().integration(&definition.name).map(|found| found.direction()) {
@@ -288,6 +321,8 @@ impl Integrations {
     ) -> Result<()> {
         let metadata = self.engine.metadata();
         match source {
+            // It gets only the alarms of alerts whose creators may name it.
+            IntegrationSource::Alerts => {}
             IntegrationSource::Topics(topics) => {
                 let privileges = metadata.privileges(&session.user);
                 let kept = stored.filter(|stored| stored.filters.is_empty());

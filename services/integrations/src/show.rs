@@ -83,7 +83,11 @@ fn create_sql(integration: &Integration) -> Result<String> {
     let topics = Vec::from_iter(integration.topics.iter().map(|topic| quote_name(topic))).join(", ");
     let filters =
         Vec::from_iter(integration.filters.iter().map(|filter| quote_text(filter.as_str()))).join(", ");
-    let source = if filters.is_empty() { format!("TOPIC {topics}") } else { format!("MQTT ({filters})") };
+    let source = match filters.is_empty() {
+        true if integration.reads_alerts() => "ALERTS".to_owned(),
+        true => format!("TOPIC {topics}"),
+        false => format!("MQTT ({filters})"),
+    };
     let (name, sink) = (quote_name(&integration.name), integration.sink);
     let disabled = if integration.disabled_ms.is_some() { " DISABLED" } else { "" };
     let setting = |(key, value): (String, Value)| {

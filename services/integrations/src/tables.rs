@@ -162,8 +162,11 @@ impl Integrations {
     }
 }
 
-/// The topics, or `MQTT` and the filters.
+/// The topics, `ALERTS`, or `MQTT` and the filters.
 fn source(integration: &Integration) -> String {
+    if integration.reads_alerts() {
+        return "ALERTS".to_owned();
+    }
     let filters = Vec::from_iter(integration.filters.iter().map(|filter| filter.as_str()));
     if filters.is_empty() { integration.topics.join(", ") } else { format!("MQTT {}", filters.join(", ")) }
 }

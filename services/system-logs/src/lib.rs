@@ -6,17 +6,19 @@
 //! A module imports only those that are listed after it:
 //!
 //! 1. [`mqtt`]: the published and retained messages in `_mqtt`.
-//! 2. `queues`: the log of each queue.
+//! 2. `queues`, `alarms`: the log of each queue, and the table of alarms.
 //! 3. `events`: the events and dead letters of integrations, sources and queues, in `_executor`.
 //! 4. `rejected`: the values that were not stored as they were sent, in `_ingest`.
 //! 5. `service`: the shared state.
 
+mod alarms;
 mod events;
 pub mod mqtt;
 mod queues;
 mod rejected;
 mod service;
 
+pub use alarms::{ALARM_NAME_BYTES_MAX, ALARMS};
 pub use events::{EventFilter, EventPage, Progress, Redeliver, Redelivered, Retry, events_query};
 pub use queues::{find_queue, latest_queued_time_ns, queue_rows, read_queued};
 pub use rejected::RejectedLog;
