@@ -28,7 +28,7 @@ impl ServiceHooks for Services {
                 Box::pin(kafka_mappings::execute(&self.engine, session, cx, *statement))
             }
             ServiceStatement::ShowKafkaMappings => Box::pin(kafka_mappings::show(&self.engine, session, cx)),
-            ServiceStatement::Rules(statement) => self.rules.execute(session, *statement),
+            ServiceStatement::Rules(statement) => self.rules.execute(session, cx, *statement),
             ServiceStatement::ShowRules(show) => self.rules.show(session, cx, show),
             ServiceStatement::ShowRejected(show) => self.rejected.show(session, cx, show),
             ServiceStatement::Stream(statement) => self.streams.execute(session, cx, *statement),

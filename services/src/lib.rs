@@ -14,12 +14,14 @@ pub use mappings::{PendingOutcomes, ProducerWriter};
 pub use mnode::{MqttDevice, MqttSession, MqttSessionId, MqttSessionKey, MqttSubscription};
 pub use mqtt_state::{
     ATTRIBUTE_TOPICS, AcknowledgedRows, ApiRequest, FilterTrie, GATEWAY_ATTRIBUTES, GATEWAY_RPC,
-    GroupPartition, KnownAttributes, MqttClient, MqttGroups, MqttLogin, MqttState, MqttStore,
-    MqttStoreSettings, OpenSession, Outcomes, PersistentSessions, Publisher, QueuedMessage, SessionCatalog,
-    SessionLink, SessionProgress, SessionTerms, TopicForm, is_device_api, is_thingsboard_topic,
+    GroupPartition, KnownAttributes, MappingCounts, MappingPreview, MappingStatus, MqttClient,
+    MqttConnection, MqttGroups, MqttLogin, MqttState, MqttStore, MqttStoreSettings, OpenSession, Outcomes,
+    PersistentSessions, PreviewColumn, PreviewRow, Publisher, QueuedMessage, SessionCatalog, SessionLink,
+    SessionProgress, SessionTerms, TopicForm, is_device_api, is_thingsboard_topic,
 };
 pub use rule_state::{
-    AlarmCount, AlarmFilter, ChainSnapshot, ImportOptions, ImportedChain, ListedAlarm, NodeEdit, RuleState,
+    AlarmCount, AlarmFilter, AlertSupervisor, ChainChange, ChainEdit, ChainSnapshot, ImportOptions,
+    ImportedChain, ListedAlarm, ListedAlert, NewNode, NodeConnection, RuleState,
 };
 pub use streams::StreamSupervisor;
 pub use system_logs::{EventFilter, EventPage, Retry};

@@ -51,8 +51,8 @@ pub struct Services {
 }
 
 impl Services {
-    /// Creates the engine and the services. The caller runs [`Self::clean_up`], [`RejectedLog::keep_writing`] and a
-    /// [`crate::StreamSupervisor`].
+    /// Creates the engine and the services. The caller runs [`Self::clean_up`], [`RejectedLog::keep_writing`], a
+    /// [`crate::StreamSupervisor`] and a [`crate::AlertSupervisor`].
     ///
     /// # Errors
     /// As [`Engine::new`].

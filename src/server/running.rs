@@ -12,7 +12,7 @@ use node::cluster::{ClusterNode, ClusterSecret};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use routing::SystemClock;
-use services::{ServiceSettings, Services, StreamSupervisor};
+use services::{AlertSupervisor, ServiceSettings, Services, StreamSupervisor};
 use tokio::task::JoinHandle;
 use wal::disk::DescriptorCache;
 
@@ -37,6 +37,7 @@ pub(super) struct Server {
     serving: JoinHandle<Result<()>>,
     cleanup: JoinHandle<()>,
     streams: StreamSupervisor,
+    alerts: AlertSupervisor,
     executor: Option<Executor>,
 }
 
@@ -130,8 +131,19 @@ impl Server {
             );
         });
         let streams = StreamSupervisor::start(&services.engine);
-        let mut server =
-            Self { node, services, grpc, http, optional_ports, serving, cleanup, streams, executor: None };
+        let alerts = AlertSupervisor::start(&services.rules);
+        let mut server = Self {
+            node,
+            services,
+            grpc,
+            http,
+            optional_ports,
+            serving,
+            cleanup,
+            streams,
+            alerts,
+            executor: None,
+        };
         if config.roles.value == Roles::All {
             match executor::start(&server.services, &config.executor.settings) {
                 Ok(executor) => server.executor = Some(executor),
@@ -173,8 +185,8 @@ impl Server {
         &self.optional_ports
     }
 
-    /// Stops the executor and the streams, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then
-    /// flushes and closes the data.
+    /// Stops the executor, the streams and the alerts, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for
+    /// those in progress, then flushes and closes the data.
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
@@ -183,7 +195,7 @@ impl Server {
         if let Some(executor) = self.executor.take() {
             executor.stop().await;
         }
-        self.streams.stop().await;
+        tokio::join!(self.streams.stop(), self.alerts.stop());
         self.cleanup.abort();
         if let Some(cluster) = self.node.cluster() {
             cluster.hand_over().await;

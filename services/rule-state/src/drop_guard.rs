@@ -26,11 +26,13 @@ const HELD: Needed = Needed {
 };
 
 impl RuleState {
-    /// Fails if dropping `table`, or without one all of `database`, would delete active alarms or pending messages.
+    /// Fails if dropping `table`, or without one all of `database`, would delete active alarms, pending messages or
+    /// the state of alerts.
     #[inline(never)]
     pub fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if database == DATABASE {
+                self.check_no_alert_needs(table)?;
                 self.check_drop_of::<Alarms>(table, ALARMS).await?;
                 self.check_drop_of::<HeldMessages>(table, HELD).await?;
             }

@@ -11,7 +11,7 @@ use routing::{LeaderHandler, LeaderService};
 use crate::alarms::Alarms;
 use crate::held::HeldMessages;
 use crate::service::RuleState;
-use crate::state::{Header, Kind, Writer, malformed};
+use crate::state::{Header, Kind, Writer, encode, malformed};
 
 /// This node's writers of alarms and held messages. It answers calls until it is dropped.
 pub struct StateLeader {
@@ -38,6 +38,10 @@ impl LeaderHandler for StateLeader {
         match kind {
             Kind::Alarms => self.alarms.call(&self.rules, vgroup, attempt, operations).await,
             Kind::Held => self.held.call(&self.rules, vgroup, attempt, operations).await,
+            Kind::Alerts => {
+                self.rules.leaders.confirm(vgroup).await?;
+                encode(&*self.rules.alert_statuses.lock()).map(Bytes::from)
+            }
         }
     }
 }

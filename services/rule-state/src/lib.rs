@@ -1,5 +1,5 @@
-//! The server's side of the rule engine: the catalog of queues and chains, alarms, held messages, and the calls of
-//! nodes.
+//! The server's side of the rule engine: the catalog of queues and chains, alerts, alarms, held messages, and the calls
+//! of nodes.
 //!
 //! It runs no chain. Executors do that, and only the [`model::rules::ChainCompiler`] understands a chain's nodes.
 //!
@@ -7,11 +7,13 @@
 //!
 //! 1. `show`, `tables`, `catalog`, `calls`: SQL, the REST API and the calls of executors.
 //! 2. `leader`, `cleanup`, `drop_guard`: what concerns both state tables.
-//! 3. `alarms`, `held`, `data`: the two state tables, and the originators' tables.
-//! 4. `state`, `log`: the writer of a state table, and the writes to a queue.
-//! 5. `service`: the shared state.
+//! 3. `alerts`: their statements, and the tasks that turn their topics into alarms.
+//! 4. `alarms`, `held`, `data`: the two state tables, and the originators' tables.
+//! 5. `state`, `log`: the writer of a state table, and the writes to a queue.
+//! 6. `service`: the shared state.
 
 mod alarms;
+mod alerts;
 mod calls;
 mod catalog;
 mod cleanup;
@@ -26,7 +28,10 @@ mod state;
 mod tables;
 
 pub use alarms::{AlarmCount, AlarmFilter, ListedAlarm};
-pub use catalog::{ChainSnapshot, ImportOptions, ImportedChain, NodeEdit};
+pub use alerts::{AlertSupervisor, ListedAlert};
+pub use catalog::{
+    ChainChange, ChainEdit, ChainSnapshot, ImportOptions, ImportedChain, NewNode, NodeConnection,
+};
 pub use leader::StateLeader;
 pub use log::LogWrite;
 pub use service::RuleState;

@@ -1,8 +1,8 @@
 //! What the rule statements and the calls of nodes share on one node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 
 use engine::Engine;
@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use routing::Leaders;
 use routing::relay::MqttRelay;
 use row_writer::RowWriter;
+use serde::{Deserialize, Serialize};
 use system_logs::SystemLogs;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -35,6 +36,23 @@ pub struct RuleState {
     /// This node's changes of each state table. A task sends them from first use until this is dropped.
     pub(crate) alarm_changes: OnceLock<mpsc::Sender<QueuedChange>>,
     pub(crate) held_changes: OnceLock<mpsc::Sender<QueuedChange>>,
+    /// The alerts that run on this node, by id.
+    pub(crate) alert_statuses: Mutex<BTreeMap<i64, AlertStatus>>,
+    /// Rises when this node's writer of alarms clears one for a user or a chain. Alerts then check theirs again.
+    pub(crate) foreign_clears: AtomicU64,
+}
+
+/// What a running alert reports.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct AlertStatus {
+    /// Why it does not work.
+    pub failure: Option<String>,
+    /// What went wrong without stopping it.
+    pub warning: Option<String>,
+    /// The tables whose condition holds, but not yet for long enough.
+    pub pending: Option<u64>,
+    /// `None` until it has read every vgroup.
+    pub lag_ms: Option<u64>,
 }
 
 /// An encoded change of a state table, and who waits for its encoded answer.
@@ -76,6 +94,8 @@ impl RuleState {
             alarm_events: Outbox::default(),
             alarm_changes: OnceLock::new(),
             held_changes: OnceLock::new(),
+            alert_statuses: Mutex::default(),
+            foreign_clears: AtomicU64::new(0),
         })
     }
 

@@ -1,4 +1,4 @@
-//! SHOW for queues, rule chains and alarms.
+//! SHOW for queues, rule chains, alerts and alarms.
 
 use engine::service::Listing;
 use engine::{Outcome, Session, StatementContext};
@@ -12,7 +12,7 @@ use crate::service::RuleState;
 use crate::tables::RULES;
 
 impl RuleState {
-    /// Runs SHOW for queues, rule chains or alarms.
+    /// Runs SHOW for queues, rule chains, alerts or alarms.
     #[inline(never)]
     pub fn show<'a>(
         &'a self,
@@ -44,6 +44,8 @@ impl RuleState {
                 ShowRules::DeadLetters { queue, limit } => {
                     return self.logs.show_dead_letters(cx, events_of(&queue)?, limit).await;
                 }
+                ShowRules::Alerts { like } => (self.alert_rows(session).await?, like),
+                ShowRules::CreateAlert(name) => return self.show_create_alert(session, name),
                 ShowRules::Alarms(ShowAlarms { is_cleared, like, limit }) => {
                     return self.show_alarms(session, is_cleared, like, limit).await;
                 }

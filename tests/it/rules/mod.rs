@@ -3,6 +3,7 @@
 //! A [`Fixture`] has the super table `d.m (ts, v, site)` with ten tables, and the topic `readings` on it.
 
 mod alarms;
+mod alerts;
 mod catalog;
 mod cli;
 mod executors;

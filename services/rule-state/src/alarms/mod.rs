@@ -10,11 +10,12 @@ use std::ops::RangeInclusive;
 use engine::{Outcome, Session};
 use futures::future::BoxFuture;
 use mnode::Access;
-use model::rules::{ALARM_ACK, AlarmAction, Call, Reply, Request, Uuid};
+use model::rules::{ALARM_ACK, AlarmAction, AlarmCall, Call, Reply, Request, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
 
 pub use self::listing::{AlarmCount, AlarmFilter, ListedAlarm};
-use self::row::{ALARMS, NAME_BYTES_MAX, NS_PER_MS};
+pub(crate) use self::row::NS_PER_MS;
+use self::row::{ALARMS, NAME_BYTES_MAX};
 pub(crate) use self::table::Alarms;
 use self::table::{Answer, Mark, Operation};
 use crate::service::RuleState;
@@ -71,6 +72,25 @@ impl RuleState {
             }
             Ok(Reply::Alarm(Some(Box::new(state))))
         })
+    }
+
+    /// Raises or clears an alarm for the alert with the id `alert`, and sends an event if that changes it.
+    pub(crate) async fn alert_call(&self, database: i64, alert: i64, call: AlarmCall) -> Result<()> {
+        let is_raise = matches!(call.action, AlarmAction::Raise { .. });
+        let answer = self.on_state_table::<Alarms>(&Operation::Alert(database, call, alert)).await?;
+        if let Some(Answer { state, .. }) = answer.flatten().filter(|answer| answer.state.is_new == is_raise)
+        {
+            self.send_alarm_event(if is_raise { "ENTITY_CREATED" } else { ALARM_CLEAR }, &state.alarm, 0)
+                .await;
+        }
+        Ok(())
+    }
+
+    /// Waits for the changes of alarms that this node has sent, also for callers that have left.
+    pub(crate) async fn flush_alarm_changes(&self) -> Result<()> {
+        let nothing =
+            Operation::Mark { id: Uuid::default(), mark: Mark::Cleared, databases: Some(Vec::new()) };
+        self.on_state_table::<Alarms>(&nothing).await.map(drop)
     }
 
     /// SHOW ALARMS: those of the databases that the user may read, newest first.

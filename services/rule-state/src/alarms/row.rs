@@ -3,41 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, StringArray};
-use engine::service::SystemStable;
-use model::DataType::{BigInt, Timestamp, Varchar};
-use model::rules::{
-    ALARM_DETAILS_BYTES_MAX, ALARM_TYPE_BYTES_MAX, Alarm, EntityType, Originator, Severity, Uuid,
-};
+use model::rules::{Alarm, EntityType, Originator, Severity, Uuid};
+pub(super) use system_logs::{ALARM_NAME_BYTES_MAX as NAME_BYTES_MAX, ALARMS};
 
-use crate::state::{Cells, DATABASE, KEY_OFFSET_NS, TAG};
+use crate::state::{Cells, KEY_OFFSET_NS};
 
-pub(super) const NS_PER_MS: i64 = 1_000_000;
-/// The longest name of an originator, its database or its super table.
-pub(super) const NAME_BYTES_MAX: u16 = 1_024;
-
-pub(super) const ALARMS: SystemStable = SystemStable {
-    database: DATABASE,
-    name: "alarms",
-    columns: &[
-        ("row_key", Timestamp),
-        ("id", Varchar(36)),
-        ("db_name", Varchar(NAME_BYTES_MAX)),
-        ("originator", Varchar(NAME_BYTES_MAX)),
-        ("originator_type", Varchar(16)),
-        ("stable_name", Varchar(NAME_BYTES_MAX)),
-        ("type", Varchar(ALARM_TYPE_BYTES_MAX)),
-        ("severity", Varchar(16)),
-        ("status", Varchar(16)),
-        ("start_ts", Timestamp),
-        ("end_ts", Timestamp),
-        ("ack_ts", Timestamp),
-        ("clear_ts", Timestamp),
-        ("details", Varchar(ALARM_DETAILS_BYTES_MAX)),
-        ("db_id", BigInt),
-        ("cause", BigInt),
-    ],
-    tag: TAG,
-};
+pub(crate) const NS_PER_MS: i64 = 1_000_000;
 
 /// The columns that [`Row::read`] reads.
 pub(super) const COLUMNS: &str = "id, db_name, originator, originator_type, stable_name, `type`, severity, \

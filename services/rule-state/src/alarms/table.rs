@@ -1,10 +1,12 @@
 //! The leader's view of the alarms: an index of all active ones, and a cache of rows.
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 
 use arrow::array::ArrayRef;
 use async_trait::async_trait;
 use engine::service::SystemStable;
+use model::alert::Details;
 use model::rules::{Alarm, AlarmAction, AlarmCall, AlarmState, Uuid};
 use model::{Clock as _, Code, Error, Result, Value};
 use quick_cache::Weighter;
@@ -32,12 +34,15 @@ pub(crate) enum Operation {
     Call(i64, AlarmCall),
     /// A statement. Unless `databases` is `None`, an alarm outside them counts as missing.
     Mark { id: Uuid, mark: Mark, databases: Option<Vec<i64>> },
+    /// As `Call`, for the alert with the second id. It never updates an active alarm, and clears only its own. The details
+    /// of a `Clear` are the reading.
+    Alert(i64, AlarmCall, i64),
 }
 
 impl Operation {
     fn may_see(&self, row: &Row) -> bool {
         match self {
-            Self::Call(database, _) => row.database == *database,
+            Self::Call(database, _) | Self::Alert(database, ..) => row.database == *database,
             Self::Mark { id, databases, .. } => {
                 row.alarm.id == *id && databases.as_ref().is_none_or(|ids| ids.contains(&row.database))
             }
@@ -135,6 +140,21 @@ impl StateTable for Alarms {
                 let found = found.as_ref().filter(|row| operation.may_see(row));
                 (*database, self.answer(call, found.map(|row| row.alarm.clone()), now_ns)?)
             }
+            Operation::Alert(database, call, alert) => {
+                let active = found.as_ref().map(|row| &row.alarm).filter(|alarm| alarm.clear_ms.is_none());
+                let state = match (&call.action, active) {
+                    (AlarmAction::Raise { .. }, None) => self.answer(call, None, now_ns)?,
+                    (AlarmAction::Clear { details }, Some(alarm)) => {
+                        let Some(details) = with_clearing(alarm, *alert, details.as_deref()) else {
+                            return Ok(None);
+                        };
+                        let action = AlarmAction::Clear { details: Some(details) };
+                        self.answer(&AlarmCall { action, ..call.clone() }, Some(alarm.clone()), now_ns)?
+                    }
+                    _ => None,
+                };
+                (*database, state)
+            }
             Operation::Mark { mark, .. } => {
                 let Some(row) = found.clone().filter(|row| operation.may_see(row)) else {
                     return Ok(None);
@@ -146,6 +166,9 @@ impl StateTable for Alarms {
         let Some(state) = state else { return Ok(None) };
         let is_changed = found.is_none_or(|row| row.alarm != state.alarm);
         if is_changed {
+            if state.alarm.clear_ms.is_some() && !matches!(operation, Operation::Alert(..)) {
+                rules.foreign_clears.fetch_add(1, Ordering::Relaxed);
+            }
             let (key, row) = (key_of(state.alarm.id), Row { database, alarm: state.alarm.clone() });
             self.remember(key, row.clone());
             changes.push((key, row));
@@ -162,7 +185,7 @@ impl StateTable for Alarms {
     ) -> Result<Option<Answer>> {
         let (key, raised_by) = match &operation {
             Operation::Mark { id, .. } => (Some(key_of(*id)), None),
-            Operation::Call(database, call) => {
+            Operation::Call(database, call) | Operation::Alert(database, call, _) => {
                 let subject = subject(*database, call.originator.id(), &call.kind);
                 let cleared = self.cleared.peek(&subject).copied();
                 if matches!(call.action, AlarmAction::Raise { .. }) {
@@ -191,7 +214,7 @@ impl Alarms {
         match operation {
             Operation::Mark { id, .. }
             | Operation::Call(_, AlarmCall { action: AlarmAction::Get(id), .. }) => Some(key_of(*id)),
-            Operation::Call(database, call) => {
+            Operation::Call(database, call) | Operation::Alert(database, call, _) => {
                 let subject = subject(*database, call.originator.id(), &call.kind);
                 let repeated = || self.cleared.peek(&subject).filter(|(_, cause)| *cause == call.cause);
                 self.active.get(&subject).copied().or_else(|| Some(repeated()?.0))
@@ -241,6 +264,13 @@ impl Alarms {
         self.last_key = self.last_key.max(key);
         self.rows.insert(key, row);
     }
+}
+
+/// The details of `alarm` with the reading that clears it. `None` unless the alert has raised it.
+fn with_clearing(alarm: &Alarm, alert: i64, reading: Option<&str>) -> Option<String> {
+    let details = serde_json::from_str::<Details>(&alarm.details).ok().filter(|it| it.alert_id == alert)?;
+    let cleared_by = reading.and_then(|reading| serde_json::from_str(reading).ok()).unwrap_or_default();
+    serde_json::to_string(&Details { cleared_by: Some(cleared_by), ..details }).ok()
 }
 
 fn marked(alarm: Alarm, mark: Mark, now_ms: i64) -> Alarm {

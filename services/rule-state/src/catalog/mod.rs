@@ -1,5 +1,6 @@
 //! Statements and REST calls on queues and rule chains.
 
+mod chain_change;
 mod chains;
 mod entities;
 mod nodes;
@@ -8,7 +9,7 @@ mod properties;
 mod queues;
 mod retry;
 
-use engine::{Outcome, Session};
+use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
 use mnode::RuleChange;
 use model::rules::MAIN;
@@ -17,19 +18,21 @@ use query::ast::{AlterQueue, IntegrationSetting, RuleStatement};
 use routing::MetadataChange;
 use serde_json::{Map, Value};
 
+pub use self::chain_change::{ChainChange, NewNode, NodeConnection};
 pub use self::chains::{ImportOptions, ImportedChain};
-pub use self::nodes::{ChainSnapshot, NodeEdit};
+pub use self::nodes::{ChainEdit, ChainSnapshot};
 pub(crate) use self::properties::to_properties;
 use crate::service::RuleState;
 
 type Object = Map<String, Value>;
 
 impl RuleState {
-    /// Runs a statement that changes a queue, a rule chain or an alarm.
+    /// Runs a statement that changes a queue, a rule chain, an alert or an alarm.
     #[inline(never)]
     pub fn execute<'a>(
         &'a self,
         session: &'a Session,
+        cx: &'a StatementContext,
         statement: RuleStatement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
@@ -66,6 +69,12 @@ impl RuleState {
                 },
                 RuleStatement::RetryDeadLetters { queue } => {
                     Some(self.retry_dead_letters(session, &queue).await?.to_string())
+                }
+                RuleStatement::CreateAlert(create) => {
+                    Box::pin(self.create_alert(session, cx, &create)).await?
+                }
+                RuleStatement::DropAlert { if_exists, name } => {
+                    Box::pin(self.drop_alert(session, &name, if_exists)).await.map(|()| None)?
                 }
                 RuleStatement::AckAlarm(id) => return self.ack_alarm(session, id).await,
                 RuleStatement::ClearAlarm(id) => return self.clear_alarm(session, id).await,

@@ -39,7 +39,7 @@ impl RuleState {
 
     async fn queue_change<T: StateTable>(&self, operation: Vec<u8>) -> Result<Vec<u8>> {
         let queue = match T::KIND {
-            Kind::Alarms => &self.alarm_changes,
+            Kind::Alarms | Kind::Alerts => &self.alarm_changes,
             Kind::Held => &self.held_changes,
         };
         let queue = queue.get_or_init(|| {

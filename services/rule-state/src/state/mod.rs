@@ -76,19 +76,14 @@ pub(crate) type Changes<T> = Vec<(i64, <T as StateTable>::Row)>;
 pub(crate) enum Kind {
     Alarms,
     Held,
+    /// No table: it asks the leader of the alarms for the status of the alerts.
+    Alerts,
 }
 
 impl RuleState {
     /// Creates the table's database and super table, unless they exist.
     pub(crate) async fn ensure_state_table<T: StateTable>(&self) -> Result<()> {
-        if T::STABLE.find(&self.engine.metadata())?.is_none() {
-            let _turn = self.engine.ddl_turn(DATABASE).await;
-            if T::STABLE.find(&self.engine.metadata())?.is_none() {
-                self.logs.ensure_event_tables().await?;
-                self.engine.run_as_system(&T::STABLE.create_statement()).await?;
-            }
-        }
-        Ok(())
+        self.logs.ensure_executor_stable(&T::STABLE).await
     }
 }
 
@@ -97,7 +92,7 @@ fn locate<T: StateTable>(rules: &RuleState) -> Result<CheckedStable> {
     T::STABLE.find(&rules.engine.metadata())?.ok_or_else(dropped)
 }
 
-fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
+pub(crate) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
     postcard::to_stdvec(value).map_err(Error::internal)
 }
 

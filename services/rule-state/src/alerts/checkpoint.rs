@@ -1,0 +1,100 @@
+//! The stored state of an alert: one child table of `_executor.alert_state`, which each checkpoint overwrites.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, BinaryArray, Int64Array, StringArray};
+use engine::service::SystemStable;
+use model::DataType::{BigInt, Timestamp, Varbinary};
+use model::{Clock as _, Error, Result, Value, Version, VgroupId, Zone};
+use query::ast::ObjectName;
+use query::binding::Binding;
+use serde::{Deserialize, Serialize};
+
+use super::machine::Table;
+use crate::service::RuleState;
+use crate::state::{DATABASE, KEY_OFFSET_NS, TAG};
+
+/// A change to [`Checkpoint`] or to a type in it needs a new one.
+const FORMAT: u8 = 1;
+const CHUNK_BYTES: u16 = 60_000;
+
+/// The tag is the alert's id. The rows with the `saved_ns` of the first one are the chunks of the last checkpoint.
+pub(super) const STATE: SystemStable = SystemStable {
+    database: DATABASE,
+    name: "alert_state",
+    columns: &[("row_key", Timestamp), ("saved_ns", BigInt), ("chunk", Varbinary(CHUNK_BYTES))],
+    tag: TAG,
+};
+
+/// `T` is [`Table`] or a reference to one.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Checkpoint<T = Table> {
+    /// The next version to read in each vgroup.
+    pub offsets: BTreeMap<VgroupId, Version>,
+    /// The alarms that were cleared before this time were caused by rows before `offsets`.
+    pub settled_ns: i64,
+    pub tables: Vec<T>,
+}
+
+impl<T: Serialize> Checkpoint<T> {
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        postcard::to_extend(self, vec![FORMAT]).map_err(Error::internal)
+    }
+}
+
+impl RuleState {
+    /// Stores an encoded checkpoint in one write.
+    pub(super) async fn save_checkpoint(&self, alert: i64, bytes: &[u8]) -> Result<()> {
+        let chunks = bytes.chunks(CHUNK_BYTES.into());
+        let rows = chunks.len();
+        let repeat = |value: i64| -> ArrayRef { Arc::new(Int64Array::from(vec![value; rows])) };
+        let arrays: Vec<ArrayRef> = vec![
+            Arc::new(StringArray::from(vec![child_table(alert); rows])),
+            repeat(alert),
+            Arc::new(Int64Array::from(Vec::from_iter((KEY_OFFSET_NS..).take(rows)))),
+            repeat(self.engine.clock().now_ns()),
+            Arc::new(BinaryArray::from_iter_values(chunks)),
+        ];
+        let names = ["tbname", TAG.0, "row_key", "saved_ns", "chunk"].map(str::to_owned).to_vec();
+        let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
+        let table = ObjectName::new(Some(DATABASE), STATE.name);
+        self.engine.insert_arrays(&session, &cx, table, Some(names), Binding::new(arrays)?).await.map(drop)
+    }
+
+    /// `None` if there is none that can be decoded.
+    pub(super) async fn load_checkpoint(&self, alert: i64) -> Result<Option<Checkpoint>> {
+        let (mut first_ns, mut bytes) = (None, Vec::new());
+        let sql = "SELECT saved_ns, chunk FROM alert_state WHERE part = ? ORDER BY row_key";
+        self.read_state_rows(sql, vec![Value::Int(alert)], |mut cells| {
+            let saved_ns = cells.integer();
+            if *first_ns.get_or_insert(saved_ns) == saved_ns {
+                bytes.extend_from_slice(cells.bytes().unwrap_or_default());
+            }
+            Ok(())
+        })
+        .await?;
+        Ok(bytes.strip_prefix(&[FORMAT]).and_then(|bytes| postcard::from_bytes(bytes).ok()))
+    }
+
+    /// The alerts whose last checkpoint is from before `time_ns`.
+    pub(super) async fn checkpoints_before(&self, time_ns: i64) -> Result<Vec<i64>> {
+        let mut alerts = Vec::new();
+        let sql = "SELECT part, MAX(saved_ns) FROM alert_state GROUP BY part";
+        self.read_state_rows(sql, Vec::new(), |mut cells| {
+            let (alert, saved_ns) = (cells.integer(), cells.integer());
+            alerts.extend(alert.filter(|_| saved_ns < Some(time_ns)));
+            Ok(())
+        })
+        .await?;
+        Ok(alerts)
+    }
+
+    pub(super) async fn drop_checkpoint(&self, alert: i64) -> Result<()> {
+        self.engine.run_as_system(&format!("DROP TABLE IF EXISTS {DATABASE}.{}", child_table(alert))).await
+    }
+}
+
+fn child_table(alert: i64) -> String {
+    format!("{}_{alert:x}", STATE.name)
+}

@@ -1,0 +1,200 @@
+use std::collections::BTreeMap;
+
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::*;
+
+const SECOND: i64 = 1_000_000_000;
+
+/// A machine whose timestamps are in milliseconds, with the table `t`. Times are given in seconds.
+struct Driver {
+    machine: Machine,
+    version: u64,
+}
+
+impl Driver {
+    fn new(is_no_data: bool, duration: i64) -> Self {
+        let rule = Rule { is_no_data, duration_ns: duration * SECOND, precision: Precision::Ms };
+        Self { machine: Machine::new(rule, Vec::new(), Vec::new(), 0), version: 0 }
+    }
+
+    fn row(&mut self, ts: i64, received: i64) -> Row<'static> {
+        self.version += 1;
+        let position = Position::new(Version(self.version), 0);
+        Row { table: "t", ticks: ts * 1_000, position, received_ns: received * SECOND }
+    }
+
+    /// `+` for each raised alarm, and `-` for each cleared one.
+    fn changes(&mut self) -> String {
+        self.machine
+            .take_transitions()
+            .iter()
+            .map(|it| if it.start_ms.is_some() { '+' } else { '-' })
+            .collect()
+    }
+
+    fn read(&mut self, ts: i64, received: i64, holds: bool) -> String {
+        let row = self.row(ts, received);
+        self.machine.read(row, holds, &String::new);
+        self.changes()
+    }
+
+    fn hear(&mut self, received: i64) -> String {
+        let row = self.row(received, received);
+        self.machine.hear(row);
+        self.changes()
+    }
+
+    fn expire(&mut self, now: i64) -> String {
+        self.machine.expire(now * SECOND);
+        self.changes()
+    }
+}
+
+#[test]
+fn only_a_change_of_the_newest_verdict_changes_the_alarm() {
+    let mut d = Driver::new(false, 0);
+    let rows = [(1, false), (2, true), (3, true), (2, false), (3, false), (1, true)];
+    assert_eq!(rows.map(|(ts, holds)| d.read(ts, 9, holds)), ["", "+", "", "", "-", ""]);
+
+    d.machine.delete(Some("t"), &(3_000..=3_000));
+    assert_eq!(d.read(1, 9, true), "+", "the newer row was deleted");
+    d.machine.set_foreign_clears(1);
+    assert_eq!([d.read(4, 9, true), d.read(5, 9, true)], ["+", ""], "it may have been cleared by hand");
+}
+
+#[test]
+fn a_timestamp_in_the_far_future_does_not_hide_current_rows() {
+    let mut d = Driver::new(false, 0);
+    assert_eq!(
+        [d.read(1_000_000, 5_000, true), d.read(1, 5_001, false), d.read(5_002, 5_002, false)],
+        ["+", "", "-"]
+    );
+}
+
+#[test]
+fn a_duration_passes_on_the_clock_or_between_true_rows() {
+    let mut d = Driver::new(false, 10);
+    assert_eq!([d.read(0, 0, true), d.read(9, 9, false), d.expire(50)], ["", "", ""]);
+    assert_eq!((d.read(50, 50, true), d.expire(59), d.machine.pending()), (String::new(), String::new(), 1));
+    assert_eq!([d.expire(60), d.read(61, 61, false)], ["+", "-"]);
+    assert_eq!([d.read(62, 100, true), d.read(72, 100, true), d.read(73, 100, false)], ["", "+", "-"]);
+    assert_eq!(
+        [d.read(110, 110, true), d.read(125, 125, false)],
+        ["", "+-"],
+        "a backlog gives the same alarms"
+    );
+}
+
+#[test]
+fn silence_counts_from_the_last_row_or_outage() {
+    let mut d = Driver::new(true, 10);
+    d.machine.add("t", 0);
+    assert_eq!([d.expire(9), d.expire(10), d.expire(99), d.hear(100), d.hear(105)], ["", "+", "", "-", ""]);
+    assert_eq!(d.expire(114), "");
+    d.machine.resume(200 * SECOND);
+    assert_eq!([d.expire(209), d.expire(210)], ["", "+"]);
+    d.machine.drop_table("t", Position::new(Version(9), 0), 211 * SECOND);
+    assert_eq!((d.changes(), d.machine.next_timer_ns()), ("-".to_owned(), None));
+}
+
+#[test]
+fn a_restart_does_not_raise_what_a_user_has_cleared() {
+    for is_no_data in [false, true] {
+        let mut d = Driver::new(is_no_data, 10);
+        let alarms = vec![("t".to_owned(), LastAlarm::ClearedByOther(20 * SECOND))];
+        d.machine = Machine::new(d.machine.shared.rule, Vec::new(), alarms, 30 * SECOND);
+        let replayed = if is_no_data { d.hear(1) } else { d.read(1, 1, true) };
+        assert_eq!([replayed, d.expire(99)], ["", ""]);
+        assert_eq!(if is_no_data { d.hear(100) + &d.expire(110) } else { d.read(100, 100, true) }, "+");
+    }
+}
+
+/// One WAL record: a row with its timestamp and verdict, or else DROP TABLE.
+type Record = (&'static str, Option<(i64, bool)>);
+
+/// The alarms, and for each table the start of each one raised and `None` for each one cleared.
+#[derive(Default)]
+struct Alarms {
+    last: BTreeMap<String, LastAlarm>,
+    history: BTreeMap<String, Vec<Option<i64>>>,
+}
+
+impl Alarms {
+    fn apply(&mut self, transitions: impl IntoIterator<Item = Transition>) {
+        for Transition { table, position, start_ms, .. } in transitions {
+            if start_ms.is_some() != matches!(self.last.get(&*table), Some(LastAlarm::Active(_))) {
+                let last = if start_ms.is_some() {
+                    LastAlarm::Active(position)
+                } else {
+                    LastAlarm::Cleared(position)
+                };
+                self.last.insert(table.to_string(), last);
+                self.history.entry(table.to_string()).or_default().push(start_ms);
+            }
+        }
+    }
+}
+
+/// Record `n` is received at second `n`. A crash loses the state since the checkpoint and some transitions.
+fn run(rule: Rule, log: &[Record], crashes: f64, rng: &mut StdRng) -> BTreeMap<String, Vec<Option<i64>>> {
+    let (mut alarms, mut checkpoint) =
+        (Alarms::default(), (0, postcard::to_stdvec(&Vec::<Table>::new()).unwrap()));
+    'restart: loop {
+        let tables = postcard::from_bytes(&checkpoint.1).unwrap();
+        let mut machine = Machine::new(rule, tables, Vec::from_iter(alarms.last.clone()), 0);
+        for (index, (table, row)) in log.iter().enumerate().skip(checkpoint.0) {
+            let (position, received_ns) =
+                (Position::new(Version(index as u64 + 1), 0), index as i64 * SECOND);
+            match *row {
+                Some((ticks, holds)) => {
+                    machine.read(Row { table, ticks, position, received_ns }, holds, &String::new)
+                }
+                None => {
+                    machine.expire(received_ns);
+                    machine.drop_table(table, position, received_ns);
+                }
+            }
+            if rng.random_bool(0.5) {
+                machine.expire(received_ns);
+            }
+            let transitions = machine.take_transitions();
+            if rng.random_bool(crashes) {
+                let applied = rng.random_range(0..=transitions.len());
+                alarms.apply(transitions.into_iter().take(applied));
+                continue 'restart;
+            }
+            alarms.apply(transitions);
+            if rng.random_bool(0.1) {
+                checkpoint = (index + 1, postcard::to_stdvec(&Vec::from_iter(machine.tables())).unwrap());
+            }
+        }
+        machine.expire(i64::MAX);
+        alarms.apply(machine.take_transitions());
+        return alarms.history;
+    }
+}
+
+#[test]
+fn crashes_neither_repeat_nor_lose_an_alarm() {
+    for seed in 0..200 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let duration_ns = rng.random_range(0..3_i64) * 4 * SECOND;
+        let rule = Rule { is_no_data: false, duration_ns, precision: Precision::Ms };
+        let log = Vec::from_iter((0..300).map(|second: i64| {
+            let row = (second * 1_000 - rng.random_range(0..5_000_i64), rng.random_bool(0.6));
+            (["a", "b", "c"][rng.random_range(0..3)], rng.random_bool(0.97).then_some(row))
+        }));
+        let expected = run(rule, &log, 0.0, &mut rng);
+        assert!(expected.values().map(Vec::len).sum::<usize>() > 4, "seed={seed}");
+        assert_eq!(run(rule, &log, 0.05, &mut rng), expected, "seed={seed}");
+    }
+}
+
+#[test]
+fn golden_bytes() {
+    let phase = Phase::Waiting { since_ns: 1, ticks: 2, values: "{}".into() };
+    let table = Table { position: Position(5), phase, ..Table::new("t", Some(3)) };
+    assert_eq!(postcard::to_stdvec(&table).unwrap(), b"\x01t\x01\x06\x05\x01\x02\x04\x02{}");
+}

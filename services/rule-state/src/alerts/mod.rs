@@ -1,0 +1,22 @@
+//! Alerts. Each is a topic that gives the verdict of its condition on every row, and a task that turns the verdicts into
+//! alarms. The tasks run on the node that writes the alarms.
+//!
+//! The layers, from the top:
+//! - `statement` and `listing` are the SQL statements.
+//! - `supervisor` starts and stops the tasks, and `run` is the task of one alert.
+//! - `feed` reads its table's vgroups, `checkpoint` stores its state, and `raising` reads and changes its alarms.
+//! - `machine` decides what to raise and clear. It is synchronous.
+//! - `definition` reads an alert from the catalog.
+
+mod checkpoint;
+mod definition;
+mod feed;
+mod listing;
+mod machine;
+mod raising;
+mod run;
+mod statement;
+mod supervisor;
+
+pub use self::listing::ListedAlert;
+pub use self::supervisor::AlertSupervisor;

@@ -1,0 +1,197 @@
+//! Alerts: their alarms and notifications, through restarts and failovers.
+
+use model::Code;
+use serde_json::json;
+
+use super::{Fixture, Session};
+use crate::integrations::receiver::Receiver;
+use crate::support::{Cluster, connect, number, wait_for};
+
+impl Session {
+    /// Writes rows to one table in one statement. Each is a second and a value.
+    async fn report(&self, table: i64, rows: &[(i64, &str)]) {
+        let row =
+            |(second, v): &(i64, &str)| format!("({}, {v}, 'north')", 1_700_000_000_000 + second * 1_000);
+        let rows = String::from_iter(rows.iter().map(row));
+        self.run(&format!("INSERT INTO d.t{table} USING d.m TAGS ({table}) VALUES {rows}")).await;
+    }
+
+    /// Waits for these alarms of an alert, by table and then age. `+` is active, and `-` is cleared.
+    async fn await_history(&self, alert: &str, expected: &str) {
+        let sql = format!(
+            "SELECT CONCAT(originator, CASE WHEN clear_ts IS NULL THEN '+' ELSE '-' END) AS alarm \
+             FROM _executor.alarms WHERE `type` = '{alert}' ORDER BY originator, row_key"
+        );
+        wait_for(&format!("{alert} has the alarms {expected}"), || async {
+            self.column::<String>(&sql, "alarm").await.join(" ") == expected
+        })
+        .await;
+    }
+
+    async fn await_alert(&self, alert: &str, state: &str) {
+        let sql = format!("SHOW ALERTS LIKE '{alert}'");
+        wait_for(&format!("{alert} is {state}"), || async {
+            self.column::<String>(&sql, "state").await == [state]
+        })
+        .await;
+    }
+
+    async fn use_one_partition(&self) {
+        self.run("ALTER QUEUE Main SET ('partitions' = 1)").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_condition_raises_clears_and_notifies() {
+    let (f, receiver, other) = (Fixture::start().await, Receiver::start(), Receiver::start());
+    f.use_one_partition().await;
+    for (name, url) in [("hook", receiver.url()), ("other", other.url())] {
+        f.run(&format!("CREATE INTEGRATION {name} TYPE HTTP FROM ALERTS WITH ('restEndpointUrl' = '{url}')"))
+            .await;
+    }
+    f.report(1, &[(5, "20")]).await;
+    f.run("CREATE ALERT hot ON d.m WHEN NOT (v <= 50) AND g >= 0 SEVERITY critical NOTIFY hook").await;
+    f.run("CREATE ALERT one ON d.t2 WHEN v > 50 NOTIFY other").await;
+    assert_eq!(f.column::<String>("SHOW TOPICS", "topic_name").await, ["readings"]);
+
+    // A late row and a NULL change nothing. The table t10 is new.
+    f.report(1, &[(4, "99"), (6, "NULL")]).await;
+    f.report(10, &[(1, "60"), (2, "40"), (3, "70"), (4, "NULL"), (5, "80")]).await;
+    f.await_history("hot", "t10- t10+").await;
+
+    let id = f.column::<String>("SHOW ALARMS ACTIVE", "id").await.remove(0);
+    f.run(&format!("ACK ALARM '{id}'")).await;
+    f.run(&format!("CLEAR ALARM '{id}'")).await;
+    f.report(10, &[(6, "90")]).await;
+    f.await_history("hot", "t10- t10- t10+").await;
+    f.run("DROP TABLE d.t10").await;
+    f.await_history("hot", "t10- t10- t10-").await;
+
+    wait_for("every change is delivered", || async { receiver.accepted().len() >= 6 }).await;
+    let rows = Vec::from_iter(receiver.accepted().into_iter().map(|request| request.body["row"].clone()));
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["status"])), ["RAISED", "CLEARED"].repeat(3));
+    assert_eq!(rows[0]["text"], "CRITICAL: hot on d.t10: NOT (v <= 50) AND g >= 0 (v = 60)");
+    assert_eq!(rows[0]["reading"], json!({"ts": "2023-11-14T22:13:21.000Z", "v": 60}));
+    assert_eq!(
+        (&rows[1]["text"], &rows[1]["tags"]),
+        (&json!("CLEARED: hot on d.t10 (v = 40)"), &json!({"g": 10}))
+    );
+
+    f.report(2, &[(1, "60")]).await;
+    f.await_history("one", "t2+").await;
+    f.await_history("hot", "t10- t10- t10- t2+").await;
+    assert!(f.error("DROP INTEGRATION hook").await.message().contains("hot"));
+    f.run("DROP ALERT one").await;
+    f.await_history("one", "t2-").await;
+    wait_for("the drop is delivered", || async { other.accepted().len() >= 2 }).await;
+    assert!(other.accepted().iter().all(|request| request.body["row"]["alert"] == "one"));
+    f.run("DROP INTEGRATION other").await;
+
+    // The rows of this write have different columns.
+    f.run("INSERT INTO d.t3 (ts, v) VALUES (NOW, 1) (NOW + 2s, 1) d.t3 VALUES (NOW + 1s, 60, 'x')").await;
+    f.await_history("hot", "t10- t10- t10- t2+ t3-").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_alert_says_why_it_cannot_be_created_or_run() {
+    let f = Fixture::start().await;
+    f.use_one_partition().await;
+    f.run("CREATE INTEGRATION plain TYPE HTTP FROM TOPIC readings DISABLED WITH ('restEndpointUrl' = 'http://127.0.0.1:1')")
+        .await;
+    f.run("CREATE TABLE d.n (ts TIMESTAMP, v INT, w INT)").await;
+    f.run("CREATE USER u PASS 'Secret_123'").await;
+    f.run("GRANT READ ON d.* TO u").await;
+    let options = client::ConnectOptions {
+        host: f.server.address().to_owned(),
+        user: "u".into(),
+        password: "Secret_123".into(),
+        ..client::ConnectOptions::default()
+    };
+    let user = Session(client::Connection::connect(options).await.unwrap());
+    user.run("CREATE ALERT a ON d.n WHEN v > 5").await;
+    for (sql, code) in [
+        ("CREATE ALERT a ON d.m WHEN v > 5", Code::RuleExists),
+        ("CREATE ALERT b ON d.m WHEN AVG(v) > 5", Code::InvalidTopicQuery),
+        ("CREATE ALERT b ON d.m WHEN v > 5 NOTIFY nobody", Code::IntegrationNotExist),
+        ("CREATE ALERT b ON d.m WHEN v > 5 NOTIFY plain", Code::IntegrationConfig),
+        ("CREATE TOPIC `_alert.b` AS STABLE d.m", Code::InvalidIdentifier),
+        ("DROP ALERT b", Code::RuleNotExist),
+        ("DROP DATABASE _executor", Code::RuleExists),
+    ] {
+        assert_eq!(f.error(sql).await.code(), code, "{sql}");
+    }
+
+    f.run("REVOKE READ ON d.* FROM u").await;
+    f.await_alert("a", "Paused").await;
+    f.run("INSERT INTO d.n VALUES (NOW, 6, 0)").await;
+    f.run("GRANT READ ON d.* TO u").await;
+    f.await_history("a", "n+").await;
+    f.run("DROP USER u").await;
+    f.await_alert("a", "Paused").await;
+
+    let sql = f.column::<String>("SHOW CREATE ALERT a", "create_sql").await.remove(0);
+    f.run(&sql.replace("CREATE", "CREATE OR REPLACE")).await;
+    f.await_alert("a", "Active").await;
+    f.run("INSERT INTO d.n VALUES (NOW + 1s, 7, 0)").await;
+    f.await_history("a", "n- n+").await;
+    f.run(&sql.replace("CREATE", "CREATE OR REPLACE")).await;
+    f.await_history("a", "n- n+").await;
+    f.run("ALTER TABLE d.n DROP COLUMN v").await;
+    f.await_alert("a", "Failed").await;
+    f.run("DROP TABLE d.n").await;
+    f.await_history("a", "n- n-").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn durations_and_alarms_survive_a_crash_and_a_restart() {
+    let mut f = Fixture::start().await;
+    f.use_one_partition().await;
+    f.run("CREATE STABLE d.q (ts TIMESTAMP, v INT) TAGS (g INT)").await;
+    f.run("CREATE TABLE d.q0 USING d.q TAGS (0)").await;
+    f.run("CREATE ALERT hot ON d.m WHEN v > 50").await;
+    f.run("CREATE ALERT held ON d.m WHEN v > 50 FOR 2s").await;
+    f.run("CREATE ALERT silent ON d.q WHEN NO DATA FOR 1s").await;
+    f.run("CREATE TABLE d.q1 USING d.q TAGS (1)").await;
+    f.await_history("silent", "q0+ q1+").await;
+    f.report(0, &[(0, "60"), (1, "40"), (2, "70")]).await;
+    f.await_history("hot", "t0- t0+").await;
+
+    f.server.kill();
+    f.server.start_again();
+    f.session = Session(connect(&f.server).await);
+    f.await_history("held", "t0+").await;
+    f.run("INSERT INTO d.q0 VALUES (NOW, 1)").await;
+    f.run("DROP TABLE d.q1").await;
+    f.await_history("silent", "q0- q0+ q1-").await;
+
+    f.server.terminate();
+    f.server.start_again();
+    f.session = Session(connect(&f.server).await);
+    f.report(0, &[(1, "30"), (3, "80"), (4, "30")]).await;
+    f.await_history("held", "t0-").await;
+    f.await_history("hot", "t0- t0-").await;
+    f.await_history("silent", "q0- q0+ q1-").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_alert_follows_a_split_and_a_failover() {
+    let mut cluster = Cluster::start().await;
+    let session = Session(cluster.connect().await);
+    session.prepare("VGROUPS 1 REPLICA 3").await;
+    session.use_one_partition().await;
+    session.run("CREATE ALERT hot ON d.m WHEN v > 50").await;
+    session.report(0, &[(0, "60"), (1, "40"), (2, "70")]).await;
+    let vgroup_of =
+        |name: &str| format!("SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = '{name}'");
+    session.run(&format!("SPLIT VGROUP {}", number(&session.0, &vgroup_of("d")).await)).await;
+    session.report(1, &[(0, "60")]).await;
+    session.await_history("hot", "t0- t0+ t1+").await;
+
+    let leader = cluster.leader(number(&session.0, &vgroup_of("_executor")).await as u32).await;
+    cluster.kill(leader);
+    let session = Session(cluster.connect_to(cluster.up()[0]).await);
+    session.report(0, &[(3, "40")]).await;
+    session.report(2, &[(0, "60")]).await;
+    session.await_history("hot", "t0- t0- t1+ t2+").await;
+    session.await_alert("hot", "Active").await;
+}
