@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use metrics::{counter, gauge};
+use services::MqttConnection;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::hub::{Registration, Successor};
@@ -38,6 +39,7 @@ impl Connection {
     /// Serves the client until the connection ends, and then publishes its will.
     pub async fn run(mut self: Box<Self>) {
         gauge!("tidemark_mqtt_connections").increment(1);
+        let listed = self.state.mqtt.list_connection(self.description());
         let mut timer = pin!(sleep(Duration::ZERO));
         let end = loop {
             let request = match poll_fn(|cx| self.poll_request(cx, timer.as_mut())).await {
@@ -50,7 +52,23 @@ impl Connection {
             self.writes = writes;
         };
         gauge!("tidemark_mqtt_connections").decrement(1);
+        drop(listed);
         Box::pin(self.finish(end)).await;
+    }
+
+    fn description(&self) -> MqttConnection {
+        MqttConnection {
+            client_id: Arc::clone(&self.registration.key.id),
+            publisher: Arc::clone(&self.peer.publisher),
+            address: self.peer.address,
+            protocol: match self.session.output.version {
+                Version::V31 => "3.1",
+                Version::V311 => "3.1.1",
+                Version::V5 => "5",
+            },
+            is_persistent: self.persistent.is_some(),
+            connected_ns: self.state.now().ns,
+        }
     }
 
     /// Does all that is possible without waiting, until there is a request or the session has finished.

@@ -10,11 +10,12 @@ use crate::mapping::{definition_of, time_rules};
 /// Besides headers. A produced record has no offset, and its partition is always 0.
 const PRODUCER_VARIABLES: [&str; 5] = ["topic", "key", "timestamp", "partition", "clientId"];
 
-/// Checks a mapping of the MQTT listener against its `database`. `zone` is the server's.
+/// Checks a mapping of the MQTT listener against its `database`, which is `None` before it is created. `zone` is the
+/// server's.
 ///
 /// # Errors
 /// [`Code::MqttDefinition`].
-pub fn check_listener_mapping(mapping: &MqttMapping, database: &Database, zone: Zone) -> Result<()> {
+pub fn check_listener_mapping(mapping: &MqttMapping, database: Option<&Database>, zone: Zone) -> Result<()> {
     check(Code::MqttDefinition, Some(&definition_of(mapping)), &mapping.options, database, zone)
 }
 
@@ -24,7 +25,7 @@ pub fn check_listener_mapping(mapping: &MqttMapping, database: &Database, zone: 
 /// [`Code::IntegrationConfig`].
 pub fn check_source(inbound: &Inbound, database: &Database, zone: Zone) -> Result<()> {
     check_source_database(&inbound.database)?;
-    check(Code::IntegrationConfig, inbound.mapping.as_ref(), &inbound.options, database, zone)
+    check(Code::IntegrationConfig, inbound.mapping.as_ref(), &inbound.options, Some(database), zone)
 }
 
 /// Checks a mapping for Kafka producers against its `database`. `zone` is the server's.
@@ -44,7 +45,7 @@ pub fn check_producer_mapping(stored: &KafkaMapping, database: &Database, zone: 
             ));
         }
     }
-    check(code, stored.mapping.as_ref(), &stored.options, database, zone)
+    check(code, stored.mapping.as_ref(), &stored.options, Some(database), zone)
 }
 
 pub(crate) fn check_source_database(name: &str) -> Result<()> {
@@ -63,7 +64,7 @@ fn check(
     code: Code,
     mapping: Option<&Mapping>,
     options: &[(String, String)],
-    database: &Database,
+    database: Option<&Database>,
     zone: Zone,
 ) -> Result<()> {
     time_rules(options, zone).map_err(|error| Error::with(code, error.message()).hint(error.help()))?;
@@ -74,12 +75,12 @@ fn check(
 }
 
 /// Refuses a fixed name that no child table can have.
-fn check_table(code: Code, database: &Database, mapping: &Mapping) -> Result<()> {
+fn check_table(code: Code, database: Option<&Database>, mapping: &Mapping) -> Result<()> {
     let pieces = template::parse(&mapping.table).unwrap_or_default();
     let [Piece::Literal(name)] = pieces.as_slice() else { return Ok(()) };
-    let owner = if *name == mapping.stable || database.stables.contains_key(name) {
+    let owner = if *name == mapping.stable || database.is_some_and(|it| it.stables.contains_key(name)) {
         "a super table"
-    } else if database.check_no_view(name).is_err() {
+    } else if database.is_some_and(|it| it.check_no_view(name).is_err()) {
         "a view"
     } else {
         return Ok(());
@@ -94,7 +95,7 @@ fn check_table(code: Code, database: &Database, mapping: &Mapping) -> Result<()>
 /// With `code`, for the first that is.
 pub fn check_roles(
     code: Code,
-    database: &Database,
+    database: Option<&Database>,
     stable: &str,
     tags: &[(String, String)],
     columns: &[(String, String)],
@@ -103,7 +104,7 @@ pub fn check_roles(
         Err(Error::with(code, format_args!("{name} is a {role} of the super table"))
             .hint("DESCRIBE lists its columns and tags"))
     };
-    let schema = database.stables.get(stable).map(|stable| &stable.schema);
+    let schema = database.and_then(|database| database.stables.get(stable)).map(|stable| &stable.schema);
     // A super table that the store creates starts with the column `ts`.
     let is_column = |name: &str| schema.map_or(name == "ts", |schema| schema.column(name).is_some());
     if let Some((name, _)) = tags.iter().find(|(name, _)| is_column(name)) {

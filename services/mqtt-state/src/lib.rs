@@ -7,12 +7,14 @@
 //!
 //! 1. `members`, `catalog`: statements, authentication and authorization.
 //! 2. `service`: the shared state.
-//! 3. `store`: turns messages into rows.
-//! 4. `sessions`: the queues of persistent sessions.
-//! 5. `session_catalog`: the persistent sessions and their subscriptions, as the mnode stores them.
-//! 6. `groups`, `trie`, `device_api`, `settings`: parts without I/O.
+//! 3. `connections`: the clients of this node.
+//! 4. `store`: turns messages into rows.
+//! 5. `sessions`: the queues of persistent sessions.
+//! 6. `session_catalog`: the persistent sessions and their subscriptions, as the mnode stores them.
+//! 7. `groups`, `trie`, `device_api`, `settings`: parts without I/O.
 
 mod catalog;
+mod connections;
 mod device_api;
 mod groups;
 mod members;
@@ -23,7 +25,8 @@ mod settings;
 mod store;
 mod trie;
 
-pub use catalog::{MqttClient, MqttLogin};
+pub use catalog::{MappingStatus, MqttClient, MqttLogin};
+pub use connections::{ListedConnection, MqttConnection};
 pub use device_api::{
     ATTRIBUTE_TOPICS, ApiRequest, GATEWAY_ATTRIBUTES, GATEWAY_RPC, TopicForm, is_device_api,
     is_thingsboard_topic,
@@ -35,7 +38,9 @@ pub use sessions::{
     OpenSession, PersistentSessions, QueuedMessage, SessionLink, SessionProgress, SessionTerms,
 };
 pub use settings::MqttStoreSettings;
-pub use store::{KnownAttributes, MqttStore, Outcomes, Publisher};
+pub use store::{
+    KnownAttributes, MappingCounts, MappingPreview, MqttStore, Outcomes, PreviewColumn, PreviewRow, Publisher,
+};
 pub use trie::FilterTrie;
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use routing::relay::MqttRelay;
 use row_writer::RowWriter;
 use system_logs::SystemLogs;
 
+use crate::connections::{Connections, ListedConnection, MqttConnection};
 use crate::groups::MqttGroups;
 use crate::sessions::PersistentSessions;
 use crate::settings::MqttStoreSettings;
@@ -19,6 +20,7 @@ pub struct MqttState {
     pub(crate) engine: Arc<Engine>,
     pub(crate) groups: Arc<MqttGroups>,
     pub(crate) relay: Arc<MqttRelay>,
+    pub(crate) connections: Arc<Connections>,
     sessions: Arc<PersistentSessions>,
     store: MqttStore,
 }
@@ -43,13 +45,19 @@ impl MqttState {
             Arc::clone(&sessions),
             settings,
         );
-        Self { engine, groups: Arc::default(), relay, sessions, store }
+        Self { engine, groups: Arc::default(), relay, connections: Arc::default(), sessions, store }
     }
 
     /// Stores published messages.
     #[must_use]
     pub const fn store(&self) -> &MqttStore {
         &self.store
+    }
+
+    /// Adds an open connection to those that [`Self::connections`] returns.
+    #[must_use]
+    pub fn list_connection(&self, connection: MqttConnection) -> ListedConnection {
+        self.connections.add(connection)
     }
 
     /// Opens persistent sessions.

@@ -22,7 +22,9 @@ pub use bound::{Bound, device_series, normal_owner};
 pub use chains::{ChainTable, SchemaOwner, Telemetry, device_originator};
 pub use receipt::{Receipt, Stored, Ticket, is_bad_content};
 pub use settings::IngestSettings;
-pub use writer::{Binding, Destination, Reservation, RowWriter, SavedTags, Table, is_child_of, named_tags};
+pub use writer::{
+    Binding, Destination, DryRun, Reservation, RowWriter, SavedTags, Table, is_child_of, named_tags,
+};
 
 #[cfg(test)]
 mod tests {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use arrow::util::display::array_value_to_string;
 use engine::Outcome;
 use model::mqtt::{Message, Properties};
-use model::{Clock as _, Code, Zone};
+use model::{Clock as _, Code, Value, Zone};
+use query::ast::{MqttStatement, Statement};
 
 use super::Fixture;
 
@@ -141,4 +142,59 @@ async fn an_existing_table_keeps_the_topic_that_its_tags_show() {
     }
     let found = rows(&f, "SELECT tbname, site FROM meters ORDER BY v").await;
     assert_eq!(found, ["m_a_b_c~82cf6d85,a", "m_a_b_c,a_b", "m_x_y_z,renamed"]);
+}
+
+fn preview(f: &Fixture, sql: &str, payload: &str) -> model::Result<crate::MappingPreview> {
+    let Statement::Mqtt(statement) = query::parser::parse(sql).unwrap() else { panic!("{sql}") };
+    let MqttStatement::CreateMapping(create) = *statement else { panic!("{sql}") };
+    let message = Message { topic: "a/b_c/d".into(), payload: payload.into(), ..Message::default() };
+    f.services.mqtt.preview_mapping(&f.root, create, &message)
+}
+
+#[tokio::test]
+async fn a_preview_has_the_types_and_rows_of_the_write_and_changes_nothing() {
+    let f = Fixture::new().await;
+    let create = "CREATE MQTT MAPPING m FOR 'a/+/+' INTO fresh.m TABLE '${topic[1]}_${topic[2]}' \
+                  TAGS (site = '${topic[1]}') COLUMNS (*)";
+    let payload = r#"[{"v":1,"state":"on"},{"v":2.5,"open":true},7]"#;
+    let shown = preview(&f, create, payload).unwrap();
+    assert!(f.engine.metadata().catalog().database("fresh").is_err());
+    let (text, null) = (|text: &str| Value::Text(text.into()), || Value::Null);
+    assert_eq!(shown.rows[0].values, [null(), text("b_c"), text("on"), Value::Double(1.0), null()]);
+    assert_eq!((shown.row_count, shown.rows[1].table.as_str(), shown.rejected.len()), (2, "b_c_d", 1));
+
+    f.sql("CREATE DATABASE fresh VGROUPS 1").await;
+    f.sql(create).await;
+    publish(&f, "a/b_c/d", payload).await;
+    let metadata = f.engine.metadata();
+    let schema = &metadata.catalog().database("fresh").unwrap().stables.get("m").unwrap().schema;
+    assert_eq!(shown.columns.len(), schema.columns.len() + schema.tags.len());
+    for column in &shown.columns {
+        let stored = if column.is_tag { schema.tag(&column.name) } else { schema.column(&column.name) };
+        assert_eq!(stored.unwrap().1.data_type, column.data_type, "{}", column.name);
+    }
+
+    // The table's types now decide.
+    let shown = preview(&f, create, r#"{"v":"error","extra":1}"#).unwrap();
+    assert_eq!((shown.rejected[0].key.as_str(), shown.columns[2].name.as_str()), ("v", "extra"));
+    assert!(f.try_sql(&f.root, "SELECT extra FROM fresh.m").await.is_err());
+    let internal = preview(&f, &create.replace("fresh", "`_mqtt`"), payload);
+    assert_eq!(internal.unwrap_err().code(), Code::MqttDefinition);
+}
+
+#[tokio::test]
+async fn counts_outlast_other_changes_and_end_with_their_mapping() {
+    let f = Fixture::new().await;
+    let counts = || {
+        let counts = f.services.mqtt.mappings(&f.root).unwrap().remove(0).counts;
+        (counts.messages, counts.without_rows, counts.rejected)
+    };
+    f.sql("CREATE MQTT MAPPING m FOR 'a' INTO m TABLE 't' COLUMNS (*)").await;
+    for payload in [r#"{"v":1}"#, r#"{"v":"error","w":2}"#, "{}"] {
+        publish(&f, "a", payload).await;
+    }
+    assert_eq!(counts(), (3, 1, 1));
+    f.sql("DROP MQTT MAPPING m").await;
+    f.sql("CREATE MQTT MAPPING m FOR 'b' INTO m TABLE 't' COLUMNS (*)").await;
+    assert_eq!(counts(), (0, 0, 0));
 }

@@ -52,6 +52,12 @@ impl Claims {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// The name that the table of a series gets unless other values have taken it.
+    #[must_use]
+    pub fn plain_name<'a>(&'a self, table: &'a str) -> &'a str {
+        self.0.get(table).map_or(table, |claim| &claim.name)
+    }
 }
 
 impl SettledNames {

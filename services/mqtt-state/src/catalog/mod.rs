@@ -1,6 +1,7 @@
 //! The MQTT catalog: its statements, and the authentication and authorization of clients.
 
 mod access;
+mod inspect;
 mod login;
 mod sessions;
 mod show;
@@ -13,6 +14,7 @@ use engine::Session;
 use mnode::{MqttDevice, MqttOwner, MqttSessionKey};
 use ring::digest::{SHA256, digest};
 
+pub use self::inspect::MappingStatus;
 pub use self::login::MqttLogin;
 use crate::store::Publisher;
 

@@ -60,7 +60,10 @@ impl MqttState {
     }
 
     /// Only super users read or change the MQTT catalog.
-    pub(crate) fn require_mqtt_admin(&self, session: &Session) -> Result<()> {
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`] for any other user.
+    pub fn require_mqtt_admin(&self, session: &Session) -> Result<()> {
         match self.engine.metadata().privileges(&session.user).is_super() {
             true => Ok(()),
             false => Err(Error::of(Code::NoPrivilege).hint("only root can do this")),
@@ -83,7 +86,7 @@ impl MqttState {
             )
             .hint("a device writes to a child table of its own name: choose another name"));
         }
-        check_roles(Code::MqttDefinition, &database, &stable.name, &tags, &[])?;
+        check_roles(Code::MqttDefinition, Some(&database), &stable.name, &tags, &[])?;
         if let Some(existing) = database.stables.get(&stable.name) {
             let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
             for (tag, text) in &tags {
@@ -119,52 +122,16 @@ impl MqttState {
     }
 
     fn mapping_change(&self, cx: &StatementContext, create: CreateMqttMapping) -> Result<MqttChange> {
-        let CreateMqttMapping {
-            if_not_exists,
-            name,
-            filter,
-            stable,
-            table,
-            tags,
-            columns,
-            takes_all_keys,
-            format,
-            options,
-        } = create;
-        if is_device_api(filter.as_str()) || filter.as_str().starts_with('$') {
-            return Err(Error::with(Code::MqttDefinition, "the filter matches no free topic")
-                .hint("mappings do not apply to the device API or to topics that start with $"));
-        }
-        let database = self.mqtt_target(cx, &stable)?;
-        let format = match format {
-            PayloadFormat::Json => MqttFormat::Json,
-            PayloadFormat::Text => MqttFormat::Text,
-            PayloadFormat::Csv => MqttFormat::Csv,
-        };
-        let mapping = MqttMapping {
-            name,
-            filter,
-            database: database.info.name.clone(),
-            stable: stable.name,
-            table,
-            tags,
-            columns,
-            format,
-            created_ms: 0,
-            takes_all_keys,
-            options,
-        };
-        check_listener_mapping(&mapping, &database, self.engine.time_zone())?;
+        let (database, if_not_exists) = (self.mqtt_target(cx, &create.stable)?, create.if_not_exists);
+        let mapping = mapping_of(create, database.info.name.clone())?;
+        check_listener_mapping(&mapping, Some(&database), self.engine.time_zone())?;
         Ok(MqttChange::CreateMapping { mapping, if_not_exists })
     }
 
     /// The database of the super table that a device or mapping writes to.
     fn mqtt_target(&self, cx: &StatementContext, stable: &ObjectName) -> Result<Arc<Database>> {
         let name = cx.database_of(stable)?;
-        if model::is_server_database(name) {
-            let error = Error::with(Code::MqttDefinition, format_args!("{name} is a system database"));
-            return Err(error.hint("write to a database of your own").or_at(stable.at.0));
-        }
+        check_own_database(name).map_err(|error| error.or_at(stable.at.0))?;
         self.engine.cache().catalog().database(name).cloned().map_err(|error| error.or_at(stable.at.0))
     }
 
@@ -184,6 +151,43 @@ impl MqttState {
             }
         }
     }
+}
+
+pub(super) fn check_own_database(name: &str) -> Result<()> {
+    if !model::is_server_database(name) {
+        return Ok(());
+    }
+    Err(Error::with(Code::MqttDefinition, format_args!("{name} is a system database"))
+        .hint("write to a database of your own"))
+}
+
+pub(super) fn mapping_of(create: CreateMqttMapping, database: String) -> Result<MqttMapping> {
+    let CreateMqttMapping {
+        name, filter, stable, table, tags, columns, takes_all_keys, format, options, ..
+    } = create;
+    if is_device_api(filter.as_str()) || filter.as_str().starts_with('$') {
+        return Err(Error::with(Code::MqttDefinition, "the filter matches no free topic")
+            .hint("mappings do not apply to the device API or to topics that start with $"));
+    }
+    let format = match format {
+        PayloadFormat::Json => MqttFormat::Json,
+        PayloadFormat::Text => MqttFormat::Text,
+        PayloadFormat::Csv => MqttFormat::Csv,
+    };
+    let (stable, created_ms) = (stable.name, 0);
+    Ok(MqttMapping {
+        name,
+        filter,
+        database,
+        stable,
+        table,
+        tags,
+        columns,
+        format,
+        created_ms,
+        takes_all_keys,
+        options,
+    })
 }
 
 fn given_or_generated(token: Option<DeviceToken>) -> String {

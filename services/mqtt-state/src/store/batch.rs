@@ -137,7 +137,10 @@ impl<'a> Batch<'a> {
         let is_unmatched = match target {
             Target::Telemetry | Target::Attributes | Target::Gateway(_) => false,
             Target::RpcRequest(..) | Target::RpcResponse(_) => !store.settings.ingests_into_queue,
-            Target::Mapping(_) => all.is_empty(),
+            Target::Mapping(route) => {
+                route.activity.count(message, !all.is_empty(), &rejected);
+                all.is_empty()
+            }
             Target::Unsupported(_) | Target::Private | Target::None => true,
         };
         let is_read = routes.has_integration(&message.topic);
@@ -227,7 +230,7 @@ impl<'a> Batch<'a> {
             self.reserve(decoded_bytes(&message.payload)).await?;
         }
         let decoder = match (target, publisher.device.as_deref()) {
-            (Target::Mapping(mapping), _) => Decoder::Mapping(mapping),
+            (Target::Mapping(route), _) => Decoder::Mapping(&route.mapping),
             (Target::Gateway(topic), _) => {
                 let position =
                     Position { messages: self.messages, index, added_ahead: &mut self.added_ahead };
@@ -286,7 +289,7 @@ impl<'a> Batch<'a> {
             }
             self.looked_ahead = index + 1;
             let is_same = match (routes.target(self.publisher.device.as_deref(), &message.topic), decoder) {
-                (Target::Mapping(mapping), Decoder::Mapping(other)) => std::ptr::eq(mapping, other),
+                (Target::Mapping(route), Decoder::Mapping(other)) => std::ptr::eq(&route.mapping, other),
                 (target, decoder) => matches!((target, decoder), (Target::Telemetry, Decoder::Telemetry(_))),
             };
             messages.extend(is_same.then_some(message));

@@ -5,12 +5,14 @@
 //! to the log of the queue Main (`ingest_queue`). A `gateway` sends for many devices. Persistent
 //! sessions get `copies`.
 
+mod activity;
 mod attributes;
 mod batch;
 mod copies;
 mod decode;
 mod gateway;
 mod ingest_queue;
+mod preview;
 mod publisher;
 mod readings;
 mod retained;
@@ -25,6 +27,7 @@ use std::time::Duration;
 use engine::Engine;
 use futures::future::BoxFuture;
 use ingest::messages::Rejections;
+use mnode::MqttMapping;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
@@ -32,9 +35,11 @@ use routing::relay::MqttRelay;
 use row_writer::{Receipt, RowWriter, is_bad_content};
 use system_logs::SystemLogs;
 
+pub use self::activity::MappingCounts;
 pub use self::attributes::KnownAttributes;
 use self::batch::Batch;
 use self::gateway::GatewayIndex;
+pub use self::preview::{MappingPreview, PreviewColumn, PreviewRow};
 pub use self::publisher::Publisher;
 use self::retained::RetainedTopics;
 use self::routes::{Routes, Target, private_target};
@@ -100,6 +105,12 @@ impl MqttStore {
         self.0.is_private(publisher, topic)
     }
 
+    /// The mappings in name order.
+    pub(crate) fn mappings(&self) -> Vec<(Arc<MqttMapping>, MappingCounts)> {
+        let routes = self.0.routes();
+        routes.mappings.iter().map(|route| (Arc::clone(&route.definition), route.activity.counts())).collect()
+    }
+
     /// Passes a message that its publisher may not send to the rejected log.
     pub(crate) fn reject_denied(&self, publisher: &Publisher, message: &Message, error: Error) {
         let mut rejected = Rejections::default();
@@ -142,6 +153,7 @@ impl MqttStore {
         messages: Vec<Arc<Message>>,
         is_refusable: bool,
     ) -> BoxFuture<'static, Outcomes> {
+        publisher.count(&messages);
         let (store, publisher) = (Arc::clone(&self.0), Arc::clone(publisher));
         Box::pin(async move {
             let (receipt, stored) = Receipt::new(messages.len());
@@ -209,7 +221,10 @@ impl Store {
         let mut cached = self.routes.lock();
         match cached.as_ref().filter(|routes| routes.is_for(&metadata)) {
             Some(routes) => Arc::clone(routes),
-            None => Arc::clone(cached.insert(Arc::new(Routes::new(metadata, self.engine.time_zone())))),
+            None => {
+                let routes = Routes::new(metadata, self.engine.time_zone(), cached.as_deref());
+                Arc::clone(cached.insert(Arc::new(routes)))
+            }
         }
     }
 }

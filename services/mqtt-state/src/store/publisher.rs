@@ -1,7 +1,7 @@
 //! Who has sent a message.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use engine::{IngestProtocol, RejectedSource};
 use mnode::MqttDevice;
@@ -18,6 +18,8 @@ pub struct Publisher {
     pub(super) device: Option<Arc<MqttDevice>>,
     pub(super) user: Option<Arc<str>>,
     has_progressed: AtomicBool,
+    messages: AtomicU64,
+    last_message_ns: AtomicI64,
     /// The sub-devices of a gateway.
     pub(super) connected: Connected,
     pub(super) rpc_form: Mutex<TopicForm>,
@@ -29,6 +31,8 @@ impl Publisher {
             device,
             user,
             has_progressed: AtomicBool::new(false),
+            messages: AtomicU64::new(0),
+            last_message_ns: AtomicI64::new(0),
             connected: Connected::new(),
             rpc_form: Mutex::new(TopicForm::Long),
         }
@@ -38,6 +42,30 @@ impl Publisher {
     #[must_use]
     pub fn device_name(&self) -> Option<&str> {
         self.device.as_ref().map(|device| device.name.as_str())
+    }
+
+    /// `None` unless the client is a user.
+    #[must_use]
+    pub fn user_name(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// How many of its messages have reached the store.
+    #[must_use]
+    pub fn messages(&self) -> u64 {
+        self.messages.load(Ordering::Relaxed)
+    }
+
+    /// When the last of them arrived.
+    #[must_use]
+    pub fn last_message_ns(&self) -> Option<i64> {
+        Some(self.last_message_ns.load(Ordering::Relaxed)).filter(|ns| *ns != 0)
+    }
+
+    pub(super) fn count(&self, messages: &[Arc<Message>]) {
+        let Some(last) = messages.last() else { return };
+        self.messages.fetch_add(messages.len() as u64, Ordering::Relaxed);
+        self.last_message_ns.store(last.received_ns, Ordering::Relaxed);
     }
 
     /// Whether it may use the gateway API.
@@ -69,7 +97,9 @@ impl Publisher {
     /// What the rejected log says about the values that `message` holds for `target`.
     pub(super) fn source<'a>(&'a self, target: Target<'a>, message: &'a Message) -> RejectedSource<'a> {
         let (database, table) = match (target, self.device.as_deref()) {
-            (Target::Mapping(mapping), _) => (mapping.destination().database, mapping.destination().stable),
+            (Target::Mapping(route), _) => {
+                (route.definition.database.as_str(), route.definition.stable.as_str())
+            }
             (Target::None, _) | (_, None) => (DATABASE, ""),
             (_, Some(device)) => (device.database.as_str(), device.name.as_str()),
         };

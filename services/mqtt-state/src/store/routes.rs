@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use engine::service::CheckedStable;
 use mappings::Mapping;
-use mnode::{Metadata, MqttDevice};
+use mnode::{Metadata, MqttDevice, MqttMapping};
 use model::{Code, Error, Result, Zone};
 use system_logs::mqtt::{RETAINED, find_messages};
 
+use super::activity::Activity;
 use crate::device_api::{ApiTopic, GatewayTopic, SHORT_PREFIX, TopicForm};
 use crate::settings::MqttStoreSettings;
 use crate::trie::FilterTrie;
@@ -16,13 +17,21 @@ use crate::trie::FilterTrie;
 pub(super) struct Routes {
     metadata: Arc<Metadata>,
     /// In name order.
-    mappings: Vec<Mapping>,
+    pub mappings: Vec<Route>,
     mapping_indexes: FilterTrie<usize>,
     integrations: FilterTrie<()>,
     /// `None` until `_mqtt.messages` and its topic exist. An error if they are not the server's.
     pub messages: Result<Option<CheckedStable>>,
     /// The same for `_mqtt.retained`.
     pub retained: Result<Option<CheckedStable>>,
+}
+
+/// A mapping of the listener.
+pub(super) struct Route {
+    pub definition: Arc<MqttMapping>,
+    pub mapping: Mapping,
+    /// Shared with the routes of other versions of the metadata.
+    pub activity: Arc<Activity>,
 }
 
 /// Where a message is stored besides `_mqtt`.
@@ -38,7 +47,7 @@ pub(super) enum Target<'a> {
     Unsupported(&'static str),
     /// Any other topic whose messages reach no subscriber.
     Private,
-    Mapping(&'a Mapping),
+    Mapping(&'a Route),
     None,
 }
 
@@ -99,11 +108,15 @@ pub(super) fn private_target<'a>(
 }
 
 impl Routes {
-    pub fn new(metadata: Arc<Metadata>, zone: Zone) -> Self {
+    pub fn new(metadata: Arc<Metadata>, zone: Zone, previous: Option<&Self>) -> Self {
         let (mut mappings, mut mapping_indexes) = (Vec::new(), FilterTrie::default());
         for mapping in metadata.mqtt().mappings() {
             mapping_indexes.insert(&mapping.filter, mappings.len());
-            mappings.push(Mapping::of_listener(mapping, zone));
+            mappings.push(Route {
+                definition: Arc::clone(mapping),
+                mapping: Mapping::of_listener(mapping, zone),
+                activity: previous.and_then(|previous| previous.activity_of(mapping)).unwrap_or_default(),
+            });
         }
         let mut integrations = FilterTrie::default();
         for integration in metadata.integrations().filter(|integration| !integration.is_backlog_dropped) {
@@ -111,6 +124,12 @@ impl Routes {
         }
         let (messages, retained) = (find_messages(&metadata), RETAINED.find(&metadata));
         Self { metadata, mappings, mapping_indexes, integrations, messages, retained }
+    }
+
+    fn activity_of(&self, mapping: &MqttMapping) -> Option<Arc<Activity>> {
+        let index = self.mappings.binary_search_by(|route| route.definition.name.cmp(&mapping.name)).ok()?;
+        let route = self.mappings.get(index).filter(|route| *route.definition == *mapping)?;
+        Some(Arc::clone(&route.activity))
     }
 
     pub fn is_for(&self, metadata: &Arc<Metadata>) -> bool {

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use ingest::messages::{Binder, ChildRows, Rejections, Series};
 use ingest::{NeededSchema, SchemaRules, Style, TimeRules, ValueRules};
 use mnode::MqttDevice;
-use model::{Clock as _, Code, DatabaseInfo, Error, ErrorKind, Result, StableInfo};
+use model::{Clock as _, Code, DatabaseInfo, Error, ErrorKind, Precision, Result, StableInfo};
 
 use super::RowWriter;
 use crate::bound::{Bound, normal_owner};
@@ -181,6 +181,16 @@ impl RowWriter {
         found.as_deref().and_then(normal_owner).ok_or_else(|| Error::with(Code::TableNotExist, to.stable))
     }
 
+    pub(super) fn value_rules<'a>(&'a self, to: &Destination<'a>, precision: Precision) -> ValueRules<'a> {
+        ValueRules {
+            type_cast: self.settings.type_cast,
+            integers_as_bigint: self.settings.integers_as_bigint,
+            max_string_bytes: self.settings.max_string_bytes,
+            precision,
+            time: to.time.unwrap_or(&self.settings.time),
+        }
+    }
+
     /// Adds to `rejected` only if the plan is ready.
     fn plan(&self, to: &Destination<'_>, pass: Pass<'_>, rejected: &mut Rejections) -> Result<Plan> {
         let (catalog, now_ns) = (self.engine.cache().catalog(), self.engine.clock().now_ns());
@@ -190,13 +200,7 @@ impl RowWriter {
         let rules = SchemaRules { style: Style::Messages, auto_columns: to.adds_columns, now_ns };
         let needed =
             NeededSchema::new(to.stable, stable.cloned(), rules, Arc::clone(self.engine.schema_cache()));
-        let rules = ValueRules {
-            type_cast: self.settings.type_cast,
-            integers_as_bigint: self.settings.integers_as_bigint,
-            max_string_bytes: self.settings.max_string_bytes,
-            precision: options.precision,
-            time: to.time.unwrap_or(&self.settings.time),
-        };
+        let rules = self.value_rules(to, options.precision);
         let mut binder = Binder::new(needed, rules, options.accepted_ticks(now_ns));
         let has_values = pass(&mut binder);
         if has_values && binder.needed.is_changed() {

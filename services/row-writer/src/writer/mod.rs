@@ -5,6 +5,7 @@
 //! timestamps that this node proposes (`times`, `time_queue`).
 
 mod bind;
+mod dry_run;
 mod lane;
 mod sync;
 mod tables;
@@ -20,6 +21,7 @@ use ingest::messages::{Rejections, bad_payload};
 use ingest::{RejectedValue, TimeRules};
 
 pub use self::bind::{Binding, Destination};
+pub use self::dry_run::DryRun;
 pub use self::lane::Reservation;
 use self::tables::Tables;
 pub use self::tables::{Table, is_child_of};
