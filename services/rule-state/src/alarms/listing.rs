@@ -1,4 +1,4 @@
-//! Counts and pages the alarms that a user may read. Unlike SHOW ALARMS, it does not create their table.
+//! Counts, searches and pages the alarms that a user may read. Unlike SHOW ALARMS, it does not create their table.
 
 use std::ops::Range;
 
@@ -10,6 +10,9 @@ use model::{Result, Value};
 use super::row::{ALARMS, COLUMNS, Row};
 use crate::service::RuleState;
 
+/// Further words of a search are ignored.
+const SEARCH_WORDS_MAX: usize = 16;
+
 /// Selects alarms.
 #[derive(Clone, Copy, Debug)]
 pub struct AlarmFilter<'a> {
@@ -17,6 +20,10 @@ pub struct AlarmFilter<'a> {
     pub statuses: &'a [&'a str],
     /// `None` selects all.
     pub severity: Option<Severity>,
+    /// The exact type. `None` selects all.
+    pub kind: Option<&'a str>,
+    /// Each word must occur in `database.originator` or in the type, ignoring ASCII case.
+    pub search: &'a str,
 }
 
 /// The number of alarms with one status and severity.
@@ -40,11 +47,20 @@ pub struct ListedAlarm {
 }
 
 impl AlarmFilter<'_> {
-    /// Whether it selects the alarms of `count`.
-    #[must_use]
-    pub fn selects(&self, count: &AlarmCount) -> bool {
-        self.statuses.contains(&count.status.as_str())
-            && self.severity.is_none_or(|own| own == count.severity)
+    /// The filter as SQL. Its parameters are appended to `values`.
+    fn condition(&self, values: &mut Vec<Value>) -> String {
+        let mut sql = format!("`status` IN (''{})", ", ?".repeat(self.statuses.len()));
+        values.extend(self.statuses.iter().map(|status| Value::Text((*status).to_owned())));
+        let severity = self.severity.map(|severity| ("severity = ?", severity.name().to_owned()));
+        let kind = self.kind.map(|kind| ("`type` = ?", kind.to_owned()));
+        let contains = "POSITION(? IN LOWER(CONCAT(db_name, '.', originator, ' ', `type`))) > 0";
+        let words = self.search.split_whitespace().take(SEARCH_WORDS_MAX);
+        let words = words.map(|word| (contains, word.to_ascii_lowercase()));
+        for (condition, text) in severity.into_iter().chain(kind).chain(words) {
+            sql.extend([" AND ", condition]);
+            values.push(Value::Text(text));
+        }
+        sql
     }
 }
 
@@ -77,6 +93,30 @@ impl RuleState {
         })
     }
 
+    /// Counts the selected alarms.
+    ///
+    /// # Errors
+    /// If their vgroup is offline.
+    #[inline(never)]
+    pub fn count_selected_alarms<'a>(
+        &'a self,
+        session: &'a Session,
+        filter: AlarmFilter<'a>,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let Some((readable, mut values)) = self.readable_alarms(session)? else { return Ok(0) };
+            let sql =
+                format!("SELECT COUNT(*) FROM alarms WHERE {readable} AND {}", filter.condition(&mut values));
+            let mut count = 0;
+            self.read_state_rows(&sql, values, |mut cells| {
+                count = cells.integer().unwrap_or(0).unsigned_abs();
+                Ok(())
+            })
+            .await?;
+            Ok(count)
+        })
+    }
+
     /// The selected alarms at `positions`, counted from the newest one.
     ///
     /// # Errors
@@ -92,15 +132,11 @@ impl RuleState {
             let readable = self.readable_alarms(session)?.filter(|_| !positions.is_empty());
             let Some((readable, mut values)) = readable else { return Ok(Vec::new()) };
             let sql = format!(
-                "SELECT {COLUMNS} FROM alarms WHERE {readable} AND `status` IN (''{}){} \
-                 ORDER BY row_key DESC LIMIT {} OFFSET {}",
-                ", ?".repeat(filter.statuses.len()),
-                if filter.severity.is_some() { " AND severity = ?" } else { "" },
+                "SELECT {COLUMNS} FROM alarms WHERE {readable} AND {} ORDER BY row_key DESC LIMIT {} OFFSET {}",
+                filter.condition(&mut values),
                 positions.len(),
                 positions.start,
             );
-            values.extend(filter.statuses.iter().map(|status| Value::Text((*status).to_owned())));
-            values.extend(filter.severity.map(|severity| Value::Text(severity.name().to_owned())));
             let writable = self.alarm_databases(session, |access| access.write);
             let mut alarms = Vec::new();
             self.read_state_rows(&sql, values, |cells| {

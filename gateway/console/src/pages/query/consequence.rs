@@ -2,9 +2,9 @@
 
 use model::DatabaseChange;
 use query::ast::{
-    AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DnodeName, DropMode, IntegrationStatement,
-    KafkaStatement, MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement, Statement,
-    StreamStatement, TableOptions,
+    AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DashboardStatement, DnodeName, DropMode,
+    IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement,
+    Statement, StreamStatement, TableOptions,
 };
 
 /// The most tables that one sentence names.
@@ -58,7 +58,9 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
             format!("Drop the consumer group {group} of the topic {topic} with its offsets.")
         }
         Statement::ReloadTopic(topic) => format!("Replace the query of the topic {}.", topic.name),
-        Statement::DropUser { name, .. } => format!("Drop the user {name} with their privileges and tokens."),
+        Statement::DropUser { name, .. } => {
+            format!("Drop the user {name} with their privileges, tokens and saved queries.")
+        }
         Statement::AlterUser { name, enable: Some(false), .. } => {
             format!("Disable the user {name} and end their sessions.")
         }
@@ -66,6 +68,10 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         Statement::Grant { give: false, user, .. } => format!("Revoke a privilege from the user {user}."),
         Statement::KillQuery(id) => format!("End the query {id}."),
         Statement::KillCompact(id) => format!("Stop the compaction {id}."),
+        Statement::Dashboard(DashboardStatement::Drop { name, .. }) => format!("Drop the dashboard {name}."),
+        Statement::Dashboard(DashboardStatement::Create { or_replace: true, name, .. }) => {
+            format!("Replace the dashboard {name}, if it exists.")
+        }
         Statement::Cluster(statement) => return of_cluster(statement),
         Statement::Integration(statement) => return of_integration(statement),
         Statement::Mqtt(statement) => return of_mqtt(statement),
@@ -89,6 +95,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         | Statement::Explain { .. }
         | Statement::CreateView { .. }
         | Statement::CreateTopic(_)
+        | Statement::Dashboard(DashboardStatement::Create { .. })
         | Statement::Show(_)
         | Statement::CreateUser { .. }
         | Statement::AlterUser { .. }
@@ -239,6 +246,12 @@ fn of_rules(statement: &RuleStatement) -> Option<String> {
             Some(name) => format!("Replace the rule chain {name}, if it exists."),
             None => "Replace the rule chains that the file names, if they exist.".to_owned(),
         }),
+        RuleStatement::DropAlert { name, .. } => {
+            Some(format!("Drop the alert {name}. Its active alarms are cleared."))
+        }
+        RuleStatement::CreateAlert(alert) => {
+            alert.or_replace.then(|| format!("Replace the alert {}, if it exists.", alert.name))
+        }
         RuleStatement::ClearAlarm(id) => Some(format!("Clear the alarm {id}. This cannot be undone.")),
         RuleStatement::CreateQueue { .. }
         | RuleStatement::AlterQueue { .. }

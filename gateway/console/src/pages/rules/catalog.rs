@@ -104,7 +104,7 @@ pub(super) async fn show(operator: &Operator, what: ShowRules) -> Result<Rows> {
 }
 
 /// Gives up a read that waits for a leader.
-pub(super) async fn in_time<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
+pub(in crate::pages) async fn in_time<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::time::timeout(READ_TIMEOUT, read).await.unwrap_or_else(|_| {
         let text = format!("the mnode or a vgroup did not answer within {} s", READ_TIMEOUT.as_secs());
         Err(Error::text(Code::Unreachable, text).hint("the Overview shows what is offline"))
@@ -112,7 +112,11 @@ pub(super) async fn in_time<T>(read: impl Future<Output = Result<T>>) -> Result<
 }
 
 /// Runs a change. Returns `done`, followed by the engine's note if there is one.
-pub(super) async fn change(operator: &Operator, statement: Statement, done: &str) -> Result<String> {
+pub(in crate::pages) async fn change(
+    operator: &Operator,
+    statement: Statement,
+    done: &str,
+) -> Result<String> {
     Ok(match Box::pin(operator.execute(statement)).await? {
         Outcome::Noted(note) => format!("{done} Note: {note}."),
         _ => done.to_owned(),

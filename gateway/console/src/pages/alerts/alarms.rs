@@ -1,17 +1,18 @@
-//! Lists, acknowledges and clears alarms.
+//! Lists, searches, acknowledges and clears alarms.
 
 use axum::response::Response;
 use futures::future::join_all;
 use maud::{Markup, html};
+use model::alert::Details;
 use model::rules::{Alarm, Severity};
 use model::{Code, Error, Result, Zone};
 use query::ast::{RuleStatement, Statement};
 use serde_json::Value;
 use services::{AlarmCount, AlarmFilter, ListedAlarm};
 
-use super::catalog::{change, in_time};
-use super::layout::{Tab, query_href};
-use crate::ui::{self, Action, Pager, Tone, format};
+use super::layout::{Tab, severity_label, severity_options};
+use crate::pages::rules::{change, in_time};
+use crate::ui::{self, Action, Pager, Section, Tone, format};
 use crate::web::{Form, Operator, Reply, navigate};
 
 pub(super) const ACKNOWLEDGE: &str = "/console/alarms/acknowledge";
@@ -20,6 +21,8 @@ pub(super) const CLEAR: &str = "/console/alarms/clear";
 
 /// The alarms that one request can acknowledge, which is a page of the list.
 const ACKNOWLEDGED_MAX: usize = 50;
+/// A longer condition with its values is shown only in the details.
+const READING_BYTES_MAX: usize = 200;
 const ACTIVE: &[&str] = &["ACTIVE_UNACK", "ACTIVE_ACK"];
 /// The value, label and statuses of each choice of the filter. The first is the default.
 const STATUS_CHOICES: [(&str, &str, &[&str]); 5] = [
@@ -42,38 +45,37 @@ pub(super) async fn page(operator: Operator) -> Response {
         }
         section.card {
             div.heading { h2 { "Alarms" } (filter_form(&operator)) }
+            @if let Some(kind) = operator.params.get("type") {
+                p.alarm-type { "Only those of " strong { (kind) } ". " a href=(Tab::Alarms.path()) { "Show all types" } }
+            }
             div #alarms data-live { (list.unwrap_or_else(|error| ui::error(&error))) }
         }
     };
-    Tab::Alarms.page(&operator, content)
+    Tab::Alarms.page(&operator, &content)
 }
 
-fn total(counts: &[AlarmCount], filter: AlarmFilter<'_>) -> u64 {
-    counts.iter().filter(|count| filter.selects(count)).map(|count| count.count).sum()
+fn total(counts: &[AlarmCount], statuses: &[&str], severity: Option<Severity>) -> u64 {
+    let selected = counts.iter().filter(|count| {
+        statuses.contains(&count.status.as_str()) && severity.is_none_or(|own| own == count.severity)
+    });
+    selected.map(|count| count.count).sum()
 }
 
 fn active_count(counts: &[AlarmCount], severity: Severity) -> Markup {
-    let count = |statuses| format::count(total(counts, AlarmFilter { statuses, severity: Some(severity) }));
+    let count = |statuses| format::count(total(counts, statuses, Some(severity)));
     let link = ui::href(Tab::Alarms.path(), &[("severity", severity.name())]);
     let detail = format!("active, {} not acknowledged", count(&["ACTIVE_UNACK"]));
-    ui::stat(label(severity).1, html! { a href=(link) { (count(ACTIVE)) } }, detail)
-}
-
-const fn label(severity: Severity) -> (Tone, &'static str) {
-    match severity {
-        Severity::Critical => (Tone::Bad, "Critical"),
-        Severity::Major => (Tone::Bad, "Major"),
-        Severity::Minor => (Tone::Warning, "Minor"),
-        Severity::Warning => (Tone::Warning, "Warning"),
-        Severity::Indeterminate => (Tone::Neutral, "Indeterminate"),
-    }
+    ui::stat(severity_label(severity).1, html! { a href=(link) { (count(ACTIVE)) } }, detail)
 }
 
 fn filter_form(operator: &Operator) -> Markup {
     let (status, severity) =
         (operator.params.get("status"), operator.params.get("severity").and_then(Severity::named));
     html! {
-        form.actions method="get" {
+        form.actions.alerts-search method="get" role="search" {
+            @if let Some(kind) = operator.params.get("type") { input type="hidden" name="type" value=(kind); }
+            input type="search" name="search" value=[operator.params.get("search")]
+                aria-label="Search in originator and type" placeholder="Originator or type";
             select name="status" aria-label="Status" {
                 @for (value, text, _) in STATUS_CHOICES {
                     option value=(value) selected[status == Some(value)] { (text) }
@@ -81,11 +83,9 @@ fn filter_form(operator: &Operator) -> Markup {
             }
             select name="severity" aria-label="Severity" {
                 option value="" { "Any severity" }
-                @for choice in Severity::ALL {
-                    option value=(choice.name()) selected[severity == Some(choice)] { (label(choice).1) }
-                }
+                (severity_options(severity))
             }
-            button { "Filter" }
+            button { "Search" }
         }
     }
 }
@@ -97,25 +97,43 @@ async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
         })?;
     let expected = "CRITICAL, MAJOR, MINOR, WARNING or INDETERMINATE";
     let severity = operator.params.parse("severity", expected, Severity::named)?;
-    let filter = AlarmFilter { statuses: statuses.unwrap_or(ACTIVE), severity };
-    let pager =
-        Pager::new(&operator.params, "page", usize::try_from(total(counts, filter)).unwrap_or(usize::MAX));
+    let (kind, search) = (operator.params.get("type"), operator.params.get("search").unwrap_or_default());
+    let filter = AlarmFilter { statuses: statuses.unwrap_or(ACTIVE), severity, kind, search };
+    let selected = match (kind, search) {
+        (None, "") => total(counts, filter.statuses, severity),
+        _ => in_time(operator.services.rules.count_selected_alarms(&operator.session, filter)).await?,
+    };
+    let pager = Pager::new(&operator.params, "page", usize::try_from(selected).unwrap_or(usize::MAX));
     let alarms =
         in_time(operator.services.rules.list_alarms(&operator.session, filter, pager.range())).await?;
     if counts.is_empty() {
         let next_step = html! {
-            "The alarm nodes of a " a href=(Tab::Chains.path()) { "rule chain" } " raise them. "
+            a href=(Tab::Alerts.path()) { "Alerts" } " and " a href=(Section::Rules.path()) { "rule chains" } " raise them. "
             "You see those of the databases on which you have READ."
         };
         return Ok(ui::empty("No alarms", next_step));
     }
     if alarms.is_empty() {
-        let all = ui::href(Tab::Alarms.path(), &[("status", "all")]);
-        return Ok(ui::empty("No alarm matches the filter", html! { a href=(all) { "Show all alarms" } }));
+        return Ok(no_match(filter));
     }
     let rows = html! { @for alarm in &alarms { (row(alarm, operator.zone)) } };
-    let headings = ["Severity", "Type", "Originator", "Status", "Started", "Updated", "#Actions"];
+    let headings = ["Type", "Severity", "Originator", "Status", "Started", "Updated", "#Actions"];
     Ok(html! { (ui::table("Alarms", &headings, rows)) (pager.links()) (page_actions(&alarms)) })
+}
+
+/// Offers the next wider search.
+fn no_match(filter: AlarmFilter<'_>) -> Markup {
+    let is_narrowed = filter.severity.is_some() || filter.statuses != Alarm::STATUSES;
+    let mut params = vec![("status", "all")];
+    if is_narrowed {
+        params.extend(filter.kind.map(|kind| ("type", kind)));
+        params.extend((!filter.search.is_empty()).then_some(("search", filter.search)));
+    }
+    let text = if params.len() > 1 { "Search those of any status and severity" } else { "Show all alarms" };
+    ui::empty(
+        "No alarm matches the filter",
+        html! { a href=(ui::href(Tab::Alarms.path(), &params)) { (text) } },
+    )
 }
 
 fn page_actions(alarms: &[ListedAlarm]) -> Markup {
@@ -130,15 +148,16 @@ fn page_actions(alarms: &[ListedAlarm]) -> Markup {
         confirm: Some(&question),
     };
     html! {
-        div.actions.rules-footer data-key="page-actions" {
+        div.actions.alarm-footer data-key="page-actions" {
             @if ids.len() > 1 { (acknowledge) }
-            a href=(query_href("SHOW ALARMS ACTIVE LIKE '%'")) { "Search by type or download with SQL" }
+            a href=(ui::href(Section::Query.path(), &[("sql", "SHOW ALARMS")])) { "Download with SQL" }
         }
     }
 }
 
 fn row(ListedAlarm { alarm, may_change }: &ListedAlarm, zone: Zone) -> Markup {
-    let ((tone, severity), id, originator) = (label(alarm.severity), alarm.id.to_string(), &alarm.originator);
+    let ((tone, severity), id, originator) =
+        (severity_label(alarm.severity), alarm.id.to_string(), &alarm.originator);
     let question =
         format!("Clear the alarm {} of {}? It cannot become active again.", alarm.kind, originator.name);
     let fields = [("id", id.as_str())];
@@ -147,10 +166,10 @@ fn row(ListedAlarm { alarm, may_change }: &ListedAlarm, zone: Zone) -> Markup {
     let is_active = alarm.clear_ms.is_none();
     html! {
         tr data-key=(id) {
+            td.alerts-text { (details(alarm, zone)) }
             td { (ui::badge(if is_active { tone } else { Tone::Neutral }, severity)) }
-            td.rules-text { details { summary { (alarm.kind) } (details(alarm, zone)) } }
             td {
-                @if !originator.database.is_empty() { span.muted { (originator.database) "." } }
+                @if !originator.database.is_empty() { span.muted { (originator.database) "." } wbr; }
                 (originator.name)
             }
             td.nowrap {
@@ -171,16 +190,23 @@ fn row(ListedAlarm { alarm, may_change }: &ListedAlarm, zone: Zone) -> Markup {
     }
 }
 
+/// The type, which expands to all details, and the reading that has raised an alert's alarm.
 fn details(alarm: &Alarm, zone: Zone) -> Markup {
-    let json = serde_json::from_str::<Value>(&alarm.details);
+    let json = serde_json::from_str::<Value>(&alarm.details).ok();
+    let reading =
+        serde_json::from_str::<Details>(&alarm.details).map(|details| details.text).unwrap_or_default();
     html! {
-        dl.rules-facts {
-            dt { "Id" } dd.mono { (alarm.id.to_string()) }
-            @if !alarm.originator.stable.is_empty() { dt { "Super table" } dd { (alarm.originator.stable) } }
-            @if let Some(ms) = alarm.ack_ms { dt { "Acknowledged" } dd { (format::time(ms, zone)) } }
-            @if let Some(ms) = alarm.clear_ms { dt { "Cleared" } dd { (format::time(ms, zone)) } }
+        details {
+            summary { (alarm.kind) }
+            dl.alarm-facts {
+                dt { "Id" } dd.mono { (alarm.id.to_string()) }
+                @if !alarm.originator.stable.is_empty() { dt { "Super table" } dd { (alarm.originator.stable) } }
+                @if let Some(ms) = alarm.ack_ms { dt { "Acknowledged" } dd { (format::time(ms, zone)) } }
+                @if let Some(ms) = alarm.clear_ms { dt { "Cleared" } dd { (format::time(ms, zone)) } }
+            }
+            pre { (json.as_ref().map_or_else(|| alarm.details.clone(), |json| format!("{json:#}"))) }
         }
-        pre { (json.map_or_else(|_| alarm.details.clone(), |json| format!("{json:#}"))) }
+        @if (1..=READING_BYTES_MAX).contains(&reading.len()) { div.muted.alarm-reading { (reading) } }
     }
 }
 

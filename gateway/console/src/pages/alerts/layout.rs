@@ -1,0 +1,63 @@
+//! The tabs and small parts that these pages share.
+
+use axum::response::Response;
+use maud::{Markup, html};
+use model::rules::Severity;
+
+use crate::ui::{Section, Tone};
+use crate::web::Operator;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tab {
+    Alerts,
+    Alarms,
+}
+
+impl Tab {
+    pub const fn path(self) -> &'static str {
+        match self {
+            Self::Alerts => Section::Alerts.path(),
+            Self::Alarms => "/console/alarms",
+        }
+    }
+
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Alerts => "Alerts",
+            Self::Alarms => "Alarms",
+        }
+    }
+
+    /// The page of this tab.
+    pub fn page(self, operator: &Operator, content: &Markup) -> Response {
+        let content = html! {
+            h1 { "Alerts and alarms" }
+            nav.tabs aria-label="Alerts and alarms" {
+                @for tab in [Self::Alerts, Self::Alarms] {
+                    a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
+                }
+            }
+            (content)
+        };
+        operator.page(Section::Alerts, self.label(), Ok(content))
+    }
+}
+
+pub(super) const fn severity_label(severity: Severity) -> (Tone, &'static str) {
+    match severity {
+        Severity::Critical => (Tone::Bad, "Critical"),
+        Severity::Major => (Tone::Bad, "Major"),
+        Severity::Minor => (Tone::Warning, "Minor"),
+        Severity::Warning => (Tone::Warning, "Warning"),
+        Severity::Indeterminate => (Tone::Neutral, "Indeterminate"),
+    }
+}
+
+/// An `option` for each severity.
+pub(super) fn severity_options(selected: Option<Severity>) -> Markup {
+    html! {
+        @for choice in Severity::ALL {
+            option value=(choice.name()) selected[selected == Some(choice)] { (severity_label(choice).1) }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The pages of alerts, and of the alarms that alerts and rule chains raise.
+
+mod alarms;
+mod draft;
+mod form;
+mod layout;
+mod list;
+mod tables;
+
+use axum::Router;
+use axum::routing::{get, post};
+use gateway_http::Gateway;
+
+use self::layout::Tab;
+
+pub(super) fn routes() -> Router<Gateway> {
+    Router::new()
+        .route(Tab::Alerts.path(), get(list::page))
+        .route(list::DROP, post(list::drop))
+        .route(form::NEW, get(form::new_page))
+        .route(form::EDIT, get(form::edit_page))
+        .route(form::SAVE, post(form::save))
+        .route(form::STATEMENT, post(form::statement))
+        .route(tables::PATH, get(tables::suggest))
+        .route(Tab::Alarms.path(), get(alarms::page))
+        .route(alarms::ACKNOWLEDGE, post(alarms::acknowledge))
+        .route(alarms::ACKNOWLEDGE_PAGE, post(alarms::acknowledge_page))
+        .route(alarms::CLEAR, post(alarms::clear))
+}
