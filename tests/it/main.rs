@@ -34,6 +34,8 @@ mod field_topics;
 mod full_disk;
 mod gateway;
 mod generated_files;
+#[cfg(target_os = "linux")]
+mod guides;
 mod hand_over;
 mod import;
 mod insert_sources;

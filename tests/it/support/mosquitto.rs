@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -13,6 +13,11 @@ use super::proxy::ReservedPort;
 use super::{PATIENCE, fetch};
 
 static ROOT: LazyLock<PathBuf> = LazyLock::new(|| fetch(&["debian", "mosquitto", "mosquitto-clients"]));
+
+/// The directory of the unpacked packages.
+pub fn installation() -> &'static Path {
+    &ROOT
+}
 
 /// `mosquitto_pub` for this port of 127.0.0.1.
 pub fn mosquitto_pub(port: u16) -> Command {

@@ -1,0 +1,15 @@
+//! The commands and the links of the manual.
+
+use crate::support::mosquitto::installation;
+use crate::support::{Server, pytest, pytest_with};
+
+#[test]
+fn commands_give_the_output_that_is_shown() {
+    let variables = [("TIDEMARK_TEST_MOSQUITTO", installation().as_os_str())];
+    pytest_with(&Server::start(), "guides/test_guides.py", &variables);
+}
+
+#[test]
+fn links_resolve_and_the_index_reaches_every_page() {
+    pytest(&Server::start(), "guides/test_links.py");
+}
