@@ -115,16 +115,15 @@ fn notices(row: &Row) -> Markup {
 }
 
 fn counters(direction: Direction, row: &Row) -> Markup {
-    let since =
-        if row.count("processed").is_some() { "since its executor took it over" } else { "not running" };
+    let since = if row.count("processed").is_some() { "since it last started" } else { "not running" };
     let (lag, backlog) = match (direction, row.count("lag_versions"), status::lag_age(row)) {
         (Direction::Source, ..) => {
             let unit = if row.count("lag_records").is_some() { "records" } else { status::UNKNOWN_RECORDS };
             (status::lag_records(row), unit.to_owned())
         }
         (_, None, _) => (status::lag(row), status::UNKNOWN_LAG.to_owned()),
-        (_, _, Some(age)) => (status::lag(row), format!("WAL versions, the oldest {age} old")),
-        (_, _, None) => (status::lag(row), "WAL versions".to_owned()),
+        (_, _, Some(age)) => (status::lag(row), format!("writes, the oldest {age} old")),
+        (_, _, None) => (status::lag(row), "writes".to_owned()),
     };
     html! {
         div.stats {
@@ -138,7 +137,11 @@ fn counters(direction: Direction, row: &Row) -> Markup {
 
 fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) -> Markup {
     let (source, group) = (Source::of(&stored.entity), stored.id.group());
-    let topics = if source.is_mqtt { vec![MESSAGES_TOPIC] } else { source.names.clone() };
+    let topics = match (source.is_mqtt, source.is_alerts) {
+        (true, _) => vec![MESSAGES_TOPIC],
+        (_, true) => vec![model::alert::EVENTS_TOPIC],
+        _ => source.names.clone(),
+    };
     let series = |topic: &&str| Series { name: (*topic).to_owned(), points: history.lag(topic, &group) };
     let series: Vec<_> = topics.iter().take(SERIES_MAX).map(series).collect();
     // The consumer group exists once the integration has run.
@@ -149,8 +152,8 @@ fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) 
             div.columns {
                 section.card { h2 { "Details" } (details(operator, stored, row, &inputs(stored, has_group))) }
                 section.card {
-                    h2 { "Lag in WAL versions" }
-                    @if has_group { (Chart::new("Lag in WAL versions", &series, operator.zone)) } @else {
+                    h2 { "Lag in writes" }
+                    @if has_group { (Chart::new("Lag in writes", &series, operator.zone)) } @else {
                         (ui::empty("No samples", "The chart starts once the integration is active."))
                     }
                     @if topics.len() > SERIES_MAX { p.muted { "The chart shows the first " (SERIES_MAX) " topics." } }
@@ -179,8 +182,9 @@ fn source_overview(operator: &Operator, stored: &Stored, row: &Row) -> Markup {
 fn inputs(stored: &Stored, has_group: bool) -> Markup {
     let (source, group) = (Source::of(&stored.entity), stored.id.group());
     html! {
-        dt { @if source.is_mqtt { "MQTT filters" } @else { "Topics" } }
+        dt { @if source.is_mqtt { "MQTT filters" } @else if source.is_alerts { "Source" } @else { "Topics" } }
         dd {
+            @if source.is_alerts { a href=(Section::Alerts.path()) { "Alerts" } }
             @for &name in &source.names {
                 div {
                     @if source.is_mqtt { code { (name) } } @else {

@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 use super::form::{self, Sink};
 use super::stored::Stored;
 use super::{CHECK_FORM, Pages, SAVE, breadcrumb, detail_href};
+use crate::internal;
 use crate::ui::{self, Tone};
 use crate::web::{Form, Operator, Reply, fragment, navigate};
 
 pub(super) async fn new_page(operator: Operator, Extension(direction): Extension<Direction>) -> Response {
-    let content = new_content(&operator, direction).await;
+    let content = new_content(&operator, direction);
     operator.page(Pages::of(direction).section, &format!("New {}", direction.noun()), content)
 }
 
@@ -23,7 +24,7 @@ pub(super) async fn edit_page(operator: Operator, Extension(direction): Extensio
     operator.page(Pages::of(direction).section, &format!("Edit {}", direction.noun()), content)
 }
 
-async fn new_content(operator: &Operator, direction: Direction) -> Result<Markup> {
+fn new_content(operator: &Operator, direction: Direction) -> Result<Markup> {
     let Some(name) = operator.params.get("type") else {
         let choice = if direction == Direction::Sink { "where to send" } else { "where to read" };
         let content = html! {
@@ -34,12 +35,12 @@ async fn new_content(operator: &Operator, direction: Direction) -> Result<Markup
     };
     let sink = type_of(direction, name)?;
     let title = format!("New {} {}", Sink::of(direction, sink).label, direction.noun());
-    Ok(titled(operator, direction, &title, editor(operator, direction, sink, None).await?))
+    Ok(titled(operator, direction, &title, editor(operator, direction, sink, None)))
 }
 
 async fn edit_content(operator: &Operator, direction: Direction) -> Result<Markup> {
     let stored = Stored::read(operator, direction, operator.params.required("name")?).await?;
-    let editor = editor(operator, direction, stored.sink, Some(&stored)).await?;
+    let editor = editor(operator, direction, stored.sink, Some(&stored));
     Ok(titled(operator, direction, &format!("Edit {}", stored.name), editor))
 }
 
@@ -64,19 +65,19 @@ fn titled(operator: &Operator, direction: Direction, title: &str, content: Marku
     }
 }
 
-async fn editor(
-    operator: &Operator,
-    direction: Direction,
-    sink: SinkType,
-    stored: Option<&Stored>,
-) -> Result<Markup> {
-    let topics =
-        if direction == Direction::Sink { operator.show("SHOW TOPICS").await?.rows } else { Vec::new() };
-    let topics: Vec<_> = topics.iter().map(|row| row.text("topic_name")).collect();
-    let blank = blank(direction, sink);
+fn editor(operator: &Operator, direction: Direction, sink: SinkType, stored: Option<&Stored>) -> Markup {
+    let topics = operator.engine.topics(&operator.session);
+    let offered = topics.iter().filter(|topic| topic.may_subscribe && !internal::is_topic(topic));
+    let topics = Vec::from_iter(offered.map(|topic| topic.info.name.as_str()));
+    let mut blank = blank(direction, sink);
+    if operator.params.get("source") == Some("alerts")
+        && let Some(Value::Object(configuration)) = blank.get_mut("configuration")
+    {
+        configuration.insert("alerts".into(), true.into());
+    }
     let back =
         stored.map_or_else(|| Pages::of(direction).section.path().to_owned(), |stored| stored.href(&[]));
-    Ok(html! {
+    html! {
         form #integration-form method="post" action=(SAVE) autocomplete="off" spellcheck="false" {
             input type="hidden" name="type" value=(sink.name());
             input type="hidden" name="direction" value=(direction.noun());
@@ -96,7 +97,7 @@ async fn editor(
                 }
             }
         }
-    })
+    }
 }
 
 /// What the form of a new one starts with. Unlike SQL, it chooses unlimited retries.

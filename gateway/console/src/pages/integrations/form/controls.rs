@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::super::Pages;
 use super::field::{Field, Group, Kind, MASK, Sink, Texts, multiline, single_line, text_of};
-use super::source::{FILTERS, SOURCE, Source, TOPICS};
+use super::source::{ALERTS, FILTERS, SOURCE, Source, TOPICS};
 use crate::ui::{self, Section};
 
 /// A link to the empty form of each type.
@@ -65,6 +65,7 @@ fn general(entity: &Value, topics: &[&str]) -> Markup {
                 select name=(SOURCE) {
                     option value=(TOPICS) { "Topics" }
                     option value=(FILTERS) selected[source.is_mqtt] { "MQTT messages" }
+                    option value=(ALERTS) selected[source.is_alerts] { "Alerts" }
                 }
             }
             (start_flag(entity))
@@ -76,6 +77,9 @@ fn general(entity: &Value, topics: &[&str]) -> Markup {
             (source_list(&source, FILTERS, ["MQTT filters", "Filter", "filter"], html! {
                 "Such as plant/+/power or plant/#. They match messages that this server's listener receives."
             }))
+            p.wide.muted data-when=(SOURCE) data-is=(ALERTS) hidden[!source.is_alerts] {
+                "It forwards the alarms of the alerts that notify it."
+            }
             datalist id=(TOPICS) { @for topic in topics { option value=(topic) {} } }
         }
     }

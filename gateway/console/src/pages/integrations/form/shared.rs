@@ -105,7 +105,7 @@ pub(super) const DELIVERY: Group = Group {
         Field::new(
             "/delivery/from",
             "Start with",
-            Choice(&[("latest", "New messages"), ("earliest", "All that the WAL retains")]),
+            Choice(&[("latest", "New messages"), ("earliest", "All retained messages")]),
         )
         .or("latest")
         .help("Applies at creation and to added topics."),

@@ -49,8 +49,8 @@ const HTTP: Sink = Sink {
                 .help("Otherwise a payload of another type fails.").when(SOURCE, &[FILTERS]),
             Field::new("headers", "Headers", Pairs("header")).help("Values can have placeholders."),
             Field::new("requestBodyTemplate", "Body template", TextArea)
-                .help("Replaces the envelope, as in {\"text\": \"${table} is at $[voltage] V\"}. Values are escaped \
-                       for the Content-Type header, which is JSON by default."),
+                .help("Replaces the envelope, as in {\"text\": \"${table} is at $[voltage] V\"}. To send alerts to a \
+                       chat, write {\"text\": \"$[text]\"}. Values are escaped for the Content-Type header, which is JSON by default."),
         ]]),
         Group::basic("Credentials and TLS", &[
             &[authentication(&[ANONYMOUS, BASIC, ("bearer", "Bearer token"), CERTIFICATE]).or("anonymous")],

@@ -9,7 +9,7 @@ use model::{Code, Error, Result};
 use serde_json::{Map, Value, json};
 
 use super::field::{Field, INTO, Kind, MASK, Sink, Texts, multiline, single_line, text_of};
-use super::source::{FILTERS, SOURCE, Source, TOPICS};
+use super::source::{ALERTS, FILTERS, SOURCE, Source, TOPICS};
 
 type Object = Map<String, Value>;
 
@@ -83,6 +83,11 @@ fn parse(field: &Field, text: &str) -> Result<Option<Value>> {
 }
 
 fn apply_source(configuration: &mut Object, shown: &Source<'_>, form: &Params) -> Result<()> {
+    if form.get(SOURCE) == Some(ALERTS) {
+        configuration.remove(shown.key());
+        configuration.insert(ALERTS.into(), true.into());
+        return Ok(());
+    }
     let (key, noun) = if form.get(SOURCE) == Some(FILTERS) { (FILTERS, "filter") } else { (TOPICS, "topic") };
     let stored: Vec<_> = shown.names.iter().map(|name| (single_line(name), *name)).collect();
     let texts = column(form, key)?.into_iter().filter(|text| !text.is_empty());

@@ -32,6 +32,18 @@ fn stored(sink: &str, client: Value) -> Value {
 }
 
 #[test]
+fn the_source_changes_between_topics_and_alerts() {
+    let topics = stored("HTTP", json!({"restEndpointUrl": "http://hook.example/"}));
+    let alerts = submit(&topics, &[("source", "alerts")]).unwrap();
+    assert_eq!(
+        (&alerts["configuration"]["alerts"], alerts["configuration"].get("topics")),
+        (&json!(true), None)
+    );
+    assert_eq!(submit(&alerts, &[]).unwrap(), alerts);
+    assert_eq!(submit(&alerts, &[("source", "topics"), ("topics", "t")]).unwrap(), topics);
+}
+
+#[test]
 fn names_are_unique_and_conditions_name_a_control() {
     let sources = SinkType::SOURCES.map(|kind| Sink::of(Direction::Source, kind));
     for sink in SinkType::ALL.map(|kind| Sink::of(Direction::Sink, kind)).into_iter().chain(sources) {
