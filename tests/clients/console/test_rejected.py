@@ -11,6 +11,8 @@ def test_rejected_values_stay_text_and_can_be_filtered(page, http, new_database)
     answer = requests.post(f"http://{http}/write?db={database}", "\n".join(lines), auth=("root", "taosdata"))
     assert answer.status_code == 400
 
+    page.get_by_role("navigation", name="Main").get_by_role("link", name="Devices").click()
+    expect(page.get_by_text("The MQTT listener is off")).to_be_visible()
     page.get_by_role("link", name="Rejected values").click()
     page.get_by_label("Column").select_option("db_name")
     page.get_by_label("Text").fill(database)

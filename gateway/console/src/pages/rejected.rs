@@ -8,6 +8,7 @@ use maud::{Markup, html};
 use model::Result;
 use query::ast::{Limit, REJECTED_TEXT_COLUMNS, RejectedCondition, Show, ShowRejected, Statement};
 
+use super::devices::Tab;
 use crate::rows::Row;
 use crate::ui::{self, Section, format};
 use crate::web::Operator;
@@ -24,7 +25,7 @@ pub(super) fn routes() -> Router<Gateway> {
 async fn page(operator: Operator) -> Response {
     let list = list(&operator).await.unwrap_or_else(|error| ui::error(&error));
     let content = html! {
-        h1 { (TITLE) }
+        (Tab::Rejected.heading(&html! {}))
         section.card { div.heading { (filter_form(&operator.params)) } (list) }
     };
     operator.page(Section::Rejected, TITLE, Ok(content))

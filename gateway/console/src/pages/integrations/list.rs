@@ -9,6 +9,7 @@ use model::integration::Direction;
 
 use super::status::{self, State, shorten};
 use super::{Pages, detail_href, form};
+use crate::pages::devices::Tab;
 use crate::rows::{ROWS_MAX, Row};
 use crate::ui::{self, Pager, Tone};
 use crate::web::Operator;
@@ -29,10 +30,11 @@ async fn content(operator: &Operator, direction: Direction) -> Result<Markup> {
     let mut all = operator.show(pages.list_sql).await?;
     all.rows.sort_by_cached_key(|row| (State::of(row), row.text("name").to_lowercase()));
     let may_create = operator.engine.require_create_integration(&operator.session).is_ok();
+    let actions = html! { @if may_create { a.button.primary href=(pages.new) { "New " (noun) } } };
     Ok(html! {
-        div.heading {
-            h1 { (pages.title) }
-            @if may_create { div.actions { a.button.primary href=(pages.new) { "New " (noun) } } }
+        @match direction {
+            Direction::Sink => { div.heading { h1 { (pages.title) } div.actions { (actions) } } }
+            Direction::Source => { (Tab::Sources.heading(&actions)) }
         }
         div #integrations .card data-live {
             @if all.is_truncated {
@@ -86,7 +88,7 @@ fn filters(direction: Direction, params: &Params, all: &[Row]) -> Markup {
 fn table(direction: Direction, params: &Params, all: &[Row]) -> Markup {
     let pages = Pages::of(direction);
     let (flow, columns, lag): (&[&str], &[&str], _) = match direction {
-        Direction::Sink => (&["Source"], &["source"], "#Lag (versions)"),
+        Direction::Sink => (&["Source"], &["source"], "#Lag (writes)"),
         Direction::Source => (&["Reads", "Writes to"], &["reads", "target"], "#Lag (records)"),
     };
     let headings = [

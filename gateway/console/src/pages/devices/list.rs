@@ -1,0 +1,148 @@
+//! The list of MQTT devices, and its actions.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::response::Response;
+use maud::{Markup, html};
+use model::Result;
+use query::ast::MqttStatement;
+use services::MqttDevice;
+
+use super::layout::{self, Search, Tab};
+use super::{DROP_DEVICE, NEW_DEVICE, NEW_TOKEN, mapping, statements};
+use crate::ui::{self, Action, Pager, Tone};
+use crate::web::{Form, Operator, Reply, fragment, navigate};
+
+const HEADINGS: [&str; 6] = ["Name", "State", "Newest row", "Writes to", "Tags", "#Actions"];
+/// An offline vgroup must not hold up the list.
+const NEWEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) async fn page(operator: Operator) -> Response {
+    let actions = html! { a.button.primary href=(NEW_DEVICE) { "New device" } };
+    let content = content(&operator).await;
+    Tab::Devices.page(&operator, actions, content).await
+}
+
+async fn content(operator: &Operator) -> Result<Markup> {
+    let mqtt = &operator.services.mqtt;
+    let (mut devices, search) = (mqtt.devices(&operator.session)?, Search::of(operator));
+    if devices.is_empty() {
+        return Ok(ways_in(mqtt.mappings(&operator.session)?.len()));
+    }
+    devices.retain(|device| {
+        let names = [&device.name, &device.database, &device.stable].into_iter().chain(&device.gateway);
+        search.finds(names.chain(device.tags.iter().map(|(_, value)| value)).map(String::as_str))
+    });
+    let pager = Pager::new(&operator.params, "page", devices.len());
+    let shown = pager.select(&devices);
+    let newest = tokio::time::timeout(NEWEST_TIMEOUT, newest_rows(operator, shown)).await.unwrap_or_default();
+    let connections = mqtt.connections(&operator.session)?;
+    let connected: HashSet<_> = connections.iter().filter_map(|it| it.publisher.device_name()).collect();
+    let absent = if layout::is_cluster(operator) { "Not on this node" } else { "Not connected" };
+    let entry = |device: &MqttDevice| {
+        let state = match &device.gateway {
+            Some(gateway) => html! { span.muted { "Through " (gateway) } },
+            None if connected.contains(device.name.as_str()) => ui::badge(Tone::Good, "Connected"),
+            None => ui::badge(Tone::Neutral, absent),
+        };
+        row(operator, device, &state, newest.get(&device.name).copied())
+    };
+    Ok(html! {
+        (Search::bar(operator, devices.len(), "device", "Name, table or tag"))
+        @if devices.is_empty() { (Search::no_match()) } @else {
+            (ui::table("Devices", &HEADINGS, html! { @for device in shown { (entry(device)) } }))
+            (pager.links())
+        }
+    })
+}
+
+fn ways_in(mappings: usize) -> Markup {
+    html! {
+        (ui::empty("No registered devices", html! {
+            @if mappings == 0 { "Choose how your readings arrive." } @else {
+                "Sensors that publish to your "
+                a href=(Tab::Mappings.path()) { (mappings) " mapping" @if mappings > 1 { "s" } } " need no registration."
+            }
+        }))
+        div.ways-in {
+            a.card href=(mapping::NEW) {
+                strong { "Map a topic" }
+                span.muted { "For sensors with topics of their own, such as Zigbee2MQTT, Tasmota and ESPHome." }
+            }
+            a.card href=(NEW_DEVICE) {
+                strong { "Register a device" }
+                span.muted { "It gets a token and a table, and uses ThingsBoard's device API." }
+            }
+            a.card href=(Tab::Sources.path()) {
+                strong { "Read from a broker" }
+                span.muted { "A source subscribes to the MQTT broker or Kafka cluster that you already run." }
+            }
+        }
+    }
+}
+
+/// The time of each device's newest row. A table that cannot be read now leaves its devices out.
+async fn newest_rows(operator: &Operator, devices: &[Arc<MqttDevice>]) -> HashMap<String, i64> {
+    let mut by_table: BTreeMap<[&str; 2], Vec<&str>> = BTreeMap::new();
+    for device in devices {
+        by_table.entry([device.database.as_str(), device.stable.as_str()]).or_default().push(&device.name);
+    }
+    let query = |(table, names): ([&str; 2], Vec<&str>)| {
+        let (table, names) = (statements::name(&table), statements::text_list(names.into_iter()));
+        format!(
+            "SELECT tbname, LAST_ROW(_rowts) AS seen FROM {table} WHERE tbname IN ({names}) GROUP BY tbname"
+        )
+    };
+    let (queries, mut newest) = (Vec::from_iter(by_table.into_iter().map(query)), HashMap::new());
+    for sql in queries {
+        for row in statements::select(operator, &sql).await.unwrap_or_default() {
+            newest.extend(statements::time_ms(&row, "seen").map(|ms| (row.text("tbname").to_owned(), ms)));
+        }
+    }
+    newest
+}
+
+fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest_ms: Option<i64>) -> Markup {
+    let (name, fields) = (&device.name, [("name", device.name.as_str())]);
+    let table = statements::name(&[device.database.as_str(), name.as_str()]);
+    let latest = layout::query_href(&format!("SELECT * FROM {table} ORDER BY _rowts DESC LIMIT 100"));
+    let replace = format!("Give {name} a new token? The old one stops working at once.");
+    let others = if device.is_gateway { " The devices that it has added are dropped too." } else { "" };
+    let drop = format!("Drop the device {name}? It can no longer log in. Its rows stay.{others}");
+    html! {
+        tr data-key=(name) {
+            td.any-text {
+                @if newest_ms.is_some() { a href=(latest) { (name) } } @else { (name) }
+                @if device.is_gateway { " " (ui::badge(Tone::Neutral, "Gateway")) }
+            }
+            td { (state) }
+            td { (layout::ago(operator, newest_ms)) }
+            td.any-text { (device.database) "." (device.stable) }
+            td.any-text { @for (tag, value) in &device.tags { div { span.muted { (tag) " " } (layout::clip(value, 80)) } } }
+            td.number {
+                @if device.gateway.is_none() {
+                    (Action { label: "New token", path: NEW_TOKEN, fields: &fields, confirm: Some(&replace) }) " "
+                }
+                (Action { label: "Drop", path: DROP_DEVICE, fields: &fields, confirm: Some(&drop) })
+            }
+        }
+    }
+}
+
+pub(super) async fn replace_token(operator: Operator, form: Form) -> Reply {
+    let name = form.required("name")?;
+    let statement = MqttStatement::SetToken { name: name.to_owned(), token: None };
+    let token = statements::token_of(statements::execute(&operator, statement).await?).await?;
+    Ok(fragment(html! {
+        div { p { "The new token of " strong { (name) } " is shown only once:" } pre.token { (token) } }
+    }))
+}
+
+pub(super) async fn drop_device(operator: Operator, form: Form) -> Reply {
+    let name = form.required("name")?;
+    statements::execute(&operator, MqttStatement::DropDevice { if_exists: false, name: name.to_owned() })
+        .await?;
+    Ok(navigate(None, &format!("Dropped the device {name}.")))
+}
