@@ -18,6 +18,7 @@ use vnode::subscribe::{Batch, Read, ReadOptions, SubscribeRequest};
 
 use super::definition::Definition;
 use super::machine::{Machine, Position, Row};
+use super::waits::Waits;
 
 /// Encodes readings and tags.
 pub(super) const ENCODER: Encoder = Encoder { time: Time::Rfc3339(Zone::UTC), ..Encoder::SINK };
@@ -123,14 +124,12 @@ impl<'a> Feed<'a> {
         self.cursors.iter().map(|(vgroup, cursor)| (*vgroup, cursor.next)).collect()
     }
 
-    /// Waits for at most a few seconds until [`Self::read`] may find something. Cancel safe.
-    pub async fn ready(&mut self) {
-        let engine = self.engine;
+    /// Waits until [`Self::read`] may find something, or fail. Cancel safe.
+    pub async fn ready(&mut self, shared: &Waits) {
         for (&vgroup, &Cursor { next, .. }) in &self.cursors {
+            let Ok(vnode) = self.engine.vnode(vgroup) else { return };
             if self.awaited.insert(vgroup) {
-                let wait = async move { engine.vnode(vgroup)?.await_changes(next).await };
-                // The next read reports an error.
-                self.waits.push(wait.map(move |_| vgroup).boxed());
+                self.waits.push(shared.join(vgroup, vnode, next).map(move |()| vgroup).boxed());
             }
         }
         let mut ended = self.waits.next().await;

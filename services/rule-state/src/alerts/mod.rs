@@ -6,7 +6,7 @@
 //! - `supervisor` starts and stops the tasks, and `run` is the task of one alert.
 //! - `feed` reads its table's vgroups, `checkpoint` stores its state, and `raising` reads and changes its alarms.
 //! - `machine` decides what to raise and clear. It is synchronous.
-//! - `definition` reads an alert from the catalog.
+//! - `definition` reads an alert from the catalog, and `waits` waits for writes.
 
 mod checkpoint;
 mod definition;
@@ -17,6 +17,7 @@ mod raising;
 mod run;
 mod statement;
 mod supervisor;
+mod waits;
 
 pub use self::listing::ListedAlert;
 pub use self::supervisor::AlertSupervisor;

@@ -8,12 +8,13 @@ use std::time::Duration;
 use engine::Engine;
 use model::{Backoff, Clock as _, Code, DatabaseInfo, Error, Result, TableKind, TableUid, Version, VgroupId};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::checkpoint::Checkpoint;
 use super::definition::{Definition, rule_of};
 use super::feed::{Feed, Round, log_ends};
 use super::machine::{LastAlarm, Machine, Position};
+use super::waits::Waits;
 use crate::alarms::NS_PER_MS;
 use crate::service::{AlertStatus, RuleState};
 
@@ -23,7 +24,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The pause while a vgroup cannot be read.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The longest wait for rows.
+/// How often a waiting alert looks at the clock.
 const WAIT_MAX_NS: i64 = 10_000 * NS_PER_MS;
 /// A wait that ends this late shows that the process was frozen, or that the clock has jumped.
 const STALL_NS: i64 = 3_000 * NS_PER_MS;
@@ -42,6 +43,7 @@ pub(super) struct Task {
     pub vgroup: VgroupId,
     /// Limits the alerts that hold rows in memory.
     pub readers: Arc<Semaphore>,
+    pub waits: Arc<Waits>,
     pub stopping: watch::Receiver<bool>,
 }
 
@@ -195,22 +197,28 @@ impl<'a> Attempt<'a> {
         Ok(())
     }
 
-    /// Waits for rows or a timer.
+    /// Waits for rows, a timer or the next checkpoint.
     async fn wait(&mut self, has_failed: bool) {
         let (engine, alerts) = (self.engine, self.task.rules.alert_statuses.lock().len());
         let pause = if has_failed { RETRY_PAUSE } else { PAUSE_MIN + Duration::from_millis(alerts as u64) };
         if !self.feed.is_caught_up() {
             return sleep(if has_failed { pause } else { PAUSE_MIN }).await;
         }
-        let now_ns = engine.clock().now_ns();
-        let wait_ns =
-            self.machine.next_timer_ns().map_or(WAIT_MAX_NS, |timer_ns| timer_ns.saturating_sub(now_ns));
-        let wait_ns = wait_ns.clamp(0, WAIT_MAX_NS);
-        let rows_or_timer = timeout(Duration::from_nanos(wait_ns.cast_unsigned()), self.feed.ready());
-        let _ = tokio::join!(sleep(pause), rows_or_timer);
-        let woken_ns = engine.clock().now_ns();
-        if woken_ns.saturating_sub(now_ns) > wait_ns + STALL_NS {
-            self.machine.resume(woken_ns);
+        let (earliest, is_saved) = (Instant::now() + pause, self.feed.offsets() == self.saved);
+        let timer_ns = self.machine.next_timer_ns().unwrap_or(i64::MAX);
+        loop {
+            let now_ns = engine.clock().now_ns();
+            let wait_ns = timer_ns.saturating_sub(now_ns).clamp(0, WAIT_MAX_NS);
+            let rows =
+                timeout(Duration::from_nanos(wait_ns.cast_unsigned()), self.feed.ready(&self.task.waits));
+            let (rows, ()) = tokio::join!(rows, sleep_until(earliest));
+            let woken_ns = engine.clock().now_ns();
+            if woken_ns.saturating_sub(now_ns) > wait_ns + STALL_NS {
+                self.machine.resume(woken_ns);
+            }
+            if rows.is_ok() || woken_ns >= timer_ns || (!is_saved && Instant::now() >= self.next_save) {
+                return;
+            }
         }
     }
 

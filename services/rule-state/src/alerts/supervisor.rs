@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use super::checkpoint::STATE;
 use super::definition::{Definition, alarms_vgroup};
 use super::run::Task;
+use super::waits::Waits;
 use crate::service::{AlertStatus, RuleState};
 
 /// How often a node with alerts checks whether it leads the alarms.
@@ -41,6 +42,7 @@ impl AlertSupervisor {
         let supervisor = Supervisor {
             rules: Arc::clone(rules),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
+            waits: Arc::default(),
             stopping,
             alerts: BTreeMap::new(),
             led: None,
@@ -68,6 +70,7 @@ impl AlertSupervisor {
 struct Supervisor {
     rules: Arc<RuleState>,
     readers: Arc<Semaphore>,
+    waits: Arc<Waits>,
     stopping: watch::Receiver<bool>,
     /// Each with its task, if it runs.
     alerts: BTreeMap<TopicId, (Arc<Definition>, JoinSet<()>)>,
@@ -146,9 +149,8 @@ impl Supervisor {
         for (definition, task) in self.alerts.values_mut() {
             if task.is_empty() && definition.pause(metadata).is_none() {
                 let (rules, definition, readers) = (rules.clone(), definition.clone(), self.readers.clone());
-                task.spawn(
-                    Task { rules, definition, vgroup, readers, stopping: self.stopping.clone() }.run(),
-                );
+                let (waits, stopping) = (self.waits.clone(), self.stopping.clone());
+                task.spawn(Task { rules, definition, vgroup, readers, waits, stopping }.run());
             }
         }
         Ok(())
