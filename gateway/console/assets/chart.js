@@ -1,7 +1,7 @@
 // Hover, keys, legend and zoom of every chart. Events are delegated, so a chart may be added or refreshed at any time.
 //
 // A zoomable chart dispatches `chartzoom`, whose detail is `{ from, to }` in ticks as decimal strings, or null to
-// reset. The page answers by replacing the chart.
+// reset. The page answers by replacing the chart. One that updates a chart in place dispatches `chartupdated`.
 
 import { nearest, readSeries, showCursor, showSelection } from "./chart-cursor.js";
 import { find } from "./dom.js";
@@ -111,7 +111,7 @@ function zoom(chart, part) {
   };
   const detail = part && { from: ticks(part[0], Math.floor), to: ticks(part[1], Math.ceil) };
   point(undefined);
-  if (chart.contains(document.activeElement)) keepFocus(chart);
+  if (chart.contains(document.activeElement) && !chart.closest("[data-keep]")) keepFocus(chart);
   chart.dispatchEvent(new CustomEvent("chartzoom", { bubbles: true, detail }));
 }
 
@@ -208,7 +208,9 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
 });
 
-document.addEventListener("refreshed", () => {
-  document.querySelectorAll(".chart").forEach(applyLegend);
-  point(cursor);
-});
+for (const name of ["refreshed", "chartupdated"]) {
+  document.addEventListener(name, () => {
+    document.querySelectorAll(".chart").forEach(applyLegend);
+    point(cursor);
+  });
+}

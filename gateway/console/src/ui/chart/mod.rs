@@ -16,8 +16,9 @@ use model::{Precision, Zone};
 pub(crate) use self::downsample::Downsampler;
 use self::plot::{Plot, Trace};
 use self::time_axis::TimeAxis;
+pub(crate) use self::value_axis::number;
 
-/// A chart shows its first series up to this number, and says how many it leaves out.
+/// The usual [`Chart::series_max`].
 pub(crate) const SERIES_MAX: usize = 12;
 
 /// The most labels of the time axis, by the width at which `chart.css` shows them.
@@ -83,6 +84,8 @@ pub(crate) struct Chart<'a> {
     pub size: Size,
     /// Whether the chart dispatches `chartzoom` events, which the page answers by replacing it.
     pub is_zoomable: bool,
+    /// The chart shows its first series up to this number, and says how many it leaves out. 24 can be told apart.
+    pub series_max: usize,
 }
 
 impl<'a> Chart<'a> {
@@ -98,6 +101,7 @@ impl<'a> Chart<'a> {
             from_zero: true,
             size: Size::Half,
             is_zoomable: false,
+            series_max: SERIES_MAX,
         }
     }
 }
@@ -141,8 +145,8 @@ impl Chart<'_> {
                     button.chart-key.(colour(index)) type="button" aria-pressed="true" title=(name) { (name) }
                 }
             }
-            @if self.series.len() > SERIES_MAX {
-                span.muted { "Showing " (SERIES_MAX) " of " (self.series.len()) " series" }
+            @if self.series.len() > self.series_max {
+                span.muted { "Showing " (self.series_max) " of " (self.series.len()) " series" }
             }
             @if self.is_zoomable {
                 span.chart-zoom {
@@ -154,9 +158,10 @@ impl Chart<'_> {
     }
 }
 
-/// The classes of a series. There are six colours, and their second use is dashed.
+/// The classes of a series. There are six colours, and each further use has another kind of line.
 fn colour(index: usize) -> String {
-    format!("colour-{}{}", index % 6, if index < 6 { "" } else { " dashed" })
+    let line = ["", " dashed", " dotted"].get(index / 6).unwrap_or(&" long-dashed");
+    format!("colour-{}{line}", index % 6)
 }
 
 fn time_labels(axis: &TimeAxis) -> Markup {

@@ -2,7 +2,7 @@
 
 use super::time_axis::TimeAxis;
 use super::value_axis::ValueAxis;
-use super::{Chart, Downsampler, SERIES_MAX};
+use super::{Chart, Downsampler};
 
 /// A chart's data, cut to its time range and downsampled.
 pub(super) struct Plot<'a> {
@@ -29,7 +29,7 @@ impl<'a> Plot<'a> {
     }
 
     pub fn with_buckets(chart: &Chart<'a>, buckets: usize) -> Self {
-        let shown = || chart.series.iter().take(SERIES_MAX);
+        let shown = || chart.series.iter().take(chart.series_max);
         let extent = || {
             let times = shown().flat_map(|series| &series.points).map(|&(ticks, _)| (ticks, ticks));
             times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).unwrap_or_default()

@@ -124,7 +124,7 @@ fn as_written(value: f64) -> f64 {
 }
 
 /// The shortest text that reads back as `value`.
-fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     if value == 0.0 || (1e-6..1e16).contains(&value.abs()) {
         group(&value.to_string())
     } else {
