@@ -32,6 +32,11 @@ fn query() {
 }
 
 #[test]
+fn editor_and_upload() {
+    browse("editor");
+}
+
+#[test]
 fn chart() {
     browse("chart");
 }
@@ -48,11 +53,42 @@ fn integrations_and_sources() {
 }
 
 #[test]
+fn dashboards() {
+    browse("dashboards");
+}
+
+#[test]
+fn alerts_and_alarms() {
+    browse("alerts");
+}
+
+#[test]
 fn rules_and_streams() {
     browse("rules");
 }
 
 #[test]
+fn devices_and_mappings() {
+    let server = Server::start_with(&["--mqtt", "127.0.0.1:0"]);
+    let screenshots = Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots");
+    let variables = [
+        ("TIDEMARK_TEST_SCREENSHOTS", screenshots.as_os_str()),
+        ("TIDEMARK_TEST_MQTT", OsStr::new(server.mqtt_address())),
+    ];
+    pytest_in_browser(&server, "console/test_devices.py", &variables);
+}
+
+#[test]
 fn rejected_values() {
     browse("rejected");
+}
+
+#[test]
+fn chain_editor() {
+    browse("chain_editor");
+}
+
+#[test]
+fn layout() {
+    browse("layout");
 }

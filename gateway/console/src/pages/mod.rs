@@ -1,5 +1,8 @@
 //! The pages and their actions.
 
+mod alerts;
+mod dashboards;
+mod devices;
 mod integrations;
 mod login;
 mod not_found;
@@ -15,9 +18,12 @@ use gateway_http::Gateway;
 pub(super) fn routes() -> Router<Gateway> {
     login::routes()
         .merge(overview::routes())
+        .merge(dashboards::routes())
         .merge(query::routes())
+        .merge(devices::routes())
         .merge(topics::routes())
         .merge(integrations::routes())
+        .merge(alerts::routes())
         .merge(rules::routes())
         .merge(rejected::routes())
         .merge(not_found::routes())

@@ -1,0 +1,178 @@
+//! Writes a panel's query from a table and a column that the user chooses.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use engine::{TableSearch, TableSet};
+use maud::{Markup, html};
+use model::{Result, SqlDialect};
+use query::ast::ObjectName;
+
+use super::definition::Kind;
+use super::slots::Slots;
+use super::tables::{Column, TBNAME, Table, Type};
+use crate::internal;
+use crate::pages::query::qualified;
+use crate::web::{Operator, Reply, fragment};
+
+/// Of each database. Any other table can be named in SQL.
+const TABLES_MAX: usize = 200;
+const DATABASES_MAX: usize = 50;
+const FUNCTIONS: [(&str, &str); 6] = [
+    ("AVG", "Average"),
+    ("MIN", "Minimum"),
+    ("MAX", "Maximum"),
+    ("SUM", "Sum"),
+    ("LAST", "Last value"),
+    ("COUNT", "Count"),
+];
+/// The choice of one series for all rows. No tag is named so.
+const NO_SPLIT: &str = " ";
+
+/// Without `table`, the selector of tables. With it, those for `column`, `function` and `split`, and the query in
+/// `data-sql`. A choice that is missing or does not fit the others gets a default.
+pub(super) async fn choices(operator: Operator, Extension(slots): Extension<Arc<Slots>>) -> Reply {
+    Ok(fragment(slots.run(&operator, Box::pin(render(&operator))).await?))
+}
+
+async fn render(operator: &Operator) -> Result<Markup> {
+    let params = &operator.params;
+    let chosen = params.parse("table", "one of the tables that the page offers", |text| {
+        serde_json::from_str::<(String, String)>(text).ok()
+    });
+    let Some((database, name)) = chosen? else { return Ok(table_selector(&table_names(operator).await)) };
+    let table =
+        Table::describe(operator, &operator.context(), ObjectName::new(Some(&database), name)).await?;
+    let wishes = ["column", "function", "split"].map(|name| params.get(name));
+    Ok(match Choice::new(&table, Kind::of(params)?.unwrap_or_default(), wishes) {
+        Some(choice) => choice.render(),
+        None => html! { p.muted { "This table has no column for this type of panel." } },
+    })
+}
+
+fn table_selector(names: &[ObjectName]) -> Markup {
+    html! {
+        label {
+            "Table"
+            select #builder-table data-choice="table" {
+                option value="" { (if names.is_empty() { "No tables yet" } else { "Choose, or write SQL" }) }
+                @for name in names { option value=(serde_json::json!([name.database, name.name])) { (name) } }
+            }
+        }
+        div #builder-columns {}
+    }
+}
+
+/// Super tables and views come first. A database that does not answer is left out.
+async fn table_names(operator: &Operator) -> Vec<ObjectName> {
+    let mut databases = operator.engine.database_names(&operator.session);
+    databases.retain(|name| !internal::is_database(name));
+    let mut names = Vec::new();
+    for set in [TableSet::Catalog, TableSet::Normal] {
+        for database in databases.iter().take(DATABASES_MAX) {
+            let search = TableSearch { database, set, contains: "", after: "", limit: TABLES_MAX };
+            let page = operator.engine.search_tables(&operator.session, search).await.unwrap_or_default();
+            names.extend(page.tables.into_keys().map(|name| ObjectName::new(Some(database), name)));
+        }
+    }
+    names
+}
+
+struct Choice<'a> {
+    table: &'a Table,
+    kind: Kind,
+    column: &'a Column,
+    function: &'static str,
+    split: Option<&'a str>,
+}
+
+impl<'a> Choice<'a> {
+    /// `None` if the table has no column for this kind of panel.
+    fn new(table: &'a Table, kind: Kind, [column, function, split]: [Option<&str>; 3]) -> Option<Self> {
+        let columns = || columns(table, kind);
+        let column = columns().find(|known| Some(known.name.as_str()) == column);
+        let column =
+            column.or_else(|| columns().find(|known| is_number(known))).or_else(|| columns().next())?;
+        let default = if kind == Kind::Chart && is_number(column) { "AVG" } else { "LAST" };
+        let function = functions(column).map(|(name, _)| name).find(|name| Some(*name) == function);
+        let tags = Vec::from_iter(table.selectable_tags().map(|tag| tag.name.as_str()));
+        let split = match (tags.iter().find(|tag| Some(**tag) == split), tags.as_slice()) {
+            _ if split == Some(NO_SPLIT) => None,
+            // A table's only tag usually names the device better than the table's name does.
+            (Some(tag), _) | (None, [tag, TBNAME] | [.., tag]) => Some(*tag),
+            (None, []) => None,
+        };
+        Some(Self { table, kind, column, function: function.unwrap_or(default), split })
+    }
+
+    fn sql(&self) -> String {
+        let name = |name: &str| match self.table.is_pseudo(name) {
+            true => name.to_owned(),
+            false => qualified(&[name], SqlDialect::Tdengine),
+        };
+        let table = qualified(&[&self.table.database, &self.table.name.name], SqlDialect::Tdengine);
+        let (column, split) = (name(&self.column.name), self.split.map(name));
+        let key = split.as_ref().map(|split| format!("{split}, ")).unwrap_or_default();
+        let by = |clause: &str| split.as_ref().map(|split| format!("\n{clause} {split}")).unwrap_or_default();
+        let value = format!("{}({column}) AS {column}", self.function);
+        match (self.kind, self.table.time().map(name)) {
+            (Kind::Chart, _) => {
+                format!(
+                    "SELECT _wstart, {key}{value}\nFROM {table}{}\nINTERVAL($interval)",
+                    by("PARTITION BY")
+                )
+            }
+            (Kind::Value, _) => format!("SELECT {key}{value}\nFROM {table}{}", by("GROUP BY")),
+            (Kind::Table, Some(time)) => format!(
+                "SELECT {time}, {key}{column}\nFROM {table}\nWHERE {column} IS NOT NULL\nORDER BY {time} DESC LIMIT 100"
+            ),
+            (Kind::Table, None) => format!("SELECT {key}{column}\nFROM {table}\nLIMIT 100"),
+        }
+    }
+
+    fn render(&self) -> Markup {
+        html! {
+            label data-sql=(self.sql()) data-title=(self.column.name) {
+                "Column"
+                select #builder-column data-choice="column" {
+                    @for Column { name, .. } in columns(self.table, self.kind) {
+                        option value=(name) selected[*name == self.column.name] { (name) }
+                    }
+                }
+            }
+            label hidden[self.kind == Kind::Table] {
+                "Function"
+                select #builder-function data-choice="function" {
+                    @for (name, label) in functions(self.column) { option value=(name) selected[name == self.function] { (label) } }
+                }
+            }
+            label hidden[self.table.selectable_tags().next().is_none()] {
+                "Split by"
+                select #builder-split data-choice="split" {
+                    option value=(NO_SPLIT) { "(nothing)" }
+                    @for Column { name, .. } in self.table.selectable_tags() {
+                        option value=(name) selected[Some(name.as_str()) == self.split] { (name) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn columns(table: &Table, kind: Kind) -> impl Iterator<Item = &Column> {
+    table.columns.iter().filter(move |column| match column.of_type {
+        _ if column.is_tag => false,
+        Type::Integer | Type::Fraction | Type::Bool => true,
+        Type::Text => kind != Kind::Chart,
+        Type::Time | Type::Other => false,
+    })
+}
+
+const fn is_number(column: &Column) -> bool {
+    matches!(column.of_type, Type::Integer | Type::Fraction)
+}
+
+fn functions(column: &Column) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let is_number = is_number(column);
+    FUNCTIONS.into_iter().filter(move |(name, _)| is_number || matches!(*name, "LAST" | "COUNT"))
+}

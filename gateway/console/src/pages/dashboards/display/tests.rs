@@ -1,0 +1,75 @@
+use std::sync::Arc;
+
+use arrow::array::{Float64Array, StringArray, TimestampMicrosecondArray};
+
+use super::*;
+use crate::pages::dashboards::definition::Definition;
+
+const PERIOD: Period = Period { first_ms: 1_000, end_ms: 100_000 };
+
+/// Shows rows of milliseconds, a name and a value. The result has the columns at `positions`.
+fn show(
+    kind: Kind,
+    positions: &[usize],
+    shape: &Shape,
+    rows: &[(i64, String, Option<f64>)],
+) -> Option<String> {
+    let panel = r#"{"panels": [{"title": "T", "sql": "", "unit": "<C>"}]}"#;
+    let panel = &Definition::parse(panel).unwrap().panels[0];
+    let types = [("ts", DataType::Timestamp), ("room", DataType::Varchar(9)), ("t", DataType::Double)];
+    let columns = Vec::from_iter(positions.iter().map(|at| OutputColumn {
+        name: types[*at].0.to_owned(),
+        data_type: types[*at].1,
+        precision: Precision::Us,
+        logical_type: None,
+    }));
+    let arrays: [ArrayRef; 3] = [
+        Arc::new(TimestampMicrosecondArray::from_iter_values(rows.iter().map(|row| row.0 * 1_000))),
+        Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row.1))),
+        Arc::new(Float64Array::from_iter(rows.iter().map(|row| row.2))),
+    ];
+    let setting = Setting { panel, columns: &columns, shape, period: Some(PERIOD), zone: Zone::UTC };
+    let mut display = start(kind, setting).unwrap();
+    display.push(&Vec::from_iter(positions.iter().map(|at| Arc::clone(&arrays[*at]))), rows.len()).unwrap();
+    display.finish().map(Markup::into_string)
+}
+
+#[test]
+fn a_chart_does_not_depend_on_the_order_of_the_rows() {
+    let mut rows = Vec::from_iter((0..60).map(|n| (2_000 + n, format!("r{:02}", n % 30), Some(1.0 / 3.0))));
+    rows.push((3_000, "a door".into(), None));
+    let chart = show(Kind::Chart, &[0, 1, 2], &Shape::default(), &rows).unwrap();
+    rows.reverse();
+    assert_eq!(show(Kind::Chart, &[0, 1, 2], &Shape::default(), &rows).unwrap(), chart);
+    assert_eq!(chart.matches("data-name=").count(), lines::LINES_MAX);
+    assert!(
+        chart.contains("Only the first 24") && chart.contains("r23 0.33333.") && !chart.contains("a door")
+    );
+}
+
+#[test]
+fn a_long_line_keeps_its_spike_and_an_early_window_is_shown() {
+    let rows = Vec::from_iter(
+        (1_000..50_000).map(|n| (n, String::new(), Some(if n == 1_234 { 777.0 } else { 1.0 }))),
+    );
+    assert!(show(Kind::Chart, &[0, 2], &Shape::default(), &rows).unwrap().contains("|777"));
+    let early = show(Kind::Chart, &[0, 2], &Shape::default(), &[(0, String::new(), Some(5.0))]).unwrap();
+    assert!(early.contains("Last values: t 5."), "{early}");
+    assert_eq!(show(Kind::Chart, &[0, 2], &Shape::default(), &[(0, String::new(), None)]), None);
+}
+
+#[test]
+fn tiles_show_the_newest_value_of_each_series_or_else_every_row() {
+    let rows =
+        [(9, "b", Some(1_234.567)), (1, "b", Some(2.0)), (10, "b", None), (5, "<a>", Some(0.001_234_5))];
+    let rows = rows.map(|(ms, room, value)| (ms, room.to_owned(), value));
+    let values = |positions: &[usize], is_ordered| {
+        let markup = show(Kind::Value, positions, &Shape { is_ordered, ..Shape::default() }, &rows).unwrap();
+        let values =
+            markup.split("tile-value\">").skip(1).map(|rest| rest.split(" <small>&lt;C").next().unwrap());
+        values.collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(values(&[0, 1, 2], false), "0.00123 1,234.57");
+    assert_eq!(values(&[1, 2], true), "1,234.57 2 0.00123");
+    assert_eq!(values(&[0, 1], false), "b");
+}

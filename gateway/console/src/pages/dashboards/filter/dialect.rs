@@ -1,0 +1,248 @@
+//! The filter for queries in TDengine's dialect.
+
+use query::ast::{At, BinaryOp, Expr, JoinKind, Query, Select, SelectItem, SetExpr, TableRef, any, walk};
+use query::function::is_non_scalar;
+
+use super::{Filter, Shape, Source};
+use crate::pages::dashboards::tables::{TBNAME, Table};
+
+pub(super) fn apply(filter: Filter<'_>, query: &mut Query, shape: &mut Shape) {
+    shape.is_ordered = !query.order_by.is_empty();
+    let mut walker = Walker { filter, shape };
+    if let SetExpr::Select(select) = &mut query.body {
+        walker.outermost(select);
+    }
+    walker.set(&mut query.body);
+}
+
+struct Walker<'a, 's> {
+    filter: Filter<'a>,
+    shape: &'s mut Shape,
+}
+
+impl<'a> Walker<'a, '_> {
+    fn set(&mut self, set: &mut SetExpr) {
+        match set {
+            SetExpr::Select(select) => self.select(select),
+            SetExpr::Union { left, right, .. } => {
+                self.set(left);
+                self.set(right);
+            }
+            SetExpr::Nested(query) => self.set(&mut query.body),
+            SetExpr::Standard(_) => {}
+        }
+    }
+
+    fn select(&mut self, select: &mut Select) {
+        self.shape.has_fill |= select.fill.is_some();
+        let Some(from) = &mut select.from else { return };
+        let is_join = matches!(from, TableRef::Join { .. });
+        let sources = self.sources(from);
+        let column_of = |source: &Source<'_>, name: &str| Expr::Column {
+            qualifier: is_join.then(|| source.name.clone()),
+            name: name.to_owned(),
+            quoted: !source.table.is_pseudo(name),
+            at: At::default(),
+        };
+        let timed = self.filter.timed(&sources, is_join.then(|| qualified_columns(select)).as_deref());
+        self.shape.timed_selects += usize::from(!timed.is_empty());
+        for source in timed {
+            let Some((period, time)) = self.filter.period.zip(source.table.time()) else { continue };
+            let [first, end] = period.bounds().map(Expr::TypedTimestamp);
+            match select.interp.as_mut().and_then(|interp| interp.range.as_mut()) {
+                // INTERP also needs the rows around its range.
+                Some(range @ (_, Some(_))) => {
+                    *range = (first, Some(end));
+                    self.shape.replaces_bounds = true;
+                }
+                Some(_) => continue,
+                None if select.tags_only => continue,
+                None => {
+                    select.filter = select.filter.take().and_then(|own| self.without_bounds(own, source));
+                    require(select, binary(column_of(source, time), BinaryOp::GtEq, first));
+                    require(select, binary(column_of(source, time), BinaryOp::Lt, end));
+                }
+            }
+            self.shape.timed_table.get_or_insert(source.index);
+        }
+        let Some((name, text)) = self.filter.tag else { return };
+        for source in sources.iter().flatten() {
+            let Some(tag) = source.table.selectable_tag(name) else { continue };
+            require(select, binary(column_of(source, name), BinaryOp::Eq, Expr::Literal(tag.value(text))));
+            self.shape.follows_tag = true;
+        }
+    }
+
+    /// Filters the subqueries of `from`, and returns its items that are never padded with NULL.
+    fn sources(&mut self, from: &mut TableRef) -> Vec<Option<Source<'a>>> {
+        use JoinKind as Kind;
+        match from {
+            TableRef::Table { name, alias } => {
+                let found = self.filter.tables.iter().enumerate().find(|(_, table)| table.name == *name);
+                let name = alias.clone().unwrap_or_else(|| name.name.clone());
+                vec![found.map(|(index, table)| Source { index, table, name })]
+            }
+            TableRef::Subquery { query, .. } => {
+                self.set(&mut query.body);
+                vec![None]
+            }
+            TableRef::Join { left, right, kind, .. } => {
+                let (left, right) = (self.sources(left), self.sources(right));
+                match kind {
+                    Kind::Inner => left.into_iter().chain(right).collect(),
+                    Kind::LeftOuter | Kind::LeftSemi | Kind::LeftAnti | Kind::LeftAsof | Kind::LeftWindow => {
+                        left
+                    }
+                    Kind::RightOuter
+                    | Kind::RightSemi
+                    | Kind::RightAnti
+                    | Kind::RightAsof
+                    | Kind::RightWindow => right,
+                    Kind::FullOuter => Vec::new(),
+                }
+            }
+        }
+    }
+
+    /// Removes the conjuncts that compare the time of `source` with constants.
+    fn without_bounds(&mut self, condition: Expr, source: &Source<'_>) -> Option<Expr> {
+        match condition {
+            Expr::Binary { left, op: BinaryOp::And, right } => {
+                match (self.without_bounds(*left, source), self.without_bounds(*right, source)) {
+                    (Some(left), Some(right)) => Some(binary(left, BinaryOp::And, right)),
+                    (left, right) => left.or(right),
+                }
+            }
+            bound if is_bound(&bound, source) => {
+                self.shape.replaces_bounds = true;
+                None
+            }
+            other => Some(other),
+        }
+    }
+
+    /// Finds the keys of the series, and selects those that are missing.
+    fn outermost(&mut self, select: &mut Select) {
+        let table = match &select.from {
+            Some(TableRef::Table { name, .. }) => self.filter.tables.iter().find(|table| table.name == *name),
+            _ => None,
+        };
+        let has_wildcard = select.items.iter().any(|item| !matches!(item, SelectItem::Expr { .. }));
+        self.shape.has_wildcard = has_wildcard && table.is_some();
+        if self.filter.adds_keys && !select.distinct {
+            if table.is_some_and(|table| mixes_children(select, table, has_wildcard)) {
+                add_column(select, pseudo(TBNAME));
+                self.shape.adds_tbname = true;
+            } else if !has_wildcard {
+                add_keys(select);
+            }
+        }
+        let keys = Vec::from_iter(select.partition_by.iter().map(|key| &key.expr).chain(&select.group_by));
+        for (item, position) in select.items.iter().zip(1..) {
+            let SelectItem::Expr { expr, alias, text } = item else { continue };
+            let column = column_name(expr);
+            let name = alias.as_deref().or(column).unwrap_or(text.as_str());
+            let is_item = |key: &&Expr| {
+                *key == expr
+                    || column_name(key) == Some(name)
+                    || **key == Expr::Literal(model::Value::Int(position))
+            };
+            let is_alias = select.partition_by.iter().any(|key| key.alias.as_deref() == Some(name));
+            let is_tag = self.shape.keys.iter().any(|tag| Some(tag.as_str()) == column);
+            if is_tag || is_alias || keys.iter().any(is_item) {
+                self.shape.keys.push(name.to_owned());
+            }
+        }
+    }
+}
+
+fn add_keys(select: &mut Select) {
+    let unnamed = select.partition_by.iter().filter(|key| key.alias.is_none()).map(|key| &key.expr);
+    for key in Vec::from_iter(unnamed.chain(&select.group_by).cloned()) {
+        add_column(select, key);
+    }
+    if select.window.is_some() && !selects(select, "_wend") {
+        add_column(select, pseudo("_wstart"));
+    }
+}
+
+/// Selects `expr`, if it is a column that is not selected yet.
+fn add_column(select: &mut Select, expr: Expr) {
+    if let Some(text) = column_name(&expr).filter(|name| !selects(select, name)).map(str::to_owned) {
+        select.items.push(SelectItem::Expr { expr, alias: None, text });
+    }
+}
+
+fn pseudo(name: &str) -> Expr {
+    Expr::Column { qualifier: None, name: name.into(), quoted: false, at: At::default() }
+}
+
+/// Whether `select` returns plain rows of child tables, without their names.
+fn mixes_children(select: &Select, table: &Table, has_wildcard: bool) -> bool {
+    let combines_rows = |expr: &Expr| match expr {
+        Expr::Function { name, .. } => is_non_scalar(name),
+        other => matches!(other, Expr::Over { .. }),
+    };
+    table.has_tbname()
+        && select.group_by.is_empty()
+        && select.window.is_none()
+        && (has_wildcard || table.time().is_some_and(|time| selects(select, time)))
+        && !selects(select, TBNAME)
+        && !select.expressions().into_iter().any(|expr| any(expr, combines_rows))
+}
+
+fn selects(select: &Select, name: &str) -> bool {
+    select.items.iter().any(|item| {
+        matches!(item, SelectItem::Expr { expr, alias, .. }
+            if column_name(expr) == Some(name) || alias.as_deref() == Some(name))
+    })
+}
+
+fn column_name(expr: &Expr) -> Option<&str> {
+    if let Expr::Column { name, .. } = expr { Some(name) } else { None }
+}
+
+fn qualified_columns(select: &Select) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for expr in select.expressions() {
+        walk(expr, &mut |part| {
+            if let Expr::Column { qualifier: Some(table), name, .. } = part {
+                found.push((table.clone(), name.clone()));
+            }
+            true
+        });
+    }
+    found
+}
+
+fn is_bound(condition: &Expr, source: &Source<'_>) -> bool {
+    let is_time = |expr: &Expr| match expr {
+        Expr::Column { qualifier: None, name, quoted: false, .. } if name == "_rowts" || name == "_c0" => {
+            true
+        }
+        Expr::Column { qualifier, name, .. } => source.is_time(qualifier.as_deref(), name),
+        _ => false,
+    };
+    let is_constant =
+        |expr: &Expr| !any(expr, |part| matches!(part, Expr::Column { .. } | Expr::Subquery { .. }));
+    match condition {
+        Expr::Binary { left, op: BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq, right } => {
+            (is_time(left) && is_constant(right)) || (is_time(right) && is_constant(left))
+        }
+        Expr::Between { expr, negated: false, low, high } => {
+            is_time(expr) && is_constant(low) && is_constant(high)
+        }
+        _ => false,
+    }
+}
+
+fn require(select: &mut Select, condition: Expr) {
+    select.filter = Some(match select.filter.take() {
+        Some(own) => binary(own, BinaryOp::And, condition),
+        None => condition,
+    });
+}
+
+fn binary(left: Expr, op: BinaryOp, right: Expr) -> Expr {
+    Expr::Binary { left: Box::new(left), op, right: Box::new(right) }
+}

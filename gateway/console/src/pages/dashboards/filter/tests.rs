@@ -1,0 +1,158 @@
+use model::SqlDialect::{Standard, Tdengine};
+use query::ast::ObjectName;
+
+use super::*;
+use crate::pages::dashboards::tables::{Column, Type};
+
+const PERIOD: Period = Period { first_ms: 0, end_ms: 3_600_000 };
+
+/// The super table `s`, and `rooms` without tags.
+fn tables() -> Vec<Table> {
+    let table = |name: &str, columns: &[(&str, Type, bool)]| Table {
+        name: ObjectName::new(None, name),
+        database: "home".into(),
+        columns: Vec::from_iter(columns.iter().map(|&(name, of_type, is_tag)| Column {
+            name: name.into(),
+            of_type,
+            is_tag,
+        })),
+        is_view: false,
+    };
+    let (ts, t) = (("ts", Type::Time, false), ("t", Type::Fraction, false));
+    let tags = [("room", Type::Text, true), ("floor", Type::Integer, true), ("tbname", Type::Text, true)];
+    vec![table("s", &[&[ts, t][..], &tags[..]].concat()), table("rooms", &[ts, ("name", Type::Text, false)])]
+}
+
+fn filtered(sql: &str, dialect: SqlDialect, tag: Option<(&str, &str)>) -> (Query, Shape) {
+    let mut query = parse(sql, dialect, PERIOD.interval()).unwrap();
+    let shape = Filter { tables: &tables(), period: Some(PERIOD), tag, adds_keys: true }.apply(&mut query);
+    (query, shape)
+}
+
+/// In `expected`, `RANGE` and `s.RANGE` stand for the conditions on time.
+#[track_caller]
+fn assert_dialect(sql: &str, tag: Option<(&str, &str)>, expected: &str) {
+    let [first, end] = PERIOD.bounds();
+    let range = |table| format!("{table}`ts` >= TIMESTAMP '{first}' AND {table}`ts` < TIMESTAMP '{end}'");
+    let expected =
+        expected.replace("s.RANGE", &range("s.")).replace("WHERE RANGE", &format!("WHERE {}", range("")));
+    let expected = expected.replace("AND RANGE", &format!("AND {}", range("")));
+    assert_eq!(filtered(sql, Tdengine, tag).0, query::parser::parse_query(&expected).unwrap());
+}
+
+#[track_caller]
+fn assert_standard(sql: &str, tag: Option<(&str, &str)>, expected: &str) {
+    let [first, end] = PERIOD.bounds().map(|time| format!("CAST('{time}' AS TIMESTAMP WITH TIME ZONE)"));
+    let range = |table| format!(r#"{table}"ts" >= {first} AND {table}"ts" < {end}"#);
+    let text = filtered(sql, Standard, tag).0.standard().unwrap().query.to_string();
+    assert_eq!(text.replace(&range(r#""s"."#), "s.RANGE").replace(&range(""), "RANGE"), expected);
+}
+
+#[test]
+fn a_plain_query_gets_the_range_the_tag_and_its_keys() {
+    let tag = Some(("room", "a' OR '1"));
+    assert_dialect(
+        "SELECT ts, t FROM s WHERE t > 1 OR t < 0",
+        tag,
+        "SELECT ts, t, tbname FROM s WHERE ((t > 1 OR t < 0) AND RANGE) AND `room` = 'a'' OR ''1'",
+    );
+    assert_standard(
+        "SELECT ts, t FROM s WHERE t > 1 OR t < 0",
+        tag,
+        r#"SELECT ts, t, "tbname" FROM s WHERE (t > 1 OR t < 0) AND RANGE AND "room" = 'a'' OR ''1'"#,
+    );
+    assert_dialect(
+        "SELECT avg(t) FROM s PARTITION BY room INTERVAL($interval)",
+        Some(("floor", "2")),
+        "SELECT avg(t), room, _wstart FROM s WHERE RANGE AND `floor` = 2 PARTITION BY room INTERVAL(10s)",
+    );
+    assert_standard(
+        "SELECT time_bucket($interval, ts), '$interval', avg(t) FROM s GROUP BY 1, room",
+        Some(("floor", "two")),
+        r#"SELECT time_bucket('10 sec', ts), '$interval', avg(t), room FROM s WHERE RANGE AND "floor" = NULL GROUP BY 1, room"#,
+    );
+}
+
+#[test]
+fn the_range_replaces_only_constant_bounds() {
+    assert_dialect(
+        "SELECT count(*) FROM s WHERE ts > NOW - 5m AND t > 1 AND '2026-01-01' > _rowts AND ts > t",
+        None,
+        "SELECT count(*) FROM s WHERE (t > 1 AND ts > t) AND RANGE",
+    );
+    assert_standard(
+        "SELECT count(*) FROM s WHERE (ts BETWEEN now() - INTERVAL '1 hour' AND now() AND t > 1) \
+         AND ts >= (SELECT max(ts) FROM s)",
+        None,
+        "SELECT count(*) FROM s WHERE (t > 1) AND ts >= (SELECT max(ts) FROM s) AND RANGE",
+    );
+    let [first, end] = PERIOD.bounds();
+    assert_dialect(
+        "SELECT _irowts, interp(t) FROM s RANGE(1, 2) EVERY(1m) FILL(PREV)",
+        None,
+        &format!(
+            "SELECT _irowts, interp(t) FROM s RANGE(TIMESTAMP '{first}', TIMESTAMP '{end}') EVERY(1m) FILL(PREV)"
+        ),
+    );
+}
+
+#[test]
+fn subqueries_unions_and_joins_are_filtered_at_their_tables() {
+    assert_dialect(
+        "SELECT max(t) FROM (SELECT t FROM s UNION ALL SELECT s.t FROM s LEFT JOIN rooms r ON s.ts = r.ts)",
+        None,
+        "SELECT max(t) FROM (SELECT t FROM s WHERE RANGE UNION ALL \
+         SELECT s.t FROM s LEFT JOIN rooms r ON s.ts = r.ts WHERE s.RANGE)",
+    );
+    assert_standard(
+        "WITH s AS (SELECT t FROM s) SELECT t FROM s UNION ALL SELECT 1",
+        None,
+        "WITH s AS (SELECT t FROM s WHERE RANGE) SELECT t FROM s UNION ALL SELECT 1",
+    );
+    assert_standard(
+        "SELECT s.ts, r.name FROM rooms AS r JOIN s ON r.name = s.room",
+        Some(("room", "a")),
+        r#"SELECT s.ts, r.name FROM rooms AS r JOIN s ON r.name = s.room WHERE s.RANGE AND "s"."room" = 'a'"#,
+    );
+    let (_, shape) =
+        filtered("SELECT 1 FROM s FULL JOIN rooms r ON s.ts = r.ts", Standard, Some(("room", "a")));
+    assert!(shape.timed_table.is_none() && !shape.follows_tag);
+}
+
+#[test]
+fn the_range_is_left_out_where_it_would_change_the_meaning() {
+    let compared = "SELECT avg(t) FROM s WHERE ts >= '2026-01-02' UNION ALL SELECT avg(t) FROM s WHERE ts < '2026-01-02'";
+    assert_dialect(compared, None, compared);
+    for sql in
+        [compared, "SELECT r.name, max(s.ts) FROM rooms AS r LEFT JOIN s ON r.name = s.room GROUP BY 1"]
+    {
+        assert_standard(sql, None, sql);
+    }
+}
+
+#[test]
+fn grouping_keys_and_renamed_tags_are_keys() {
+    for dialect in [Tdengine, Standard] {
+        let sql = "SELECT floor AS f, t > 1 AS warm, count(*) AS n FROM s GROUP BY floor, 2";
+        assert_eq!(filtered(sql, dialect, None).1.keys, ["room", "floor", "tbname", "f", "warm"]);
+    }
+}
+
+#[test]
+fn only_one_query_is_accepted() {
+    for dialect in [Tdengine, Standard] {
+        for sql in [
+            "",
+            "DROP DATABASE home",
+            "/* SELECT */ INSERT INTO a SELECT * FROM s",
+            "SELECT 1; DELETE FROM s",
+            "EXPLAIN ANALYZE SELECT 1",
+            "WITH gone AS (DELETE FROM s RETURNING *) SELECT * FROM gone",
+            "SELECT * INTO a FROM s",
+        ] {
+            assert!(parse(sql, dialect, PERIOD.interval()).is_err(), "{sql}");
+        }
+        let error = parse("SELECT $interval, ) FROM s;", dialect, PERIOD.interval()).unwrap_err();
+        assert_eq!(error.place().map(|place| place.column), Some(19), "{error}");
+    }
+}

@@ -1,0 +1,149 @@
+//! Runs the query of one panel as the viewer, and shows its result.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
+use engine::{Outcome, ResultStream, StatementContext};
+use gateway_http::plain_arrays;
+use maud::{Markup, html};
+use model::{Error, Precision, Result, Zone, parse_timestamp, quote_name};
+use query::ast::Statement;
+
+use super::definition::{Kind, Panel};
+use super::display::{self, Display, Setting};
+use super::filter::{self, Filter, Shape};
+use super::invalid;
+use super::range::Period;
+use super::selection::Selection;
+use super::slots::Slots;
+use super::stored::{Stored, check_revision};
+use super::tables::Table;
+use crate::ui::{self, format};
+use crate::web::{Operator, Reply, fragment};
+
+/// A panel's content.
+pub(super) struct Shown {
+    pub kind: Kind,
+    pub markup: Markup,
+    /// Whether the range has replaced the query's own conditions on time.
+    pub replaces_bounds: bool,
+}
+
+/// Answers 409 if the dashboard has changed, because the position may then mean another panel.
+pub(super) async fn data(operator: Operator, Extension(slots): Extension<Arc<Slots>>) -> Reply {
+    let params = &operator.params;
+    let stored = Stored::find(&operator, params).await?;
+    if let Err(error) = check_revision(&stored.document, params) {
+        return Ok((StatusCode::CONFLICT, fragment(ui::error(&error))).into_response());
+    }
+    let panel = stored.panel_index(params)?.and_then(|index| stored.definition.panels.get(index));
+    let panel = panel.ok_or_else(|| invalid("panel is missing", "reload the page"))?;
+    let selection = Selection::of(params, &stored.definition, operator.zone)?;
+    let shown = slots.run(&operator, Box::pin(show(&operator, panel, Some(panel.kind), &selection))).await?;
+    Ok(fragment(shown.markup))
+}
+
+pub(super) fn context(operator: &Operator, panel: &Panel) -> StatementContext {
+    operator.engine.context(panel.database.clone(), operator.zone).with_dialect(panel.dialect)
+}
+
+/// Without a `kind`, the result decides it.
+pub(super) async fn show(
+    operator: &Operator,
+    panel: &Panel,
+    kind: Option<Kind>,
+    selection: &Selection,
+) -> Result<Shown> {
+    let (cx, period) = (context(operator, panel), selection.range.period(operator.now_ms()));
+    let mut query = filter::parse(&panel.sql, panel.dialect, period.interval())?;
+    let tables = Table::all_of(operator, &cx, &query).await?;
+    let tag = selection.tag.as_deref().zip(selection.value.as_deref());
+    let (period, adds_keys) = (Some(period).filter(|_| !panel.ignore_range), kind != Some(Kind::Table));
+    let shape = Filter { tables: &tables, period, tag, adds_keys }.apply(&mut query);
+    let timed = shape.timed_table.and_then(|index| tables.get(index)).zip(period);
+
+    let statement = Statement::Query(Box::new(query));
+    let Outcome::Rows(mut result) =
+        operator.engine.execute_listed(&operator.session, &cx, &panel.sql, statement).await?
+    else {
+        return Err(Error::internal("a query returned no result"));
+    };
+    let columns = result.query.columns.clone();
+    let kind = kind.unwrap_or_else(|| display::guess(&columns, &shape));
+    let period = timed.map(|(_, period)| period);
+    let mut display = display::start(
+        kind,
+        Setting { panel, columns: &columns, shape: &shape, period, zone: operator.zone },
+    )?;
+    let cut_at = read(&mut result, &mut *display).await?;
+    let note = std::mem::take(&mut result.note);
+    drop(result);
+
+    let content = match (display.finish(), timed) {
+        (Some(content), _) => content,
+        (None, Some((table, period))) => {
+            empty_period(period, newest_ms(operator, table).await, operator.zone)
+        }
+        (None, None) => ui::empty("No data", "The query returned no values."),
+    };
+    let markup = html! {
+        (content)
+        @if let Some(rows) = cut_at {
+            p.panel-note.warning {
+                "The result has more than these " (format::count(rows as u64)) " rows. "
+                (if kind == Kind::Table { "Choose them with ORDER BY and LIMIT." } else { "Aggregate them, or choose a shorter range." })
+            }
+        }
+        @if !note.is_empty() { p.panel-note.warning { (note) } }
+        (unfollowed(&shape, tag.map(|(name, _)| name)))
+    };
+    Ok(Shown { kind, markup, replaces_bounds: shape.replaces_bounds })
+}
+
+/// Returns the number of rows that were read, if the result has more.
+async fn read(result: &mut ResultStream, display: &mut dyn Display) -> Result<Option<usize>> {
+    let (rows_max, mut rows) = (display.rows_max(), 0);
+    while let Some(batch) = result.query.next().await.transpose()? {
+        let count = batch.num_rows().min(rows_max - rows);
+        display.push(&plain_arrays(&result.query.columns, &batch)?, count)?;
+        rows += count;
+        if count < batch.num_rows() {
+            return Ok(Some(rows));
+        }
+        // The time limit and other requests get their turn, even if the next batch is ready.
+        tokio::task::yield_now().await;
+    }
+    result.memory.end()?;
+    Ok(None)
+}
+
+/// Says which controls of the dashboard do not apply to a panel.
+fn unfollowed(shape: &Shape, tag: Option<&str>) -> Markup {
+    let range = shape.timed_table.is_none().then(|| "the time range".to_owned());
+    let tag = tag.filter(|_| !shape.follows_tag).map(str::to_owned);
+    let controls = Vec::from_iter(range.into_iter().chain(tag));
+    html! { @if !controls.is_empty() { p.panel-note { "Not filtered by " (controls.join(" or ")) } } }
+}
+
+/// The time of the table's newest row. It is only a hint, so a failure is no error.
+async fn newest_ms(operator: &Operator, table: &Table) -> Option<i64> {
+    let time = quote_name(table.time().filter(|_| !table.is_view)?);
+    let statement = query::parser::parse(&format!("SELECT LAST({time}) AS newest FROM {}", table.quoted()));
+    let rows = operator.rows(statement.ok()?).await.ok()?.rows;
+    parse_timestamp(rows.first()?.text("newest"), Precision::Ms, operator.zone)
+}
+
+/// Offers a period of the same length that has the table's newest row.
+fn empty_period(period: Period, newest_ms: Option<i64>, zone: Zone) -> Markup {
+    let next_step = match newest_ms.filter(|ms| !period.contains(*ms)) {
+        Some(ms) => html! {
+            p { "The table's newest row is from " (format::time(ms, zone)) "." }
+            button type="button" data-from=(ms.saturating_sub(period.end_ms - period.first_ms - 1))
+                data-to=(ms.saturating_add(1)) { "Go to that time" }
+        },
+        None => html! { "Choose a longer range, or another tag value." },
+    };
+    ui::empty("No data in this time range", next_step)
+}

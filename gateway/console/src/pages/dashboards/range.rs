@@ -1,0 +1,246 @@
+//! The time range and the refresh interval of a dashboard, in their text forms.
+
+use std::fmt;
+
+use model::{DurationLiteral, Precision, TimeUnit, Zone, format_timestamp, parse_timestamp};
+use serde::{Deserialize, Serialize};
+
+const SECOND_MS: i64 = 1_000;
+const DAY_MS: i64 = 86_400 * SECOND_MS;
+/// The years 1900 to 2200, which every precision can hold.
+const TIMES_MS: std::ops::RangeInclusive<i64> = -2_208_988_800_000..=7_258_118_400_000;
+/// `$interval` divides a range into at most this many windows.
+const WINDOWS_MAX: i64 = 400;
+
+const fn duration(count: i64, unit: TimeUnit) -> DurationLiteral {
+    DurationLiteral { count, unit }
+}
+
+/// A duration in whole seconds, of at most `ms_max`.
+fn parse_duration(text: &str, ms_max: i64) -> Option<DurationLiteral> {
+    use TimeUnit::{Day, Hour, Minute, Second, Week};
+    DurationLiteral::parse(text).filter(|parsed| {
+        matches!(parsed.unit, Second | Minute | Hour | Day | Week)
+            && parsed.ticks(Precision::Ms).is_some_and(|ms| (SECOND_MS..=ms_max).contains(&ms))
+    })
+}
+
+fn milliseconds(duration: DurationLiteral) -> i64 {
+    duration.ticks(Precision::Ms).unwrap_or_default()
+}
+
+/// Unix milliseconds from `first_ms`, and before `end_ms`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Period {
+    pub first_ms: i64,
+    pub end_ms: i64,
+}
+
+impl Period {
+    /// Reads two times, each as Unix milliseconds or as a timestamp.
+    pub fn parse(first: &str, end: &str, zone: Zone) -> Option<Self> {
+        let time = |text: &str| {
+            let ms = text.parse().ok().or_else(|| parse_timestamp(text, Precision::Ms, zone));
+            ms.filter(|ms| TIMES_MS.contains(ms))
+        };
+        let (first_ms, end_ms) = time(first).zip(time(end))?;
+        (first_ms < end_ms).then_some(Self { first_ms, end_ms })
+    }
+
+    /// Both bounds in RFC 3339.
+    pub fn bounds(self) -> [String; 2] {
+        [self.first_ms, self.end_ms].map(|ms| format_timestamp(ms, Precision::Ms, Zone::UTC))
+    }
+
+    pub const fn contains(self, ms: i64) -> bool {
+        self.first_ms <= ms && ms < self.end_ms
+    }
+
+    /// The value of `$interval`.
+    pub fn interval(self) -> DurationLiteral {
+        let steps: [(TimeUnit, &[i64]); 4] = [
+            (TimeUnit::Second, &[1, 2, 5, 10, 15, 30]),
+            (TimeUnit::Minute, &[1, 2, 5, 10, 15, 30]),
+            (TimeUnit::Hour, &[1, 2, 3, 6, 12]),
+            (TimeUnit::Day, &[1, 7, 30]),
+        ];
+        let mut steps = steps
+            .into_iter()
+            .flat_map(|(unit, counts)| counts.iter().map(move |count| duration(*count, unit)));
+        let fits = |step: &DurationLiteral| milliseconds(*step) * WINDOWS_MAX >= self.end_ms - self.first_ms;
+        steps.find(fits).unwrap_or(duration(365, TimeUnit::Day))
+    }
+}
+
+/// `6h`, or two times with a slash between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(super) enum Range {
+    Last(DurationLiteral),
+    Between(Period),
+}
+
+impl Range {
+    pub const EXPECTED: &str = "a duration from 1s to 3660d, such as 6h, or START/END in RFC 3339";
+
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.split_once('/') {
+            Some((first, end)) => Period::parse(first, end, Zone::UTC).map(Self::Between),
+            None => parse_duration(text, 3_660 * DAY_MS).map(Self::Last),
+        }
+    }
+
+    /// The presets, and this range if it is not among them.
+    pub fn choices(self) -> Vec<Self> {
+        let presets = ["5m", "15m", "1h", "3h", "6h", "12h", "24h", "2d", "7d", "30d", "90d", "365d"];
+        with(presets.into_iter().filter_map(Self::parse).collect(), self)
+    }
+
+    pub fn period(self, now_ms: i64) -> Period {
+        match self {
+            Self::Last(length) => Period { first_ms: now_ms + 1 - milliseconds(length), end_ms: now_ms + 1 },
+            Self::Between(period) => period,
+        }
+    }
+
+    pub fn label(self, zone: Zone) -> String {
+        match self {
+            Self::Last(DurationLiteral { count, unit }) => {
+                let unit = match unit {
+                    TimeUnit::Week => "week",
+                    TimeUnit::Day => "day",
+                    TimeUnit::Hour => "hour",
+                    TimeUnit::Minute => "minute",
+                    _ => "second",
+                };
+                if count == 1 { format!("Last {unit}") } else { format!("Last {count} {unit}s") }
+            }
+            Self::Between(period) => {
+                let [first, end] =
+                    [period.first_ms, period.end_ms].map(|ms| crate::ui::format::time(ms, zone));
+                let date = first.split_inclusive(' ').next().unwrap_or_default();
+                format!("{first} to {}", end.strip_prefix(date).unwrap_or(&end))
+            }
+        }
+    }
+}
+
+impl Default for Range {
+    fn default() -> Self {
+        Self::Last(duration(1, TimeUnit::Hour))
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Last(length) => write!(f, "{length}"),
+            Self::Between(period) => f.write_str(&period.bounds().join("/")),
+        }
+    }
+}
+
+impl TryFrom<String> for Range {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        Self::parse(&text).ok_or_else(|| format!("invalid range {text:?}, expected {}", Self::EXPECTED))
+    }
+}
+
+impl From<Range> for String {
+    fn from(range: Range) -> Self {
+        range.to_string()
+    }
+}
+
+/// `10s`, or `off`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(super) struct Refresh(Option<DurationLiteral>);
+
+impl Refresh {
+    pub const EXPECTED: &str = "off, or a duration from 1s to 1d, such as 30s";
+
+    pub fn parse(text: &str) -> Option<Self> {
+        if text == "off" { Some(Self(None)) } else { parse_duration(text, DAY_MS).map(Some).map(Self) }
+    }
+
+    /// The presets, and this interval if it is not among them.
+    pub fn choices(self) -> Vec<Self> {
+        let presets = ["off", "2s", "5s", "10s", "30s", "1m", "5m", "15m", "1h"];
+        with(presets.into_iter().filter_map(Self::parse).collect(), self)
+    }
+
+    /// 0 if it is off.
+    pub fn ms(self) -> i64 {
+        self.0.map_or(0, milliseconds)
+    }
+
+    pub fn label(self) -> String {
+        self.0.map_or_else(|| "Off".to_owned(), |interval| format!("Every {interval}"))
+    }
+}
+
+impl Default for Refresh {
+    fn default() -> Self {
+        Self(Some(duration(10, TimeUnit::Second)))
+    }
+}
+
+impl fmt::Display for Refresh {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Some(interval) => write!(f, "{interval}"),
+            None => f.write_str("off"),
+        }
+    }
+}
+
+impl TryFrom<String> for Refresh {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        Self::parse(&text).ok_or_else(|| format!("invalid refresh {text:?}, expected {}", Self::EXPECTED))
+    }
+}
+
+impl From<Refresh> for String {
+    fn from(refresh: Refresh) -> Self {
+        refresh.to_string()
+    }
+}
+
+fn with<T: PartialEq>(mut presets: Vec<T>, chosen: T) -> Vec<T> {
+    if !presets.contains(&chosen) {
+        presets.push(chosen);
+    }
+    presets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_reads_back_from_its_text() {
+        for text in ["90s", "2w", "2026-01-01T00:00:00.000Z/2026-01-02T12:00:00.500Z"] {
+            assert_eq!(Range::parse(text).unwrap().to_string(), text);
+        }
+        let huge = format!("0/{}", i64::MAX);
+        for text in ["", "0s", "500a", "1n", "3661d", "now-1h", "2026-01-02/2026-01-01", "5/5", &huge] {
+            assert_eq!(Range::parse(text), None, "{text}");
+        }
+        assert_eq!(Range::parse("0/60000").unwrap().label(Zone::UTC), "1970-01-01 00:00:00 to 00:01:00");
+        assert_eq!(
+            ["off", "1m", "2d"].map(|text| Refresh::parse(text).map(Refresh::ms)),
+            [Some(0), Some(60_000), None]
+        );
+    }
+
+    #[test]
+    fn the_interval_grows_with_the_range() {
+        let interval = |text| Range::parse(text).unwrap().period(0).interval().to_string();
+        assert_eq!(["1s", "1h", "24h", "30d", "3660d"].map(interval), ["1s", "10s", "5m", "2h", "30d"]);
+    }
+}
