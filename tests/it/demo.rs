@@ -107,7 +107,9 @@ async fn wait_for_new_readings(connection: &Connection) {
 async fn the_live_demo_has_data_for_every_page_and_survives_a_visitor() {
     let (_turn, mut demo) = (Turn::wait(), Demo::start(&[]));
     let console = demo.line("Console:");
+    assert_eq!(demo.line("Dashboard:"), format!("{console}console/dashboards/view?name=demo"));
     let connection = &demo.connect().await;
+    wait_for_row(connection, "SHOW DASHBOARDS", |row| text(row, "name") == "demo").await;
 
     let address = console.strip_prefix("http://").unwrap().trim_end_matches('/');
     let (mut socket, mut page) = (TcpStream::connect(address).unwrap(), String::new());

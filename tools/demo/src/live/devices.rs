@@ -55,20 +55,24 @@ pub(super) struct Devices<'a> {
 }
 
 impl<'a> Devices<'a> {
+    /// Devices whose signals start now.
+    pub(super) fn new(connection: &'a Connection) -> Self {
+        Self { connection, start_seconds: unix_seconds() }
+    }
+
     /// Writes the history, one WAL record for each minute, so that a consumer that starts at the beginning has a backlog.
-    pub(super) async fn with_history(connection: &'a Connection) -> Result<Self> {
-        let devices = Self { connection, start_seconds: unix_seconds() };
+    pub(super) async fn write_history(&self) -> Result<()> {
         for fleet in [Fleet::Meters, Fleet::Boilers] {
-            let writer = fleet.writer(connection).await?;
+            let writer = fleet.writer(self.connection).await?;
             for minute in -HISTORY_MINUTES..0 {
                 let seconds: Vec<i32> =
                     (minute * 60..(minute + 1) * 60).step_by(HISTORY_STEP_SECONDS).collect();
-                writer.write(devices.batch(fleet, &writer, &seconds)?).await?;
+                writer.write(self.batch(fleet, &writer, &seconds)?).await?;
                 // Batches that wait together would share a record.
                 writer.flush().await?;
             }
         }
-        Ok(devices)
+        Ok(())
     }
 
     /// Writes new readings every second until the future is dropped.

@@ -27,17 +27,10 @@ pub(super) async fn run(args: &DemoArgs, dir: &Path, signals: &mut Signals) -> R
     let screen = Screen::new();
     screen.print(format_args!("Tidemark live demo: starting in {}", dir.display()));
     let mut servers = Servers::start(args, dir)?;
-    let addresses = Addresses {
-        grpc: servers.grpc(),
-        http: servers.http(),
-        postgres: servers.postgres(),
-        kafka: servers.kafka(),
-    };
     let outcome = tokio::select! {
         biased;
         () = signals.next() => Ok(()),
-        error = servers.exited() => Err(error),
-        outcome = Box::pin(simulate(&addresses, servers_count(args), &screen)) => outcome,
+        outcome = Box::pin(serve(&mut servers, args, &screen)) => outcome,
     };
     screen.print("\nStopping");
     tokio::select! {
@@ -60,15 +53,37 @@ const fn servers_count(args: &DemoArgs) -> u32 {
     if args.cluster { 3 } else { 1 }
 }
 
-/// Returns only if the setup fails.
-async fn simulate(addresses: &Addresses, replicas: u32, screen: &Screen) -> Result<()> {
-    let options = ConnectionSettings::new(&addresses.grpc);
-    let connection = Connection::open(options).await?;
-    let webhook = Webhook::start("voltage", check_reading).await?;
+/// Returns only if the setup fails or every server has exited.
+async fn serve(servers: &mut Servers, args: &DemoArgs, screen: &Screen) -> Result<()> {
+    Box::pin(load_history(servers.grpc(), servers_count(args))).await?;
+    // A node's charts begin when it starts. An hour of rows in a few seconds would dwarf the live rate on them.
+    servers.restart_first(args).await?;
+    let addresses = Addresses {
+        grpc: servers.grpc(),
+        http: servers.http(),
+        postgres: servers.postgres(),
+        kafka: servers.kafka(),
+    };
+    tokio::select! {
+        biased;
+        error = servers.exited() => Err(error),
+        outcome = Box::pin(simulate(&addresses, screen)) => outcome,
+    }
+}
+
+async fn load_history(grpc: String, replicas: u32) -> Result<()> {
+    let connection = Connection::open(ConnectionSettings::new(&grpc)).await?;
     schema::create_tables(&connection, replicas).await?;
-    let devices = Devices::with_history(&connection).await?;
+    Devices::new(&connection).write_history().await
+}
+
+/// Returns only if the setup fails.
+async fn simulate(addresses: &Addresses, screen: &Screen) -> Result<()> {
+    let connection = Connection::open(ConnectionSettings::new(&addresses.grpc)).await?;
+    let webhook = Webhook::start("voltage", check_reading).await?;
     schema::create_pipelines(&connection, &webhook.url).await?;
     print_welcome(screen, addresses, connection.settings());
+    let devices = Devices::new(&connection);
     tokio::join!(
         devices.run(Fleet::Meters, screen),
         devices.run(Fleet::Boilers, screen),
@@ -99,15 +114,16 @@ fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSetti
    Stream        per_minute writes averages to demo.meters_1m
 ",
     );
-    screen.print(format_args!("Console:  http://{}/", addresses.http));
-    screen.print(format_args!("Login:    {} / {}", login.user, login.password));
-    screen.print(format_args!("SQL:      tidemark sql -h {}", addresses.grpc));
+    screen.print(format_args!("Console:   http://{}/", addresses.http));
+    screen.print(format_args!("Dashboard: http://{}/console/dashboards/view?name=demo", addresses.http));
+    screen.print(format_args!("Login:     {} / {}", login.user, login.password));
+    screen.print(format_args!("SQL:       tidemark sql -h {}", addresses.grpc));
     if let Some(postgres) = &addresses.postgres {
-        screen.print(format_args!("psql:     psql postgresql://{}@{postgres}/demo", login.user));
+        screen.print(format_args!("psql:      psql postgresql://{}@{postgres}/demo", login.user));
     }
     if let Some(kafka) = &addresses.kafka {
         screen.print(format_args!(
-            "Kafka:    kcat -C -t high_voltage -b {kafka} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN \
+            "Kafka:     kcat -C -t high_voltage -b {kafka} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN \
              -X sasl.username={} -X sasl.password={}",
             login.user, login.password
         ));

@@ -8,6 +8,7 @@ use model::{Code, Result, quote_text};
 /// Bounds the disk and memory of a demo that runs for days.
 const RETENTION: &str = "DURATION 6h KEEP 1d BUFFER 8 WAL_SEGMENT_SIZE 1024 WAL_RETENTION_PERIOD 3600";
 const CHAIN: &str = include_str!("boiler_alarms.json");
+const DASHBOARD: &str = include_str!("dashboard.json");
 
 pub(super) async fn create_tables(connection: &Connection, replicas: u32) -> Result<()> {
     let statements = [
@@ -17,6 +18,7 @@ pub(super) async fn create_tables(connection: &Connection, replicas: u32) -> Res
         &format!("CREATE DATABASE plant VGROUPS 1 REPLICA {replicas} {RETENTION}"),
         "CREATE STABLE plant.boilers (ts TIMESTAMP, temperature DOUBLE, pressure DOUBLE) \
          TAGS (location VARCHAR(24))",
+        &format!("CREATE DASHBOARD demo AS {}", quote_text(DASHBOARD)),
     ];
     execute(connection, &statements).await
 }

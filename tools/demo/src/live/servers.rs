@@ -21,44 +21,64 @@ const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Servers {
     nodes: Vec<ServerProcess>,
     dir: PathBuf,
+    /// Of a cluster.
+    secret: Option<String>,
 }
 
 impl Servers {
     pub(super) fn start(args: &DemoArgs, dir: &Path) -> Result<Self> {
         let secret = args.cluster.then(|| format!("{:032x}", rand::random_range(0..=u128::MAX)));
-        let mut nodes = Vec::<ServerProcess>::new();
+        let mut servers = Self { nodes: Vec::new(), dir: dir.to_owned(), secret };
         for dnode in 1..=super::servers_count(args) {
-            let (data, log) = match args.cluster {
-                true => (format!("node{dnode}"), format!("node{dnode}.log")),
-                false => ("data".to_owned(), "server.log".to_owned()),
-            };
-            let address = |chosen: Option<SocketAddr>, default_port| match nodes.is_empty() {
-                true => chosen.unwrap_or_else(|| loopback(port_if_free(default_port))).to_string(),
-                false => loopback(0).to_string(),
-            };
-            let (grpc, http) = (address(args.grpc, GRPC_PORT), address(args.http, HTTP_PORT));
-            let node = ServerProcess::start_with(&dir.join(data), &grpc, &dir.join(log), |command| {
-                ignore_user_settings(command);
-                command.args(["--http", &http, "--memory-bytes", &MEMORY_BYTES.to_string()]);
-                if let Some(postgres) = args.postgres.filter(|_| nodes.is_empty()) {
-                    command.args(["--postgres", &postgres.to_string()]);
-                }
-                if let Some(kafka) = args.kafka {
-                    let port = if nodes.is_empty() { kafka.port() } else { 0 };
-                    command.args(["--kafka", &SocketAddr::new(kafka.ip(), port).to_string()]);
-                }
-                command.args(args.insecure.then_some("--insecure"));
-                command.args(nodes.first().into_iter().flat_map(|first| ["--join", &first.address]));
-                command.envs(secret.iter().map(|secret| ("TIDEMARK_CLUSTER_SECRET", secret)));
-                // The log is not rotated, and at the default level it grows every minute.
-                command
-                    .env("TIDEMARK_LOG", std::env::var_os("TIDEMARK_LOG").unwrap_or_else(|| "error".into()));
-                // Ctrl-C must reach only the demo, which stops its clients before their server.
-                command.process_group(0);
-            })?;
-            nodes.push(node);
+            let node = servers.start_node(args, dnode, None)?;
+            servers.nodes.push(node);
         }
-        Ok(Self { nodes, dir: dir.to_owned() })
+        Ok(servers)
+    }
+
+    /// Stops the first node and starts it again. In a cluster, it keeps its gRPC address.
+    pub(super) async fn restart_first(&mut self, args: &DemoArgs) -> Result<()> {
+        let mut old = Self { nodes: self.nodes.drain(..1).collect(), dir: self.dir.clone(), secret: None };
+        let address = args.cluster.then(|| old.grpc());
+        old.stop().await;
+        drop(old);
+        let node = self.start_node(args, 1, address)?;
+        self.nodes.insert(0, node);
+        Ok(())
+    }
+
+    fn start_node(&self, args: &DemoArgs, dnode: u32, grpc: Option<String>) -> Result<ServerProcess> {
+        let (data, log) = match args.cluster {
+            true => (format!("node{dnode}"), format!("node{dnode}.log")),
+            false => ("data".to_owned(), "server.log".to_owned()),
+        };
+        let is_first = dnode == 1;
+        let address = |chosen: Option<SocketAddr>, default_port| match is_first {
+            true => chosen.unwrap_or_else(|| loopback(port_if_free(default_port))).to_string(),
+            false => loopback(0).to_string(),
+        };
+        let (grpc, http) =
+            (grpc.unwrap_or_else(|| address(args.grpc, GRPC_PORT)), address(args.http, HTTP_PORT));
+        ServerProcess::start_with(&self.dir.join(data), &grpc, &self.dir.join(log), |command| {
+            ignore_user_settings(command);
+            command.args(["--http", &http, "--memory-bytes", &MEMORY_BYTES.to_string()]);
+            if let Some(postgres) = args.postgres.filter(|_| is_first) {
+                command.args(["--postgres", &postgres.to_string()]);
+            }
+            if let Some(kafka) = args.kafka {
+                let port = if is_first { kafka.port() } else { 0 };
+                command.args(["--kafka", &SocketAddr::new(kafka.ip(), port).to_string()]);
+            }
+            command.args(args.insecure.then_some("--insecure"));
+            if let Some(first) = self.nodes.first().filter(|_| !is_first) {
+                command.args(["--join", &first.address]);
+            }
+            command.envs(self.secret.iter().map(|secret| ("TIDEMARK_CLUSTER_SECRET", secret)));
+            // The log is not rotated, and at the default level it grows every minute.
+            command.env("TIDEMARK_LOG", std::env::var_os("TIDEMARK_LOG").unwrap_or_else(|| "error".into()));
+            // Ctrl-C must reach only the demo, which stops its clients before their server.
+            command.process_group(0);
+        })
     }
 
     /// The gRPC addresses, separated by commas.
