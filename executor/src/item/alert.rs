@@ -39,11 +39,17 @@ fn notification(run: &Item, offset: usize, integration: &str) -> Option<Item> {
     let subject = format!("{alert} on {database}.{table}");
     let (status, text, reading) = match (clear_ms, details.cleared_by) {
         (None, _) => ("RAISED", format!("{severity}: {subject}: {}", details.text), details.reading),
-        (Some(_), reading) => {
-            let reading = reading.unwrap_or_default();
-            let text = with_values(&format!("CLEARED: {subject}"), &reading);
-            // A template that reads a value then works after CLEAR ALARM and DROP too.
-            ("CLEARED", text, if reading.is_empty() { details.reading } else { reading })
+        (Some(_), Some(reading)) if !reading.is_empty() => {
+            ("CLEARED", with_values(&format!("CLEARED: {subject}"), &reading), reading)
+        }
+        // No recovery, so the reading stays the one that raised it.
+        (Some(_), cleared_by) => {
+            let cause = if cleared_by.is_some() {
+                "the table or the alert was dropped"
+            } else {
+                "by a user or a chain"
+            };
+            ("CLEARED", format!("CLEARED: {subject} ({cause})"), details.reading)
         }
     };
     let time = |ms: Option<i64>| ms.map(|ms| format_timestamp(ms, Precision::Ms, Zone::UTC));

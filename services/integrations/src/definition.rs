@@ -81,8 +81,12 @@ impl Definition {
         matches!(self.flow, Flow::Out(IntegrationSource::Alerts))
     }
 
-    /// Makes it retry a message until it is delivered, unless its user has chosen otherwise.
-    pub fn retry_by_default(&mut self) {
+    /// Unless its user has chosen otherwise, a notification is retried until it is delivered, and a missing value does not
+    /// fail its templates. Such a notification would hold up those of all alerts.
+    pub fn set_alert_defaults(&mut self) {
+        if let Some(client) = self.configuration.get_mut(CLIENT).and_then(Value::as_object_mut) {
+            client.entry("templateMissing").or_insert("empty".into());
+        }
         let delivery = self.configuration.entry("delivery").or_insert_with(|| Object::new().into());
         if let Some(delivery) = delivery.as_object_mut().filter(|keys| !keys.contains_key("ackStrategy")) {
             delivery.insert("ackStrategy".into(), "RETRY_ALL".into());

@@ -103,7 +103,7 @@ impl Integrations {
         options: SaveOptions,
     ) -> Result<(IntegrationId, Vec<String>)> {
         if definition.reads_alerts() {
-            definition.retry_by_default();
+            definition.set_alert_defaults();
         }
         let configuration = self.admit_integration(session, None, &mut definition)?;
         let if_not_exists = options.if_not_exists;
@@ -159,6 +159,9 @@ impl Integrations {
         mut definition: Definition,
         connect: bool,
     ) -> Result<Vec<String>> {
+        if definition.reads_alerts() && !stored.reads_alerts() {
+            definition.set_alert_defaults();
+        }
         let configuration = self.admit_integration(session, Some(stored), &mut definition)?;
         let mut warnings = Vec::new();
         if connect || configuration != stored.configuration || definition.filters() != stored.filters {

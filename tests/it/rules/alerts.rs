@@ -45,7 +45,7 @@ impl Session {
 async fn a_condition_raises_clears_and_notifies() {
     let (f, receiver, other) = (Fixture::start().await, Receiver::start(), Receiver::start());
     f.use_one_partition().await;
-    for (name, url) in [("hook", receiver.url()), ("other", other.url())] {
+    for (name, url) in [("hook", receiver.url()), ("other", other.url() + "?missing=$[tags.none]")] {
         f.run(&format!("CREATE INTEGRATION {name} TYPE HTTP FROM ALERTS WITH ('restEndpointUrl' = '{url}')"))
             .await;
     }
@@ -76,6 +76,9 @@ async fn a_condition_raises_clears_and_notifies() {
         (&rows[1]["text"], &rows[1]["tags"]),
         (&json!("CLEARED: hot on d.t10 (v = 40)"), &json!({"g": 10}))
     );
+
+    assert_eq!(rows[3]["text"], "CLEARED: hot on d.t10 (by a user or a chain)");
+    assert_eq!(rows[5]["text"], "CLEARED: hot on d.t10 (the table or the alert was dropped)");
 
     f.report(2, &[(1, "60")]).await;
     f.await_history("one", "t2+").await;
