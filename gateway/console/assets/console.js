@@ -1,5 +1,7 @@
 // What every page runs: forms, live updates, the theme and the time zone.
 
+import { labelCells } from "./dom.js";
+import { rememberFolds } from "./folds.js";
 import { handleForms } from "./forms.js";
 import { keepLive } from "./live.js";
 
@@ -33,5 +35,7 @@ zoneButton?.addEventListener("click", () => {
   location.reload();
 });
 document.querySelector("#theme")?.addEventListener("click", switchTheme);
+labelCells(document);
+rememberFolds();
 handleForms();
 keepLive();

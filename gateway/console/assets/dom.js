@@ -23,7 +23,23 @@ export function parse(markup) {
   const template = document.createElement("template");
   // eslint-disable-next-line no-restricted-properties -- the server has escaped every value
   template.innerHTML = markup;
+  labelCells(template.content);
   return template.content;
+}
+
+/**
+ * Copies the headings of each `table.records` to its cells, where the style sheet shows them on a phone.
+ * @param {ParentNode} root
+ * @returns {void}
+ */
+export function labelCells(root) {
+  for (const table of root.querySelectorAll("table.records")) {
+    const headings = [...table.querySelectorAll(":scope > thead th")].map((heading) => heading.textContent ?? "");
+    for (const row of table.querySelectorAll(":scope > tbody > tr")) {
+      if (row.children.length !== headings.length) continue;
+      headings.forEach((heading, index) => row.children[index]?.setAttribute("data-label", heading));
+    }
+  }
 }
 
 /**

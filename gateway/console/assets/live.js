@@ -1,6 +1,6 @@
 // Keeps the elements with `data-live` and an `id` current: fetches the page again and applies what has changed.
 
-import { find, morph } from "./dom.js";
+import { find, labelCells, morph } from "./dom.js";
 import { csrfToken, isMarkup, request } from "./request.js";
 
 const PERIOD_MS = 2000;
@@ -59,6 +59,7 @@ function report(problem) {
  * @returns {void}
  */
 function apply(page) {
+  labelCells(page);
   for (const region of document.querySelectorAll("[data-live]")) {
     const source = page.getElementById(region.id);
     if (source) morph(region, source);

@@ -9,9 +9,11 @@
 //! 2. `web`: the session cookie, the CSRF check, forms, assets and security headers.
 //! 3. `health`, `history`, `rows`: what pages read from the engine.
 //! 4. `ui`: markup, charts and graphs, as pure functions.
+//! 5. `internal`: which databases and topics are the server's own.
 
 mod health;
 mod history;
+mod internal;
 mod pages;
 mod rows;
 mod ui;

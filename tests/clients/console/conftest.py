@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 from chromium import chromium
 
 TIMEOUT_MS = 45_000
+VIEWPORTS = {"desktop": {"width": 1280, "height": 900}, "phone": {"width": 390, "height": 844}}
 expect.set_options(timeout=TIMEOUT_MS)
 
 
@@ -66,11 +67,36 @@ def blank_page(open_console):
     return page
 
 
+@pytest.fixture(params=VIEWPORTS)
+def sized_page(blank_page, request):
+    """Like `blank_page`. The test runs twice: at the width of a desktop and at that of a phone."""
+    blank_page.set_viewport_size(VIEWPORTS[request.param])
+    return blank_page
+
+
 @pytest.fixture
 def screenshot():
     """Saves a picture of the whole page for people to look at."""
 
     def save(page, name):
         page.screenshot(path=Path(os.environ["TIDEMARK_TEST_SCREENSHOTS"]) / f"{name}.png", full_page=True)
+
+    return save
+
+
+@pytest.fixture
+def look(screenshot):
+    """Saves a picture at each width, the phone's in the dark theme. Fails if the page scrolls sideways."""
+
+    def save(page, name):
+        original = page.viewport_size
+        for (device, viewport), scheme in zip(VIEWPORTS.items(), ["light", "dark"], strict=True):
+            page.set_viewport_size(viewport)
+            page.emulate_media(color_scheme=scheme)
+            page.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
+            screenshot(page, f"{name}-{device}")
+            assert page.evaluate("document.documentElement.scrollWidth") <= viewport["width"], f"{name} on a {device}"
+        page.emulate_media(color_scheme="null")
+        page.set_viewport_size(original)
 
     return save

@@ -2,63 +2,82 @@
 
 use maud::{DOCTYPE, Markup, html};
 
-/// An entry of the navigation.
+/// A group of pages with the same assets. Most are entries of the navigation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Section {
     Overview,
+    Dashboards,
     Query,
-    Topics,
+    Upload,
+    Devices,
     Sources,
-    Integrations,
-    Rules,
     Rejected,
+    Topics,
+    Integrations,
+    Alerts,
+    Rules,
 }
 
 impl Section {
-    const ALL: [Self; 7] = [
-        Self::Overview,
-        Self::Query,
-        Self::Topics,
-        Self::Sources,
-        Self::Integrations,
-        Self::Rules,
-        Self::Rejected,
+    const NAVIGATION: [(Self, &str); 8] = [
+        (Self::Overview, "Overview"),
+        (Self::Dashboards, "Dashboards"),
+        (Self::Query, "Query"),
+        (Self::Devices, "Devices"),
+        (Self::Topics, "Topics"),
+        (Self::Integrations, "Integrations"),
+        (Self::Alerts, "Alerts"),
+        (Self::Rules, "Rules"),
     ];
 
     pub const fn path(self) -> &'static str {
         match self {
             Self::Overview => "/console/",
+            Self::Dashboards => "/console/dashboards",
             Self::Query => "/console/query",
-            Self::Topics => "/console/topics",
+            Self::Upload => "/console/query/upload",
+            Self::Devices => "/console/devices",
             Self::Sources => "/console/sources",
-            Self::Integrations => "/console/integrations",
-            Self::Rules => "/console/rules",
             Self::Rejected => "/console/rejected",
+            Self::Topics => "/console/topics",
+            Self::Integrations => "/console/integrations",
+            Self::Alerts => "/console/alerts",
+            Self::Rules => "/console/rules",
         }
     }
 
-    const fn label(self) -> &'static str {
+    /// The entry of the navigation that leads to it.
+    const fn entry(self) -> Self {
         match self {
-            Self::Overview => "Overview",
-            Self::Query => "Query",
-            Self::Topics => "Topics",
-            Self::Sources => "Sources",
-            Self::Integrations => "Integrations",
-            Self::Rules => "Rules and streams",
-            Self::Rejected => "Rejected values",
+            Self::Sources | Self::Rejected => Self::Devices,
+            Self::Upload => Self::Query,
+            _ => self,
         }
     }
 
     const fn assets(self) -> &'static [&'static str] {
         match self {
             Self::Overview => &["chart.css", "chart.js", "overview.css"],
-            Self::Query => &["chart.css", "chart.js", "query.css", "query.js"],
+            Self::Query => &["chart.css", "chart.js", "query.css", "query-editor.css", "query.js"],
+            Self::Upload => &["query.css", "upload.css", "upload.js"],
             Self::Topics => &["chart.css", "chart.js", "topics.css", "topics.js"],
             Self::Sources | Self::Integrations => {
-                &["chart.css", "chart.js", "integrations.css", "integrations.js"]
+                &["chart.css", "chart.js", "devices.css", "integrations.css", "integrations.js"]
             }
-            Self::Rules => &["chart.css", "chart.js", "graph.css", "graph.js", "rules.css", "rules.js"],
-            Self::Rejected => &["rejected.css"],
+            Self::Rules => &[
+                "chart.css",
+                "chart.js",
+                "graph.css",
+                "graph.js",
+                "rules.css",
+                "rules.js",
+                "chain-editor.css",
+                "chain-editor.js",
+            ],
+            Self::Rejected => &["devices.css", "rejected.css"],
+            Self::Dashboards => &["chart.css", "chart.js", "dashboards.css", "dashboards.js"],
+            Self::Devices => &["devices.css", "devices.js"],
+            Self::Alerts => &["alerts.css", "alerts.js"],
         }
     }
 }
@@ -81,23 +100,27 @@ impl Frame<'_> {
         let body = html! {
             a.skip href="#main" { "Skip to content" }
             header.top {
-                a.brand href=(Section::Overview.path()) {
+                a.brand href=(Section::Overview.path()) aria-label="Tidemark" {
                     img src="/console/assets/icon.svg" alt="" width="22" height="22";
-                    "Tidemark"
+                    span { "Tidemark" }
                 }
                 nav aria-label="Main" {
-                    @for section in Section::ALL {
-                        a href=(section.path()) aria-current=[(section == self.section).then_some("page")] {
-                            (section.label())
-                        }
+                    @for (section, label) in Section::NAVIGATION {
+                        @let is_current = section == self.section.entry();
+                        a href=(section.path()) aria-current=[is_current.then_some("page")] { (label) }
                     }
                 }
-                button.quiet #pause type="button" aria-pressed="false" hidden { "Pause updates" }
-                button.quiet #zone type="button" title="Switch between your time zone and UTC" { "UTC" }
-                button.quiet #theme type="button" { "Switch theme" }
-                form method="post" action="/console/logout" {
-                    span.muted { (self.user) }
-                    button.quiet { "Log out" }
+                button.quiet #open-menu type="button" popovertarget="menu" aria-label="Menu" {
+                    svg viewBox="0 0 18 18" width="18" height="18" aria-hidden="true" { path d="M2 4h14M2 9h14M2 14h14" {} }
+                }
+                div #menu popover {
+                    button.quiet #pause type="button" aria-pressed="false" aria-label="Pause updates" hidden { "Pause" }
+                    button.quiet #zone type="button" title="Switch between your time zone and UTC" { "UTC" }
+                    button.quiet #theme type="button" aria-label="Switch theme" { "Theme" }
+                    form method="post" action="/console/logout" {
+                        span.muted { (self.user) }
+                        button.quiet { "Log out" }
+                    }
                 }
             }
             div #connection .notice.bad role="alert" hidden {}

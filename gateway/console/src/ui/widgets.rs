@@ -71,10 +71,12 @@ pub(crate) fn rows_line(rows: Option<String>) -> Markup {
 }
 
 /// A table of `rows`. A heading that starts with `#` is aligned for numbers, whose cells are `td.number`.
+///
+/// On a phone, each row of three or more columns becomes a block of labelled values.
 pub(crate) fn table(label: &str, headings: &[&str], rows: Markup) -> Markup {
     html! {
         div.scroll role="region" aria-label=(label) tabindex="0" {
-            table {
+            table.records[headings.len() > 2] {
                 thead { tr {
                     @for heading in headings {
                         th.number[heading.starts_with('#')] scope="col" { (heading.trim_start_matches('#')) }
