@@ -14,6 +14,8 @@ pub struct DnodeLoad {
     pub disk: Option<DiskSpace>,
     /// Its memory budgets and their use.
     pub memory: MemoryUse,
+    /// The resident memory of its process. `None` where the system does not tell it.
+    pub process_bytes: Option<u64>,
     /// Its open replicas, in vgroup order.
     pub replicas: Vec<ReplicaLoad>,
 }

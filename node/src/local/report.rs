@@ -46,11 +46,13 @@ impl Reporter {
         let meter = self.memory_meter.lock().as_ref().and_then(Weak::upgrade);
         let memory = meter.map(|meter| meter.memory_use()).unwrap_or_default();
         let vnodes = Arc::clone(&self.vnodes);
-        let disk = blocking(move || Ok(vnodes.data_dir().space())).await?;
+        let (disk, process_bytes) =
+            blocking(move || Ok((vnodes.data_dir().space(), resident_bytes()))).await?;
         let replicas =
             self.vnodes.slots().into_iter().filter_map(|(vgroup, slot)| replica_load(vgroup, &slot));
         let replicas = replicas.collect();
-        Ok(DnodeLoad { dnode: self.vnodes.dnode(), time_ns: self.clock.now_ns(), disk, memory, replicas })
+        let (dnode, time_ns) = (self.vnodes.dnode(), self.clock.now_ns());
+        Ok(DnodeLoad { dnode, time_ns, disk, memory, process_bytes, replicas })
     }
 
     pub fn set_damage(&self, group: u32, damage: Option<Error>) {
@@ -115,6 +117,12 @@ fn vnode_report(reporter: &Reporter, vgroup: VgroupId, slot: &Slot) -> ReplicaRe
             }
         }
     }
+}
+
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.split_whitespace().next()?;
+    kib.parse::<u64>().ok()?.checked_mul(1_024)
 }
 
 fn replica_load(vgroup: VgroupId, slot: &Slot) -> Option<ReplicaLoad> {

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::Engine;
-use model::rules::LOG_PREFIX;
 use model::{Clock as _, DatabaseId, DnodeId};
 use parking_lot::Mutex;
 use routing::DnodeLoad;
@@ -48,15 +47,20 @@ pub(super) struct LoadSample {
 pub(super) struct Usage {
     pub data_bytes: u64,
     pub wal_bytes: u64,
+    /// What counts against the budget.
     pub memory_bytes: u64,
+    /// What the whole process holds, or `memory_bytes` where that is unknown.
+    pub process_bytes: u64,
 }
 
 impl Usage {
     pub fn of(load: &DnodeLoad) -> Self {
+        let memory_bytes = load.memory.storage_bytes.saturating_add(load.memory.query_bytes);
         Self {
             data_bytes: load.replicas.iter().map(|replica| replica.data_bytes).sum(),
             wal_bytes: load.replicas.iter().map(|replica| replica.wal_bytes).sum(),
-            memory_bytes: load.memory.storage_bytes.saturating_add(load.memory.query_bytes),
+            memory_bytes,
+            process_bytes: load.process_bytes.unwrap_or(memory_bytes),
         }
     }
 }
@@ -112,7 +116,7 @@ impl History {
         let metadata = engine.metadata();
         let rates = self.meter.lock().update(&loads, |vgroup| {
             let database = &metadata.placement(vgroup)?.database;
-            (!is_internal(&database.name)).then_some(database.id)
+            is_ingest(&database.name).then_some(database.id)
         });
         let nodes = loads.iter().map(|load| (load.dnode, Usage::of(load))).collect();
         self.loads.lock().push(now_ms, LoadSample { rates, nodes });
@@ -127,9 +131,9 @@ impl History {
     }
 }
 
-/// The server's own events and the messages of queues must not look like arriving data.
-pub(super) fn is_internal(database: &str) -> bool {
-    matches!(database, "_executor" | model::REJECTED_DATABASE) || database.starts_with(LOG_PREFIX)
+/// The server's own events and the messages of queues must not look like arriving data. MQTT messages are data.
+fn is_ingest(database: &str) -> bool {
+    database == model::mqtt::DATABASE || !model::is_server_database(database)
 }
 
 fn now_ms(engine: &Engine) -> i64 {

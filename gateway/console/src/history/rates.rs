@@ -66,6 +66,7 @@ mod tests {
             time_ns: time_s * 1_000_000_000,
             disk: None,
             memory: MemoryUse::default(),
+            process_bytes: None,
             replicas: replicas.collect(),
         }
     }

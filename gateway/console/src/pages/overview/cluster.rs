@@ -7,12 +7,16 @@ use maud::{Markup, html};
 use super::facts::{Facts, counted, is_online};
 use super::problems::{REPLICA_LAG_MAX, disk_tone, memory_tone};
 use crate::history::Usage;
+use crate::internal;
 use crate::ui::{self, Pager, Section, Tone, format};
+
+/// The vgroups after these are folded away.
+const VGROUPS_SHOWN: usize = 8;
 
 pub(super) fn nodes_card(facts: &Facts) -> Markup {
     let mut headings = vec!["Dnode", "Address", "State", "#Uptime", "#Leads", "#Replicas"];
     if facts.is_super {
-        headings.extend(["#Data", "#WAL", "#File system", "#Memory"]);
+        headings.extend(["#Data", "#WAL", "#File system", "#Memory", "#Memory budget"]);
     }
     let rows = html! { @for node in &facts.cluster.nodes { (node_row(node, facts)) } };
     html! { section #nodes .card { h2 { "Nodes" } (ui::table("Nodes", &headings, rows)) } }
@@ -31,7 +35,7 @@ fn node_row(node: &NodeOverview, facts: &Facts) -> Markup {
     let uptime_ms = node.started_ns.map(|ns| u64::try_from(facts.now_ms - ns / 1_000_000).unwrap_or(0));
     html! {
         tr data-key=(node.id) {
-            td { (node.id) }
+            td { span.phone-only { "Dnode " } (node.id) }
             td.nowrap { (node.endpoint) }
             td { (ui::badge(tone, state)) }
             td.number { (or_dash(uptime_ms, format::duration)) }
@@ -43,7 +47,7 @@ fn node_row(node: &NodeOverview, facts: &Facts) -> Markup {
 }
 
 fn resource_cells(node: &NodeOverview) -> Markup {
-    let Some(load) = &node.load else { return html! { @for _ in 0..4 { td.number { "–" } } } };
+    let Some(load) = &node.load else { return html! { @for _ in 0..5 { td.number { "–" } } } };
     let usage = Usage::of(load);
     let budget = load.memory.storage_bytes_max.saturating_add(load.memory.query_bytes_max);
     html! {
@@ -55,6 +59,7 @@ fn resource_cells(node: &NodeOverview) -> Markup {
                 (bar("Disk used", disk.total_bytes.saturating_sub(disk.free_bytes), disk.total_bytes, disk_tone(disk)))
             } @else { "–" }
         }
+        td.number { (or_dash(load.process_bytes, format::bytes)) }
         td.number {
             (format::bytes(usage.memory_bytes)) " used" (out_of(budget))
             (bar("Memory used", usage.memory_bytes, budget, memory_tone(load.memory)))
@@ -80,9 +85,14 @@ pub(super) fn vgroups_card(facts: &Facts, params: &Params) -> Markup {
     let wanted = filter.to_lowercase();
     let all = &facts.cluster.vgroups;
     let mut vgroups = Vec::from_iter(all.iter().filter(|at| at.database.to_lowercase().contains(&wanted)));
-    vgroups.sort_by_key(|vgroup| (state(vgroup).0.min(Tone::Neutral), vgroup.database.starts_with('_')));
-    let pager = Pager::new(params, "vgroups", vgroups.len());
-    let headings = ["Vgroup", "Database", "State", "Leader", "Other replicas", "#Tables", "#Data", "#WAL"];
+    let severity = |vgroup: &VgroupOverview| state(vgroup).0.min(Tone::Neutral);
+    vgroups.sort_by_key(|vgroup| severity(vgroup));
+    let is_folded = |vgroup: &&VgroupOverview| {
+        wanted.is_empty() && internal::is_database(&vgroup.database) && severity(vgroup) == Tone::Neutral
+    };
+    let (folded, own): (Vec<&VgroupOverview>, Vec<&VgroupOverview>) =
+        vgroups.into_iter().partition(is_folded);
+    let (first, more) = own.split_at(own.len().min(VGROUPS_SHOWN));
     html! {
         section #vgroups .card {
             div.heading {
@@ -93,18 +103,33 @@ pub(super) fn vgroups_card(facts: &Facts, params: &Params) -> Markup {
                 }
             }
             div #vgroup-list data-live {
-                @if all.is_empty() && facts.is_super {
+                @if own.is_empty() && wanted.is_empty() && facts.is_super {
                     (ui::empty("No vgroups", html! { code { "CREATE DATABASE" } " makes the first ones." }))
-                } @else if all.is_empty() {
+                } @else if own.is_empty() && wanted.is_empty() {
                     (ui::empty("No vgroups", "Those of a database appear once you have READ or WRITE on it."))
-                } @else if vgroups.is_empty() {
+                } @else if own.is_empty() {
                     (ui::empty("No database matches", "Change or clear the filter."))
                 } @else {
-                    (ui::table("Vgroups", &headings, html! { @for at in pager.select(&vgroups) { (vgroup_row(at)) } }))
-                    (pager.links())
+                    (vgroup_table("Vgroups", first, params))
                 }
+                @if !more.is_empty() {
+                    @let summary = counted(more.len() as u64, "more vgroup");
+                    (ui::fold("more-vgroups", summary, vgroup_table("More vgroups", more, params)))
+                }
+                @let listed = vgroup_table("Internal vgroups", &folded, params);
+                (ui::internal_fold("internal-vgroups", folded.len(), "vgroup", listed))
             }
         }
+    }
+}
+
+fn vgroup_table(label: &str, vgroups: &[&VgroupOverview], params: &Params) -> Markup {
+    let param = label.to_lowercase().replace(' ', "-");
+    let pager = Pager::new(params, &param, vgroups.len());
+    let headings = ["Vgroup", "Database", "State", "Leader", "Other replicas", "#Tables", "#Data", "#WAL"];
+    html! {
+        (ui::table(label, &headings, html! { @for vgroup in pager.select(vgroups) { (vgroup_row(vgroup)) } }))
+        (pager.links())
     }
 }
 
@@ -130,14 +155,14 @@ fn vgroup_row(vgroup: &VgroupOverview) -> Markup {
     let others = vgroup.replicas.iter().filter(|replica| Some(replica.dnode) != vgroup.leader);
     let others = Vec::from_iter(others.map(|replica| match replica.lag {
         Some(lag) if lag > REPLICA_LAG_MAX => {
-            format!("dnode {} ({} behind)", replica.dnode, counted(lag, "version"))
+            format!("dnode {} ({} behind)", replica.dnode, counted(lag, "write"))
         }
         _ => format!("dnode {} ({})", replica.dnode, replica.status),
     }));
     let tables = vgroup.counts.filter(|_| !vgroup.is_retired).map(|counts| counts.tables as u64);
     html! {
         tr data-key=(vgroup.id) {
-            td { (vgroup.id) }
+            td { span.phone-only { "Vgroup " } (vgroup.id) }
             td { (vgroup.database) }
             td { (ui::badge(tone, state)) }
             td.nowrap { @if let Some(leader) = vgroup.leader { "dnode " (leader) } @else { "–" } }

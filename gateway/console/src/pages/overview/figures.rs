@@ -7,6 +7,7 @@ use routing::DnodeLoad;
 use super::facts::{Facts, counted, is_online};
 use super::ingest::Ingest;
 use crate::history::{LoadSample, Usage, WINDOW_MS};
+use crate::internal;
 use crate::ui::chart::{Chart, Series, Unit};
 use crate::ui::{self, Section, format};
 
@@ -63,13 +64,14 @@ fn disk_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
 
 fn memory_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
     let used = loads.iter().map(|load| Usage::of(load).memory_bytes).sum();
+    let resident = loads.iter().map(|load| Usage::of(load).process_bytes).sum();
     let budgets = loads.iter().flat_map(|load| [load.memory.storage_bytes_max, load.memory.query_bytes_max]);
     let detail = html! {
-        "Memtables, caches and queries" br;
-        (format::bytes(budgets.fold(0, u64::saturating_add))) " budget"
+        "Buffers, caches and queries use " (format::bytes(used)) " of "
+        (format::bytes(budgets.fold(0, u64::saturating_add)))
         (coverage(loads.len(), facts.cluster.nodes.len(), "node"))
     };
-    ui::stat("Memory", bytes_if_any(loads.len(), used), detail)
+    ui::stat("Memory", bytes_if_any(loads.len(), resident), detail)
 }
 
 /// The size of one replica of the user's databases.
@@ -99,10 +101,11 @@ fn node_stat(facts: &Facts) -> Markup {
 fn vgroup_stat(facts: &Facts) -> Markup {
     let vgroups = &facts.cluster.vgroups;
     let online = vgroups.iter().filter(|vgroup| is_online(vgroup)).count();
-    let live = vgroups.iter().filter(|vgroup| !vgroup.is_retired);
+    let live = vgroups.iter().filter(|vgroup| !vgroup.is_retired && !internal::is_database(&vgroup.database));
+    let databases = facts.cluster.databases.iter().filter(|(_, name)| !internal::is_database(name)).count();
     let tables = live.filter_map(|vgroup| vgroup.counts).map(|counts| counts.tables as u64).sum();
     let detail = html! {
-        (counted(facts.cluster.databases.len() as u64, "database")) ", "
+        (counted(databases as u64, "database")) ", "
         @if online < vgroups.len() { "at least " }
         (counted(tables, "table"))
     };
@@ -122,7 +125,7 @@ fn coverage(known: usize, all: usize, noun: &str) -> Markup {
 }
 
 pub(super) fn ingest_card(facts: &Facts, ingest: &Ingest, zone: Zone) -> Markup {
-    let mut own = facts.cluster.vgroups.iter().filter(|vgroup| !vgroup.database.starts_with('_'));
+    let mut own = facts.cluster.vgroups.iter().filter(|vgroup| !internal::is_database(&vgroup.database));
     let is_empty = own.all(|vgroup| vgroup.counts.is_some_and(|counts| counts.tables == 0));
     html! {
         section #ingest .card aria-label="Ingest rate" {
@@ -158,7 +161,13 @@ pub(super) fn resource_cards(facts: &Facts, samples: &[(i64, LoadSample)], zone:
         ],
         _ => by_node(|usage| usage.data_bytes.saturating_add(usage.wal_bytes)),
     };
-    let memory = by_node(|usage| usage.memory_bytes);
+    let memory = match facts.cluster.nodes.as_slice() {
+        [only] => vec![
+            line("Process".to_owned(), only.id, |usage| usage.process_bytes),
+            line("Buffers, caches and queries".to_owned(), only.id, |usage| usage.memory_bytes),
+        ],
+        _ => by_node(|usage| usage.process_bytes),
+    };
     html! {
         div.columns {
             section #disk .card aria-label="Disk" {
@@ -166,7 +175,7 @@ pub(super) fn resource_cards(facts: &Facts, samples: &[(i64, LoadSample)], zone:
                 (chart("Disk use", &disk, Unit::Bytes, facts, zone))
             }
             section #memory .card aria-label="Memory" {
-                h2 { "Memory used by memtables, caches and queries" }
+                h2 { "Memory used" }
                 (chart("Memory use", &memory, Unit::Bytes, facts, zone))
             }
         }

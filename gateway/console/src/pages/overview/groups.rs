@@ -35,7 +35,7 @@ pub(super) fn card(facts: &Facts, history: &History) -> Markup {
                 }
             }
             @match facts.groups.as_deref() {
-                None => (ui::empty("Unknown", "The groups appear when the mnode answers again.")),
+                None => (ui::empty("Unknown", "The groups appear when the catalog (mnode) answers again.")),
                 Some([]) => (ui::empty("No consumer groups", html! {
                     a href=(topics) { "Create a topic" }
                     ", then read it with " code { "tidemark subscribe" } " or the SDK."
@@ -52,7 +52,7 @@ pub(super) fn card(facts: &Facts, history: &History) -> Markup {
     }
 }
 
-const HEADINGS: [&str; 5] = ["Group and topic", "State", "#Lag (versions)", "#Oldest unread", "Trend"];
+const HEADINGS: [&str; 5] = ["Group and topic", "State", "#Lag (writes)", "#Oldest unread", "Trend"];
 
 fn row(verdict: Verdict, group: &Group, trend: &Markup) -> Markup {
     let backlog = &group.backlog;

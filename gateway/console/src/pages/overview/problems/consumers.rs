@@ -50,9 +50,11 @@ fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
         }
         Verdict::CatchingUp | Verdict::Unknown | Verdict::Active | Verdict::Idle => return None,
     };
-    let mut parts = vec![format!("{} behind", counted(backlog.versions, "version"))];
+    let has_rows = backlog.rows > 0 && !backlog.has_uncounted_rows;
+    let lag = if has_rows { counted(backlog.rows, "row") } else { counted(backlog.versions, "write") };
+    let mut parts = vec![format!("{lag} behind")];
     parts.extend(backlog.oldest_ms.map(|ms| format!("the oldest written {} ago", format::duration(ms))));
-    parts.extend((backlog.skipped > 0).then(|| format!("{} lost", format::count(backlog.skipped))));
+    parts.extend((backlog.skipped > 0).then(|| format!("{} lost", counted(backlog.skipped, "write"))));
     let retention_ms = backlog.retention_ms.filter(|_| verdict == Verdict::AtRisk);
     parts.extend(retention_ms.map(|ms| format!("with a retention of {}", format::duration(ms))));
     let title = format!("Group {} on topic {} {what}", backlog.group, backlog.topic);

@@ -148,7 +148,7 @@ fn fault(vgroup: &VgroupOverview) -> Option<(Fault, String)> {
     }
     let lagging = || {
         let (lag, dnode) = replicas().filter_map(|replica| Some((replica.lag?, replica.dnode))).max()?;
-        (lag > REPLICA_LAG_MAX).then(|| format!("Dnode {dnode} is {} behind.", counted(lag, "version")))
+        (lag > REPLICA_LAG_MAX).then(|| format!("Dnode {dnode} is {} behind.", counted(lag, "write")))
     };
     (vgroup.write_error.clone().map(|error| (Fault::ReadOnly, error)))
         .or_else(|| Some((Fault::Damaged, note(Some("damaged"))?)))

@@ -24,6 +24,7 @@ fn healthy() -> Facts {
             time_ns: 0,
             disk: Some(DiskSpace { free_bytes: 50 * GIB, total_bytes: 100 * GIB }),
             memory: MemoryUse { storage_bytes_max: GIB, query_bytes_max: GIB, ..MemoryUse::default() },
+            process_bytes: None,
             replicas: Vec::new(),
         }),
     };
