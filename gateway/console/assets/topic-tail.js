@@ -2,15 +2,18 @@
 
 import { errorNotice, find, morph, parse } from "./dom.js";
 import { isMarkup, request } from "./request.js";
+import { Search } from "./tail-search.js";
+import { TailTable } from "./tail-table.js";
 
 const PERIOD_MS = 1000;
 const TIMEOUT_MS = 60000;
-const ROWS_MAX = 500;
 
 class Tail {
   cursor = "";
   isPaused = false;
   hasSkipped = false;
+  /** The search with which the rows up to the cursor were read. */
+  searched = "";
   /** Rises when the answer to a poll in flight must be ignored. */
   turn = 0;
 
@@ -20,8 +23,7 @@ class Tail {
     this.start = find("#tail-start", HTMLSelectElement, panel);
     this.pause = find("#tail-pause", HTMLButtonElement, panel);
     this.problems = find("#tail-problems", HTMLElement, panel);
-    this.head = find("thead", HTMLTableSectionElement, panel);
-    this.body = find("tbody", HTMLTableSectionElement, panel);
+    this.table = new TailTable(panel);
   }
 
   /** @returns {boolean} */
@@ -32,14 +34,17 @@ class Tail {
   /** @returns {Promise<void>} */
   async poll() {
     const turn = ++this.turn;
-    const query = new URLSearchParams({ back: this.start.value, cursor: this.cursor });
+    const search = this.table.search.text;
+    // Another search reads from the start time again: a cursor without its positions names only that.
+    const cursor = search === this.searched ? this.cursor : this.cursor.split("_", 2).join("_");
+    const query = new URLSearchParams({ back: this.start.value, cursor, search });
     try {
       const signal = AbortSignal.timeout(TIMEOUT_MS);
       const response = await request(`${this.panel.dataset["source"]}&${query}`, { signal });
       const text = await response.text();
       if (turn !== this.turn) return;
       if (!isMarkup(response)) this.fail(errorNotice(`The server answered with status ${response.status}.`));
-      else if (response.ok) this.apply(parse(text));
+      else if (response.ok) this.apply(parse(text), search);
       else this.fail(find(".error", HTMLElement, parse(text)));
     } catch {
       this.fail(errorNotice("The server does not answer. The tail continues when it does."));
@@ -56,21 +61,17 @@ class Tail {
 
   /**
    * @param {DocumentFragment} update
+   * @param {string} search With which it was read.
    * @returns {void}
    */
-  apply(update) {
+  apply(update, search) {
+    if (search !== this.searched) this.clear();
+    this.searched = search;
     const state = find("[data-cursor]", HTMLElement, update).dataset;
     this.cursor = state["cursor"] ?? "";
     morph(this.problems, find("#tail-problems", HTMLElement, update));
-    const head = find("thead", HTMLElement, update);
-    if (head.hasChildNodes() && !head.isEqualNode(this.head)) {
-      // The rows of a reloaded topic do not fit the old columns.
-      if (this.head.hasChildNodes()) this.body.replaceChildren();
-      morph(this.head, head);
-    }
     this.hasSkipped ||= "hasSkipped" in state;
-    this.body.prepend(...find("tbody", HTMLElement, update).children);
-    while (this.body.rows.length > ROWS_MAX) this.body.deleteRow(-1);
+    this.table.prepend([...update.querySelectorAll("tr")], search);
     this.render();
   }
 
@@ -87,19 +88,22 @@ class Tail {
   /** @returns {void} */
   clear() {
     this.hasSkipped = false;
-    this.body.replaceChildren();
+    this.table.clear();
     this.render();
   }
 
   /** @returns {void} */
   render() {
-    const count = this.body.querySelectorAll("tr:not(.tail-note)").length;
-    const rows = `${this.body.rows.length < ROWS_MAX ? "" : "last "}${count} ${count === 1 ? "row" : "rows"}`;
+    const { shown, all, isFull } = this.table.counts;
+    const isSearching = this.table.search.text !== "";
+    const count = shown < all ? `${shown} of ${all}` : `${isFull ? "last " : ""}${all}`;
+    const rows = `${count} ${isSearching && shown === all ? "matching " : ""}${all === 1 ? "row" : "rows"}`;
     const state = [this.isRunning ? "Live" : "Paused", `${rows}, newest first`];
     if (this.hasSkipped) state.push("some were skipped");
     find("#tail-state", HTMLElement, this.panel).textContent = state.join(" · ");
-    find(".tail-rows", HTMLElement, this.panel).hidden = this.body.rows.length === 0;
-    find(".empty", HTMLElement, this.panel).hidden = count > 0;
+    find(".tail-rows", HTMLElement, this.panel).hidden = this.table.rows.every((row) => row.tr.hidden);
+    find("#tail-empty", HTMLElement, this.panel).hidden = shown > 0 || isSearching;
+    find("#tail-no-match", HTMLElement, this.panel).hidden = shown > 0 || !isSearching;
     this.pause.textContent = this.isPaused ? "Resume tail" : "Pause tail";
   }
 }
@@ -118,6 +122,11 @@ export async function followTail(panel) {
     tail.clear();
     tail.setPaused(false);
     tail.poll();
+  });
+  const search = find("#tail-search", HTMLInputElement, panel);
+  search.addEventListener("input", () => {
+    tail.table.filter(new Search(search.value));
+    tail.render();
   });
   for (;;) {
     if (tail.isRunning && !document.hidden) await tail.poll();

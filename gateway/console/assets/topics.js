@@ -1,39 +1,7 @@
 // The forms of the Topics pages, and the start of the live tail.
 
-import { find } from "./dom.js";
+import { pointAtErrors, showChosenFields } from "./fields.js";
 import { followTail } from "./topic-tail.js";
-
-/**
- * Shows the fields whose `data-when` lists the value of the form's `[data-choice]`, and disables the others.
- * @param {HTMLFormElement} form
- * @returns {void}
- */
-function showChosenFields(form) {
-  const choice = find("[data-choice]", HTMLSelectElement, form).value;
-  for (const field of form.querySelectorAll("[data-when]")) {
-    const isShown = field.getAttribute("data-when")?.split(" ").includes(choice) ?? false;
-    field.toggleAttribute("hidden", !isShown);
-    for (const control of field.querySelectorAll("[name]")) control.toggleAttribute("disabled", !isShown);
-  }
-}
-
-/**
- * Selects the text at which the form's error points.
- * @param {HTMLFormElement} form
- * @returns {void}
- */
-function selectErrorPlace(form) {
-  const place = form.querySelector(".error[data-line]");
-  const editor = form.querySelector("textarea:enabled");
-  if (!(place instanceof HTMLElement && editor instanceof HTMLTextAreaElement)) return;
-  const lines = editor.value.split("\n").slice(0, Number(place.dataset["line"]));
-  // The server counts characters, and a selection counts UTF-16 units.
-  const before = [...(lines.pop() ?? "")].slice(0, Number(place.dataset["column"]) - 1).join("");
-  const start = [...lines, before].join("\n").length;
-  const word = /^([\p{L}\p{N}_]+|\S)?/u.exec(editor.value.slice(start))?.[0] ?? "";
-  editor.focus();
-  editor.setSelectionRange(start, start + word.length);
-}
 
 /**
  * The question before a reset, with its target and consequence.
@@ -62,10 +30,7 @@ for (const form of document.forms) {
 }
 
 const create = document.querySelector("#create");
-if (create instanceof HTMLFormElement) {
-  const output = find("[data-output]", HTMLElement, create);
-  new MutationObserver(() => selectErrorPlace(create)).observe(output, { childList: true });
-}
+if (create instanceof HTMLFormElement) pointAtErrors(create);
 
 const reset = document.querySelector("#reset");
 if (reset instanceof HTMLFormElement) {

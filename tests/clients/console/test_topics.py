@@ -31,10 +31,10 @@ class Console:
     def post(self, path, **fields):
         return self.session.post(f"{self.base}/{path}", fields)
 
-    def tail(self, topic, cursor="", back=0):
+    def tail(self, topic, cursor="", back=0, search=""):
         """The values of the column `v`, oldest first, the next cursor and the whole response."""
-        text = self.get("topic/tail", name=topic, cursor=cursor, back=back).text
-        values = [int(value) for value in re.findall(r">v=</span>(\d+)", text)]
+        text = self.get("topic/tail", name=topic, cursor=cursor, back=back, search=search).text
+        values = [int(value) for value in re.findall(r'data-column="v">(\d+)', text)]
         return values[::-1], re.findall(r'data-cursor="([^"]+)"', text)[0], text
 
 
@@ -217,13 +217,16 @@ def test_the_tail_leaves_no_trace_and_says_what_it_skips(http, sql, database, wr
     assert state() == before
     assert values(consume(database, "g", 2)) == [4, 5]
 
-    cursor = console.tail(database)[1]
+    start = cursor = console.tail(database)[1]
     sql(f"INSERT INTO {database}.d0 VALUES " + " ".join(f"({v}, {v}, NULL)" for v in range(1000, 2000)))
     found, text = [], ""
     while not found:
         found, cursor, text = console.tail(database, cursor)
     assert found == list(range(1800, 2000))
     assert "Skipped 800 older rows" in text
+    # A search finds what the newest 200 rows do not have.
+    assert console.tail(database, start, search="V=1003 null")[0] == [1003]
+    assert console.tail(database, start, search="110")[0] == [*range(1100, 1111)]
     assert "0x0118" in console.get("topic/tail", name=database, cursor="1_x").text
 
 
@@ -239,14 +242,46 @@ def test_the_tail_shows_metadata_events(page, sql, database, write, screenshot):
     write(1, 2, 5)
     sql(f"DELETE FROM {database}.d1 WHERE ts < 3")
     rows = page.get_by_role("region", name="Tail rows")
-    for text in ['"type":"create"', "v=5", '"type":"delete"']:
+    for text in ['"type":"create"', '"type":"delete"']:
         expect(rows).to_contain_text(text)
-    expect(rows).not_to_contain_text("v=2")
+    expect(rows.locator("[data-column=v]")).to_have_text(["5", "1"])
     page.get_by_role("button", name="Switch theme").click()
     screenshot(page, "topics-events")
     page.set_viewport_size({"width": 400, "height": 800})
     assert page.evaluate("document.documentElement.scrollWidth") == 400
     screenshot(page, "topics-narrow")
+
+
+def test_the_tail_is_searched(blank_page, sql, database, write, look):
+    page, topic = blank_page, f"{database}_all"
+    sql(f"CREATE TOPIC {topic} AS DATABASE {database}")
+    sql(f"CREATE TABLE {database}.door (ts TIMESTAMP, `<b>open` BOOL)")
+    write(1, 2, note=MARKUP)
+    write(3)
+    sql(f"INSERT INTO {database}.door VALUES (now, true)")
+    page.goto(f"/console/topic?name={topic}")
+    table, search = page.get_by_role("region", name="Tail rows"), page.get_by_label("Search the tail")
+    shown = table.locator("tbody tr:visible [data-column=tbname]")
+    expect(shown).to_have_text(["door", "d3", "d2", "d1"])
+    assert {"tbname", "ts", "<b>open", "v", "note"} <= set(table.locator("th").all_text_contents())
+    look(page, "topics-tail")
+
+    search.fill("ALERT(1)")
+    expect(shown).to_have_text(["d2", "d1"])
+    expect(table.locator("tr:visible mark")).to_have_text(["alert(1)"] * 2)
+    write(4)
+    write(7, note=MARKUP)
+    expect(shown).to_have_text(["d3", "d2", "d1"])
+    look(page, "topics-tail-search")
+
+    page.get_by_role("button", name="Pause tail").click()
+    search.fill("v=2")
+    expect(page.locator("#tail-state")).to_contain_text("Paused · 1 of 3 rows")
+    expect(table.locator("tr:visible mark")).to_have_text(["2"])
+    search.fill("")
+    page.get_by_role("button", name="Resume tail").click()
+    expect(shown).to_have_count(6)
+    expect(table.locator("img, b, mark")).to_have_count(0)
 
 
 def test_standard_sql_and_database_topics(http, database, write):
@@ -319,9 +354,22 @@ def test_privileges_and_internal_groups(page, http, sql, database, write, consum
     sql(f"ALTER QUEUE audit BIND TOPIC {database}")
     page.goto(f"/console/topic?name={database}")
     expect(page.get_by_text("cannot be dropped while")).to_be_visible()
+    page.get_by_text("1 internal group").click()
     link = page.locator("#groups").get_by_role("link", name="audit", exact=True)
     expect(link).to_have_attribute("href", "/console/queue?name=audit")
     assert "0x7129" in reader.post("group/reset", topic=database, name="_queue.audit", to="latest").text
+
+    sql(f"CREATE ALERT high ON {database}.m WHEN v > 5")
+    page.goto("/console/topics")
+    internal = page.locator("#topics").get_by_role("link", name="_alert.high")
+    expect(page.locator("#internal-topics")).to_be_visible()
+    expect(internal).to_have_count(0)
+    page.locator("#internal-topics summary").click()
+    expect(internal.first).to_be_visible()
+    page.reload()
+    expect(internal.first).to_be_visible()
+    page.get_by_role("link", name="Create topic").click()
+    assert not page.locator("[name=database]").input_value().startswith("_")
 
     sql(f"REVOKE SUBSCRIBE ON {database} FROM reader")
     sql(f"GRANT READ ON {database}.* TO reader")

@@ -9,14 +9,16 @@ use query::ast::{Statement, TopicSource};
 use query::parser::{ParseOptions, parse_with};
 
 use super::links;
+use crate::internal;
 use crate::rows::Rows;
-use crate::ui::{Section, empty};
+use crate::ui::{Section, database_options, empty};
 use crate::web::{Form, Operator, Reply, navigate};
 
 pub(super) async fn page(operator: Operator) -> Response {
     let content = operator.show("SHOW USER DATABASES").await.map(|Rows { rows, .. }| {
         let is_readable = |name: &&str| operator.engine.readable_database(&operator.session, name).is_ok();
-        let databases = Vec::from_iter(rows.iter().map(|row| row.text("name")).filter(is_readable));
+        let databases =
+            Vec::from_iter(rows.iter().map(|row| row.text("name")).filter(is_readable).map(str::to_owned));
         html! {
             (links::breadcrumb(None))
             h1 { "Create topic" }
@@ -33,7 +35,8 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Topics, "Create topic", content)
 }
 
-fn form(databases: &[&str]) -> Markup {
+fn form(databases: &[String]) -> Markup {
+    let has_own = databases.iter().any(|name| !internal::is_database(name));
     html! {
         form.card.stack.topic-form #create method="post" action=(links::CREATE) {
             label { "Name" input name="name" required autofocus autocomplete="off" spellcheck="false"; }
@@ -48,7 +51,10 @@ fn form(databases: &[&str]) -> Markup {
                 }
                 label {
                     "Database"
-                    select name="database" { @for name in databases { option value=(name) { (name) } } }
+                    select name="database" {
+                        @if !has_own { option value="" { "Choose…" } }
+                        (database_options(databases, None))
+                    }
                 }
                 label data-when="stable" hidden { "Super table" input name="stable" required spellcheck="false"; }
                 label data-when="stable database" hidden {

@@ -34,7 +34,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     let group = &judged.group;
     let (points, now_ms) = (history.lag(&group.topic, &group.name), operator.now_ms());
     let first_ms = points.first().map_or(now_ms, |&(time_ms, _)| time_ms).min(now_ms - CHART_SPAN_MS_MIN);
-    let series = [Series { name: "Lag (versions)".to_owned(), points }];
+    let series = [Series { name: "Lag (writes)".to_owned(), points }];
     Ok(html! {
         (links::breadcrumb(Some(&group.topic)))
         div #group data-live {
@@ -66,7 +66,7 @@ fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Markup {
         }
         @if lag.lost > 0 {
             (notice(verdict.tone(), html! {
-                "Retention or a truncation took " (format::count(lag.lost)) " versions from this group. "
+                "Retention or a truncation took " (format::count(lag.lost)) " unread writes from this group. "
                 "Raise the database's WAL_RETENTION_PERIOD above the longest consumer outage."
             }))
         }
@@ -83,7 +83,7 @@ fn stats(Judged { group, lag, oldest_ms, .. }: &Judged) -> Markup {
     let assignment = format!("{assigned} of {} assigned", counted(group.vgroups.len(), "vgroup"));
     html! {
         div.stats {
-            (stat("Lag", lag, lag.caveat().unwrap_or_else(|| "unread WAL versions".to_owned())))
+            (stat("Lag", lag, lag.caveat().unwrap_or_else(|| "unread writes".to_owned())))
             (stat("Lag in rows", lag.rows_text().unwrap_or_else(|| "unknown".to_owned()), "before the topic's filter"))
             (stat("Oldest unread record", oldest, "time since it was written"))
             (stat("Members", group.members.len(), assignment))
@@ -113,8 +113,8 @@ fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Mar
         (table("Vgroups", &headings, rows))
         (pager.links())
         p.muted.footnote {
-            "Lag can be less than the distance to the log end. It begins at the group's oldest unread message, and "
-            "includes later writes to other tables."
+            "A vgroup numbers its writes, and such a number is a version. Lag counts the writes from the group's oldest "
+            "unread message on, including those to other tables."
         }
     }
 }
@@ -126,7 +126,7 @@ fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> M
     html! {
         tr data-key=(part.vgroup.0) {
             td.nowrap {
-                (part.vgroup.0)
+                span.phone-only { "Vgroup " } (part.vgroup.0)
                 @if topic.database.is_retired(part.vgroup) { " " (badge(Tone::Neutral, "Split")) }
             }
             td { @if let Some(member) = member { (member_name(member)) } @else { span.muted { "unassigned" } } }

@@ -7,9 +7,9 @@ use super::links;
 use super::state::Judged;
 use crate::history::History;
 use crate::ui::chart::sparklines;
-use crate::ui::{Pager, Tone, badge, format, rows_line, table};
+use crate::ui::{Pager, Tone, badge, format, internal_fold, rows_line, table};
 
-/// One page of `groups`. The URL parameter `groups` selects it.
+/// The groups, and in a fold the internal ones that have no problem.
 pub(super) fn render(
     mut groups: Vec<&Judged>,
     shows_topic: bool,
@@ -17,11 +17,22 @@ pub(super) fn render(
     params: &Params,
 ) -> Markup {
     groups.sort_by_key(|judged| judged.rank());
-    let pager = Pager::new(params, "groups", groups.len());
-    let shown = pager.select(&groups);
+    let (internal, own): (Vec<&Judged>, Vec<&Judged>) =
+        groups.into_iter().partition(|judged| judged.is_folded());
+    let page = |label: &str, param: &str, groups: &[&Judged]| {
+        page(label, groups, &Pager::new(params, param, groups.len()), shows_topic, history)
+    };
+    html! {
+        div { @if !own.is_empty() { (page("Consumer groups", "groups", &own)) } }
+        (internal_fold("internal-groups", internal.len(), "group", page("Internal groups", "internal-groups", &internal)))
+    }
+}
+
+fn page(label: &str, groups: &[&Judged], pager: &Pager<'_>, shows_topic: bool, history: &History) -> Markup {
+    let shown = pager.select(groups);
     let trends = sparklines(shown.iter().map(|of| history.lag(&of.group.topic, &of.group.name)));
     let mut headings =
-        vec!["Group", "Topic", "State", "#Lag (versions)", "#Oldest unread", "#Members", "Recent lag"];
+        vec!["Group", "Topic", "State", "#Lag (writes)", "#Oldest unread", "#Members", "Recent lag"];
     headings.retain(|heading| shows_topic || *heading != "Topic");
     let rows = html! {
         @for (judged, trend) in shown.iter().zip(trends) {
@@ -43,5 +54,5 @@ pub(super) fn render(
             }
         }
     };
-    html! { div.group-table { (table("Consumer groups", &headings, rows)) } (pager.links()) }
+    html! { (table(label, &headings, rows)) (pager.links()) }
 }

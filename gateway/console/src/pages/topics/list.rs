@@ -12,6 +12,7 @@ use super::lag::Lag;
 use super::state::{self, Judged};
 use super::{definition, group_table, links};
 use crate::history::History;
+use crate::internal;
 use crate::ui::{self, Pager, Section, Tone, empty, notice, rows_line, table};
 use crate::web::Operator;
 
@@ -28,36 +29,43 @@ pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<H
     let topic_names = BTreeSet::from_iter(shown_topics.iter().map(|topic| &topic.info.name));
     let is_shown = |of: &&Judged| matches(&of.group.name) || topic_names.contains(&of.group.topic);
     let shown_groups = Vec::from_iter(groups.iter().flatten().filter(is_shown));
+    // The user who types a name wants to see it.
+    let is_folded = |topic: &&TopicStatus| wanted.is_empty() && internal::is_topic(topic);
+    let (folded, own): (Vec<&TopicStatus>, Vec<&TopicStatus>) =
+        shown_topics.iter().copied().partition(is_folded);
+    let known = groups.as_deref().ok();
     let content = html! {
         div.heading {
             h1 { "Topics" }
             div.actions {
                 form.actions method="get" role="search" {
                     input type="search" name="filter" value=(filter) aria-label="Filter by name"
-                        placeholder="Topic, database or group";
+                        placeholder="Topic, database or group" size="26";
                     button { "Filter" }
                 }
                 a.button.primary href=(links::CREATE) { "Create topic" }
             }
         }
         section.card #topics data-live {
-            @if topics.is_empty() {
+            @if own.is_empty() && wanted.is_empty() {
                 (empty("No topics", html! {
                     "A topic delivers a database's writes to consumers. "
                     a href=(links::CREATE) { "Create one" }
                     ", or ask a topic's owner to grant you SUBSCRIBE."
                 }))
-            } @else if shown_topics.is_empty() {
+            } @else if own.is_empty() {
                 (no_match("No topic matches the filter"))
             } @else {
-                (topic_table(&operator, &shown_topics, groups.as_deref().ok()))
+                (topic_table("Topics", "page", &operator, &own, known))
             }
+            @let listed = topic_table("Internal topics", "internal", &operator, &folded, known);
+            (ui::internal_fold("internal-topics", folded.len(), "topic", listed))
         }
         section.card #groups data-live {
             h2 { "Consumer groups" }
             @match &groups {
                 Err(error) => {
-                    (notice(Tone::Warning, "Consumer groups are unknown while the mnode does not answer."))
+                    (notice(Tone::Warning, "Consumer groups are unknown while the catalog (mnode) does not answer."))
                     (ui::error(error))
                 }
                 Ok(all) if all.is_empty() => {
@@ -78,8 +86,14 @@ fn no_match(title: &str) -> Markup {
     empty(title, html! { a href=(Section::Topics.path()) { "Clear the filter" } })
 }
 
-/// `groups` is `None` if they are unknown.
-fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Judged]>) -> Markup {
+/// The URL parameter `param` selects the page. `groups` is `None` if they are unknown.
+fn topic_table(
+    label: &str,
+    param: &str,
+    operator: &Operator,
+    topics: &[&TopicStatus],
+    groups: Option<&[Judged]>,
+) -> Markup {
     let mut lags = BTreeMap::<&str, Vec<Lag>>::new();
     for Judged { group, lag, .. } in groups.unwrap_or_default() {
         lags.entry(&group.topic).or_default().push(*lag);
@@ -88,9 +102,8 @@ fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Ju
         let lags = lags.remove(topic.info.name.as_str()).unwrap_or_default();
         (&topic.info, lags.len(), lags.into_iter().min_by_key(|lag| lag.rank()))
     }));
-    // The names of internal topics start with an underscore.
-    topics.sort_by_key(|(topic, _, worst)| (worst.unwrap_or_default().rank(), topic.name.starts_with('_')));
-    let pager = Pager::new(&operator.params, "page", topics.len());
+    topics.sort_by_key(|(_, _, worst)| worst.unwrap_or_default().rank());
+    let pager = Pager::new(&operator.params, param, topics.len());
     let rows = html! {
         @for (topic, count, worst) in pager.select(&topics) {
             tr data-key=(topic.name) {
@@ -107,6 +120,6 @@ fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Ju
             }
         }
     };
-    let headings = ["Topic", "Database", "Kind", "Definition", "#Groups", "#Worst lag"];
-    html! { (table("Topics", &headings, rows)) (pager.links()) }
+    let headings = ["Topic", "Database", "Kind", "Definition", "#Groups", "#Worst lag (writes)"];
+    html! { (table(label, &headings, rows)) (pager.links()) }
 }

@@ -58,10 +58,19 @@ impl Judged {
         Self { verdict: Verdict::of(&Group::with_trend(backlog, history)), group, lag, oldest_ms, stopped }
     }
 
-    /// Sorts the worst first, and internal groups last among equals.
+    /// Sorts the worst first.
     pub fn rank(&self) -> impl Ord + use<> {
-        let tone = if self.lag.offline > 0 { Tone::Bad } else { self.verdict.tone().min(Tone::Neutral) };
-        (tone, self.lag.rank(), self.group.manager.is_some())
+        (self.severity(), self.lag.rank())
+    }
+
+    /// Whether it is internal and has no problem.
+    pub fn is_folded(&self) -> bool {
+        self.group.manager.is_some() && self.severity() == Tone::Neutral
+    }
+
+    fn severity(&self) -> Tone {
+        let members = if self.stopped > 0 { Tone::Warning } else { Tone::Neutral };
+        if self.lag.offline > 0 { Tone::Bad } else { self.verdict.tone().min(members) }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The rows and events of a tail, as text of bounded size.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef};
@@ -9,10 +10,16 @@ use engine::{TopicBatch, TopicBlock};
 use model::{DataType, Error, Precision, Result, Version, VgroupId, Zone};
 use text::json::Encoder;
 
+use super::search::Search;
 use crate::pages::topics::definition::clip;
 
 /// One poll returns at most this many rows and events.
 pub(super) const ENTRIES_MAX: usize = 200;
+/// One poll reads and searches at most this many in a vgroup.
+pub(super) const READ_ENTRIES_MAX: usize = 20_000;
+/// The column that shows a row's table.
+pub(super) const TABLE_COLUMN: &str = "tbname";
+pub(super) const NULL: &str = "NULL";
 const COLUMNS_MAX: usize = 50;
 const VALUE_CHARS_MAX: usize = 200;
 const EVENT_CHARS_MAX: usize = 2_000;
@@ -21,7 +28,7 @@ const EVENT_CHARS_MAX: usize = 2_000;
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     pub kept: Vec<Entry>,
-    /// How many older ones were read and left out.
+    /// How many older ones were read and left out, although they might match.
     pub omitted: usize,
 }
 
@@ -44,11 +51,19 @@ pub(super) enum Content {
     Event(String),
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Columns {
     pub names: Vec<String>,
     /// How many more the row has.
     pub omitted: usize,
+}
+
+/// Which entries a tail shows, and how it writes their times.
+#[derive(Clone, Debug)]
+pub(super) struct View {
+    pub search: Search,
+    pub precision: Precision,
+    pub zone: Zone,
 }
 
 pub(super) fn entry_count(batch: &TopicBatch) -> usize {
@@ -56,24 +71,23 @@ pub(super) fn entry_count(batch: &TopicBatch) -> usize {
 }
 
 impl Entries {
-    /// The last entries of `batches`, which are the last of `read_count` entries. Each batch is one WAL record.
+    /// The last matches in `batches`, which are the last of `read_count` entries. Each batch is one WAL record.
     pub fn of(
         vgroup: VgroupId,
         batches: &VecDeque<TopicBatch>,
         read_count: usize,
-        precision: Precision,
-        zone: Zone,
+        view: &View,
     ) -> Result<Self> {
+        let mut scan = Scan { view, examined: 0, matched: 0 };
         let mut kept = Vec::new();
         for batch in batches.iter().rev() {
             let version = batch.records.last().map_or(batch.begin, |record| record.version);
             let received_ns = (batch.written_ns > 0).then_some(batch.written_ns);
             let entry = |content| Entry { vgroup, version, received_ns, order_ns: 0, content };
             for block in batch.blocks.iter().rev() {
-                let rows = last_rows(block, ENTRIES_MAX - kept.len(), precision, zone)?;
-                kept.extend(rows.into_iter().rev().map(entry));
+                kept.extend(scan.rows(block)?.into_iter().map(entry));
             }
-            if !batch.json.is_empty() && kept.len() < ENTRIES_MAX {
+            if !batch.json.is_empty() && scan.accepts(&mut [("", &*batch.json)].into_iter()) {
                 kept.push(entry(Content::Event(clip(&batch.json, EVENT_CHARS_MAX))));
             }
         }
@@ -83,7 +97,7 @@ impl Entries {
             latest_ns = latest_ns.max(entry.received_ns.unwrap_or(0));
             entry.order_ns = latest_ns;
         }
-        Ok(Self { omitted: read_count.saturating_sub(kept.len()), kept })
+        Ok(Self { omitted: read_count.saturating_sub(scan.examined), kept })
     }
 
     /// Adds the entries of another vgroup, and keeps the newest.
@@ -96,42 +110,83 @@ impl Entries {
     }
 }
 
-fn last_rows(block: &TopicBlock, count_max: usize, precision: Precision, zone: Zone) -> Result<Vec<Content>> {
-    let count = block.rows().min(count_max);
-    if count == 0 {
-        return Ok(Vec::new());
+/// Goes through entries from the newest, until it has enough matches or has examined too many.
+struct Scan<'a> {
+    view: &'a View,
+    examined: usize,
+    matched: usize,
+}
+
+impl Scan<'_> {
+    const fn is_done(&self) -> bool {
+        self.matched >= ENTRIES_MAX || self.examined >= READ_ENTRIES_MAX
     }
-    let first = block.rows() - count;
-    let (mut names, mut cells) = (Vec::new(), Vec::new());
-    for ((name, data_type), array) in block.schema.columns.iter().zip(&*block.columns()?).take(COLUMNS_MAX) {
-        names.push(clip(name, VALUE_CHARS_MAX));
-        cells.push(texts(&array.slice(first, count), *data_type, precision, zone)?.into_iter());
+
+    fn accepts(&mut self, cells: &mut dyn Iterator<Item = (&str, &str)>) -> bool {
+        if self.is_done() {
+            return false;
+        }
+        let is_match = self.view.search.matches(cells);
+        self.examined += 1;
+        self.matched += usize::from(is_match);
+        is_match
     }
-    let columns = Arc::new(Columns { omitted: block.schema.columns.len() - names.len(), names });
-    let mut tables = block.tables.iter().flat_map(|(name, rows)| (0..rows).map(move |_| name)).skip(first);
-    let row = |_| Content::Row {
-        table: tables.next().unwrap_or_default().to_owned(),
-        columns: Arc::clone(&columns),
-        values: cells.iter_mut().map(|column| column.next().flatten()).collect(),
-    };
-    Ok((0..count).map(row).collect())
+
+    /// The matches of `block`, newest first. Only [`ENTRIES_MAX`] rows are text at a time.
+    fn rows(&mut self, block: &TopicBlock) -> Result<Vec<Content>> {
+        let mut found = Vec::new();
+        if self.is_done() {
+            return Ok(found);
+        }
+        let (arrays, schema) = (block.columns()?, &block.schema.columns);
+        let names =
+            Vec::from_iter(schema.iter().take(COLUMNS_MAX).map(|(name, _)| clip(name, VALUE_CHARS_MAX)));
+        let columns = Arc::new(Columns { omitted: schema.len() - names.len(), names });
+        let first = block.rows().saturating_sub(READ_ENTRIES_MAX);
+        let tables = block.tables.iter().flat_map(|(name, rows)| (0..rows).map(move |_| name));
+        let mut tables = Vec::from_iter(tables.skip(first));
+        let mut end = block.rows();
+        while end > first && !self.is_done() {
+            let range = end.saturating_sub(ENTRIES_MAX).max(first)..end;
+            let mut cells = Vec::new();
+            for ((_, data_type), array) in schema.iter().zip(&*arrays).take(COLUMNS_MAX) {
+                cells.push(texts(array, range.clone(), *data_type, self.view)?);
+            }
+            end = range.start;
+            for _ in range {
+                let table = tables.pop().unwrap_or_default();
+                let values = Vec::from_iter(cells.iter_mut().map(|column| column.pop().flatten()));
+                let named = columns.names.iter().zip(&values);
+                let named = named.map(|(name, value)| (name.as_str(), value.as_deref().unwrap_or(NULL)));
+                if self.accepts(&mut [(TABLE_COLUMN, table)].into_iter().chain(named)) {
+                    let clipped = |value: &Option<String>| Some(clip(value.as_ref()?, VALUE_CHARS_MAX));
+                    let values = values.iter().map(clipped).collect();
+                    found.push(Content::Row {
+                        table: table.to_owned(),
+                        columns: Arc::clone(&columns),
+                        values,
+                    });
+                }
+            }
+        }
+        Ok(found)
+    }
 }
 
 /// The values as the REST API writes them, without the quotes of strings.
 fn texts(
     array: &ArrayRef,
+    rows: Range<usize>,
     data_type: DataType,
-    precision: Precision,
-    zone: Zone,
+    view: &View,
 ) -> Result<Vec<Option<String>>> {
-    let array = cast(array, &data_type.arrow(precision)).map_err(Error::internal)?;
-    let write = Encoder::rest(zone).column(&array, data_type, precision)?;
-    let text = |row| {
+    let array = array.slice(rows.start, rows.len());
+    let array = cast(&array, &data_type.arrow(view.precision)).map_err(Error::internal)?;
+    let write = Encoder::rest(view.zone).column(&array, data_type, view.precision)?;
+    let text = |row| -> String {
         let mut json = Vec::new();
         write(row, &mut json);
-        let text: String =
-            serde_json::from_slice(&json).unwrap_or_else(|_| String::from_utf8_lossy(&json).into_owned());
-        clip(&text, VALUE_CHARS_MAX)
+        serde_json::from_slice(&json).unwrap_or_else(|_| String::from_utf8_lossy(&json).into_owned())
     };
     Ok((0..array.len()).map(|row| array.is_valid(row).then(|| text(row))).collect())
 }

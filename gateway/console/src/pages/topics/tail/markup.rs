@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use model::{Error, Precision, VgroupId, Zone, format_timestamp};
 
 use super::cursor::Cursor;
-use super::entry::{Columns, Content, Entries, Entry};
+use super::entry::{Content, Entries, Entry, NULL, TABLE_COLUMN};
 use crate::pages::topics::lag::counted;
 use crate::pages::topics::links;
 use crate::ui::{Tone, badge, empty, href, notice};
@@ -14,8 +14,6 @@ const STARTS: [(u32, &str); 5] =
     [(0, "Now"), (60, "1 minute ago"), (900, "15 minutes ago"), (3_600, "1 hour ago"), (86_400, "1 day ago")];
 const DEFAULT_START_S: u32 = 900;
 const NAMED_FAILURES_MAX: usize = 5;
-/// Received, vgroup and version.
-const POSITION_COLUMNS: usize = 3;
 
 pub(in crate::pages::topics) fn panel(topic: &TopicStatus) -> Markup {
     if !topic.may_subscribe {
@@ -41,11 +39,16 @@ pub(in crate::pages::topics) fn panel(topic: &TopicStatus) -> Markup {
                     button #tail-clear type="button" { "Clear" }
                 }
             }
+            input #tail-search type="search" aria-label="Search the tail" placeholder="Search: words or column=value"
+                maxlength="200" autocomplete="off" spellcheck="false";
             div #tail-problems {}
             div.scroll.tail-rows role="region" aria-label="Tail rows" tabindex="0" hidden {
                 table { thead {} tbody {} }
             }
-            (empty("Waiting for writes", "Write to the topic's source, or start earlier. No group's offsets move."))
+            div #tail-empty {
+                (empty("Waiting for writes", "Write to the topic's source, or start earlier. No group's offsets move."))
+            }
+            div #tail-no-match hidden { (empty("No row matches", "Change the search, or start earlier.")) }
         }
     }
 }
@@ -53,8 +56,6 @@ pub(in crate::pages::topics) fn panel(topic: &TopicStatus) -> Markup {
 /// The result of one poll.
 pub(super) struct Update {
     pub cursor: Cursor,
-    /// Whether all rows have the same columns, as in a query topic until it is reloaded.
-    pub has_fixed_columns: bool,
     pub entries: Entries,
     pub jumped_versions: u64,
     pub has_gap: bool,
@@ -62,28 +63,22 @@ pub(super) struct Update {
 }
 
 impl Update {
-    /// The rows are newest first. There are headings only with entries, because only they tell the columns.
+    /// The rows are newest first. The script puts each value into the column that its cell names.
     pub fn render(&self, zone: Zone) -> Markup {
         let Entries { kept, omitted } = &self.entries;
-        let fixed = match kept.last().map(|entry| &entry.content) {
-            Some(Content::Row { columns, .. }) if self.has_fixed_columns => Some(&**columns),
-            _ => None,
-        };
-        let width = fixed.map_or(2, |columns| columns.names.len() + usize::from(columns.omitted > 0));
-        let note = |text: String| html! { tr.tail-note { td colspan=(POSITION_COLUMNS + width) { (text) } } };
+        let note = |text: String| html! { tr.tail-note { td data-is-wide { (text) } } };
         html! {
             div data-cursor=(self.cursor.to_string()) data-has-skipped[*omitted > 0 || self.jumped_versions > 0] {
                 div #tail-problems { (self.problems()) }
                 table {
-                    thead { @if !kept.is_empty() { (headings(fixed)) } }
                     tbody {
                         @if self.jumped_versions > 0 {
                             @let count = usize::try_from(self.jumped_versions).unwrap_or(usize::MAX);
-                            (note(format!("Skipped {} to keep up.", counted(count, "WAL version"))))
+                            (note(format!("Skipped {} to keep up.", counted(count, "write"))))
                         }
-                        @for entry in kept.iter().rev() { (row(entry, fixed, width, zone)) }
+                        @for entry in kept.iter().rev() { (row(entry, zone)) }
                         @if *omitted > 0 { (note(format!("Skipped {} to keep up.", counted(*omitted, "older row")))) }
-                        @if self.has_gap { (note("Some older records are no longer in the WAL.".to_owned())) }
+                        @if self.has_gap { (note("Some older writes are no longer retained.".to_owned())) }
                     }
                 }
             }
@@ -101,52 +96,26 @@ impl Update {
     }
 }
 
-fn headings(fixed: Option<&Columns>) -> Markup {
-    html! {
-        tr {
-            th scope="col" { "Received" }
-            th.number scope="col" { "Vgroup" }
-            th.number scope="col" { "Version" }
-            @if let Some(columns) = fixed {
-                @for name in &columns.names { th scope="col" { (name) } }
-                @if columns.omitted > 0 { th scope="col" { (counted(columns.omitted, "more column")) } }
-            } @else {
-                th scope="col" { "Table" }
-                th scope="col" { "Values" }
-            }
-        }
-    }
-}
-
-fn row(entry: &Entry, fixed: Option<&Columns>, width: usize, zone: Zone) -> Markup {
+fn row(entry: &Entry, zone: Zone) -> Markup {
     let received =
         entry.received_ns.map(|time_ns| format_timestamp(time_ns / 1_000_000, Precision::Ms, zone));
     // `2026-03-01T08:00:00.000`, without the zone's offset.
     let received = received.as_deref().map(|time| time.get(..23).unwrap_or(time).replace('T', " "));
     html! {
         tr {
-            td.nowrap.muted { (received.as_deref().unwrap_or("–")) }
-            td.number.muted { (entry.vgroup.0) }
-            td.number.muted { (entry.version.0) }
+            td.tail-meta { (received.as_deref().unwrap_or("–")) }
             @match &entry.content {
-                Content::Event(json) => { td { (badge(Tone::Neutral, "Event")) } td.tail-values { (json) } }
-                Content::Row { columns, values, .. } if fixed == Some(&**columns) => {
-                    @for cell in values { td.tail-value { (value(cell.as_deref())) } }
-                }
+                Content::Event(json) => { td data-is-wide { (badge(Tone::Neutral, "Event")) " " code { (json) } } }
                 Content::Row { table, columns, values } => {
-                    @if fixed.is_none() { td { (table) } }
-                    td.tail-values colspan=[fixed.map(|_| width)] {
-                        @for (name, cell) in columns.names.iter().zip(values) {
-                            span { span.muted { (name) "=" } (value(cell.as_deref())) } " "
-                        }
-                        @if columns.omitted > 0 { span.muted { "and " (counted(columns.omitted, "more column")) } }
+                    @if !table.is_empty() { td data-column=(TABLE_COLUMN) { (table) } }
+                    @for (name, value) in columns.names.iter().zip(values) {
+                        td.muted[value.is_none()] data-column=(name) { (value.as_deref().unwrap_or(NULL)) }
                     }
+                    @if columns.omitted > 0 { td.muted data-column="…" { (counted(columns.omitted, "more column")) } }
                 }
             }
+            td.tail-meta.number { (entry.vgroup.0) }
+            td.tail-meta.number { (entry.version.0) }
         }
     }
-}
-
-fn value(text: Option<&str>) -> Markup {
-    html! { @if let Some(text) = text { (text) } @else { i.muted { "NULL" } } }
 }

@@ -2,21 +2,22 @@
 //!
 //! The server keeps nothing between polls. Each one reads every vgroup without a consumer group, from the positions in
 //! the page's `cursor`, and answers with the newest rows and the next cursor. `read` bounds the work, `entry` turns
-//! records into text, and `markup` renders them for `assets/topic-tail.js`.
+//! the records that `search` accepts into text, and `markup` renders them for `assets/topic-tail.js`.
 
 mod cursor;
 mod entry;
 mod markup;
 mod read;
+mod search;
 
-use engine::TopicKind;
 use futures::StreamExt as _;
 use model::{Code, Error};
 
 use self::cursor::Cursor;
-use self::entry::Entries;
+use self::entry::{Entries, View};
 use self::markup::Update;
 pub(super) use self::markup::panel;
+use self::search::Search;
 use crate::web::{Operator, Reply, fragment};
 
 const CONCURRENT_VGROUPS: usize = 8;
@@ -38,14 +39,14 @@ pub(super) async fn poll(operator: Operator) -> Reply {
     let vgroups = topic.database.log_vgroups();
     let mut update = Update {
         cursor: from.restricted_to(&vgroups),
-        has_fixed_columns: matches!(topic.info.kind, TopicKind::Query { .. }),
         entries: Entries::default(),
         jumped_versions: 0,
         has_gap: false,
         failures: Vec::new(),
     };
-    let precision = topic.database.options.precision;
-    let read = |vgroup| Box::pin(read::newest(&operator, from.topic, vgroup, from.start(vgroup), precision));
+    let search = Search::new(params.get("search").unwrap_or_default());
+    let view = View { search, precision: topic.database.options.precision, zone: operator.zone };
+    let read = |vgroup| Box::pin(read::newest(&operator, from.topic, vgroup, from.start(vgroup), &view));
     let reads = Vec::from_iter(vgroups.iter().copied().map(read));
     let mut reads = futures::stream::iter(reads).buffered(CONCURRENT_VGROUPS);
     for vgroup in vgroups {

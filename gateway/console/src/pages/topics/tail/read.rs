@@ -4,14 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use engine::{TailStart, TopicBatch, TopicBlock, TopicRead};
-use model::{Clock as _, Error, Precision, Result, TopicId, Version, VgroupId};
+use model::{Clock as _, Error, Result, TopicId, Version, VgroupId};
 
-use super::entry::{ENTRIES_MAX, Entries, entry_count};
+use super::entry::{ENTRIES_MAX, Entries, READ_ENTRIES_MAX, View, entry_count};
 use crate::web::Operator;
 
-/// One poll stops reading a vgroup at any of these limits.
+/// One poll stops reading a vgroup at any of these limits, or at [`READ_ENTRIES_MAX`].
 const READ_NS_MAX: i64 = 200_000_000;
-const READ_ENTRIES_MAX: usize = 20_000;
 const READ_BYTES_MAX: usize = 8 << 20;
 /// A tail that runs out of time skips ahead only if it is more versions behind than this.
 const BEHIND_VERSIONS_MAX: u64 = 64;
@@ -34,13 +33,14 @@ pub(super) async fn newest(
     topic: TopicId,
     vgroup: VgroupId,
     start: TailStart,
-    precision: Precision,
+    view: &View,
 ) -> Result<Found> {
-    let read = tokio::time::timeout(TIMEOUT, read(operator, topic, vgroup, start)).await;
+    let backlog = Backlog { keeps_all: !view.search.is_empty(), ..Backlog::default() };
+    let read = tokio::time::timeout(TIMEOUT, read(operator, topic, vgroup, start, backlog)).await;
     let (backlog, mut found) = read.map_err(|_| Error::not_leader(vgroup.0, None))??;
     if !backlog.batches.is_empty() {
-        let zone = operator.zone;
-        let convert = move || Entries::of(vgroup, &backlog.batches, backlog.read_entries, precision, zone);
+        let view = view.clone();
+        let convert = move || Entries::of(vgroup, &backlog.batches, backlog.read_entries, &view);
         found.entries = tokio::task::spawn_blocking(convert).await.map_err(Error::internal)??;
     }
     Ok(found)
@@ -51,11 +51,12 @@ async fn read(
     topic: TopicId,
     vgroup: VgroupId,
     start: TailStart,
+    mut backlog: Backlog,
 ) -> Result<(Backlog, Found)> {
     let mut tail = operator.engine.tail_topic(&operator.session, topic, vgroup, start).await?;
     let clock = operator.engine.clock();
     let deadline_ns = clock.now_ns().saturating_add(READ_NS_MAX);
-    let (mut backlog, mut has_gap) = (Backlog::default(), tail.is_trimmed);
+    let mut has_gap = tail.is_trimmed;
     let (position, next) = loop {
         let range = match tail.read(deadline_ns).await? {
             TopicRead::Batch(batch) => {
@@ -86,6 +87,8 @@ fn skip_ahead(position: Version, end: Version, behind_max: u64) -> Version {
 /// The last batches that were read: just enough for [`ENTRIES_MAX`] entries.
 #[derive(Default)]
 struct Backlog {
+    /// A search may find its entries in any batch.
+    keeps_all: bool,
     batches: VecDeque<TopicBatch>,
     kept_entries: usize,
     read_entries: usize,
@@ -100,7 +103,8 @@ impl Backlog {
         self.read_records += 1;
         self.read_bytes += batch.json.len() + batch.blocks.iter().map(TopicBlock::bytes).sum::<usize>();
         self.batches.push_back(batch);
-        while let Some(oldest) = self.batches.front().map(entry_count)
+        while !self.keeps_all
+            && let Some(oldest) = self.batches.front().map(entry_count)
             && self.kept_entries - oldest >= ENTRIES_MAX
         {
             self.kept_entries -= oldest;
