@@ -1,6 +1,6 @@
 // The rules pages: reads the chosen chain files, and puts the cursor at an error in the node editor.
 
-import { errorNotice, find } from "./dom.js";
+import { errorNotice, find, toast } from "./dom.js";
 
 /**
  * Recognizes the same encodings as the command line.
@@ -104,15 +104,21 @@ function handleEditor(form) {
   let isSaving = false;
   form.addEventListener("submit", () => (isSaving = true));
   form.addEventListener("input", () => (isSaving = false));
+  const isEdited = () => areas.some((area) => area.value !== area.defaultValue.replaceAll("\r\n", "\n"));
   addEventListener("beforeunload", (event) => {
     const isSaved = isSaving && !output.hasChildNodes();
-    if (!isSaved && areas.some((area) => area.value !== area.defaultValue.replaceAll("\r\n", "\n"))) {
-      event.preventDefault();
-    }
+    if (!isSaved && isEdited()) event.preventDefault();
+  });
+  const panel = find("#panel", HTMLElement);
+  // Another change loads the page again, which would discard the edits.
+  panel.addEventListener("submit", (event) => {
+    if (event.target === form || !isEdited()) return;
+    event.preventDefault();
+    toast(errorNotice("Save the configuration first, or reload the page to discard your changes."));
   });
   document.addEventListener("refreshed", () => {
     const revision = find("#chain-status", HTMLElement).dataset["revision"];
-    find("#node-stale", HTMLElement).hidden = revision === find("[name=revision]", HTMLInputElement, form).value;
+    find("#node-stale", HTMLElement).hidden = revision === panel.dataset["revision"];
   });
 }
 

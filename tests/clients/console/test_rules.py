@@ -98,7 +98,7 @@ def test_a_chain_is_imported_fed_and_edited(page, sql, new_database, screenshot)
     page.get_by_label("Start with").select_option("The oldest retained row")
     write(40, 60, 70)
     page.get_by_role("button", name="Bind", exact=True).click()
-    compare = row_of(page, "Nodes", "script switch")
+    compare = row_of(page, "Nodes", re.compile("^Compare with 50switch"))
     expect(compare.locator(".number")).to_have_text(["3", "0"])
     expect(page.locator("#chain-graph")).to_contain_text("2 messages")
 
@@ -144,7 +144,7 @@ def test_a_chain_is_imported_fed_and_edited(page, sql, new_database, screenshot)
     page.goto("/console/queues")
     expect(row_of(page, "Queues", "alerts")).to_contain_text(re.compile("Running.*sensor fault"))
     screenshot(page, "rules-queues")
-    page.get_by_role("link", name="alerts").click()
+    page.get_by_role("link", name="alerts", exact=True).click()
     expect(row_of(page, "Dead letters", "sensor fault")).to_contain_text("climate")
     expect(row_of(page, "Errors", "sensor fault")).to_be_visible()
     expect(row_of(page, "Partitions", "climate")).to_be_visible()
@@ -218,7 +218,7 @@ def test_an_edit_keeps_secrets_and_stubs(http, sql):
         masked | {"requestMethod": "PUT"}
     )
 
-    for path in ["rules", "queues", "queue?name=Main", "alarms", "streams"]:
+    for path in ["rules", "queues", "queue?name=Main", "alerts", "alert/new", "alarms", "streams"]:
         for client in [author, guest]:
             response = client.get(path)
             assert response.ok and "error[" not in response.text, path
@@ -252,7 +252,7 @@ def test_alarms_are_filtered_acknowledged_and_cleared(page, http, sql, new_datab
     confirm(page, "Acknowledge 50 alarms")
     expect(page.locator("#alarm-counts")).to_contain_text("52active, 2 not acknowledged")
     page.get_by_label("Severity").select_option("Major")
-    page.get_by_role("button", name="Filter").click()
+    page.get_by_role("button", name="Search").click()
     major = row_of(page, "Alarms", "pump0")
     major.get_by_text(HOSTILE).click()
     screenshot(page, "rules-alarms")

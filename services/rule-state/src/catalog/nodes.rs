@@ -1,4 +1,4 @@
-//! The nodes of one chain: reads their counters, and changes the configuration of one.
+//! The nodes of one chain: reads their counters, and changes them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog, 
 use model::{Code, Error, Result};
 use serde_json::Value;
 
-use super::Object;
+use super::chain_change::ChainChange;
 use super::chains::join_problems;
 use crate::service::RuleState;
 
@@ -28,16 +28,14 @@ pub struct ChainSnapshot {
     pub nodes: Vec<NodeId>,
 }
 
-/// A new configuration for one node. It has no `Debug`, because it can hold secrets.
-pub struct NodeEdit {
+/// A change of one revision of a chain. It has no `Debug`, because it can hold secrets.
+pub struct ChainEdit {
     /// The chain's name.
     pub chain: String,
     /// The [`ChainSnapshot::revision`] on which the change is based.
     pub revision: u64,
-    /// The node's position in that revision.
-    pub index: usize,
-    /// `***` keeps a stored secret.
-    pub configuration: Object,
+    /// It gives nodes by their positions in that revision.
+    pub change: ChainChange,
 }
 
 impl RuleState {
@@ -82,16 +80,15 @@ impl RuleState {
         })
     }
 
-    /// Replaces the configuration of a node. It keeps its type and name, and so its id and stored state. Returns the
-    /// chain's warnings.
+    /// Changes a chain, if the compiler accepts the result. Returns the chain's warnings.
     ///
     /// # Errors
     /// [`Code::Conflict`] if the chain has changed since `edit.revision`, and otherwise as [`Self::import_chains`].
     #[inline(never)]
-    pub fn configure_node<'a>(
+    pub fn edit_chain<'a>(
         &'a self,
         session: &'a Session,
-        edit: NodeEdit,
+        edit: ChainEdit,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
             session.check_open()?;
@@ -103,8 +100,9 @@ impl RuleState {
                     .hint("nothing was stored: read it again and repeat the change"));
             }
             let (user, revision) = (session.user.to_string(), edit.revision);
-            let compile =
-                move |compiler: &dyn ChainCompiler| compile_edit(compiler, &catalog, &user, &stored, edit);
+            let compile = move |compiler: &dyn ChainCompiler| {
+                compile_edit(compiler, &catalog, &user, &stored, edit.change)
+            };
             let Imported { chains, warnings, .. } = self.with_compiler(compile).await?;
             // With the revision, the mnode also refuses the change if another one has overtaken it.
             let chains = chains.into_iter().map(|chain| Chain { revision, ..chain }).collect();
@@ -118,13 +116,14 @@ fn compile_edit(
     catalog: &RuleCatalog,
     user: &str,
     stored: &Chain,
-    edit: NodeEdit,
+    change: ChainChange,
 ) -> Result<Imported> {
-    let before = compiler.export(stored, catalog)?;
-    let mut document: Value = serde_json::from_str(&before).map_err(Error::internal)?;
-    let place = document.pointer_mut(&format!("/metadata/nodes/{}/configuration", edit.index));
-    *place.ok_or_else(|| Error::with(Code::RuleNotExist, format_args!("nodes[{}]", edit.index)))? =
-        edit.configuration.into();
+    // An export would not do: its secrets are found by node id, and removing a node changes the ids of its namesakes.
+    let before = &stored.document.0;
+    let mut document: Value = serde_json::from_str(before).map_err(Error::internal)?;
+    let metadata = document.get_mut("metadata").and_then(Value::as_object_mut);
+    let configures = change.configures();
+    change.apply(metadata.ok_or_else(|| Error::internal("the stored chain has no metadata"))?)?;
     let after = document.to_string();
     let links = &BTreeMap::new();
     let import = |file: &str, stubs_unsupported| {
@@ -141,13 +140,16 @@ fn compile_edit(
         };
         compiler.import(file, &import)
     };
+    if !configures {
+        return import(&after, true).map_err(join_problems);
+    }
     let unsupported = match import(&after, false) {
         Ok(imported) => return Ok(imported),
         Err(problems) => problems.into_iter(),
     };
     // Existing stubs stay, but the change must not turn a working node into one.
     let imported = import(&after, true).map_err(join_problems)?;
-    let stubs = import(&before, false).err().unwrap_or_default();
+    let stubs = import(before, false).err().unwrap_or_default();
     let mut added =
         unsupported.filter(|problem| stubs.iter().all(|stub| stub.message() != problem.message()));
     added.next().map_or(Ok(imported), Err)

@@ -12,7 +12,8 @@ use services::ChainSnapshot;
 use super::catalog::{Catalog, ChainStates, in_time};
 use super::document::{Document, Node};
 use super::layout::{Tab, number};
-use super::{editor, input};
+use super::revision::Revision;
+use super::{editor, input, new_node};
 use crate::ui::graph::{self, GraphEdge, GraphNode};
 use crate::ui::{self, Action, Pager, Section, Tone};
 use crate::web::{Failure, Form, Operator, Reply, navigate};
@@ -53,11 +54,15 @@ fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) 
     let chain = catalog.chain(snapshot.id).ok_or_else(|| Error::of(Code::RuleNotExist))?;
     let document = Document::read(snapshot, reports.as_deref().unwrap_or_default())?;
     let wanted = operator.params.get("node");
-    let selected = wanted.and_then(|id| document.nodes.iter().find(|node| node.id.to_string() == id));
+    let named = |param| operator.params.get(param).and_then(|id| document.node(id));
+    let (selected, after) = (named("node"), named("after"));
+    let revision =
+        Revision { catalog: &catalog, chain: &chain.name, number: snapshot.revision, document: &document };
+    let add = catalog.may_import.then(|| new_node::palette_href(&revision, selected.or(after)));
     Ok(html! {
         (Tab::Chains.breadcrumb(&chain.name))
         div #chain-status data-live data-revision=(snapshot.revision) {
-            (heading(&catalog, chain, states))
+            (heading(&catalog, chain, states, add.as_deref()))
             @match reports {
                 Err(error) => { (ui::error(&error.clone().about("(the counts are unknown)"))) }
                 Ok(reports) if reports.is_empty() => {
@@ -66,20 +71,22 @@ fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) 
                 Ok(_) => {}
             }
             @if document.first.is_none() && !document.nodes.is_empty() {
-                (ui::notice(Tone::Warning, "The chain has no first node. Set firstNodeIndex in its file."))
+                (ui::notice(Tone::Warning, "The chain has no first node, so messages reach no node. Select one and make it the first."))
             }
         }
-        section #chain-graph .card data-live {
+        section #chain-graph .card data-live data-is-editable[catalog.may_import] {
             @if document.nodes.is_empty() {
-                (ui::empty("The chain has no nodes", "Import a file with the same name to replace it."))
+                (ui::empty("The chain has no nodes", "Add the node that messages enter first, such as a script filter."))
             } @else {
-                (draw(chain, &document, selected))
+                (draw(chain, &document, selected.or(after)))
             }
         }
         div.columns.rules-columns {
             div {
-                @if let Some(node) = selected {
-                    (editor::form(&chain.name, snapshot.revision, node, catalog.may_import))
+                @if let Some(kind) = operator.params.get("add").filter(|_| catalog.may_import) {
+                    (new_node::panel(&revision, kind, after))
+                } @else if let Some(node) = selected {
+                    (editor::panel(&revision, node, named("to")))
                 } @else if wanted.is_some() {
                     (ui::notice(Tone::Warning, "The chain no longer has the selected node."))
                 }
@@ -90,7 +97,7 @@ fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) 
     })
 }
 
-fn heading(catalog: &Catalog, chain: &Chain, states: &ChainStates) -> Markup {
+fn heading(catalog: &Catalog, chain: &Chain, states: &ChainStates, add: Option<&str>) -> Markup {
     let ((tone, state), error) = (states.state(&chain.name), states.error(&chain.name));
     let is_used =
         catalog.queues_into(chain.id).next().is_some() || catalog.callers(chain.id).next().is_some();
@@ -101,9 +108,10 @@ fn heading(catalog: &Catalog, chain: &Chain, states: &ChainStates) -> Markup {
         div.heading {
             h1 { (chain.name) }
             (ui::badge(tone, state))
-            span.muted { "Runs as " (chain.owner) }
+            span.muted { "Owner: " (chain.owner) }
             div.actions {
                 @if is_used { span.muted { "It cannot be deleted while it has input." } }
+                @if let Some(href) = add { a.button.primary href=(href) { "Add node" } }
                 a.button href=(ui::href(EXPORT, &[("name", &chain.name)])) download { "Export" }
                 @if !is_used { (delete) }
             }
@@ -163,7 +171,7 @@ fn table(operator: &Operator, chain: &Chain, document: &Document, selected: Opti
     };
     html! {
         h2 { "Nodes" }
-        p.muted { "Select a node to edit it. Counts include retries, and restart with an executor." }
+        p.muted { "Select a node to edit or connect it, or drag it onto another in the graph. Counts include retries, and are lost in a restart." }
         (ui::table("Nodes", &["Node", "Connections", "#Messages", "#Errors"], rows))
         (pager.links())
     }

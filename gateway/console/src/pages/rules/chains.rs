@@ -1,13 +1,18 @@
-//! The list of chains.
+//! The list of chains, and the form that creates an empty one.
 
 use axum::response::Response;
 use maud::{Markup, html};
+use model::Code;
+use serde_json::json;
+use services::ImportOptions;
 
 use super::catalog::{Catalog, ChainStates};
-use super::import;
 use super::layout::{self, Tab, chain_href, links, queue_href};
+use super::{import, revision};
 use crate::ui::{self, Pager};
-use crate::web::Operator;
+use crate::web::{Form, Operator, Reply, navigate};
+
+pub(super) const CREATE: &str = "/console/rules/new";
 
 pub(super) async fn page(operator: Operator) -> Response {
     let states = ChainStates::read(&operator).await;
@@ -18,19 +23,44 @@ pub(super) async fn page(operator: Operator) -> Response {
             div #chains data-live { (list(&operator, &catalog, &states)) }
         }
         @if catalog.may_import {
+            section.card {
+                h2 { "New chain" }
+                form.stack method="post" action=(CREATE) {
+                    div.rules-fields {
+                        label { "Name of the new chain" input name="name" required autocomplete="off"; }
+                        button.primary { "Create chain" }
+                    }
+                    div data-output {}
+                }
+            }
             (import::form(&catalog))
         } @else {
-            (layout::needs_privilege(&operator, "import chains"))
+            (layout::needs_privilege(&operator, "create chains"))
         }
     };
     Tab::Chains.page(&operator, content)
+}
+
+pub(super) async fn create(operator: Operator, form: Form) -> Reply {
+    let name = form.required("name")?.trim();
+    let file = json!({"ruleChain": {"name": name}, "metadata": {"nodes": [], "connections": []}}).to_string();
+    let created =
+        operator.services.rules.import_chains(&operator.session, file, ImportOptions::default()).await;
+    created.map_err(|error| match error.code() {
+        Code::RuleExists | Code::ChainFile => error.hint("choose another name"),
+        _ => error,
+    })?;
+    Ok(navigate(
+        Some(&revision::href(name, &[("add", "choose")])),
+        &format!("Created {name}. Add its first node."),
+    ))
 }
 
 fn list(operator: &Operator, catalog: &Catalog, states: &ChainStates) -> Markup {
     if catalog.chains.is_empty() {
         return ui::empty(
             "You have no rule chains",
-            "A chain filters messages and raises alarms. Import one below.",
+            "A chain filters messages and raises alarms. Create or import one below.",
         );
     }
     let mut chains = Vec::from_iter(&catalog.chains);
@@ -54,7 +84,7 @@ fn list(operator: &Operator, catalog: &Catalog, states: &ChainStates) -> Markup 
         @if chains.is_empty() {
             (layout::no_match())
         } @else {
-            (ui::table("Chains", &["Name", "State", "Root chain of", "Entered from", "Owner"], rows))
+            (ui::table("Chains", &["Name", "State", "Root chain of", "Called by", "Owner"], rows))
             (pager.links())
         }
     }

@@ -7,6 +7,8 @@ use model::{Error, Result};
 use serde_json::{Map, Value};
 use services::ChainSnapshot;
 
+use super::node_types::NodeType;
+
 pub(super) struct Document {
     pub nodes: Vec<Node>,
     pub connections: Vec<Connection>,
@@ -62,12 +64,17 @@ impl Document {
             first: index(file.pointer("/metadata/firstNodeIndex")),
         })
     }
+
+    /// The node that a URL names.
+    pub fn node(&self, id: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id.to_string() == id)
+    }
 }
 
 impl Node {
-    /// A short form of the type, such as `create alarm` for `org.thingsboard.rule.engine.action.TbCreateAlarmNode`.
+    /// The type as the manual names it. An unsupported one gets the words of its class.
     pub fn kind(&self) -> String {
-        short_type(&self.class)
+        NodeType::find(&self.class).map_or_else(|| short_type(&self.class), |known| known.name.clone())
     }
 
     pub fn has_errors(&self) -> bool {
@@ -91,8 +98,7 @@ fn short_type(class: &str) -> String {
         words.push(letter.to_ascii_lowercase());
         previous = letter;
     }
-    // These nodes run TBEL too.
-    words.strip_prefix("js ").map(|rest| format!("script {rest}")).unwrap_or(words)
+    words
 }
 
 fn text(object: &Value, key: &str) -> String {
@@ -127,8 +133,7 @@ mod tests {
 
     #[test]
     fn types_are_shortened_to_words() {
-        let types =
-            ["a.TbCreateAlarmNode", "a.TbJsSwitchNode", "a.TbSendRPCReplyNode", "a.Own"].map(short_type);
-        assert_eq!(types, ["create alarm", "script switch", "send rpc reply", "Own"]);
+        let types = ["a.TbSendSmsNode", "a.TbSendRPCReplyNode", "a.Own"].map(short_type);
+        assert_eq!(types, ["send sms", "send rpc reply", "Own"]);
     }
 }

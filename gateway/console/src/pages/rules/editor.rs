@@ -1,15 +1,17 @@
 //! Edits the configuration of a node: its scripts as text, and the rest as JSON.
 
-use axum::response::IntoResponse as _;
+use axum::response::{IntoResponse as _, Response};
 use gateway_http::{Params, status_of};
 use maud::{Markup, html};
 use model::{Code, Error, Place, Result};
 use serde_json::{Map, Value};
-use services::NodeEdit;
+use services::ChainChange;
 
+use super::connections;
 use super::document::Node;
-use super::layout::CHAIN;
-use crate::ui::{self, Tone};
+use super::node_types::NodeType;
+use super::revision::{self, Revision, integer};
+use crate::ui;
 use crate::web::{Form, Operator, Reply, fragment, navigate};
 
 pub(super) const PATH: &str = "/console/chain/node";
@@ -26,16 +28,36 @@ type Object = Map<String, Value>;
 /// The chain's page with this node in the editor.
 pub(super) fn href(chain: &str, node: u64, more: &[(&str, &str)]) -> String {
     let node = node.to_string();
-    ui::href(CHAIN, &[[("name", chain), ("node", node.as_str())].as_slice(), more].concat()) + "#node"
+    revision::href(chain, &[[("node", node.as_str())].as_slice(), more].concat())
 }
 
-pub(super) fn form(chain: &str, revision: u64, node: &Node, may_save: bool) -> Markup {
-    let (used, mut rest) = (used_script(&node.configuration), node.configuration.clone());
+/// The panel of a selected node. `target` is preselected for a new connection.
+pub(super) fn panel(revision: &Revision<'_>, node: &Node, target: Option<&Node>) -> Markup {
+    let may_save = revision.catalog.may_import;
+    let subtitle = match NodeType::find(&node.class) {
+        Some(known) => format!("{} · {}", known.name, known.summary),
+        None => format!("{} · Not supported: every message leaves by Failure", node.class),
+    };
+    let content = html! {
+        form #node .stack method="post" action=(PATH) {
+            (revision.fields(Some(node)))
+            (fields(&node.configuration, may_save))
+            div data-output {}
+            div { @if may_save { button.primary { "Save" } } @else { span.muted { "Saving needs CREATE INTEGRATION." } } }
+        }
+        @if may_save { (connections::forms(revision, node, target)) }
+    };
+    revision.panel(&node.name, &subtitle, &content)
+}
+
+/// The fields that [`submit`] reads.
+pub(super) fn fields(configuration: &Object, may_save: bool) -> Markup {
+    let (used, mut rest) = (used_script(configuration), configuration.clone());
     let mut scripts = Vec::new();
     for &key in SCRIPT_KEYS.as_flattened() {
         // HTML cannot carry a NUL, so such a script stays in the JSON.
         if let Some(script) =
-            node.configuration.get(key).and_then(Value::as_str).filter(|text| !text.contains('\0'))
+            configuration.get(key).and_then(Value::as_str).filter(|text| !text.contains('\0'))
         {
             rest.remove(key);
             scripts.push((key, script));
@@ -43,83 +65,65 @@ pub(super) fn form(chain: &str, revision: u64, node: &Node, may_save: bool) -> M
     }
     scripts.sort_by_key(|(key, _)| Some(*key) != used);
     let json = format!("{:#}", Value::from(rest));
-    let stale = "The chain has changed since this page was loaded. Copy your changes and reload it.";
     html! {
-        form #node .card.stack method="post" action=(PATH) tabindex="-1" aria-labelledby="node-name" {
-            div { h2 #node-name { (node.name) } div.muted.mono { (node.class) } }
-            div #node-stale hidden { (ui::notice(Tone::Warning, stale)) }
-            input type="hidden" name="name" value=(chain);
-            input type="hidden" name="revision" value=(revision);
-            input type="hidden" name="index" value=(node.index);
-            input type="hidden" name="node" value=(node.id);
-            @for (key, script) in scripts {
-                label {
-                    span { "Script " code { (key) } }
-                    (text_area(key, script, may_save))
-                    @if Some(key) != used { small { "Not used: scriptLang selects the other language." } }
-                }
-            }
+        @for (key, script) in scripts {
             label {
-                "Configuration (JSON)"
-                (text_area(JSON, &json, may_save))
-                @if json.contains("***") { small { "*** keeps the stored secret. Overwrite it to set a new one." } }
+                span { "Script " code { (key) } }
+                (text_area(key, script, may_save))
+                @if Some(key) != used { small { "Not used: scriptLang selects the other language." } }
             }
-            div data-output {}
-            div.actions {
-                @if may_save { button.primary { "Save" } } @else { span.muted { "Saving needs CREATE INTEGRATION." } }
-                a.button href=(ui::href(CHAIN, &[("name", chain)])) { "Close" }
-            }
+        }
+        label {
+            "Configuration (JSON)"
+            (text_area(JSON, &json, may_save))
+            @if json.contains("***") { small { "*** keeps the stored secret. Overwrite it to set a new one." } }
         }
     }
 }
 
 fn text_area(name: &str, text: &str, is_editable: bool) -> Markup {
-    let rows = (text.lines().count() + 1).clamp(4, 20);
+    let rows = (text.lines().count() + 1).clamp(3, 20);
     // Browsers drop the first line break of a text area.
     html! { textarea name=(name) rows=(rows) spellcheck="false" readonly[!is_editable] { "\n" (text) } }
 }
 
 pub(super) async fn save(operator: Operator, form: Form) -> Reply {
-    let chain = form.required("name")?;
-    let (revision, index, node) =
-        (integer(&form, "revision")?, integer(&form, "index")?, integer(&form, "node")?);
-    let refuse = |field: Option<&str>, error: &Error, place: Option<Place>| {
-        let (line, column) = place.map(|place| (place.line, place.column)).unzip();
-        let markup =
-            html! { div data-field=[field] data-line=[line] data-column=[column] { (ui::error(error)) } };
-        Ok((status_of(error), fragment(markup)).into_response())
-    };
-    let configuration = match read_configuration(&form) {
+    let index = integer(&form, "index")?;
+    let change = Box::new(move |configuration| ChainChange::Configure { index, configuration });
+    submit(&operator, &form, index, "Saved.", change).await
+}
+
+/// Saves the change that gives the form's configuration to the node at `index`. An error names its field and place.
+pub(super) async fn submit(
+    operator: &Operator,
+    form: &Params,
+    index: usize,
+    done: &str,
+    change: Box<dyn FnOnce(Object) -> ChainChange + Send>,
+) -> Reply {
+    let configuration = match read_configuration(form) {
         Ok(configuration) => configuration,
-        Err(error) => return refuse(Some(JSON), &error, error.place()),
+        Err(error) => return Ok(refusal(Some(JSON), &error, error.place())),
     };
     let script = used_script(&configuration);
-    let edit = NodeEdit { chain: chain.to_owned(), revision, index, configuration };
-    // The compiler's errors and warnings name their node in this way.
-    let is_own = |message: &str| message.contains(&format!("(nodes[{index}], "));
-    match operator.services.rules.configure_node(&operator.session, edit).await {
+    match revision::save(operator, form, change(configuration)).await {
         Ok(warnings) => {
-            let warnings = warnings.iter().filter(|warning| is_own(warning));
-            let notice =
-                warnings.fold("Saved.".to_owned(), |text, warning| format!("{text} Warning: {warning}."));
-            // The new parameter makes the browser load the page, and with it the new revision.
-            Ok(navigate(Some(&href(chain, node, &[("saved", &revision.to_string())])), &notice))
+            let page = revision::next_page(operator, form, Some(index)).await?;
+            Ok(navigate(Some(&page), &revision::notice(done, &warnings, index)))
         }
-        Err(error) if error.code() == Code::Conflict => Err(error
-            .hint("nothing was stored: copy your changes, reload the page and apply them again")
-            .into()),
         Err(error) => {
             let found = locate(error.message(), script, form.get(JSON).unwrap_or_default());
-            let (field, place) = found.filter(|_| is_own(error.message())).unzip();
-            refuse(field, &error, place)
+            let (field, place) = found.filter(|_| revision::about(error.message(), index).is_some()).unzip();
+            Ok(refusal(field, &error, place))
         }
     }
 }
 
-fn integer<T: std::str::FromStr>(form: &Params, name: &str) -> Result<T> {
-    let invalid =
-        |_| Error::with(Code::InvalidParameters, format!("{name} is not a number")).hint("reload the page");
-    form.required(name)?.parse().map_err(invalid)
+fn refusal(field: Option<&str>, error: &Error, place: Option<Place>) -> Response {
+    let (line, column) = place.map(|place| (place.line, place.column)).unzip();
+    let markup =
+        html! { div data-field=[field] data-line=[line] data-column=[column] { (ui::error(error)) } };
+    (status_of(error), fragment(markup)).into_response()
 }
 
 /// Joins the JSON and the scripts.
@@ -153,7 +157,7 @@ fn parse_object(text: &str) -> Result<Object> {
 }
 
 /// The key of the script that the node runs.
-fn used_script(configuration: &Object) -> Option<&'static str> {
+pub(super) fn used_script(configuration: &Object) -> Option<&'static str> {
     let has = |key: &str| configuration.get(key).is_some_and(Value::is_string);
     let [js, tbel] = SCRIPT_KEYS.into_iter().find(|keys| keys.iter().any(|key| has(key)))?;
     let language = configuration.get("scriptLang").and_then(Value::as_str);

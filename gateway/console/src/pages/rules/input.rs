@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use model::rules::{Chain, LOG_PREFIX, MAIN, POST_TELEMETRY, Queue};
+use model::rules::{Chain, MAIN, POST_TELEMETRY, Queue};
 use query::ast::{AlterQueue, RuleStatement, Statement};
 
 use super::catalog::{Catalog, change};
 use super::layout::{chain_href, links, queue_href, topic_href};
+use crate::internal;
 use crate::ui::{self, Action, Section};
 use crate::web::{Form, Operator, Reply, navigate};
 
@@ -44,7 +45,7 @@ pub(super) fn of_chain(operator: &Operator, catalog: &Catalog, chain: &Chain) ->
                 @if !queues.is_empty() { (bind_form(operator, &queues, Some(&chain.name), !has_topics)) }
                 (root_form(catalog, chain, is_unused))
             } @else {
-                p.muted { "Only root can set root chains and bind topics." }
+                p.muted { "Only a super user can set root chains and bind topics." }
             }
         }
     }
@@ -97,7 +98,7 @@ pub(super) fn bind_form(
 ) -> Markup {
     let metadata = operator.engine.metadata();
     let topics = metadata.catalog().topics().map(|topic| topic.name.as_str());
-    let topics = Vec::from_iter(topics.filter(|name| !name.starts_with(LOG_PREFIX)).take(SUGGESTIONS_MAX));
+    let topics = Vec::from_iter(topics.filter(|name| !internal::is_topic_name(name)).take(SUGGESTIONS_MAX));
     html! {
         details open[is_open] {
             summary { "Bind a topic" }

@@ -17,7 +17,6 @@ const SUMMARY_CHARS: usize = 90;
 pub(super) enum Tab {
     Chains,
     Queues,
-    Alarms,
     Streams,
 }
 
@@ -26,7 +25,6 @@ impl Tab {
         match self {
             Self::Chains => Section::Rules.path(),
             Self::Queues => "/console/queues",
-            Self::Alarms => "/console/alarms",
             Self::Streams => "/console/streams",
         }
     }
@@ -35,7 +33,6 @@ impl Tab {
         match self {
             Self::Chains => "Chains",
             Self::Queues => "Queues",
-            Self::Alarms => "Alarms",
             Self::Streams => "Streams",
         }
     }
@@ -45,7 +42,7 @@ impl Tab {
         let content = html! {
             h1 { "Rules and streams" }
             nav.tabs aria-label="Rules and streams" {
-                @for tab in [Self::Chains, Self::Queues, Self::Alarms, Self::Streams] {
+                @for tab in [Self::Chains, Self::Queues, Self::Streams] {
                     a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
                 }
             }

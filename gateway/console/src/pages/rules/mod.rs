@@ -1,16 +1,20 @@
-//! The pages of rule chains, queues, alarms and streams.
+//! The pages of rule chains, queues and streams.
 
-mod alarms;
 mod catalog;
 mod chain;
 mod chains;
+mod connections;
 mod document;
 mod editor;
 mod import;
 mod input;
 mod layout;
+mod new_node;
+mod node_types;
 mod queue;
 mod queues;
+mod relations;
+mod revision;
 mod skip;
 mod streams;
 
@@ -18,16 +22,20 @@ use axum::Router;
 use axum::routing::{get, post};
 use gateway_http::Gateway;
 
+pub(super) use self::catalog::{change, in_time};
 use self::layout::Tab;
 
 pub(super) fn routes() -> Router<Gateway> {
     Router::new()
         .route(Tab::Chains.path(), get(chains::page))
         .route(import::PATH, post(import::import))
+        .route(chains::CREATE, post(chains::create))
         .route(layout::CHAIN, get(chain::page))
         .route(chain::EXPORT, get(chain::export))
         .route(chain::DELETE, post(chain::delete))
         .route(editor::PATH, post(editor::save))
+        .route(new_node::PATH, post(new_node::submit))
+        .route(connections::PATH, post(connections::submit))
         .route(input::SET_ROOT, post(input::set_root))
         .route(input::BIND, post(input::bind))
         .route(input::UNBIND, post(input::unbind))
@@ -35,10 +43,6 @@ pub(super) fn routes() -> Router<Gateway> {
         .route(layout::QUEUE, get(queue::page))
         .route(queue::RETRY, post(queue::retry))
         .route(skip::PATH, post(skip::skip))
-        .route(Tab::Alarms.path(), get(alarms::page))
-        .route(alarms::ACKNOWLEDGE, post(alarms::acknowledge))
-        .route(alarms::ACKNOWLEDGE_PAGE, post(alarms::acknowledge_page))
-        .route(alarms::CLEAR, post(alarms::clear))
         .route(Tab::Streams.path(), get(streams::page))
         .route(streams::PAUSE, post(streams::pause))
         .route(streams::RESUME, post(streams::resume))

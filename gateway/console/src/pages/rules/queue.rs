@@ -135,8 +135,8 @@ fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {
     let counter = |columns: &[&str]| number(status.counters(columns));
     let backlog = match (status.count("lag_versions"), status.oldest()) {
         (None, _) => "unknown: a vgroup or the mnode does not answer".to_owned(),
-        (_, Some(age)) => format!("versions, oldest {age}"),
-        (_, None) => "versions".to_owned(),
+        (_, Some(age)) => format!("writes, the oldest {age} old"),
+        (_, None) => "writes".to_owned(),
     };
     let timeouts = |column| format!("{} after a timeout", counter(&[column]));
     html! {
@@ -148,7 +148,7 @@ fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {
         @if !error.is_empty() { (ui::notice(tone.min(Tone::Warning), html! { strong { "Last error: " } (error) })) }
         div.stats {
             (ui::stat("Lag", number(status.count("lag_versions")), backlog))
-            (ui::stat("Attempts", counter(&["total"]), "since the executors started"))
+            (ui::stat("Attempts", counter(&["total"]), "since the last restart"))
             (ui::stat("Succeeded", counter(&["successful"]), format!("{} without a chain", counter(&["unrouted"]))))
             (ui::stat("Retried", counter(&["tmp_failed", "tmp_timeout"]), timeouts("tmp_timeout")))
             (ui::stat("Given up", counter(&["failed", "timeout"]), timeouts("timeout")))
@@ -190,7 +190,7 @@ fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Markup {
         @for row in pager.select(&partitions) {
             @let lag = row.count("lag_versions");
             tr data-key=(number(row.count("partition"))) {
-                td.number { (number(row.count("partition"))) }
+                td.number { span.phone-only { "Partition " } (number(row.count("partition"))) }
                 td {
                     (row.text("topic")) " "
                     @if is_stuck(row) { (ui::badge(Tone::Bad, "Stuck")) " " }

@@ -122,7 +122,7 @@ fn list(operator: &Operator, catalog: &Catalog, rows: &[Row]) -> Markup {
         "Name",
         "State",
         "Root chain",
-        "#Lag (versions)",
+        "#Lag (writes)",
         "#Oldest",
         "#Succeeded",
         "#Retried",

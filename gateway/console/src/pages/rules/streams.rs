@@ -51,7 +51,7 @@ fn list(operator: &Operator, mut streams: Vec<Row>) -> Markup {
     let headings = [
         "Name",
         "Status",
-        "#Lag (versions)",
+        "#Lag (writes)",
         "#Ignored rows",
         "Source",
         "Target",
@@ -102,7 +102,8 @@ fn row(stream: &Row) -> Markup {
             td { (table("source_db", "source_table")) }
             td { (table("target_db", "target_table")) }
             td.rules-text {
-                div.muted { (format::short_time(stream.text("last_error_time"))) }
+                @let time = stream.text("last_error_time");
+                @if !time.is_empty() { div.muted { (format::short_time(time)) } }
                 (layout::expandable(stream.text("message")))
             }
             // Those who see the statement may change the stream.

@@ -75,7 +75,7 @@ fn node_box(node: &GraphNode, slot: &Slot) -> Markup {
             strong { (node.name) }
             span.graph-kind { (node.kind) }
             span.graph-caption { (node.caption) }
-            @if node.is_entry { span.graph-entry { "Entry" } }
+            @if node.is_entry { span.graph-entry { "First" } }
         }
     };
     embed(slot, &content)

@@ -48,7 +48,7 @@ fn parallel_edges_become_one_arrow_with_each_label_once() {
     let markup = render("chain", &nodes(2), &edges).into_string();
     assert_eq!(markup.matches("graph-edge").count(), 1);
     assert!(markup.contains("node 0 → node 1: True, False\""), "{markup}");
-    assert_eq!(markup.matches(">Entry<").count(), 1);
+    assert_eq!(markup.matches(">First<").count(), 1);
 }
 
 #[test]
