@@ -22,7 +22,7 @@ def write(sql, db, temperatures):
     sql("INSERT INTO " + " ".join(rows))
 
 
-def test_an_alert_is_created_fires_and_is_edited_and_dropped(sized_page, sql, db, look):
+def test_an_alert_is_created_fires_and_is_edited_and_dropped(sized_page, http, sql, db, look):
     page, hook = sized_page, f"<i>{db}"
     page.goto("/console/alerts")
     page.get_by_role("link", name="New alert").click()
@@ -34,8 +34,8 @@ def test_an_alert_is_created_fires_and_is_edited_and_dropped(sized_page, sql, db
     expect(condition).to_have_value("`<b>` ")
 
     # An integration that is created meanwhile appears in the form.
-    settings = "'restEndpointUrl' = 'http://127.0.0.1:1/'"
-    sql(f"CREATE INTEGRATION '{hook}' TYPE HTTP FROM ALERTS DISABLED WITH ({settings})")
+    settings = f"'restEndpointUrl' = 'http://{http}/no-such-hook'"
+    sql(f"CREATE INTEGRATION '{hook}' TYPE HTTP FROM ALERTS WITH ({settings})")
     page.locator("[name=notify]").select_option(hook)
     page.locator("[name=severity]").select_option("Critical")
 
@@ -55,6 +55,7 @@ def test_an_alert_is_created_fires_and_is_edited_and_dropped(sized_page, sql, db
     expect(alert).to_contain_text("OK")
     write(sql, db, {"<u>attic": 35.5, "cellar": 12})
     expect(alert).to_contain_text("Firing 1 alarm")
+    expect(alert).to_contain_text(f"notifications fail in integration {hook}")
     look(page, "alerts-list")
     alert.get_by_role("link", name="1 alarm").click()
     expect(rows_of(page, "Alarms")).to_have_count(1)
@@ -79,6 +80,7 @@ def test_an_alert_is_created_fires_and_is_edited_and_dropped(sized_page, sql, db
     page.get_by_role("dialog").locator("[value=confirm]").click()
     expect(page.locator("#alerts")).to_contain_text("No alerts")
     assert sql("SHOW ALERTS") == []
+    sql(f"DROP INTEGRATION '{hook}'")
 
 
 def test_many_alarms_are_searched_and_paged(blank_page, sql, db, look):

@@ -78,7 +78,7 @@ impl RuleState {
             );
             let statuses = statuses.unwrap_or_else(|_| Err(Error::of(Code::NotLeader)));
             let counts = counts.ok().and_then(Result::ok);
-            let has_executor = !matches!(executors, Ok(Ok(known)) if known.executors.is_empty());
+            let executors = executors.ok().and_then(Result::ok);
             let listed = |definition: Definition| {
                 let status = statuses.as_ref().ok().and_then(|statuses| statuses.get(&definition.alert.id));
                 let AlertStatus { failure, warning, pending, lag_ms } = status.cloned().unwrap_or_default();
@@ -88,7 +88,10 @@ impl RuleState {
                     (_, Some(reason), _) => ("Failed", Some(reason)),
                     (_, _, Err(error)) => ("Pending", Some(format!("the alarms have no leader: {error}"))),
                     _ if pending.is_none() => ("Pending", Some("it is starting".to_owned())),
-                    _ => ("Active", notified.and_then(|it| delivery_problem(it, has_executor)).or(warning)),
+                    _ => (
+                        "Active",
+                        notified.and_then(|it| delivery_problem(it, executors.as_ref())).or(warning),
+                    ),
                 };
                 let sql = create_sql(&metadata, &definition);
                 let Definition { name, topic, alert, dialect, .. } = definition;

@@ -5,7 +5,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, Int64Type};
 use engine::service::random_bytes;
 use engine::{Outcome, Session, StatementContext};
-use mnode::{DropTopicSpec, Metadata, TopicSpec};
+use mnode::{DropTopicSpec, Executors, Metadata, TopicSpec};
 use model::alert::{ALERTS_MAX, Alert, TOPIC_PREFIX, name_of_topic};
 use model::integration::{Integration, IntegrationId};
 use model::rules::Severity;
@@ -157,19 +157,26 @@ impl RuleState {
 
     async fn delivery_note(&self, create: &CreateAlert) -> Option<String> {
         let name = create.notify.as_deref()?;
-        let has_executor = !self.engine.mnode().executors().await.ok()?.executors.is_empty();
-        delivery_problem(self.engine.metadata().integration(name)?, has_executor)
+        let executors = self.engine.mnode().executors().await.ok();
+        delivery_problem(self.engine.metadata().integration(name)?, executors.as_ref())
     }
 }
 
-/// Why the notifications of an integration wait.
-pub(super) fn delivery_problem(integration: &Integration, has_executor: bool) -> Option<String> {
+/// Why the notifications of an integration wait or fail. It leaves out the sink's error, which only the integration's owner
+/// may see.
+pub(super) fn delivery_problem(integration: &Integration, executors: Option<&Executors>) -> Option<String> {
     let name = &integration.name;
     if integration.disabled_ms.is_some() {
         return Some(format!("notifications wait, because integration {name} is disabled"));
     }
-    (!has_executor)
-        .then(|| format!("notifications wait, because no executor is running for integration {name}"))
+    let Executors { executors, unassigned } = executors?;
+    if executors.is_empty() || unassigned.iter().any(|(id, _)| *id == integration.id) {
+        return Some(format!("notifications wait, because no executor is running for integration {name}"));
+    }
+    let mut statuses = executors.iter().flat_map(|executor| &executor.running);
+    statuses
+        .any(|status| status.id == integration.id && (status.is_degraded || status.error.is_some()))
+        .then(|| format!("notifications fail in integration {name}; SHOW INTEGRATIONS has the cause"))
 }
 
 /// The statement that creates the alert, in its SQL mode.
