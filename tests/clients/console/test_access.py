@@ -128,7 +128,7 @@ def test_the_keyboard_reaches_the_navigation(page):
     expect(page.get_by_role("link", name="Skip to content")).to_be_focused()
     for key in ["Tab", "Tab", "Tab", "Enter"]:
         page.keyboard.press(key)
-    page.wait_for_url("**/console/query")
+    page.wait_for_url("**/console/dashboards")
 
 
 def test_a_wrong_address_leads_back_to_the_console(page):
