@@ -4,27 +4,25 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `replicate`, `import`, `export`: one command each.
-//! 2. `export_schema`, `replicas`: the schema that an export stores beside its rows for a later import, and the replicas
-//!    of a new database.
+//! 2. `query`: small results as values.
 
 mod export;
-mod export_schema;
 mod import;
-mod replicas;
+mod query;
 mod replicate;
 
 use std::process::ExitCode;
 
 use tool_common::CommandFuture;
 
+pub use self::import::ImportArgs;
 pub use export::ExportArgs;
-pub use import::ImportArgs;
 pub use replicate::ReplicateArgs;
 
 /// Runs `tidemark import`.
 #[inline(never)]
 pub fn import(args: ImportArgs) -> CommandFuture {
-    Box::pin(async { import::run(args).await.map(|()| ExitCode::SUCCESS) })
+    Box::pin(async { self::import::run(args).await.map(|()| ExitCode::SUCCESS) })
 }
 
 /// Runs `tidemark export`.

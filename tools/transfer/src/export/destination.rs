@@ -6,11 +6,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use import::export_schema::INDEX_FILE;
 use model::{Code, Error, Result};
 use serde::Serialize;
 use tempfile::NamedTempFile;
-
-use crate::export_schema::INDEX_FILE;
 
 /// Leaves room for a number and the extensions within the usual limit of 255 bytes.
 const STEM_BYTES_MAX: usize = 200;

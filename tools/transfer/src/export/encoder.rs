@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use client::Column;
+use import::export_schema::{ExportSchema, PARQUET_KEY};
 use model::Zone;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
@@ -16,7 +17,6 @@ use parquet::file::properties::{WriterProperties, WriterVersion};
 use tool_common::output::{Format, Printer};
 
 use super::args::FileFormat;
-use crate::export_schema::{ExportSchema, PARQUET_KEY};
 
 /// The writer holds a row group in memory.
 const ROW_GROUP_BYTES: usize = 64 << 20;

@@ -8,11 +8,11 @@ mod source;
 use std::path::Path;
 
 use client::Connection;
+use import::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, sidecar_path};
 use indicatif::{ProgressBar, ProgressStyle};
 use model::{Code, Error, Result};
 use tool_common::{Signals, note};
 
-use super::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, sidecar_path};
 pub use args::ExportArgs;
 use args::FileFormat;
 use destination::{Destination, file_name, prepare_directory};

@@ -2,13 +2,12 @@
 
 use arrow::array::AsArray as _;
 use client::{Column, Connection, Rows};
+use import::export_schema::{ExportColumn, ExportSchema, Role};
 use model::limits::COLUMNS_MAX;
 use model::{Code, DataType, Error, Result, SqlDialect, quote_name, quote_text};
 use sql::ast::Statement;
 use sql::parser::{self, ParseOptions, SQL_BYTES_MAX_LIMIT};
 use tool_common::output::unique_names;
-
-use crate::export_schema::{ExportColumn, ExportSchema, Role};
 
 const MINUTES_PER_DAY: u32 = 1_440;
 

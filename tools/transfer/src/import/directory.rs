@@ -2,18 +2,19 @@
 
 use std::path::{Component, Path};
 
+use import::export_schema::{ExportIndex, INDEX_FILE, IndexEntry};
+use import::{TableName, excerpt};
 use model::{Code, Error, Result};
 
-use super::args::{ImportArgs, Into};
-use super::message::excerpt;
-use crate::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, read_json};
+use super::args::ImportArgs;
+use super::schema_files::read_json;
 
 /// Millions of tables.
 const INDEX_BYTES_MAX: usize = 512 << 20;
 
 /// The arguments for each file. All files are checked to exist before any is imported.
 pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
-    if !args.ts.is_empty() || !args.tags.is_empty() {
+    if !args.options.ts.is_empty() || !args.options.tags.is_empty() {
         return Err(Error::with(Code::InvalidParameters, "--ts and --tags do not apply to a directory")
             .hint("remove them, or import one file"));
     }
@@ -31,7 +32,7 @@ pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
         if !matches!(parts[..], [Component::Normal(_)]) || !args.file.join(&file).is_file() {
             return Err(damaged(&format!("no file {file}")));
         }
-        let into = Into { database: args.into.database.clone(), table };
+        let into = TableName { database: args.into.database.clone(), table };
         Ok(ImportArgs { file: args.file.join(&file), into, ..args.clone() })
     };
     index.tables.into_iter().map(import).collect()

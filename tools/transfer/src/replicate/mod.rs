@@ -20,11 +20,12 @@ mod width;
 
 use clap::{Args, ValueEnum};
 use client::{AutoOffsetReset, Connection, ConnectionSettings, ConsumerSettings};
+use import::Dnodes;
 use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::connect::{self, TlsArgs};
 use tool_common::note;
 
-use crate::replicas::Dnodes;
+use crate::query::values;
 use run::Replication;
 use source::Source;
 use source_schema::SourceSchema;
@@ -293,7 +294,8 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
     }
     let found = show_create_database(to, into).await?;
     if wanted.contains(" REPLICA 1") && found.contains(" REPLICA 1") {
-        Dnodes::of(to).await?.note_single_replica(into);
+        let dnodes = Dnodes::of(values(to, Dnodes::QUERY).await)?;
+        dnodes.single_replica_warning(into).iter().for_each(|warning| note(warning));
     }
     let precision = |text: &str| {
         let mut words = text.split_whitespace().skip_while(|word| *word != "PRECISION");

@@ -1,0 +1,140 @@
+//! Detects delimiter, quote and padding by splitting the start of the file in each dialect and comparing the results.
+
+use encoding_rs::Encoding;
+use model::{Code, Error, Result};
+use text::formula;
+
+use super::header::{Sample, is_all_quoted};
+use super::header_shape;
+use crate::options::Options;
+use crate::read::csv::{CsvReader, Dialect};
+use crate::read::csv_table::{CsvLayout, is_border};
+use crate::read::lines::Lines;
+use crate::read::record::{Kind, LINE_BYTES_MAX, Next, Record};
+use crate::read::source::Source;
+
+/// In order of preference.
+const DELIMITERS: &[u8] = b",;\t| ";
+const SAMPLE_ROWS: usize = 500;
+
+/// Compared field by field; greater is better.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Score {
+    has_columns: bool,
+    has_times: bool,
+    is_usual_delimiter: bool,
+    header_fits: bool,
+    rows_that_fit: usize,
+    is_single_quoted: bool,
+}
+
+pub fn detect(source: &Source, encoding: &'static Encoding, args: &Options) -> Result<CsvLayout> {
+    let announced = announced_delimiter(Lines::open(source, encoding))?;
+    let given = args.delimiter.or(announced);
+    let first_line = args.header_line.unwrap_or(0).max(1 + u64::from(announced.is_some()));
+    let (mut best, mut fault): (Option<(Score, CsvLayout)>, _) = (None, None);
+    for &delimiter in if given.is_some() { given.as_slice() } else { DELIMITERS } {
+        for quote in *b"\"'" {
+            let dialect = Dialect { delimiter, quote, is_padded: given != Some(b' ') };
+            let mut rows = Vec::new();
+            if let Err(error) = read_sample(Lines::open(source, encoding), dialect, first_line, &mut rows) {
+                // A wrong delimiter can exceed the column limit in a good file.
+                if error.code() != Code::TooManyColumns {
+                    return Err(error);
+                }
+                fault.get_or_insert(error);
+            }
+            if let Some((score, layout)) = evaluate(rows, dialect, args)
+                && best.as_ref().is_none_or(|(best, _)| score > *best)
+            {
+                best = Some((score, layout));
+            }
+        }
+    }
+    match (best, fault) {
+        (Some((score, layout)), fault) if fault.is_none() || (score.has_columns && score.has_times) => {
+            Ok(layout)
+        }
+        (_, Some(fault)) => Err(fault),
+        _ => Err(Error::text(
+            Code::CsvCell,
+            format!("file={} line={first_line}: there is no header", source.name()),
+        )
+        .hint("the file is empty from this line on")),
+    }
+}
+
+/// The delimiter of Excel's first line `sep=;`.
+fn announced_delimiter(mut lines: Lines) -> Result<Option<u8>> {
+    lines.advance()?;
+    Ok(match lines.text().unwrap_or_default().trim_matches('"').as_bytes() {
+        [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', delimiter] => Some(*delimiter),
+        _ => None,
+    })
+}
+
+/// Malformed records are kept as far as they were read: one of them may be the header or the first row.
+fn read_sample(mut lines: Lines, dialect: Dialect, first_line: u64, rows: &mut Vec<Record>) -> Result<()> {
+    while lines.number() + 1 < first_line && lines.advance()? {}
+    let (mut reader, mut record, mut bytes) = (CsvReader::new(lines, dialect), Record::default(), 0);
+    while rows.len() < SAMPLE_ROWS && bytes < 2 * LINE_BYTES_MAX {
+        match reader.next(&mut record)? {
+            Next::End => break,
+            Next::Row if record.used() == 0 || is_border(&record) => {}
+            _ => {
+                bytes += record.memory_bytes();
+                rows.push(record.clone());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn evaluate(mut rows: Vec<Record>, dialect: Dialect, args: &Options) -> Option<(Score, CsvLayout)> {
+    let level_lines = header_shape::merge_levels(&mut rows);
+    header_shape::align(&mut rows, dialect.delimiter, args);
+    let sample = Sample::new(&rows, args);
+    let header = sample.header();
+    let first = header.or_else(|| sample.first_data_row())?;
+    let score = Score {
+        has_columns: sample.width > 1,
+        has_times: sample.time_column.is_some(),
+        is_usual_delimiter: dialect.delimiter != b' ' || !dialect.is_padded,
+        header_fits: header.is_some_and(|header| sample.fits(header)),
+        rows_that_fit: rows.iter().filter(|row| sample.fits(row)).count(),
+        is_single_quoted: dialect.quote == b'\'',
+    };
+    // Apostrophes and spaces are common in text, so they need positive evidence.
+    let is_quoted = |column| rows.iter().any(|row| row.cell(column).kind == Kind::Quoted);
+    let uses_quotes = sample.time_column.is_some_and(is_quoted)
+        || header.map_or_else(|| (0..sample.width).any(is_quoted), is_all_quoted);
+    let is_convincing = score.header_fits && score.has_times;
+    if (score.is_single_quoted && !uses_quotes) || (!score.is_usual_delimiter && !is_convincing) {
+        return None;
+    }
+    let layout = CsvLayout {
+        dialect: Dialect { is_padded: first.was_padded || !score.is_usual_delimiter, ..dialect },
+        first: first.clone(),
+        has_header: header.is_some(),
+        unit_lines: header
+            .into_iter()
+            .flat_map(|header| sample.unit_lines(header))
+            .chain(level_lines)
+            .collect(),
+        width: header.map_or(sample.width, Record::used),
+        time_column: sample.time_column,
+    };
+    Some((score, layout))
+}
+
+/// The column names in the header.
+pub fn names(layout: &CsvLayout, raw_text: bool) -> Vec<String> {
+    let name = |column| {
+        let name = layout.first.cell(column).trimmed();
+        // NumPy writes the header as a comment.
+        let name =
+            name.strip_prefix("# ").filter(|_| column == 0 && layout.time_column == Some(0)).unwrap_or(name);
+        if raw_text { name } else { formula::unescape(name) }.to_owned()
+    };
+    (0..layout.width).map(name).collect()
+}

@@ -1,0 +1,107 @@
+//! Recognizes the file format by content, never by the file name.
+
+use encoding_rs::Encoding;
+use model::{Code, Error, Result};
+
+use super::{csv_layout, encoding};
+use crate::options::Options;
+use crate::read::lines::Lines;
+use crate::read::parquet::ParquetReader;
+use crate::read::source::Source;
+use crate::read::{Format, Input, json, json_array, workbook};
+
+/// Detects format, encoding and column names.
+pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<Input> {
+    let head = source.head()?;
+    if head.starts_with(b"PK\x03\x04") {
+        let sheet = workbook::to_csv(&source, args.sheet.as_deref(), notes)?;
+        let args = Options { delimiter: Some(b','), raw_text: true, ..args.clone() };
+        return Ok(Input { is_sheet: true, ..describe(sheet, false, encoding_rs::UTF_8, &args)? });
+    }
+    if args.sheet.is_some() {
+        let detail = format!("--sheet: file={} is not an Excel workbook (xlsx)", source.name());
+        return Err(Error::with(Code::InvalidParameters, detail).hint("remove --sheet"));
+    }
+    let declared = encoding::of_head(&head, args.encoding);
+    let encoding = declared.unwrap_or(encoding_rs::UTF_8);
+    if is_parquet(&head) {
+        let (names, types) = ParquetReader::open(&source)?.columns().into_iter().unzip();
+        return Ok(Input::new(source, Format::Parquet(types), encoding, names));
+    }
+    let start = first_characters(&encoding.decode(&head).0);
+    if let Some((what, hint)) = unsupported(&head) {
+        return Err(Error::text(Code::CsvCell, format!("file={} is {what}", source.name())).hint(hint));
+    }
+    let is_array = args.delimiter.is_none() && matches!(start.as_str(), "[{" | "[]");
+    let is_json = is_array || (args.delimiter.is_none() && matches!(start.as_str(), "{\"" | "{}"));
+    let (source, encoding) = if is_array {
+        (json_array::to_lines(&source, encoding)?, encoding_rs::UTF_8)
+    } else {
+        (source, encoding)
+    };
+    // This comes before the encoding check, which reads the whole file, so that too many columns are refused at once.
+    let input = describe(source, is_json, encoding, args)?;
+    if declared.is_some() {
+        return Ok(input);
+    }
+    // If the table is the whole file, invalid text shows as a bad line when its columns are read. That saves a pass.
+    let is_start_valid = std::str::from_utf8(&head).err().is_none_or(|error| error.error_len().is_none());
+    if is_start_valid && !input.source.is_open_pipe() && input.csv().is_some_and(|csv| csv.first.line == 1) {
+        return Ok(Input { is_encoding_assumed: true, ..input });
+    }
+    match encoding::guess_legacy(&input.source, notes)? {
+        Some(legacy) => describe(input.source, is_json, legacy, args),
+        None => Ok(input),
+    }
+}
+
+/// Detects the layout and the column names of a text file.
+pub fn describe(source: Source, is_json: bool, encoding: &'static Encoding, args: &Options) -> Result<Input> {
+    if is_json {
+        let names = json::keys(Lines::open(&source, encoding))?;
+        return Ok(Input::new(source, Format::JsonLines, encoding, names));
+    }
+    let layout = csv_layout::detect(&source, encoding, args)?;
+    let names = csv_layout::names(&layout, args.raw_text);
+    Ok(Input::new(source, Format::Csv(layout), encoding, names))
+}
+
+/// A CSV header can start with PAR1 too.
+pub fn is_parquet(head: &[u8]) -> bool {
+    matches!(head, [b'P', b'A', b'R', b'1', next, ..] if next.is_ascii_control() && *next != b'\t')
+}
+
+/// The first two characters outside comments and white space.
+fn first_characters(text: &str) -> String {
+    let lines = text.split(['\n', '\r']).filter(|line| !json::is_comment(line.as_bytes()));
+    lines.flat_map(str::chars).filter(|c| !c.is_whitespace()).take(2).collect()
+}
+
+/// The name of a format that is not read, and how to convert it.
+fn unsupported(head: &[u8]) -> Option<(&'static str, &'static str)> {
+    const UNPACK: &str = "unpack it, or pipe its content into `tidemark import -`";
+    Some(match head {
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => (
+            "an Excel workbook in the old format (xls) or with a password",
+            "save it as xlsx without a password, or as CSV",
+        ),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => ("compressed with zstd", UNPACK),
+        [0xfd, b'7', b'z', b'X', b'Z', ..] => ("compressed with xz", UNPACK),
+        [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => ("compressed with bzip2", UNPACK),
+        [0x1f, 0x8b, ..] => ("compressed with gzip twice", UNPACK),
+        _ if head.get(256..262) == Some(b"\0ustar") => ("a tar archive", UNPACK),
+        _ if is_line_protocol(head) => (
+            "InfluxDB line protocol",
+            "write it with the SDK's Connection::write_lines (see docs/line-protocol.md)",
+        ),
+        _ => return None,
+    })
+}
+
+/// `measurement,tag=a field=1 1700000000`
+fn is_line_protocol(head: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(head);
+    let line = text.lines().find(|line| !line.starts_with('#')).unwrap_or_default();
+    let parts: Vec<_> = line.split(' ').collect();
+    matches!(parts[..], [_, fields, time] if fields.contains('=') && time.len() >= 10 && time.parse::<i64>().is_ok())
+}

@@ -1,0 +1,104 @@
+//! Works out how the input is written. Flags override detection; data with two readings is an error that names the flag.
+
+mod csv_layout;
+mod encoding;
+pub(super) mod exported;
+mod extent;
+mod format;
+mod header;
+mod header_shape;
+pub(super) mod keys;
+pub(super) mod names;
+pub(super) mod numbers;
+pub(super) mod profile;
+mod time_column;
+pub(super) mod times;
+mod zone;
+
+use model::{Code, Error, Result};
+
+use super::message::excerpt;
+use super::options::Options;
+use super::read::Input;
+use super::table::Table;
+pub(super) use format::open;
+use profile::Profile;
+
+/// What the columns of the input hold.
+pub(super) struct Detected {
+    pub input: Input,
+    pub profile: Profile,
+    /// The column with the time.
+    pub time: usize,
+    /// Seconds east of UTC that the header states for it.
+    pub offset: Option<i32>,
+    /// The columns of `--tags`.
+    pub tags: Vec<usize>,
+    /// The remaining columns that hold data.
+    pub values: Vec<usize>,
+}
+
+/// Reads all rows and assigns each column its role. `table` is the target, if it exists.
+pub(super) fn columns(
+    input: Input,
+    args: &Options,
+    table: Option<&Table>,
+    notes: &mut Vec<String>,
+) -> Result<Detected> {
+    let (source, is_encoding_assumed, mut found) =
+        (input.source.clone(), input.is_encoding_assumed, Vec::new());
+    let detected = assign_roles(input, args, table, &mut found);
+    if is_encoding_assumed
+        && !detected.as_ref().is_ok_and(|detected| detected.profile.first_fault.is_none())
+        && let Some(legacy) = encoding::guess_legacy(&source, notes)?
+    {
+        return assign_roles(format::describe(source, false, legacy, args)?, args, table, notes);
+    }
+    notes.append(&mut found);
+    detected
+}
+
+fn assign_roles(
+    mut input: Input,
+    args: &Options,
+    table: Option<&Table>,
+    notes: &mut Vec<String>,
+) -> Result<Detected> {
+    if let Some(layout) = input.csv().filter(|layout| !layout.has_header) {
+        let has_time = layout.time_column.is_some() || !args.ts.is_empty();
+        if has_time && table.is_none_or(names::are_numbered) {
+            input.names = vec![String::new(); layout.width];
+            notes.push(
+                "no header: columns are named ts and column_N; create the table first to choose names".into(),
+            );
+        } else {
+            input.names = names::by_position(input.file(), layout, table)?;
+            notes.push(format!("no header: cells are matched to the columns of {} by position", args.into));
+        }
+    }
+    names::check_unique(&input)?;
+    input.time_parts = names::of_flag(&input, "--ts", &args.ts)?;
+    let tags = names::of_flag(&input, "--tags", &args.tags)?;
+    let mut profile = Profile::of(&input, args, &tags)?;
+    let mut ignored = names::influx_metadata(&input);
+    if input.time_parts.is_empty() {
+        input.time_parts =
+            time_column::choose(&input, &profile, table, &[&tags[..], &ignored].concat(), notes)?;
+        if input.time_parts.len() > 1 {
+            profile = Profile::of(&input, args, &tags)?;
+        }
+    }
+    if let Some(tag) = tags.iter().find(|tag| input.time_parts.contains(tag)) {
+        let text = format!("--tags {}: the time column cannot be a tag", excerpt(input.name(*tag)));
+        return Err(Error::text(Code::InvalidParameters, text));
+    }
+    let time = input.time_parts.first().copied().unwrap_or_default();
+    let has_role = |column: &usize| tags.contains(column) || input.time_parts.contains(column);
+    ignored.extend(names::index_and_empty(&input, &profile));
+    let (ignored, values): (Vec<_>, Vec<_>) = (0..input.names.len())
+        .filter(|column| !has_role(column))
+        .partition(|column| ignored.contains(column));
+    notes.extend(names::ignored_note(&input, &ignored));
+    let offset = zone::of_header(&input, &profile, profile.column(time)?, args, notes)?;
+    Ok(Detected { input, profile, time, offset, tags, values })
+}

@@ -1,0 +1,226 @@
+//! Statistics of every column over the whole input, so that a value on the last line counts as much as one on the first.
+
+use std::ops::Range;
+
+use model::{Error, Result};
+
+use super::header::is_all_quoted;
+use super::keys::Keys;
+use super::numbers::NumberStats;
+use super::times::TimeStats;
+use crate::message::Example;
+use crate::options::Options;
+use crate::parse::iso::IsoParser;
+use crate::parse::number::{Plain, is_infinity};
+use crate::parse::{boolean_word, is_null_word, is_surely_text};
+use crate::read::Input;
+use crate::read::block::{Block, LineCount, RawCell};
+use crate::read::parallel::for_each_block;
+use crate::read::record::{Cell, Kind};
+
+pub struct Profile {
+    pub columns: Vec<ColumnProfile>,
+    pub keys: Keys,
+    /// Well-formed rows.
+    pub rows: u64,
+    pub first_fault: Option<Error>,
+    pub ignored: LineCount,
+    pub multiline: LineCount,
+    /// Whether the writer quotes every cell, so that `""` is its only way to write NULL.
+    pub quotes_everything: bool,
+    /// Whether the writer quotes text even where CSV does not require it.
+    pub quotes_text: bool,
+}
+
+#[derive(Debug)]
+pub struct ColumnProfile {
+    pub index: usize,
+    /// Cells that say something about the type: not NULL, blank, a NULL word or infinity.
+    pub values: u64,
+    pub null_words: u64,
+    /// How many of `values` are a word for true or false.
+    pub booleans: u64,
+    pub has_infinity: bool,
+    /// How many of `values` are of each [`Kind`].
+    kinds: [u64; Kind::COUNT],
+    /// Whether some cell has no quotes.
+    has_unquoted: bool,
+    pub bytes_max: usize,
+    pub first: Option<Example>,
+    pub numbers: NumberStats,
+    pub times: TimeStats,
+    iso: IsoParser,
+}
+
+impl Profile {
+    /// Reads the whole input. Bad lines are left for the load to report.
+    pub fn of(input: &Input, args: &Options, tags: &[usize]) -> Result<Self> {
+        let column = |index| ColumnProfile::new(index, args, tags.contains(&index));
+        let quotes_text = input.csv().is_some_and(|csv| {
+            let has_quoted_time = !csv.has_header && csv.first.cell(0).kind == Kind::Quoted;
+            csv.dialect.quote == b'\'' || has_quoted_time || is_all_quoted(&csv.first)
+        });
+        let columns = || (0..input.names.len()).map(column).collect::<Vec<_>>();
+        let add = |(columns, keys): &mut (Vec<ColumnProfile>, Keys), block: &mut Block| {
+            keys.add(block);
+            for rows in block.tiles() {
+                columns.iter_mut().for_each(|column| column.add_rows(block, rows.clone(), args));
+            }
+            (block.rows(), block.ignored, block.multiline, block.faults.drain(..).next())
+        };
+        let mut profile = Self {
+            columns: columns(),
+            keys: Keys::guess(input, tags),
+            rows: 0,
+            first_fault: None,
+            ignored: LineCount::default(),
+            multiline: LineCount::default(),
+            quotes_everything: false,
+            quotes_text,
+        };
+        let count = |(rows, ignored, multiline, fault): (usize, _, _, Option<(usize, Error)>)| {
+            profile.rows += rows as u64;
+            profile.ignored.append(ignored);
+            profile.multiline.append(multiline);
+            profile.first_fault = profile.first_fault.take().or(fault.map(|(_, error)| error));
+            Ok(())
+        };
+        for (part, keys) in for_each_block(input, |_| (columns(), Keys::guess(input, tags)), add, count)? {
+            profile.keys.sample.merge(keys.sample);
+            profile.columns.iter_mut().zip(part).for_each(|(column, part)| column.merge(part));
+        }
+        profile.quotes_everything = profile.columns.iter().all(|column| !column.has_unquoted);
+        profile.quotes_text |= input.csv().is_some_and(|csv| {
+            profile.columns.iter().any(|column| column.is_needlessly_quoted(csv.dialect.delimiter))
+        });
+        Ok(profile)
+    }
+
+    pub fn column(&self, index: usize) -> Result<&ColumnProfile> {
+        self.columns.get(index).ok_or_else(|| Error::internal("input column without a profile"))
+    }
+}
+
+impl ColumnProfile {
+    fn new(index: usize, args: &Options, is_tag: bool) -> Self {
+        Self {
+            index,
+            values: 0,
+            null_words: 0,
+            booleans: 0,
+            has_infinity: false,
+            kinds: [0; Kind::COUNT],
+            has_unquoted: false,
+            bytes_max: 0,
+            first: None,
+            numbers: NumberStats::new(is_tag),
+            times: TimeStats::new(args.zone()),
+            iso: IsoParser::default(),
+        }
+    }
+
+    fn add_rows(&mut self, block: &Block, rows: Range<usize>, args: &Options) {
+        let is_unquoted = |(_, cell): (_, RawCell<'_>)| cell.kind() != Kind::Quoted;
+        self.has_unquoted = self.has_unquoted || block.column(self.index, rows.clone()).any(is_unquoted);
+        for (row, cell) in block.column(self.index, rows) {
+            if cell.len() == 0 || cell.is_in(&args.null) {
+                continue;
+            }
+            if self.first.is_none() || !self.add_usual(cell, || block.line(row), args) {
+                self.add(cell.cell(), block.line(row), args);
+            }
+        }
+    }
+
+    /// Does what [`Self::add`] does for the usual spellings of words, numbers and times. Returns `false` for others.
+    #[inline(always)]
+    fn add_usual(&mut self, cell: RawCell<'_>, line: impl Fn() -> u64, args: &Options) -> bool {
+        let (text, format) = (cell.bytes(), args.time_format.as_ref());
+        if text.first().is_some_and(|first| *first > b'9') {
+            if !is_surely_text(text) {
+                return false;
+            }
+            self.booleans += u64::from(boolean_word(text).is_some());
+        } else if let Some(digits) = cell.digits() {
+            if !(TimeStats::takes_digits(digits, text) && self.numbers.add_digits(cell, digits)) {
+                return false;
+            }
+            self.times.add_digits(digits, &line);
+        } else {
+            let Some(time) = self.iso.parse(text).filter(|_| format.is_none()) else { return false };
+            self.times.add_iso(time, line());
+        }
+        if let Some(format) = format {
+            self.times.add_formatted(format, cell.cell().trimmed(), line());
+        }
+        self.bytes_max = self.bytes_max.max(text.len());
+        self.count_value(cell.kind());
+        true
+    }
+
+    #[inline(always)]
+    fn count_value(&mut self, kind: Kind) {
+        self.values += 1;
+        self.kinds[kind as usize] += 1;
+    }
+
+    /// How many of the values are of this kind.
+    pub fn count(&self, kind: Kind) -> u64 {
+        self.kinds[kind as usize]
+    }
+
+    /// Whether every value is in quotes, although CSV requires none for the first.
+    fn is_needlessly_quoted(&self, delimiter: u8) -> bool {
+        let is_plain = |c: char| c != char::from(delimiter) && (c.is_alphanumeric() || " +-./:_".contains(c));
+        self.count(Kind::Quoted) == self.values
+            && self.first.as_ref().is_some_and(|first| first.text.chars().all(is_plain))
+    }
+
+    /// Adds the statistics of other lines of the same column.
+    fn merge(&mut self, other: Self) {
+        self.values += other.values;
+        self.null_words += other.null_words;
+        self.booleans += other.booleans;
+        self.has_infinity |= other.has_infinity;
+        self.kinds.iter_mut().zip(other.kinds).for_each(|(own, other)| *own += other);
+        self.has_unquoted |= other.has_unquoted;
+        self.bytes_max = self.bytes_max.max(other.bytes_max);
+        Example::keep_first(&mut self.first, other.first);
+        self.numbers.merge(other.numbers);
+        self.times.merge(other.times);
+    }
+
+    #[inline(never)]
+    fn add(&mut self, cell: Cell<'_>, line: u64, args: &Options) {
+        self.bytes_max = self.bytes_max.max(cell.text.len());
+        let text = cell.trimmed();
+        let plain = Plain::of(text);
+        if plain.is_none() && (text.is_empty() || is_null_word(text) || is_infinity(text)) {
+            self.null_words += u64::from(is_null_word(text));
+            self.has_infinity |= is_infinity(text);
+            return;
+        }
+        self.count_value(cell.kind);
+        self.booleans += u64::from(boolean_word(text.as_bytes()).is_some());
+        self.first.get_or_insert_with(|| Example::new(line, text));
+        let is_formatted =
+            args.time_format.as_ref().is_some_and(|format| self.times.add_formatted(format, text, line));
+        match plain {
+            Some(plain) => {
+                self.numbers.add_plain(cell, plain, line);
+                self.times.add_number(text, line);
+            }
+            None if !is_formatted && self.times.add_text(text, line) => {}
+            None => {
+                if let Some(plain) = self.numbers.add_formatted(text, line) {
+                    self.times.add_number(&plain, line);
+                }
+            }
+        }
+    }
+
+    /// Whether `count` is most of the values. The others are then bad cells, not a reason for another type.
+    pub fn is_majority(&self, count: u64) -> bool {
+        count * 2 > self.values
+    }
+}

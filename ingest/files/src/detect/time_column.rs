@@ -1,0 +1,327 @@
+//! Chooses the time column when `--ts` is not given.
+
+use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
+
+use super::names::{self, TimeName};
+use super::profile::{ColumnProfile, Profile};
+use crate::message::{excerpt, list};
+use crate::parse::calendar::Calendar;
+use crate::parse::is_one_of;
+use crate::parse::number::is_number;
+use crate::read::Input;
+use crate::table::Table;
+
+/// Returns one column, or the columns that hold the time together. The `excluded` columns are not considered.
+pub fn choose(
+    input: &Input,
+    profile: &Profile,
+    table: Option<&Table>,
+    excluded: &[usize],
+    notes: &mut Vec<String>,
+) -> Result<Vec<usize>> {
+    if let Some(fault) = profile.first_fault.as_ref().filter(|_| profile.rows == 0) {
+        return Err(fault.clone());
+    }
+    let columns = profile.columns.iter().filter(|column| !excluded.contains(&column.index)).collect();
+    let chooser = Chooser { input, table, columns };
+    let dates = match chooser.named_by_table() {
+        None => chooser.first_of_dates(notes)?,
+        named => named,
+    };
+    let time = dates.map_or_else(|| chooser.only_number(), Ok);
+    let mut parts = match chooser.calendar_fields() {
+        // A table made from such a file has its primary timestamp named after the year column.
+        Some(fields)
+            if time.as_ref().ok().is_none_or(|time| fields.iter().any(|field| field.index == time.index)) =>
+        {
+            fields
+        }
+        _ => {
+            let time = time?;
+            [time].into_iter().chain(chooser.time_of_day(time)?).collect()
+        }
+    };
+    parts.extend(chooser.meridiem(&parts));
+    Ok(parts.iter().map(|column| column.index).collect())
+}
+
+struct Chooser<'a> {
+    input: &'a Input,
+    table: Option<&'a Table>,
+    columns: Vec<&'a ColumnProfile>,
+}
+
+impl<'a> Chooser<'a> {
+    /// The column with the name of the table's primary timestamp.
+    fn named_by_table(&self) -> Option<&'a ColumnProfile> {
+        let index = names::position(self.input.names.iter(), &self.table?.columns.first()?.name)?;
+        self.having(|column| column.index == index && !is_clock(column)).first().copied()
+    }
+
+    /// The first column of dates, unless a later column is as likely.
+    fn first_of_dates(&self, notes: &mut Vec<String>) -> Result<Option<&'a ColumnProfile>> {
+        let formatted = self.having(|column| column.is_majority(column.times.formatted.count));
+        let is_formatted = !formatted.is_empty();
+        if formatted.len() > 1 && formatted.iter().all(|column| is_number(first_value(column))) {
+            return self.only_named(&formatted).map(Some);
+        }
+        let dates = if is_formatted { formatted } else { self.having(|column| self.has_dates(column)) };
+        let Some((&first, others)) = dates.split_first() else { return Ok(None) };
+        let is_rival = |other: &&ColumnProfile| {
+            (other.times.has_time_of_day() && !first.times.has_time_of_day())
+                || (self.rank(first) < TimeName::Exact && self.rank(other) == TimeName::Exact)
+                || (is_iso(other) && !is_iso(first))
+        };
+        let numbers = self.having(|column| {
+            !is_formatted && self.has_numeric_times(column) && self.rank(column) > TimeName::No
+        });
+        let mut rivals: Vec<_> =
+            others.iter().copied().filter(|other| is_rival(other) || !self.outranks(first, other)).collect();
+        rivals.extend(numbers.into_iter().filter(is_rival));
+        if !is_formatted && self.rank(first) < TimeName::Exact {
+            rivals.extend(
+                self.having(|column| self.is_unreadable_time(column) && self.rank(column) == TimeName::Exact),
+            );
+        }
+        if !rivals.is_empty() {
+            return Err(self.ambiguous(&[&[first], &rivals[..]].concat()));
+        }
+        if !others.is_empty() {
+            let (first, others) = (self.list(&[first]), self.list(others));
+            notes.push(format!(
+                "time={first}, the first of several time columns; --ts selects another: {others}"
+            ));
+        }
+        Ok(Some(first))
+    }
+
+    /// Whether more than its position speaks for `first`.
+    fn outranks(&self, first: &ColumnProfile, other: &ColumnProfile) -> bool {
+        let (name, other_name) = (self.input.name(first.index), self.input.name(other.index));
+        let is_named =
+            |name: &str| TimeName::of(name) == TimeName::Exact || (name.is_empty() && first.index == 0);
+        (is_named(name) && !is_named(other_name))
+            || names::is_leading_time(name, other_name)
+            || (first.times.has_time_of_day() && !other.times.has_time_of_day())
+            || (other.times.is_constant() && !first.times.is_constant())
+            || other.values < first.values
+            || first.times.has_same_instants(&other.times)
+            || (self.is_stored(other) && !self.is_stored(first))
+    }
+
+    /// Columns named `year`, `month`, `day` and so on, if nothing else holds a time.
+    fn calendar_fields(&self) -> Option<Vec<&'a ColumnProfile>> {
+        const NAMES: [&[&str]; 6] = [
+            &["year", "yr", "yyyy", "jahr"],
+            &["month", "mo", "monat"],
+            &["day", "dy", "tag"],
+            &["hour", "hr", "hh", "time", "stunde"],
+            &["minute"],
+            &["second", "sec", "sekunde"],
+        ];
+        let fields: Vec<_> = NAMES.iter().map_while(|names| self.named(names)).collect();
+        let rivals = self.having(|column| {
+            // `min` may be a minute or a minimum.
+            let may_be_minute =
+                fields.len() == 4 && is_one_of(self.input.name(column.index), &["min", "mn", "mm"]);
+            (may_be_minute || is_clock(column) || self.has_numeric_times(column))
+                && fields.iter().all(|field| field.index != column.index)
+        });
+        (fields.len() >= 3 && rivals.is_empty() && reads_joined(&fields)).then_some(fields)
+    }
+
+    /// The column that completes a 12-hour clock.
+    fn meridiem(&self, parts: &[&ColumnProfile]) -> Option<&'a ColumnProfile> {
+        self.named(&["am/pm", "ampm", "am_pm", "meridiem"])
+            .filter(|half| !self.is_stored(half) && reads_joined(&[parts, &[*half]].concat()))
+    }
+
+    fn named(&self, names: &[&str]) -> Option<&'a ColumnProfile> {
+        self.columns.iter().copied().find(|column| is_one_of(self.input.name(column.index), names))
+    }
+
+    /// Whether the table has a value column of this name.
+    fn is_stored(&self, column: &ColumnProfile) -> bool {
+        let stored = self.table.into_iter().flat_map(|table| table.columns.iter().skip(1));
+        names::position(stored.map(|column| &column.name), self.input.name(column.index)).is_some()
+    }
+
+    /// A number may be a counter or an identifier, so it is the time only if nothing else could be.
+    fn only_number(&self) -> Result<&'a ColumnProfile> {
+        let numbers = self.having(|column| self.has_numeric_times(column));
+        let number = match numbers[..] {
+            [] => return Err(self.not_found()),
+            [only] => only,
+            _ => self.only_named(&numbers)?,
+        };
+        let rivals = self.having(|other| match self.rank(number) {
+            TimeName::Exact => false,
+            _ if self.rank(other) == TimeName::Exact => {
+                other.values > 0
+                    && (!is_clock(other) || (self.rank(number) == TimeName::No && !number.times.is_compact()))
+            }
+            TimeName::Partial => false,
+            TimeName::No => self.is_unreadable_time(other) || (is_clock(other) && !number.times.is_compact()),
+        });
+        if rivals.is_empty()
+            && self.rank(number) == TimeName::No
+            && names::is_quantity(self.input.name(number.index))
+        {
+            return Err(self.not_found());
+        }
+        if rivals.is_empty() { Ok(number) } else { Err(self.ambiguous(&[&rivals[..], &[number]].concat())) }
+    }
+
+    fn only_named(&self, columns: &[&'a ColumnProfile]) -> Result<&'a ColumnProfile> {
+        let best = columns.iter().map(|column| self.rank(column)).max();
+        let named: Vec<_> =
+            columns.iter().copied().filter(|column| Some(self.rank(column)) == best).collect();
+        if let [only] = named[..] { Ok(only) } else { Err(self.ambiguous(&named)) }
+    }
+
+    /// The column that completes a column of bare dates.
+    fn time_of_day(&self, date: &'a ColumnProfile) -> Result<Option<&'a ColumnProfile>> {
+        let clocks = self.having(|column| column.index != date.index && is_clock(column));
+        if date.times.has_time_of_day() {
+            return Ok(None);
+        }
+        let is_stored = |clock: &&ColumnProfile| self.is_stored(clock);
+        if clocks.is_empty() {
+            let hours = self
+                .having(|column| column.index != date.index && self.has_hours(column) && !is_stored(&column));
+            // `0800` and `18.00.00` are times of day; `8` may be a duration.
+            let is_evident =
+                |text: &str| (text.len() >= 4 && text.starts_with('0')) || text.matches('.').count() == 2;
+            return match hours[..] {
+                [] => Ok(None),
+                [hour] if is_evident(first_value(hour)) && reads_joined(&[date, hour]) => Ok(Some(hour)),
+                _ => Err(self.ask_to_join(date, &hours)),
+            };
+        }
+        let is_likely = |clock: &&ColumnProfile| {
+            // `Time (UTC)` is a time of day, `run time` is not.
+            let first_word = self.input.name(clock.index).split([' ', '(', '[']).next().unwrap_or_default();
+            TimeName::of(first_word) == TimeName::Exact
+                || (self.input.name(clock.index).is_empty() && clock.index == date.index + 1)
+        };
+        match self.only_named(&clocks).ok().filter(is_likely) {
+            Some(clock) if !is_stored(&clock) && date.times.formatted.count == 0 => Ok(Some(clock)),
+            None if clocks.iter().all(is_stored) => Ok(None),
+            _ => Err(self.ask_to_join(date, &clocks)),
+        }
+    }
+
+    fn ask_to_join(&self, date: &ColumnProfile, clocks: &[&ColumnProfile]) -> Error {
+        let (name, clock) = (self.list(&[date]), self.list(clocks.get(..1).unwrap_or_default()));
+        let format = if clocks.iter().all(|clock| is_clock(clock)) {
+            ""
+        } else {
+            " and a --time-format such as '%Y-%m-%d %H'"
+        };
+        self.ambiguous(&[&[date], clocks].concat()).hint(format!(
+            "give --ts {name},{clock}{format} to join date and time of day, or --ts {name} for the date alone"
+        ))
+    }
+
+    /// Whether the column seems to hold a time of day without colons, such as `8` or `0800`.
+    fn has_hours(&self, column: &ColumnProfile) -> bool {
+        is_one_of(
+            self.input.name(column.index),
+            &["time", "hour", "hr", "uhrzeit", "stunde", "heure", "hora"],
+        ) && first_value(column).starts_with(|c: char| c.is_ascii_digit())
+            && !self.has_dates(column)
+    }
+
+    fn has_dates(&self, column: &ColumnProfile) -> bool {
+        let dates = column.times.dates();
+        dates > 0 && (column.is_majority(dates) || self.rank(column) == TimeName::Exact)
+    }
+
+    fn has_numeric_times(&self, column: &ColumnProfile) -> bool {
+        let is_expected = column.index == 0 || self.rank(column) > TimeName::No;
+        let is_whole = column.numbers.unmarked == column.numbers.count(None);
+        (column.is_majority(column.times.epochs()) && (is_whole || is_expected))
+            || (column.times.is_compact() && is_expected)
+    }
+
+    /// Whether the column seems to hold times in a notation that is not detected.
+    fn is_unreadable_time(&self, column: &ColumnProfile) -> bool {
+        let value = first_value(column);
+        let has_clock = value.contains(' ')
+            && value.as_bytes().windows(3).any(|w| matches!(w, [b'0'..=b'9', b':', b'0'..=b'5']));
+        let is_named = self.rank(column) > TimeName::No && value.contains(|c: char| c.is_ascii_digit());
+        (has_clock || is_named) && !is_number(value) && !is_clock(column) && !self.has_dates(column)
+    }
+
+    fn ambiguous(&self, columns: &[&ColumnProfile]) -> Error {
+        let text = format!(
+            "more than one column could be the time: file={} columns={}",
+            self.input.file(),
+            self.list(columns)
+        );
+        Error::text(Code::CsvCell, text)
+            .hint("choose one with --ts COL, and give --time-format if its notation is unusual")
+    }
+
+    fn not_found(&self) -> Error {
+        let mut text = format!(
+            "no time column found: file={} columns={}",
+            self.input.file(),
+            list(&self.input.names, ",")
+        );
+        let likely =
+            self.having(|column| self.rank(column) > TimeName::No || self.is_unreadable_time(column));
+        let likely = likely.into_iter().rev().max_by_key(|column| self.rank(column));
+        let hint = if self.input.names.len() == 1 && self.input.csv().is_some() {
+            "the header has one column; name the separator with --delimiter".to_owned()
+        } else if self.columns.iter().all(|column| column.bytes_max == 0) {
+            "the file needs lines below the header".to_owned()
+        } else if self.named(&["year"]).is_some() {
+            "list the time columns in order, as in --ts year,month --time-format '%Y %m'".to_owned()
+        } else if let Some((column, first)) = likely.and_then(|column| Some((column, column.first.as_ref()?)))
+        {
+            let name = excerpt(self.input.name(column.index));
+            text += &format!(" line={} column={name} value={}", first.line, first.text);
+            match is_number(&first.text) {
+                true => format!(
+                    "give --ts {name} and --time-format unix, unix_ms or excel (spreadsheet serial days)"
+                ),
+                false => "correct the value, or describe it with --time-format; --ts selects another column"
+                    .to_owned(),
+            }
+        } else {
+            "select the time column with --ts COL".to_owned()
+        };
+        Error::text(Code::CsvCell, text).hint(hint)
+    }
+
+    fn having(&self, test: impl Fn(&ColumnProfile) -> bool) -> Vec<&'a ColumnProfile> {
+        self.columns.iter().copied().filter(|column| test(column)).collect()
+    }
+
+    fn rank(&self, column: &ColumnProfile) -> TimeName {
+        TimeName::of(self.input.name(column.index))
+    }
+
+    fn list(&self, columns: &[&ColumnProfile]) -> String {
+        list(columns.iter().map(|column| names::label(self.input, column.index)), ", ")
+    }
+}
+
+fn first_value(column: &ColumnProfile) -> &str {
+    column.first.as_ref().map_or("", |first| &first.text)
+}
+
+/// Whether the first values make a time together, and `--time-format` does not describe one of them alone.
+fn reads_joined(parts: &[&ColumnProfile]) -> bool {
+    let values: Vec<_> = parts.iter().map(|part| first_value(part)).collect();
+    parts.iter().all(|part| part.times.formatted.count == 0) && Calendar::parse(&values.join(" ")).is_some()
+}
+
+fn is_clock(column: &ColumnProfile) -> bool {
+    column.is_majority(column.times.clocks)
+}
+
+fn is_iso(column: &ColumnProfile) -> bool {
+    parse_timestamp(first_value(column), Precision::Ms, Zone::UTC).is_some()
+}

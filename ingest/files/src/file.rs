@@ -1,0 +1,241 @@
+//! The steps of an import: detect, plan, create what is missing, load.
+
+use model::Result;
+
+use crate::detect::exported::Sidecar;
+use crate::detect::{self, Detected};
+use crate::load::{self, Destination, Job};
+use crate::options::Options;
+use crate::plan::{Plan, new_table};
+use crate::read::Input;
+use crate::read::source::Source;
+use crate::report::{self, Reporter, Summary};
+use crate::sample::Sample;
+use crate::table::Table;
+use crate::target::{Server, Target};
+
+/// A file whose format is known.
+pub struct DataFile {
+    input: Input,
+    args: Options,
+    notes: Vec<String>,
+}
+
+impl DataFile {
+    /// Detects the format, the encoding and the names of the columns. It needs no server.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or is not a table.
+    pub fn open(source: Source, sidecar: Option<Sidecar>, mut args: Options) -> Result<Self> {
+        let mut notes = Vec::new();
+        let input = match detect::exported::open(&source, sidecar, &mut args, &mut notes)? {
+            Some(input) => input,
+            None => detect::open(source, &args, &mut notes)?,
+        };
+        Ok(Self { input, args, notes })
+    }
+
+    /// The first `rows` rows, as the file spells them.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn sample(&self, rows: usize) -> Result<Sample> {
+        Sample::of_input(&self.input, rows)
+    }
+
+    /// Loads the rows, and creates the database and the table if they are missing. `now_s` is the Unix time.
+    ///
+    /// # Errors
+    /// What stops the import before its first write. A later failure is in [`Summary::error`].
+    pub fn import(self, server: &dyn Server, reporter: &dyn Reporter, now_s: i64) -> Result<Summary> {
+        let Self { input, mut args, mut notes } = self;
+        let existing = Target::new(server, &args).table()?;
+        args.server_zone = server.zone()?;
+        let detected = detect::columns(input, &args, existing.as_ref(), &mut notes)?;
+        let import = Import { args: &args, target: Target::new(server, &args), reporter, detected, notes };
+        let job = match &existing {
+            Some(table) => import.prepare_existing(table)?,
+            None => import.prepare_new(now_s)?,
+        };
+        import.load(job, existing.is_none())
+    }
+}
+
+struct Import<'a> {
+    args: &'a Options,
+    target: Target<'a>,
+    reporter: &'a dyn Reporter,
+    detected: Detected,
+    notes: Vec<String>,
+}
+
+impl Import<'_> {
+    fn plan_and_report(&self, table: &Table) -> Result<Job<'_>> {
+        let plan = Plan::new(&self.detected, table, self.args)?;
+        report::detected(self.reporter, &self.detected, &plan, &self.notes);
+        let job = Job::new(&self.detected.input, self.args, plan)?;
+        self.reporter.planned(&|rows| Sample::of_job(&job, rows));
+        Ok(job)
+    }
+
+    fn prepare_existing(&self, table: &Table) -> Result<Job<'_>> {
+        let mut job = self.plan_and_report(table)?;
+        if !table.tags.is_empty() {
+            match self.target.children(table, job.input.source.limits().tables_max)? {
+                Ok(children) => job.children = children,
+                Err(reason) => self.reporter.note(&report::unchecked_children(self.args, &reason)),
+            }
+        }
+        Ok(job)
+    }
+
+    fn prepare_new(&self, now_s: i64) -> Result<Job<'_>> {
+        let Self { args, target, reporter, detected, .. } = self;
+        let existing = target.database()?;
+        let database = existing.map_or_else(|| new_table::database(detected, args, now_s), Ok)?;
+        let table = new_table::table(detected, args, database, now_s)?;
+        let job = self.plan_and_report(&table)?;
+        load::check_first_row(&job)?;
+        load::overwrites::check(&job, detected, &|tags| reporter.needs_tags(tags))?;
+        if existing.is_none() {
+            let dnodes = target.dnodes()?;
+            let options = database.options(dnodes.replicas());
+            if !args.dry_run {
+                target.create_database(&options)?;
+            }
+            reporter.note(&report::new_database(args, &options));
+            if let Some(warning) = dnodes.single_replica_warning(&args.into.database)
+                && dnodes.replicas() == 1
+                && !args.dry_run
+            {
+                reporter.note(&warning);
+            }
+        }
+        if !args.dry_run {
+            target.create_table(&table)?;
+        }
+        reporter.note(&report::new_table(args, &table));
+        new_table::notes(detected, &job.plan).iter().for_each(|text| reporter.note(text));
+        Ok(job)
+    }
+
+    fn load(&self, mut job: Job<'_>, is_new_table: bool) -> Result<Summary> {
+        let mut writer = if self.args.dry_run { None } else { Some(self.target.writer()?) };
+        if let Some(writer) = &mut writer {
+            // Another client may have created or altered the table in the meantime.
+            job.plan = Plan::new(&self.detected, &writer.table(), self.args)?;
+            writer.select(&job.plan.column_names())?;
+        }
+        self.reporter.loading(self.detected.profile.rows);
+        let destination = writer.as_mut().map(|writer| &mut **writer as &mut dyn Destination);
+        let mut outcome = load::run(&job, destination, self.reporter);
+        // A new table holds only this file's rows, so its size gives the exact number of repeats.
+        if outcome.repeats.is_lower_bound
+            && is_new_table
+            && outcome.written > 0
+            && let Ok(Some(stored)) = self.target.count()
+        {
+            outcome.repeats.count = outcome.written.saturating_sub(stored);
+            outcome.repeats.is_lower_bound = false;
+        }
+        Ok(report::summary(self.args, outcome, is_new_table))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::io::Write as _;
+
+    use flate2::write::GzEncoder;
+    use model::{Code, Error, Value};
+
+    use super::*;
+    use crate::{Limits, Observer, TableName, Writer};
+
+    const TWO_SITES: &str = "time;site;temp\n2026-01-01 08:00;a;1,5\n2026-01-01 08:00;b;NA\nlate;a;2,5\n\
+        2026-01-01 09:00;a;3,5\n2026-01-01 09:00;b;4,5\n";
+
+    /// A server without databases, which keeps the sample of a dry run.
+    #[derive(Default)]
+    struct Empty(RefCell<Sample>);
+
+    impl Server for Empty {
+        fn zone(&self) -> Result<Option<String>> {
+            Ok(None)
+        }
+
+        fn execute(&self, sql: &str) -> Result<()> {
+            panic!("a dry run executed {sql}")
+        }
+
+        fn query(&self, _: &str) -> Result<Vec<Vec<Value>>> {
+            Ok(Vec::new())
+        }
+
+        fn writer(&self, _: &TableName) -> Result<Box<dyn Writer + '_>> {
+            Err(Error::of(Code::DatabaseNotExist))
+        }
+    }
+
+    impl Observer for Empty {
+        fn progress(&self, _: u64) {}
+
+        fn skipped(&self, _: &Error) {}
+    }
+
+    impl Reporter for Empty {
+        fn note(&self, _: &str) {}
+
+        fn planned(&self, sample: &dyn Fn(usize) -> Result<Sample>) {
+            self.0.replace(sample(3).unwrap());
+        }
+    }
+
+    fn dry_run(content: &[u8], limits: Limits) -> Result<Sample> {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(content).unwrap();
+        let flags = ["--tags=site", "--tz=+02:00", "--on-error=skip", "--dry-run"].map(str::to_owned);
+        let options = Options::parse(TableName { database: "d".into(), table: "t".into() }, &flags)?;
+        let (file, server) =
+            (DataFile::open(Source::from_file("f", &file, limits)?, None, options)?, Empty::default());
+        file.import(&server, &server, 1_790_000_000)?.error.map_or(Ok(server.0.take()), Err)
+    }
+
+    #[test]
+    fn a_sample_has_the_values_that_will_be_stored() {
+        let sample = dry_run(TWO_SITES.as_bytes(), Limits::default()).unwrap();
+        let rows = sample.rows.iter().map(|row| {
+            let cells = Vec::from_iter(row.cells.iter().map(|cell| cell.as_deref().unwrap_or("NULL")));
+            format!("{} {}", row.line, cells.join(" "))
+        });
+        let expected = [
+            "2 2026-01-01T08:00:00.000+02:00 a 1.5",
+            "3 2026-01-01T08:00:00.000+02:00 b NULL",
+            "5 2026-01-01T09:00:00.000+02:00 a 3.5",
+        ];
+        assert_eq!(Vec::from_iter(rows), expected);
+    }
+
+    #[test]
+    fn each_limit_ends_the_import() {
+        let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        packed
+            .write_all(format!("{TWO_SITES}{}", "2026-01-02 09:00;b;4,5\n".repeat(1_000)).as_bytes())
+            .unwrap();
+        let packed = packed.finish().unwrap();
+        let code = |limits| dry_run(&packed, limits).unwrap_err().code();
+        assert_eq!(
+            code(Limits { unpacked_bytes_max: Some(10_000), ..Limits::default() }),
+            Code::RequestTooLarge
+        );
+        assert_eq!(
+            code(Limits { is_stopped: std::sync::Arc::new(true.into()), ..Limits::default() }),
+            Code::RequestTimeout
+        );
+        let tables =
+            |max| dry_run(TWO_SITES.as_bytes(), Limits { tables_max: Some(max), ..Limits::default() });
+        assert_eq!(tables(1).unwrap_err().code(), Code::RequestTooLarge);
+        assert!(tables(2).is_ok());
+    }
+}

@@ -1,0 +1,223 @@
+//! Finds the table of each row.
+//!
+//! Each thread converts a spelling of the tags once and numbers it ([`ChildCache`]). [`Children`] then checks these
+//! against earlier lines, in file order. A normal table is a single child without tags.
+
+use std::ops::Range;
+
+use hashbrown::HashMap;
+use model::limits::{NAME_BYTES_MAX, check_table_name};
+use model::{Error, Result, Value, quote_text};
+
+use super::job::Job;
+use crate::message::{excerpt, list};
+use crate::plan::Plan;
+use crate::read::block::Block;
+
+/// A cache starts again at this size, because bad lines can have any number of spellings.
+const CACHE_BYTES_MAX: usize = 32 << 20;
+const CACHE_ENTRY_BYTES: usize = 64;
+
+/// A table that gets rows.
+pub struct Child {
+    /// Its name.
+    pub name: String,
+    /// In the super table's order; empty for a normal table.
+    pub tags: Vec<Value>,
+}
+
+impl Child {
+    /// About what it adds to a write that names it.
+    pub(super) fn bytes(&self) -> usize {
+        let tags = self.tags.iter().map(|tag| match tag {
+            Value::Text(text) => text.len(),
+            Value::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        });
+        self.name.len() + self.tags.len() * size_of::<u64>() + tags.sum::<usize>()
+    }
+}
+
+/// The spellings of the rows of one block.
+pub struct ChildRefs {
+    thread: usize,
+    /// The number of the first of `new`. The thread has forgotten any earlier spellings from this number on.
+    first_new: usize,
+    new: Vec<Child>,
+    /// The number of each row's spelling.
+    spellings: Vec<usize>,
+}
+
+/// Numbers the spellings of the cells that decide a row's table.
+pub struct ChildCache {
+    thread: usize,
+    columns: Vec<usize>,
+    known: HashMap<Box<[u8]>, Known>,
+    bytes: usize,
+    /// The spellings of some rows, and where each ends.
+    keys: Vec<u8>,
+    key_ends: Vec<usize>,
+}
+
+#[derive(Clone, Copy)]
+struct Known {
+    number: usize,
+    /// Such a spelling is converted for every row, so that the words are counted.
+    has_null_words: bool,
+}
+
+impl ChildCache {
+    pub fn new(plan: &Plan, thread: usize) -> Self {
+        let mut columns: Vec<_> = plan.tags.iter().map(|tag| tag.source).chain(plan.name.columns()).collect();
+        columns.sort_unstable();
+        columns.dedup();
+        Self { thread, columns, known: HashMap::new(), bytes: 0, keys: Vec::new(), key_ends: Vec::new() }
+    }
+
+    pub fn start_block(&mut self) -> ChildRefs {
+        if self.bytes > CACHE_BYTES_MAX {
+            self.known.clear();
+            self.bytes = 0;
+        }
+        ChildRefs { thread: self.thread, first_new: self.known.len(), new: Vec::new(), spellings: Vec::new() }
+    }
+
+    /// Adds the next rows. `convert` gives a row's child and whether its tags have NULL words, or `None` for a bad row.
+    pub fn add(
+        &mut self,
+        block: &Block,
+        rows: Range<usize>,
+        refs: &mut ChildRefs,
+        mut convert: impl FnMut(usize) -> Option<(Child, bool)>,
+    ) {
+        self.spell(block, rows.clone());
+        let mut start = 0;
+        for (row, &end) in rows.zip(&self.key_ends) {
+            let key = self.keys.get(std::mem::replace(&mut start, end)..end).unwrap_or_default();
+            let number = match self.known.get(key).copied() {
+                Some(Known { number, has_null_words }) => {
+                    if has_null_words {
+                        convert(row);
+                    }
+                    number
+                }
+                None => convert(row).map_or(usize::MAX, |(child, has_null_words)| {
+                    let number = self.known.len();
+                    self.known.insert(key.into(), Known { number, has_null_words });
+                    self.bytes += key.len() + CACHE_ENTRY_BYTES;
+                    refs.new.push(child);
+                    number
+                }),
+            };
+            refs.spellings.push(number);
+        }
+    }
+
+    fn spell(&mut self, block: &Block, rows: Range<usize>) {
+        self.keys.clear();
+        self.key_ends.clear();
+        for row in rows.map(|row| block.row(row)) {
+            for cell in self.columns.iter().map(|column| row.raw(*column)) {
+                cell.append_to(&mut self.keys);
+                // These bytes do not occur in UTF-8, so they also end the cell.
+                self.keys.push(0xf8 + cell.kind() as u8);
+            }
+            self.key_ends.push(self.keys.len());
+        }
+    }
+}
+
+/// The tables of the rows so far, numbered from 0.
+pub struct Children<'a> {
+    job: &'a Job<'a>,
+    pub all: Vec<Child>,
+    by_name: HashMap<String, usize>,
+    /// For each thread, what its spellings stand for.
+    spellings: Vec<Vec<Spelling>>,
+}
+
+enum Spelling {
+    Table(usize),
+    /// No good row has had it yet.
+    Unchecked(Box<Child>),
+}
+
+impl<'a> Children<'a> {
+    pub fn new(job: &'a Job<'a>) -> Self {
+        Self { job, all: Vec::new(), by_name: HashMap::new(), spellings: Vec::new() }
+    }
+
+    /// Takes the new spellings of the next block.
+    pub fn start_block(&mut self, refs: &mut ChildRefs) {
+        self.spellings.resize_with(self.spellings.len().max(refs.thread + 1), Vec::new);
+        if let Some(spellings) = self.spellings.get_mut(refs.thread) {
+            spellings.truncate(refs.first_new);
+            spellings.extend(refs.new.drain(..).map(|child| Spelling::Unchecked(Box::new(child))));
+        }
+    }
+
+    /// The number of a row's table, if an earlier row had the same spelling.
+    #[inline]
+    pub fn known(&self, refs: &ChildRefs, row: usize) -> Option<usize> {
+        match self.spellings.get(refs.thread)?.get(*refs.spellings.get(row)?)? {
+            Spelling::Table(number) => Some(*number),
+            Spelling::Unchecked(_) => None,
+        }
+    }
+
+    /// The number of the table of any other row. A name that belongs to a child with other tags is refused.
+    pub fn check(&mut self, refs: &ChildRefs, row: usize, line: u64) -> Result<usize> {
+        let spelling = self.spellings.get_mut(refs.thread).zip(refs.spellings.get(row));
+        let missing = || Error::internal("a row without a table");
+        let spelling =
+            spelling.and_then(|(spellings, number)| spellings.get_mut(*number)).ok_or_else(missing)?;
+        let Spelling::Unchecked(child) = &*spelling else { return Err(missing()) };
+        let known = self.by_name.get(&child.name).copied();
+        check_child(self.job, child, known.and_then(|number| self.all.get(number)), line)?;
+        let number = known.unwrap_or(self.all.len());
+        if let (Spelling::Unchecked(child), None) =
+            (std::mem::replace(spelling, Spelling::Table(number)), known)
+        {
+            self.by_name.insert(child.name.clone(), number);
+            self.all.push(*child);
+        }
+        Ok(number)
+    }
+}
+
+fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64) -> Result<()> {
+    let Some(first_tag) = job.plan.tags.first() else { return Ok(()) };
+    let expected = match earlier {
+        Some(earlier) => Some((&earlier.tags, "had other tags in an earlier line")),
+        None => job.children.get(&child.name).map(|tags| (tags, "exists with other tags")),
+    };
+    if let Some((tags, what)) = expected.filter(|(tags, _)| !are_same(tags, &child.tags)) {
+        let literal = |tag: &Value| match tag {
+            Value::Text(text) => quote_text(text),
+            other => other.to_string(),
+        };
+        let show = |tags: &[Value]| list(tags.iter().map(literal), ", ");
+        let (name, has, given) = (excerpt(&child.name), show(tags), show(&child.tags));
+        let what = format!("table {name} {what}: it has ({has}), this line has ({given})");
+        return Err(job.error(line, first_tag, &what).hint(
+            "use a --name that is unique per device, or ALTER TABLE .. SET TAG if it is the same device",
+        ));
+    }
+    if check_table_name(&child.name).is_err() {
+        let what = format!("produces an invalid table name: \"{}\"", excerpt(&child.name));
+        return Err(job
+            .error(line, first_tag, &what)
+            .hint(format!("--name must produce 1 to {NAME_BYTES_MAX} bytes")));
+    }
+    Ok(())
+}
+
+/// Equality under which a NaN tag equals itself.
+fn are_same(tags: &[Value], others: &[Value]) -> bool {
+    let is_same = |pair: (&Value, &Value)| match pair {
+        (Value::Float(a), Value::Float(b)) if a.is_nan() => b.is_nan(),
+        (Value::Double(a), Value::Double(b)) if a.is_nan() => b.is_nan(),
+        (a, b) => a == b,
+    };
+    tags.len() == others.len() && tags.iter().zip(others).all(is_same)
+}

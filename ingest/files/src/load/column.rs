@@ -1,0 +1,263 @@
+//! Converts the cells of one column to an Arrow array.
+//!
+//! The usual spellings of each type are read here. Any other cell goes to [`Cells`](super::cells::Cells), which has
+//! all the rules and gives the same value for the usual ones.
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, BinaryArray, BooleanBufferBuilder, Decimal128Array, Float64Array, Int64Array, StringArray,
+    UInt64Array,
+};
+use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
+use arrow::compute::cast;
+use arrow::error::ArrowError;
+use model::{DataType, DecimalText, Value, Zone};
+
+use super::usual_times::UsualTimes;
+use crate::parse::number::DecimalMark;
+use crate::plan::field::Field;
+use crate::read::block::{Block, RawCell};
+use crate::read::record::Kind;
+
+/// Converts the cell of a row by the general rules. It returns NULL for a bad cell.
+pub type General<'a> = &'a mut dyn FnMut(usize) -> Value;
+
+/// The values of one column of a block.
+pub struct Column<'a> {
+    field: &'a Field,
+    /// The texts of `--null`.
+    null_texts: &'a [String],
+    /// For the primary timestamp, the ticks that the database accepts.
+    accepted: Option<RangeInclusive<i64>>,
+    times: UsualTimes<'a>,
+    values: Values,
+}
+
+/// Only the buffers for the column's type are used.
+#[derive(Default)]
+struct Values {
+    /// Integers, booleans and ticks, or the bits of a `u64` or `f64`.
+    numbers: Vec<i64>,
+    decimals: Vec<i128>,
+    bytes: Vec<u8>,
+    /// Where each value starts in `bytes`, and where the last ends.
+    offsets: Vec<i32>,
+    null_rows: Vec<usize>,
+}
+
+impl<'a> Column<'a> {
+    pub fn new(field: &'a Field, rows: usize, null_texts: &'a [String], zone: Zone) -> Self {
+        let mut values = Values::default();
+        if is_bytes(field.column.data_type) {
+            values.offsets.reserve(rows + 1);
+            values.offsets.push(0);
+        } else {
+            values.numbers.reserve(rows);
+        }
+        Self { field, null_texts, accepted: None, times: UsualTimes::new(field, zone), values }
+    }
+
+    /// Makes this the primary timestamp, which cannot be NULL or outside `accepted`.
+    pub fn primary(self, accepted: RangeInclusive<i64>) -> Self {
+        Self { accepted: Some(accepted), ..self }
+    }
+
+    /// Adds the next rows of `block`.
+    pub fn add(&mut self, block: &Block, rows: Range<usize>, general: General<'_>) {
+        let Self { field, null_texts, accepted, times, values } = self;
+        let source = Source { block, field, rows, null_texts, is_nullable: accepted.is_none() };
+        let mark = if field.mark == DecimalMark::Comma { b',' } else { b'.' };
+        match field.column.data_type {
+            DataType::Timestamp => {
+                let accepted = accepted.clone().unwrap_or(i64::MIN..=i64::MAX);
+                values.add_numbers(source, general, |cell| {
+                    times.ticks(cell).filter(|at| accepted.contains(at))
+                });
+            }
+            DataType::Double => values.add_numbers(source, general, |cell| {
+                let short =
+                    cell.digits().filter(|digits| digits.fits_mark(mark)).and_then(|digits| digits.to_f64());
+                short.or_else(|| long_float(cell, mark).filter(|value: &f64| value.is_finite())).map(bits)
+            }),
+            DataType::Float => values.add_numbers(source, general, |cell| {
+                let short =
+                    cell.digits().filter(|digits| digits.fits_mark(mark)).and_then(|digits| digits.to_f32());
+                short
+                    .or_else(|| long_float(cell, mark).filter(|value: &f32| value.is_finite()))
+                    .map(f64::from)
+                    .map(bits)
+            }),
+            DataType::Bool => values.add_numbers(source, general, |cell| match cell.bytes() {
+                b"true" | b"True" | b"1" => Some(1),
+                b"false" | b"False" | b"0" => Some(0),
+                _ => None,
+            }),
+            DataType::Varchar(bytes_max) | DataType::NChar(bytes_max) => {
+                values.add_text(source, general, bytes_max.into());
+            }
+            other => match integer_range(other) {
+                Some(range) => values.add_numbers(source, general, |cell| {
+                    cell.digits()?.to_i64().filter(|value| range.contains(value))
+                }),
+                None => source.rows.for_each(|row| values.push(row, other, general(row))),
+            },
+        }
+    }
+
+    /// The values of a TIMESTAMP column.
+    pub fn ticks(&self) -> &[i64] {
+        &self.values.numbers
+    }
+
+    pub fn null_rows(&self) -> &[usize] {
+        &self.values.null_rows
+    }
+
+    /// A hash of each value, for the second column of a composite key.
+    pub fn hashes(&self) -> Vec<u64> {
+        let Values { numbers, bytes, offsets, .. } = &self.values;
+        let texts = offsets.array_windows().map(|[start, end]| {
+            let text = bytes.get(start.cast_unsigned() as usize..end.cast_unsigned() as usize);
+            BuildHasherDefault::<DefaultHasher>::new().hash_one(text)
+        });
+        numbers.iter().map(|number| number.cast_unsigned()).chain(texts).collect()
+    }
+
+    pub fn finish(self, rows: usize) -> Result<ArrayRef, ArrowError> {
+        let Values { numbers, decimals, bytes, offsets, null_rows } = self.values;
+        let (data_type, numbers) = (self.field.column.data_type, Buffer::from_vec(numbers));
+        let arrow_type = data_type.arrow(self.field.column.precision);
+        let nulls = (!null_rows.is_empty()).then(|| {
+            let mut valid = BooleanBufferBuilder::new(rows);
+            valid.append_n(rows, true);
+            null_rows.iter().for_each(|row| valid.set_bit(*row, false));
+            NullBuffer::new(valid.finish())
+        });
+        Ok(match data_type {
+            DataType::Varchar(_) | DataType::NChar(_) | DataType::Json => {
+                Arc::new(StringArray::try_new(OffsetBuffer::new(offsets.into()), bytes.into(), nulls)?)
+            }
+            binary if is_bytes(binary) => {
+                Arc::new(BinaryArray::try_new(OffsetBuffer::new(offsets.into()), bytes.into(), nulls)?)
+            }
+            DataType::Decimal { .. } => {
+                Arc::new(Decimal128Array::try_new(decimals.into(), nulls)?.with_data_type(arrow_type))
+            }
+            DataType::Double | DataType::Float => {
+                cast(&Float64Array::try_new(numbers.into(), nulls)?, &arrow_type)?
+            }
+            DataType::UBigInt => Arc::new(UInt64Array::try_new(numbers.into(), nulls)?),
+            _ => cast(&Int64Array::try_new(numbers.into(), nulls)?, &arrow_type)?,
+        })
+    }
+}
+
+/// Some rows of one input column.
+struct Source<'a> {
+    block: &'a Block,
+    field: &'a Field,
+    rows: Range<usize>,
+    null_texts: &'a [String],
+    is_nullable: bool,
+}
+
+impl Values {
+    #[inline(never)]
+    fn add_numbers(
+        &mut self,
+        source: Source<'_>,
+        general: General<'_>,
+        mut usual: impl FnMut(RawCell<'_>) -> Option<i64>,
+    ) {
+        let Source { block, field, rows, null_texts, is_nullable } = source;
+        for (row, cell) in block.column(field.source, rows) {
+            match if cell.is_in(null_texts) { None } else { usual(cell) } {
+                Some(value) => self.numbers.push(value),
+                None if is_nullable && cell.len() == 0 => self.push(row, field.column.data_type, Value::Null),
+                None => self.push(row, field.column.data_type, general(row)),
+            }
+        }
+    }
+
+    fn add_text(&mut self, source: Source<'_>, general: General<'_>, bytes_max: usize) {
+        let Source { block, field, rows, null_texts, .. } = source;
+        for (row, cell) in block.column(field.source, rows) {
+            let is_bare = cell.kind() == Kind::Bare;
+            // An apostrophe may escape a formula.
+            let is_usual = cell.bytes().first().is_some_and(|first| *first != b'\'')
+                && cell.len() <= bytes_max
+                && !(field.text.bare_word_is_null && is_bare)
+                && !cell.is_in(null_texts);
+            if is_usual {
+                cell.append_to(&mut self.bytes);
+                self.end_bytes();
+            } else {
+                let value = if is_bare && cell.len() == 0 { Value::Null } else { general(row) };
+                self.push(row, field.column.data_type, value);
+            }
+        }
+    }
+
+    fn push(&mut self, row: usize, data_type: DataType, value: Value) {
+        if matches!(value, Value::Null) {
+            self.null_rows.push(row);
+        }
+        match (value, data_type) {
+            (Value::Text(text), DataType::Decimal { precision, scale }) => {
+                let value = DecimalText::parse(&text).and_then(|number| number.round(precision, scale));
+                self.decimals.push(value.map_or(0, |value| value.unscaled));
+            }
+            (_, DataType::Decimal { .. }) => self.decimals.push(0),
+            (Value::Text(text), _) => self.bytes.extend_from_slice(text.as_bytes()),
+            (Value::Bytes(bytes), _) => self.bytes.extend(bytes),
+            (Value::Null, _) if is_bytes(data_type) => {}
+            (Value::Null, _) => self.numbers.push(0),
+            (Value::Bool(value), _) => self.numbers.push(value.into()),
+            (Value::Int(value) | Value::Timestamp(value), _) => self.numbers.push(value),
+            (Value::UInt(value), _) => self.numbers.push(value.cast_signed()),
+            (Value::Float(value), _) => self.numbers.push(bits(value.into())),
+            (Value::Double(value), _) => self.numbers.push(bits(value)),
+        }
+        if is_bytes(data_type) {
+            self.end_bytes();
+        }
+    }
+
+    #[inline(always)]
+    fn end_bytes(&mut self) {
+        self.offsets.push(self.bytes.len().try_into().unwrap_or(i32::MAX));
+    }
+}
+
+fn is_bytes(data_type: DataType) -> bool {
+    data_type.is_binary() || matches!(data_type, DataType::Varchar(_) | DataType::NChar(_) | DataType::Json)
+}
+
+#[inline(always)]
+fn bits(value: f64) -> i64 {
+    value.to_bits().cast_signed()
+}
+
+/// A number with many digits or an exponent.
+#[inline(never)]
+fn long_float<T: std::str::FromStr>(cell: RawCell<'_>, mark: u8) -> Option<T> {
+    (mark == b'.' && cell.len() > 0).then(|| cell.cell().text.parse().ok())?
+}
+
+/// The values of an integer type that an `i64` holds.
+fn integer_range(data_type: DataType) -> Option<RangeInclusive<i64>> {
+    Some(match data_type {
+        DataType::TinyInt => i8::MIN.into()..=i8::MAX.into(),
+        DataType::SmallInt => i16::MIN.into()..=i16::MAX.into(),
+        DataType::Int => i32::MIN.into()..=i32::MAX.into(),
+        DataType::BigInt => i64::MIN..=i64::MAX,
+        DataType::UTinyInt => 0..=u8::MAX.into(),
+        DataType::USmallInt => 0..=u16::MAX.into(),
+        DataType::UInt => 0..=u32::MAX.into(),
+        DataType::UBigInt => 0..=i64::MAX,
+        _ => return None,
+    })
+}

@@ -1,0 +1,182 @@
+//! Converts a block of cells to arrays. It needs no earlier line, so blocks can be converted in parallel.
+
+use std::collections::BTreeMap;
+
+use arrow::array::ArrayRef;
+use model::{Code, Error, Result, Value, Zone, format_timestamp};
+
+use super::cells::{Cells, Misfit, pick, ticks};
+use super::children::{Child, ChildCache, ChildRefs};
+use super::column::Column;
+use super::job::Job;
+use crate::message::excerpt;
+use crate::parse::local_time::Instant;
+use crate::parse::number::has_leading_zeros;
+use crate::plan::field::Field;
+use crate::read::block::{Block, Row};
+
+/// A converted block. A bad row has a place in each array and list, with any value.
+pub struct Converted {
+    /// The time first.
+    pub arrays: Vec<ArrayRef>,
+    pub lines: Vec<u64>,
+    pub ticks: Vec<i64>,
+    /// The hashes of the second column of a composite key; empty without one.
+    pub composites: Vec<u64>,
+    pub children: ChildRefs,
+    /// Malformed lines, each with the number of rows before it.
+    pub faults: Vec<(usize, Error)>,
+    /// The first error of each bad row.
+    pub bad_rows: BTreeMap<usize, Error>,
+    /// The rows with a local time that a clock change skipped.
+    pub moved_rows: Vec<usize>,
+    /// Each word that was read as NULL, with its row.
+    pub null_words: Vec<(usize, String)>,
+}
+
+/// The state of one thread.
+pub struct Converter<'a> {
+    rules: Rules<'a>,
+    children: ChildCache,
+    zone: Zone,
+}
+
+/// Converts single cells by the general rules, and collects what there is to report.
+struct Rules<'a> {
+    job: &'a Job<'a>,
+    cells: Cells<'a>,
+    bad_rows: BTreeMap<usize, Error>,
+    moved_rows: Vec<usize>,
+    null_words: Vec<(usize, String)>,
+}
+
+impl<'a> Converter<'a> {
+    pub fn new(job: &'a Job<'a>, thread: usize) -> Self {
+        let (bad_rows, moved_rows, null_words) = Default::default();
+        let rules = Rules { job, cells: Cells::new(job.args), bad_rows, moved_rows, null_words };
+        Self { rules, children: ChildCache::new(&job.plan, thread), zone: job.args.zone() }
+    }
+
+    /// The time, the tags and the other values of one row.
+    pub fn row(&mut self, block: &Block, index: usize) -> Result<Vec<Value>> {
+        let (rules, row) = (&mut self.rules, block.row(index));
+        let (job, mut values) = (rules.job, vec![Value::Timestamp(rules.time(block, index)?)]);
+        values.append(&mut rules.child(row)?.tags);
+        for field in &job.plan.values {
+            values.push(rules.value(row, field)?);
+        }
+        Ok(values)
+    }
+
+    pub fn convert(&mut self, block: &mut Block) -> Result<Converted> {
+        let Self { rules, children: cache, zone } = self;
+        let (job, rows) = (rules.job, block.rows());
+        let (plan, column) = (&job.plan, |field| Column::new(field, rows, &job.args.null, *zone));
+        let mut time = column(&plan.time).primary(plan.times.clone());
+        let mut values: Vec<_> = plan.values.iter().map(column).collect();
+        let mut children = cache.start_block();
+        // The order of the columns decides which error a row with several bad cells reports.
+        for tile in block.tiles() {
+            time.add(block, tile.clone(), &mut |row| {
+                rules.apply(row, |rules| rules.time(block, row)).map_or(Value::Null, Value::Timestamp)
+            });
+            for (column, field) in values.iter_mut().zip(&plan.values) {
+                column.add(block, tile.clone(), &mut |row| {
+                    rules.apply(row, |rules| rules.value(block.row(row), field)).unwrap_or_default()
+                });
+            }
+            cache.add(block, tile, &mut children, |row| {
+                let words = rules.null_words.len();
+                let child = rules.apply(row, |rules| rules.child(block.row(row)))?;
+                Some((child, rules.null_words.len() > words))
+            });
+        }
+        let key = plan.key.and_then(|key| values.get(key).zip(plan.values.get(key)));
+        if let Some((column, field)) = key {
+            for &row in column.null_rows() {
+                let (file, line, label) = (job.input.file(), block.line(row), excerpt(&field.label));
+                let error = || Error::with(Code::KeyNull, format!("file={file} line={line} column={label}"));
+                rules.bad_rows.entry(row).or_insert_with(error);
+            }
+        }
+        let (ticks, composites) =
+            (time.ticks().to_vec(), key.map(|(key, _)| key.hashes()).unwrap_or_default());
+        let arrays = [time].into_iter().chain(values).map(|column| column.finish(rows));
+        Ok(Converted {
+            arrays: arrays.collect::<Result<_, _>>().map_err(|e| Error::internal(&e).caused_by(e))?,
+            lines: (0..rows).map(|row| block.line(row)).collect(),
+            ticks,
+            composites,
+            children,
+            faults: std::mem::take(&mut block.faults),
+            bad_rows: std::mem::take(&mut rules.bad_rows),
+            moved_rows: std::mem::take(&mut rules.moved_rows),
+            null_words: std::mem::take(&mut rules.null_words),
+        })
+    }
+}
+
+impl Rules<'_> {
+    /// Runs `step` unless the row is already bad. `None` means that it is bad now.
+    fn apply<T>(&mut self, row: usize, step: impl FnOnce(&mut Self) -> Result<T>) -> Option<T> {
+        if self.bad_rows.contains_key(&row) {
+            return None;
+        }
+        let result = step(self);
+        self.null_words.extend(self.cells.null_words.drain(..).map(|word| (row, word)));
+        result.map_err(|error| self.bad_rows.insert(row, error)).ok()
+    }
+
+    fn time(&mut self, block: &Block, index: usize) -> Result<i64> {
+        let (job, field, row) = (self.job, &self.job.plan.time, block.row(index));
+        let cell = row.cell(field.source);
+        if cell.is_blank() || self.cells.is_declared_null(cell) {
+            return Err(job.error(row.line, field, "the time is missing"));
+        }
+        let ns = self.cells.instant(cell.trimmed(), field).and_then(|instant| match instant {
+            Instant::Unique(ns) => Ok(ns),
+            Instant::Skipped(ns) => {
+                self.moved_rows.push(index);
+                Ok(ns)
+            }
+            Instant::Repeated { first, second } => {
+                let mut table = String::new();
+                job.plan.name.fill(row, &mut table);
+                pick(job.occurrence(&table, row.line, first), first, second)
+            }
+        });
+        let ticks = ns.and_then(|ns| ticks(ns, field)).map_err(|misfit| job.misfit(row, field, misfit))?;
+        if job.plan.times.contains(&ticks) {
+            return Ok(ticks);
+        }
+        let show = |ticks: &i64| format_timestamp(*ticks, field.column.precision, Zone::UTC);
+        let (first, last) = (show(job.plan.times.start()), show(job.plan.times.end()));
+        let what = format!("value={} is outside the database's time range", show(&ticks));
+        Err(job.error(row.line, field, &what).hint(format!(
+            "the accepted range is {first} to {last}; extend it with ALTER DATABASE .. KEEP for older rows"
+        )))
+    }
+
+    fn value(&mut self, row: Row<'_>, field: &Field) -> Result<Value> {
+        self.cells.value(row.cell(field.source), field).map_err(|misfit| self.job.misfit(row, field, misfit))
+    }
+
+    fn child(&mut self, row: Row<'_>) -> Result<Child> {
+        let (plan, mut name) = (&self.job.plan, String::new());
+        plan.name.fill(row, &mut name);
+        Ok(Child { name, tags: plan.tags.iter().map(|field| self.tag(row, field)).collect::<Result<_>>()? })
+    }
+
+    fn tag(&mut self, row: Row<'_>, field: &Field) -> Result<Value> {
+        match self.value(row, field)? {
+            Value::Int(_) | Value::UInt(_) if has_leading_zeros(row.cell(field.source).trimmed()) => {
+                let misfit = Misfit::new(
+                    "would lose its leading zeros as a number",
+                    "import into a super table whose tag is text",
+                );
+                Err(self.job.misfit(row, field, misfit))
+            }
+            value => Ok(value),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Everything that is settled before the first row is written.
+
+use std::collections::HashMap;
+
+use model::{Error, Result, Value};
+
+use super::cells::{Cells, Misfit, pick};
+use super::repeated_hour::RepeatedHours;
+use crate::message::{bad_cell, excerpt};
+use crate::options::{Occurrence, OnError, Options};
+use crate::parse::local_time::Instant;
+use crate::plan::Plan;
+use crate::plan::field::Field;
+use crate::read::Input;
+use crate::read::block::{Block, Row};
+
+pub struct Job<'a> {
+    pub input: &'a Input,
+    pub args: &'a Options,
+    pub plan: Plan,
+    /// The tags of the children that exist on the server.
+    pub children: HashMap<String, Vec<Value>>,
+    hours: RepeatedHours,
+}
+
+impl<'a> Job<'a> {
+    /// Reads the input again if it has local times that occur twice, and refuses it if their order does not place them.
+    pub fn new(input: &'a Input, args: &'a Options, plan: Plan) -> Result<Self> {
+        let mut job = Self { input, args, plan, children: HashMap::new(), hours: RepeatedHours::default() };
+        if job.plan.has_repeated_hour {
+            let mut hours = RepeatedHours::default();
+            job.for_each_time(|row, table, instant| {
+                hours.observe(table, row.line, instant);
+                Ok(())
+            })?;
+            job.hours = hours;
+        }
+        if !job.hours.is_decided() && args.repeated_hour.is_none() && args.on_error == OnError::Stop {
+            job.for_each_time(|row, table, instant| {
+                let Instant::Repeated { first, second } = instant else { return Ok(()) };
+                let picked = pick(job.occurrence(table, row.line, first), first, second);
+                picked.map(drop).map_err(|misfit| job.misfit(row, &job.plan.time, misfit))
+            })?;
+        }
+        Ok(job)
+    }
+
+    pub(super) fn occurrence(&self, table: &str, line: u64, first_ns: i128) -> Option<Occurrence> {
+        self.hours.occurrence(table, line, first_ns).or(self.args.repeated_hour)
+    }
+
+    pub(super) fn misfit(&self, row: Row<'_>, field: &Field, misfit: Misfit) -> Error {
+        let what = format!("value={} {}", excerpt(row.cell(field.source).text), misfit.what);
+        misfit.hint.into_iter().fold(self.error(row.line, field, &what), Error::hint)
+    }
+
+    pub(super) fn error(&self, line: u64, field: &Field, what: &str) -> Error {
+        bad_cell(self.input.file(), line, &field.label, what)
+    }
+
+    /// Visits each row that has a valid time, with the name of its table.
+    fn for_each_time(&self, mut visit: impl FnMut(Row<'_>, &str, Instant) -> Result<()>) -> Result<()> {
+        let (mut reader, mut cells) = (self.input.reader()?, Cells::new(self.args));
+        let (mut block, mut table, time) = (Block::default(), String::new(), &self.plan.time);
+        while reader.next(&mut block)? {
+            for row in (0..block.rows()).map(|row| block.row(row)) {
+                if let Ok(instant) = cells.instant(row.cell(time.source).trimmed(), time) {
+                    self.plan.name.fill(row, &mut table);
+                    visit(row, &table, instant)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

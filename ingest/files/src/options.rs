@@ -1,0 +1,190 @@
+//! The flags of `tidemark import`, which are also the fields of the console's upload.
+
+use std::fmt;
+
+use clap::{Args, Command, FromArgMatches as _, ValueEnum};
+use encoding_rs::Encoding;
+use model::{Code, Error, Precision, Zone};
+
+use super::parse::number::DecimalMark;
+use super::parse::time_format::TimeFormat;
+
+/// How to handle an invalid line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum OnError {
+    /// Stop at that line; earlier lines stay written
+    Stop,
+    /// Report the line and continue
+    Skip,
+}
+
+/// Which occurrence of a local time is meant when the clocks go back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Occurrence {
+    /// Before the clock change
+    First,
+    /// After the clock change
+    Second,
+}
+
+/// How a file is read, and where its rows go.
+#[derive(Clone, Debug, Args)]
+pub struct Options {
+    /// The table that gets the rows.
+    #[arg(skip)]
+    pub into: TableName,
+    /// Column with the time, or DATE,TIME [default: detected]
+    #[arg(long, value_name = "COL", value_delimiter = ',')]
+    pub ts: Vec<String>,
+    /// Columns that identify a device; they become tags
+    #[arg(long, value_name = "COL,..", value_delimiter = ',')]
+    pub tags: Vec<String>,
+    /// Name of a device's child table, such as 'h_{host}' [default: column tbname, else table and tags joined by _]
+    #[arg(long, value_name = "TEMPLATE", requires = "tags")]
+    pub name: Option<String>,
+    /// Sheet of an Excel workbook [default: the first that has cells]
+    #[arg(long, value_name = "NAME")]
+    pub sheet: Option<String>,
+    /// Cell delimiter: one character, or `tab` [default: detected]
+    #[arg(long, value_name = "CHAR", value_parser = parse_delimiter)]
+    pub delimiter: Option<u8>,
+    /// Line with the column names; 0 if there is none [default: detected]
+    #[arg(long, value_name = "N")]
+    pub header_line: Option<u64>,
+    /// Text encoding, such as windows-1252 [default: detected]
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
+    pub encoding: Option<&'static Encoding>,
+    /// Decimal mark: . or , [default: detected]
+    #[arg(long, value_name = "CHAR", value_parser = parse_decimal)]
+    pub decimal: Option<DecimalMark>,
+    /// A pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel [default: detected]
+    #[arg(long, value_name = "FORMAT")]
+    pub time_format: Option<TimeFormat>,
+    /// Precision of a new database: ms, us or ns [default: the coarsest that loses no digits]
+    #[arg(long, value_name = "PRECISION", value_parser = parse_precision)]
+    pub precision: Option<Precision>,
+    /// Text that means NULL in every column, besides the empty cell; may be given more than once
+    #[arg(long, value_name = "TEXT")]
+    pub null: Vec<String>,
+    /// Time zone of timestamps without an offset [default: an offset in the column's name, else the server's]
+    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
+    pub zone: Option<String>,
+    /// The zone of the session, unless that is UTC.
+    #[arg(skip)]
+    pub server_zone: Option<String>,
+    /// Whose zone that is for the user, if it is not the server's.
+    #[arg(skip)]
+    pub zone_owner: Option<&'static str>,
+    /// Which occurrence to use when daylight saving repeats a local time and line order is ambiguous [default: fail]
+    #[arg(long, value_enum, value_name = "WHICH")]
+    pub repeated_hour: Option<Occurrence>,
+    /// Keep the apostrophe in CSV text such as '=1+1, which `-o csv` adds for spreadsheets
+    #[arg(long)]
+    pub raw_text: bool,
+    /// Create the table even if most lines overwrite each other
+    #[arg(long)]
+    pub allow_repeats: bool,
+    /// Check every line and report, but create and write nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// How to handle an invalid line
+    #[arg(long, value_enum, default_value_t = OnError::Stop)]
+    pub on_error: OnError,
+}
+
+impl Options {
+    /// Reads `flags` such as `--tz=UTC`.
+    ///
+    /// # Errors
+    /// [`Code::InvalidParameters`] for an unknown flag or an invalid value.
+    pub fn parse(into: TableName, flags: &[String]) -> model::Result<Self> {
+        let command = Self::augment_args(Command::new("import").no_binary_name(true).disable_help_flag(true));
+        let parsed = command.try_get_matches_from(flags).and_then(|matches| Self::from_arg_matches(&matches));
+        parsed.map(|options| Self { into, ..options }).map_err(|error| {
+            let text = error.to_string();
+            let cause = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
+            Error::with(Code::InvalidParameters, cause).hint("correct the value, or leave it out")
+        })
+    }
+
+    pub(super) fn zone(&self) -> Zone {
+        Zone::parse(self.zone_name()).unwrap_or_default()
+    }
+
+    pub(super) fn zone_name(&self) -> &str {
+        self.zone.as_deref().or(self.server_zone.as_deref()).unwrap_or("UTC")
+    }
+}
+
+/// A database and a table, as they were given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableName {
+    /// Database.
+    pub database: String,
+    /// Table or super table; empty for the import of a directory.
+    pub table: String,
+}
+
+impl fmt::Display for TableName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.database, self.table)
+    }
+}
+
+fn parse_zone(text: &str) -> Result<String, String> {
+    match Zone::parse(text) {
+        Some(_) => Ok(text.to_owned()),
+        None => Err(format!("`{text}` is not a time zone: use a value such as UTC, +08:00 or Europe/Berlin")),
+    }
+}
+
+fn parse_delimiter(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if byte.is_ascii() && !matches!(byte, b'"' | b'\r' | b'\n') => Ok(*byte),
+        _ => Err(format!("`{text}` is not a delimiter: use one ASCII character, or tab")),
+    }
+}
+
+fn parse_encoding(text: &str) -> Result<&'static Encoding, String> {
+    Encoding::for_label(text.as_bytes()).ok_or_else(|| {
+        format!("`{text}` is not a known encoding: use one such as windows-1252, utf-16le or gbk")
+    })
+}
+
+fn parse_decimal(text: &str) -> Result<DecimalMark, String> {
+    match text {
+        "." => Ok(DecimalMark::Point),
+        "," => Ok(DecimalMark::Comma),
+        _ => Err(format!("`{text}` is not a decimal mark: use . or ,")),
+    }
+}
+
+fn parse_precision(text: &str) -> Result<Precision, String> {
+    Precision::parse(text).ok_or_else(|| format!("`{text}` is not a precision: use ms, us or ns"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_flag_is_named() {
+        let parse = |flag: &str| Options::parse(TableName::default(), &[flag.to_owned()]);
+        assert_eq!(parse("--tz=-03:00").unwrap().zone_name(), "-03:00");
+        let error = parse("--tz=Mars").unwrap_err();
+        assert!(error.message().contains("`Mars` is not a time zone"), "{error}");
+    }
+
+    #[test]
+    fn delimiters_are_one_character() {
+        assert_eq!(parse_delimiter(";"), Ok(b';'));
+        assert_eq!(
+            (parse_delimiter("tab"), parse_delimiter("\\t"), parse_delimiter("\t")),
+            (Ok(9), Ok(9), Ok(9))
+        );
+        for bad in ["", ";;", "ä", "\"", "\n"] {
+            assert!(parse_delimiter(bad).is_err(), "{bad:?}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Maps the detected columns to those of the table.
+
+pub(super) mod child_name;
+pub(super) mod field;
+pub(super) mod new_table;
+mod readings;
+
+use std::ops::RangeInclusive;
+
+use client::Column;
+use model::{Code, Error, Result};
+
+use super::detect::{Detected, names};
+use super::message::excerpt;
+use super::options::Options;
+use super::table::Table;
+use child_name::ChildName;
+use field::Field;
+use readings::Readings;
+
+/// How records become rows.
+pub(super) struct Plan {
+    pub time: Field,
+    pub values: Vec<Field>,
+    /// In the super table's order; empty for a normal table.
+    pub tags: Vec<Field>,
+    /// The position in `values` of the second column of a composite key.
+    pub key: Option<usize>,
+    pub name: ChildName,
+    /// The ticks that the database accepts.
+    pub times: RangeInclusive<i64>,
+    /// Whether some local time occurs twice because of a clock change.
+    pub has_repeated_hour: bool,
+    pub notes: Vec<String>,
+}
+
+impl Plan {
+    /// Columns match by name; the time goes to the primary timestamp whatever that is called.
+    pub fn new(detected: &Detected, table: &Table, args: &Options) -> Result<Self> {
+        check_kind(table, args)?;
+        let readings = Readings::new(detected, args);
+        let name = ChildName::new(detected, table, args)?;
+        let (primary, columns) =
+            table.columns.split_first().ok_or_else(|| Error::internal("a table without columns"))?;
+        let time = readings.field(detected.time, primary)?;
+        let mut values: Vec<Field> = Vec::new();
+        let tags = tags(&readings, table)?;
+        for &source in &detected.values {
+            let label = names::label(&detected.input, source);
+            match find(columns, &label) {
+                Some(column) if values.iter().any(|field| field.column.name == column.name) => {
+                    return Err(Error::with(Code::DuplicateColumn, excerpt(&label))
+                        .hint("two columns of the file differ only in case; rename one"));
+                }
+                Some(column) => values.push(readings.field(source, column)?),
+                None if name.uses(source)
+                    || (label == names::child_column(&detected.input) && !tags.is_empty()) => {}
+                None => {
+                    return Err(Error::with(
+                        Code::InvalidColumn,
+                        format!("{} in {}", excerpt(&label), args.into),
+                    )
+                    .hint("ALTER TABLE .. ADD COLUMN first, or take the column out of the file"));
+                }
+            }
+        }
+        let key = table.key.as_ref().map(|key| key_position(&values, key)).transpose()?;
+        let has_repeated_hour =
+            detected.profile.column(detected.time)?.times.extent(&time.times).has_repeated_hour;
+        let notes = readings.notes(&values);
+        Ok(Self { time, values, tags, key, name, times: table.times.clone(), has_repeated_hour, notes })
+    }
+
+    /// The table's columns that the rows have.
+    pub fn column_names(&self) -> Vec<&str> {
+        [&self.time].into_iter().chain(&self.values).map(|field| field.column.name.as_str()).collect()
+    }
+}
+
+fn find<'a>(columns: &'a [Column], name: &str) -> Option<&'a Column> {
+    columns.get(names::position(columns.iter().map(|column| &column.name), name)?)
+}
+
+fn key_position(values: &[Field], key: &str) -> Result<usize> {
+    values.iter().position(|field| field.column.name == key).ok_or_else(|| {
+        Error::text(Code::InvalidOperation, "Primary key column should not be none")
+            .hint(format!("the file needs a column {key}"))
+    })
+}
+
+fn tags(readings: &Readings<'_>, table: &Table) -> Result<Vec<Field>> {
+    let (detected, into) = (readings.detected, &readings.args.into);
+    let labels: Vec<_> = detected.tags.iter().map(|tag| names::label(&detected.input, *tag)).collect();
+    let field = |tag: &Column| match names::position(labels.iter(), &tag.name)
+        .and_then(|at| detected.tags.get(at))
+    {
+        Some(source) => readings.field(*source, tag),
+        None => Err(Error::with(Code::InvalidTag, format!("--tags does not name {} of {into}", tag.name))
+            .hint("name every tag of the super table")),
+    };
+    let fields = table.tags.iter().map(field).collect::<Result<Vec<_>>>()?;
+    match labels.iter().find(|label| fields.iter().all(|field| field.label != **label)) {
+        Some(unknown) => Err(Error::with(Code::InvalidTag, format!("{} in {into}", excerpt(unknown)))),
+        None => Ok(fields),
+    }
+}
+
+fn check_kind(table: &Table, args: &Options) -> Result<()> {
+    let (kind, hint) = match (table.tags.is_empty(), args.tags.is_empty()) {
+        (false, true) => ("a super table", "select its tag columns with --tags"),
+        (true, false) => ("a normal table", "remove --tags, or choose another --into"),
+        _ => return Ok(()),
+    };
+    Err(Error::text(Code::InvalidParameters, format!("{} is {kind}", args.into)).hint(hint))
+}

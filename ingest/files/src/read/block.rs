@@ -1,0 +1,237 @@
+//! Consecutive rows of the input, stored so that they can be read column by column.
+
+use std::ops::Range;
+
+use model::Error;
+
+use super::record::{Cell, Kind, Record};
+use crate::parse::digits::{Digits, WINDOW_BYTES};
+
+/// Rows whose cells and text stay in the CPU's cache while their columns are read one after the other.
+const TILE_ROWS: usize = 128;
+/// What a bad line counts towards the size of a block.
+const FAULT_BYTES: usize = 256;
+
+/// Rows with a cell for each column, and the other lines between them. Its buffers are reused.
+#[derive(Default)]
+pub struct Block {
+    pub(super) width: usize,
+    /// Ends with [`WINDOW_BYTES`] of padding once the block is complete.
+    pub(super) text: String,
+    /// Row by row.
+    pub(super) spans: Vec<Span>,
+    /// The line on which each row starts, from 1; for Parquet, the row number.
+    pub(super) lines: Vec<u64>,
+    /// Malformed lines, each with the number of rows before it. Reading can continue after them.
+    pub faults: Vec<(usize, Error)>,
+    /// Lines that are not data, such as comments.
+    pub ignored: LineCount,
+    /// Rows in which a quoted cell contains a line break.
+    pub multiline: LineCount,
+}
+
+/// Where a cell is in the text of its block.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Span {
+    pub start: u32,
+    pub end: u32,
+    pub kind: Kind,
+}
+
+impl Span {
+    #[inline(always)]
+    #[expect(clippy::cast_possible_truncation, reason = "the limits on blocks and lines are far below 4 GiB")]
+    pub fn new(start: usize, end: usize, kind: Kind) -> Self {
+        Self { start: start as u32, end: end as u32, kind }
+    }
+
+    #[inline(always)]
+    pub fn range(self) -> Range<usize> {
+        self.start as usize..self.end as usize
+    }
+}
+
+impl Block {
+    pub fn rows(&self) -> usize {
+        self.lines.len()
+    }
+
+    pub fn row(&self, index: usize) -> Row<'_> {
+        let spans = self.spans.get(index * self.width..(index + 1) * self.width).unwrap_or_default();
+        Row { text: &self.text, spans, line: self.line(index) }
+    }
+
+    #[inline]
+    pub fn line(&self, row: usize) -> u64 {
+        self.lines.get(row).copied().unwrap_or_default()
+    }
+
+    /// All rows, in ranges that are best read one at a time.
+    pub fn tiles(&self) -> impl Iterator<Item = Range<usize>> {
+        (0..self.rows()).step_by(TILE_ROWS).map(|start| start..self.rows().min(start + TILE_ROWS))
+    }
+
+    /// The cells of one column, each with its row.
+    #[inline(always)]
+    pub fn column(&self, column: usize, rows: Range<usize>) -> impl Iterator<Item = (usize, RawCell<'_>)> {
+        let (text, spans, width) = (self.text.as_str(), self.spans.as_slice(), self.width);
+        rows.map(move |row| {
+            (row, RawCell { text, span: spans.get(row * width + column).copied().unwrap_or_default() })
+        })
+    }
+
+    pub(super) fn clear(&mut self, width: usize) {
+        (self.width, self.ignored, self.multiline) = (width, LineCount::default(), LineCount::default());
+        self.text.clear();
+        self.spans.clear();
+        self.lines.clear();
+        self.faults.clear();
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.text.len() + size_of_val(self.spans.as_slice()) + self.faults.len() * FAULT_BYTES
+    }
+
+    /// Adds a row. Missing cells are NULL, and cells past the last column are dropped.
+    pub(super) fn push(&mut self, record: &Record) {
+        let base = self.text.len();
+        self.text.push_str(&record.text);
+        let spans =
+            record.spans.iter().map(|(span, kind)| Span::new(base + span.start, base + span.end, *kind));
+        self.spans.extend(spans.chain(std::iter::repeat(Span::default())).take(self.width));
+        self.lines.push(record.line);
+        if record.is_multiline {
+            self.multiline.add(record.line);
+        }
+    }
+
+    pub(super) fn push_fault(&mut self, error: Error) {
+        self.faults.push((self.rows(), error));
+    }
+
+    /// Replaces the cells of the first of `columns` by the cells of all of them, joined by spaces.
+    pub(super) fn join(&mut self, columns: &[usize]) {
+        let [first, _, ..] = *columns else { return };
+        let mut joined = String::new();
+        for index in 0..self.rows() {
+            let row = self.row(index);
+            joined.clear();
+            joined.extend(columns.iter().flat_map(|column| [row.cell(*column).trimmed(), " "]));
+            let start = self.text.len();
+            self.text.push_str(joined.trim());
+            if let Some(span) = self.spans.get_mut(index * self.width + first) {
+                *span = Span::new(start, self.text.len(), span.kind);
+            }
+        }
+    }
+
+    /// Keeps the decimal point of such cells from being taken for a thousands separator.
+    pub(super) fn mark_bare_cells_as_numbers(&mut self) {
+        let bare = self.spans.iter_mut().filter(|span| span.kind == Kind::Bare && span.end > span.start);
+        bare.for_each(|span| span.kind = Kind::Number);
+    }
+
+    pub(super) fn pad(&mut self) {
+        self.text.extend([' '; WINDOW_BYTES]);
+    }
+}
+
+/// One row of a [`Block`].
+#[derive(Clone, Copy)]
+pub struct Row<'a> {
+    text: &'a str,
+    spans: &'a [Span],
+    pub line: u64,
+}
+
+impl<'a> Row<'a> {
+    #[inline(always)]
+    pub fn raw(self, column: usize) -> RawCell<'a> {
+        RawCell { text: self.text, span: self.spans.get(column).copied().unwrap_or_default() }
+    }
+
+    pub fn cell(self, column: usize) -> Cell<'a> {
+        self.raw(column).cell()
+    }
+}
+
+/// A cell in its block. The bytes after it can be loaded too, which saves loops over single bytes.
+#[derive(Clone, Copy)]
+pub struct RawCell<'a> {
+    text: &'a str,
+    span: Span,
+}
+
+impl<'a> RawCell<'a> {
+    #[inline(always)]
+    pub fn cell(self) -> Cell<'a> {
+        Cell { text: self.text.get(self.span.range()).unwrap_or_default(), kind: self.span.kind }
+    }
+
+    #[inline(always)]
+    pub fn kind(self) -> Kind {
+        self.span.kind
+    }
+
+    #[inline(always)]
+    pub fn len(self) -> usize {
+        (self.span.end - self.span.start) as usize
+    }
+
+    #[inline(always)]
+    pub fn bytes(self) -> &'a [u8] {
+        self.text.as_bytes().get(self.span.range()).unwrap_or_default()
+    }
+
+    /// The bytes from the start of the cell, whatever its length.
+    #[inline(always)]
+    pub fn window(self) -> Option<&'a [u8; WINDOW_BYTES]> {
+        let start = self.span.start as usize;
+        self.text.as_bytes().get(start..start + WINDOW_BYTES)?.try_into().ok()
+    }
+
+    #[inline(always)]
+    pub fn digits(self) -> Option<Digits> {
+        Digits::read(self.window()?, self.len())
+    }
+
+    /// Whether the cell is exactly one of `texts`.
+    #[inline(always)]
+    pub fn is_in(self, texts: &[String]) -> bool {
+        texts.iter().any(|text| text.as_bytes() == self.bytes())
+    }
+
+    /// Appends the cell to `out`. Copying a fixed number of bytes is faster than a call of `memcpy`.
+    #[inline(always)]
+    pub fn append_to(self, out: &mut Vec<u8>) {
+        match self.window().and_then(|window| window.first_chunk::<32>()) {
+            Some(start) if self.len() <= start.len() => {
+                let end = out.len() + self.len();
+                out.extend_from_slice(start);
+                out.truncate(end);
+            }
+            _ => out.extend_from_slice(self.bytes()),
+        }
+    }
+}
+
+/// A number of lines, and the first of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LineCount {
+    pub count: u64,
+    pub first: u64,
+}
+
+impl LineCount {
+    pub fn add(&mut self, line: u64) {
+        self.append(Self { count: 1, first: line });
+    }
+
+    /// Adds later lines.
+    pub fn append(&mut self, later: Self) {
+        if self.count == 0 {
+            self.first = later.first;
+        }
+        self.count += later.count;
+    }
+}

@@ -1,0 +1,120 @@
+//! Rewrites a JSON array as JSON Lines, with one line for each element.
+//!
+//! It only finds where the elements end. So one that is malformed is a bad line, and does not end the import.
+
+use std::io::{BufRead as _, BufReader};
+
+use encoding_rs::Encoding;
+use model::{Error, Result};
+
+use super::lines::transcode;
+use super::record::{LINE_BYTES_MAX, line_too_long};
+use super::source::{Conversion, Source};
+use crate::message::bad_line;
+
+pub fn to_lines(source: &Source, encoding: &'static Encoding) -> Result<Source> {
+    let mut input = BufReader::with_capacity(64 << 10, transcode(source, encoding));
+    let mut splitter = Splitter { file: source.name(), out: source.convert()?, state: State::default() };
+    loop {
+        let bytes = input.fill_buf().map_err(|cause| source.error(cause))?;
+        if bytes.is_empty() {
+            break;
+        }
+        bytes.iter().try_for_each(|byte| splitter.add(*byte))?;
+        let count = bytes.len();
+        input.consume(count);
+    }
+    if splitter.state.depth > 0 {
+        return Err(splitter.error("the JSON array is not closed"));
+    }
+    if splitter.state.elements == 0 {
+        return Err(bad_line(source.name(), 1, "the JSON array is empty").hint("there is nothing to import"));
+    }
+    splitter.out.finish("JSON array".to_owned())
+}
+
+struct Splitter<'a> {
+    file: &'a str,
+    out: Conversion,
+    state: State,
+}
+
+#[derive(Default)]
+struct State {
+    /// Open brackets and braces, with that of the array.
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+    is_in_comment: bool,
+    element: Vec<u8>,
+    elements: u64,
+    line_ends: u64,
+}
+
+impl Splitter<'_> {
+    fn add(&mut self, byte: u8) -> Result<()> {
+        let state = &mut self.state;
+        state.line_ends += u64::from(byte == b'\n');
+        if state.is_in_string {
+            if matches!(byte, b'\n' | b'\r') {
+                state.line_ends -= u64::from(byte == b'\n');
+                return Err(self.error("a string of the JSON array is not closed"));
+            }
+            state.is_in_string = state.is_escaped || byte != b'"';
+            state.is_escaped = !state.is_escaped && byte == b'\\';
+            return self.push(byte);
+        }
+        // As in JSON Lines, a comment or a Markdown fence may stand between rows.
+        if state.is_in_comment || (state.element.is_empty() && matches!(byte, b'#' | b'/' | b'`')) {
+            state.is_in_comment = !matches!(byte, b'\n' | b'\r');
+            return Ok(());
+        }
+        match (byte, state.depth) {
+            (b' ' | b'\t' | b'\n' | b'\r', _) => {
+                let is_needed = state.element.last().is_some_and(|last| *last != b' ');
+                return if is_needed { self.push(b' ') } else { Ok(()) };
+            }
+            // Pages of an API are often saved one after the other.
+            (b'[', 0) => {
+                state.depth = 1;
+                return Ok(());
+            }
+            (_, 0) => return Err(self.error("text follows the JSON array")),
+            (b',' | b']', 1) => {
+                state.depth -= usize::from(byte == b']');
+                return self.end_element();
+            }
+            (b'"', _) => state.is_in_string = true,
+            (b'[' | b'{', _) => state.depth += 1,
+            (b']' | b'}', 2..) => state.depth -= 1,
+            _ => {}
+        }
+        self.push(byte)
+    }
+
+    fn push(&mut self, byte: u8) -> Result<()> {
+        if self.state.element.len() == LINE_BYTES_MAX {
+            return Err(line_too_long(self.file, self.state.elements + 1).hint(
+                "an element of the array is one row, and has at most 4 MiB; check that its braces are closed",
+            ));
+        }
+        self.state.element.push(byte);
+        Ok(())
+    }
+
+    fn end_element(&mut self) -> Result<()> {
+        if !self.state.element.is_empty() {
+            self.state.element.push(b'\n');
+            self.out.write(&self.state.element)?;
+            self.state.element.clear();
+            self.state.elements += 1;
+        }
+        Ok(())
+    }
+
+    fn error(&self, what: &str) -> Error {
+        let State { line_ends, elements, .. } = self.state;
+        bad_line(self.file, line_ends + 1, &format!("{what} (complete elements: {elements})"))
+            .hint("correct the JSON, or copy the file again if it is cut off")
+    }
+}

@@ -1,0 +1,152 @@
+//! Everything that an import tells its user.
+
+use model::{Error, Result};
+
+use super::detect::times::TimeReading;
+use super::detect::{Detected, names};
+use super::load::{Observer, Outcome};
+use super::message::{list, printable};
+use super::options::Options;
+use super::parse::calendar::DateOrder;
+use super::plan::Plan;
+use super::read::{Format, Input};
+use super::sample::Sample;
+use super::table::Table;
+
+const COLUMNS_SHOWN_MAX: usize = 50;
+
+/// Follows an import from the detection on.
+pub trait Reporter: Observer {
+    /// What was detected or created, as one line.
+    fn note(&self, text: &str);
+    /// The columns have their types. `sample` converts the given number of rows.
+    fn planned(&self, _sample: &dyn Fn(usize) -> Result<Sample>) {}
+    /// The import is about to stop, because most rows would overwrite each other without these tags.
+    fn needs_tags(&self, _tags: &[String]) {}
+    /// The last pass begins. The file has this many well-formed rows.
+    fn loading(&self, _rows: u64) {}
+}
+
+/// What an import did.
+#[derive(Debug)]
+pub struct Summary {
+    /// Rows that were read, with the invalid ones.
+    pub rows: u64,
+    /// Rows that the server acknowledged.
+    pub written: u64,
+    /// Invalid lines that were left out.
+    pub skipped: u64,
+    /// Lines that a later one with the same table and time overwrites.
+    pub repeats: u64,
+    /// The closing notes.
+    pub notes: Vec<String>,
+    /// Why it stopped early.
+    pub error: Option<Error>,
+}
+
+/// How the file is read, and which parts of it are not loaded.
+pub(super) fn detected(reporter: &dyn Reporter, detected: &Detected, plan: &Plan, notes: &[String]) {
+    let note = |text: &str| reporter.note(text);
+    let Detected { input, profile, .. } = detected;
+    let time = list(input.time_parts.iter().map(|column| names::label(input, *column)), ",");
+    note(&format!("detected {}; time in {time} as {}", format(input), notation(&plan.time.times)));
+    match input.csv().map_or(1, |csv| csv.first.line) {
+        0 | 1 => {}
+        2 => note("ignored line 1 above the table"),
+        first => note(&format!("ignored lines 1 to {} above the table", first - 1)),
+    }
+    for (lines, what) in [
+        (profile.ignored, "ignored lines with comments, borders, units, totals or a repeated header"),
+        (profile.multiline, "rows with a line break inside quotes"),
+    ] {
+        if lines.count > 0 {
+            note(&format!("{what}: {}, first on line {}", lines.count, lines.first));
+        }
+    }
+    notes.iter().chain(&plan.notes).for_each(|text| note(text));
+}
+
+fn format(input: &Input) -> String {
+    if let Some(original) = input.source.original_format() {
+        return original.to_owned();
+    }
+    let encoding = input.encoding.name();
+    let format = match &input.format {
+        Format::Parquet(_) => "Parquet".to_owned(),
+        Format::JsonLines => format!("JSON Lines, {encoding}"),
+        Format::Csv(csv) => {
+            let padding = if csv.dialect.is_padded { " with padding" } else { "" };
+            let quotes = if csv.dialect.quote == b'\'' { ", single quotes" } else { "" };
+            format!("CSV, {encoding}, delimiter {:?}{padding}{quotes}", char::from(csv.dialect.delimiter))
+        }
+    };
+    if input.source.is_gzip() { format!("gzip, {format}") } else { format }
+}
+
+fn notation(reading: &TimeReading) -> String {
+    match reading {
+        TimeReading::Format(_) => "given by --time-format".into(),
+        TimeReading::Calendar(DateOrder::Ymd) => "calendar dates".into(),
+        TimeReading::Calendar(DateOrder::Dmy) => "calendar dates, day first".into(),
+        TimeReading::Calendar(DateOrder::Mdy) => "calendar dates, month first".into(),
+        TimeReading::Compact => "YYYYMMDD[HHMMSS]".into(),
+        TimeReading::Epoch(unit) => format!("{} since 1970", unit.as_str()),
+        TimeReading::Ticks => {
+            "epoch time in the database's precision (--time-format selects another unit)".into()
+        }
+    }
+}
+
+fn created(args: &Options) -> &'static str {
+    if args.dry_run { "would create" } else { "created" }
+}
+
+pub(super) fn new_database(args: &Options, options: &str) -> String {
+    format!("{} database {}: {options}", created(args), args.into.database)
+}
+
+pub(super) fn new_table(args: &Options, table: &Table) -> String {
+    let definition = printable(table.definition(COLUMNS_SHOWN_MAX).chars());
+    format!("{} table {} {definition}", created(args), args.into)
+}
+
+pub(super) fn unchecked_children(args: &Options, reason: &str) -> String {
+    format!("the tags of existing children of {} are not checked: {reason}", args.into)
+}
+
+pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> Summary {
+    let Outcome { rows, written, may_have_written, skipped, repeats, null_words, moved_times, error } =
+        outcome;
+    let mut notes = Vec::new();
+    if !null_words.is_empty() {
+        let words = list(null_words.iter().map(|(word, count)| format!("{word} ({count})")), ", ");
+        notes.push(format!(
+            "nulls={}: missing values read as NULL: {words}",
+            null_words.values().sum::<u64>()
+        ));
+    }
+    if moved_times.count > 0 {
+        notes.push(format!(
+            "times that a clock change skips in {} were moved forward: {}, first on line {}",
+            args.zone_name(),
+            moved_times.count,
+            moved_times.first
+        ));
+    }
+    if repeats.count > 0 {
+        notes.push(format!(
+            "repeats={}: lines overwritten by a later line with the same table and time; if they belong \
+             to different devices or times, pass --tags or --ts",
+            repeats.count
+        ));
+    }
+    if repeats.is_lower_bound {
+        notes.push("the file has too many unsorted rows to count all lines that overwrite another".into());
+    }
+    if may_have_written {
+        notes.push("a write failed and some rows may be stored; importing the file again is safe".into());
+    } else if is_new_table && written == 0 && !args.dry_run {
+        notes.push(format!("{} was created and is empty", args.into));
+    }
+    Summary { rows, written, skipped, repeats: repeats.count, notes, error }
+}

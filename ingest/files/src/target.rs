@@ -1,0 +1,141 @@
+//! The statements that look up and create the target of an import.
+
+use std::collections::HashMap;
+
+use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
+
+use crate::load::Destination;
+use crate::options::{Options, TableName};
+use crate::replicas::Dnodes;
+use crate::table::{Database, Table};
+
+/// One user's session on a server. Its methods block.
+pub trait Server {
+    /// The zone of times without an offset, unless it is UTC.
+    fn zone(&self) -> Result<Option<String>>;
+    /// Runs a statement of the TDengine dialect that has no result.
+    fn execute(&self, sql: &str) -> Result<()>;
+    /// Runs a query of the TDengine dialect, and returns its rows.
+    fn query(&self, sql: &str) -> Result<Vec<Vec<Value>>>;
+    /// Opens a super table or a normal table.
+    fn writer(&self, name: &TableName) -> Result<Box<dyn Writer + '_>>;
+}
+
+/// A table that is open for writing.
+pub trait Writer: Destination {
+    /// Its schema when it was opened.
+    fn table(&self) -> Table;
+    /// Names the columns of all later batches, the primary timestamp first.
+    fn select(&mut self, columns: &[&str]) -> Result<()>;
+}
+
+/// The tags of child tables by name.
+type Children = HashMap<String, Vec<Value>>;
+
+/// The table of `--into` on the server.
+pub(super) struct Target<'a> {
+    server: &'a dyn Server,
+    into: &'a TableName,
+    precision_flag: Option<Precision>,
+}
+
+impl<'a> Target<'a> {
+    pub fn new(server: &'a dyn Server, args: &'a Options) -> Self {
+        Self { server, into: &args.into, precision_flag: args.precision }
+    }
+
+    pub fn writer(&self) -> Result<Box<dyn Writer + 'a>> {
+        let writer = self.server.writer(self.into)?;
+        writer.table().columns.first().map_or(Ok(()), |time| self.check_precision(time.precision))?;
+        Ok(writer)
+    }
+
+    /// The table, if it exists.
+    pub fn table(&self) -> Result<Option<Table>> {
+        match self.writer() {
+            Ok(writer) => Ok(Some(writer.table())),
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Code::DatabaseNotExist | Code::TableNotExist | Code::StableNotExist
+                ) =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The database, if it exists.
+    pub fn database(&self) -> Result<Option<Database>> {
+        let name = quote_text(&self.into.database);
+        let rows = self.server.query(&format!(
+            "SELECT `precision`, `keep` FROM information_schema.ins_databases WHERE name = {name}"
+        ))?;
+        let Some([precision, keep]) = rows.first().map(Vec::as_slice) else { return Ok(None) };
+        let precision = Precision::parse(&precision.to_string()).unwrap_or_default();
+        self.check_precision(precision)?;
+        // A KEEP of centuries overflows a duration. The server checks it again in any case.
+        let keep = keep.to_string().rsplit(',').next().and_then(DurationLiteral::parse);
+        let keep_ns = keep.and_then(|keep| keep.unit.fixed_ns()?.checked_mul(keep.count));
+        Ok(Some(Database { precision, keep_s: keep_ns.map_or(i64::MAX, |ns| ns / 1_000_000_000) }))
+    }
+
+    /// The existing children, or the reason why they cannot be listed.
+    pub fn children(&self, table: &Table, tables_max: Option<usize>) -> Result<Result<Children, String>> {
+        let tags: Vec<_> = table.tags.iter().map(|tag| quote_name(&tag.name)).collect();
+        let limit = tables_max.map(|max| format!(" LIMIT {}", max + 1)).unwrap_or_default();
+        let sql = format!("SELECT TAGS tbname, {} FROM {}{limit}", tags.join(", "), self.name());
+        let Some(rows) = self.query_if_allowed(&sql)? else {
+            return Ok(Err("that needs the READ privilege".to_owned()));
+        };
+        if let Some(max) = tables_max.filter(|max| rows.len() > *max) {
+            return Ok(Err(format!("there are more than {max}")));
+        }
+        let child = |row: Vec<Value>| {
+            let mut cells = row.into_iter();
+            Some((cells.next()?.to_string(), cells.collect()))
+        };
+        Ok(Ok(rows.into_iter().filter_map(child).collect()))
+    }
+
+    /// The number of rows; `None` if the user may write but not read.
+    pub fn count(&self) -> Result<Option<u64>> {
+        let rows = self.query_if_allowed(&format!("SELECT COUNT(*) FROM {}", self.name()))?;
+        Ok(rows.and_then(|rows| rows.first()?.first()?.to_string().parse().ok()))
+    }
+
+    pub fn dnodes(&self) -> Result<Dnodes> {
+        Dnodes::of(self.server.query(Dnodes::QUERY))
+    }
+
+    pub fn create_database(&self, options: &str) -> Result<()> {
+        let name = quote_name(&self.into.database);
+        self.server.execute(&format!("CREATE DATABASE IF NOT EXISTS {name} {options}"))
+    }
+
+    pub fn create_table(&self, table: &Table) -> Result<()> {
+        let kind = if table.tags.is_empty() { "TABLE" } else { "STABLE" };
+        let sql = format!("CREATE {kind} IF NOT EXISTS {} {}", self.name(), table.definition(usize::MAX));
+        self.server.execute(&sql)
+    }
+
+    /// `--precision` cannot change an existing database.
+    fn check_precision(&self, has: Precision) -> Result<()> {
+        let Some(wanted) = self.precision_flag.filter(|wanted| *wanted != has) else { return Ok(()) };
+        let text =
+            format!("--precision {wanted}: database {} exists and has precision={has}", self.into.database);
+        Err(Error::text(Code::InvalidParameters, text).hint("remove --precision, or choose another --into"))
+    }
+
+    fn name(&self) -> String {
+        format!("{}.{}", quote_name(&self.into.database), quote_name(&self.into.table))
+    }
+
+    fn query_if_allowed(&self, sql: &str) -> Result<Option<Vec<Vec<Value>>>> {
+        match self.server.query(sql) {
+            Err(error) if error.code().kind() == ErrorKind::Denied => Ok(None),
+            rows => rows.map(Some),
+        }
+    }
+}

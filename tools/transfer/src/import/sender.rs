@@ -1,0 +1,73 @@
+//! Writes batches to the server.
+
+use client::{Table, Writer};
+use import::{Batch, Child, Destination};
+use model::{Error, Result};
+use tokio::runtime::Handle;
+
+/// Bounds the memory of writes that the server has not acknowledged.
+const UNACKNOWLEDGED_BYTES_MAX: usize = 32 << 20;
+
+pub(super) struct Sender {
+    writer: Writer,
+    runtime: Handle,
+    /// Empty between writes. Keeping it keeps `tables` valid.
+    batch: client::Batch,
+    tables: Vec<Table>,
+    unacknowledged_bytes: usize,
+}
+
+impl Sender {
+    pub fn new(writer: Writer) -> Result<Self> {
+        let batch = writer.batch()?;
+        Ok(Self { writer, runtime: Handle::current(), batch, tables: Vec::new(), unacknowledged_bytes: 0 })
+    }
+}
+
+impl import::Writer for Sender {
+    fn table(&self) -> import::Table {
+        let target = self.writer.target();
+        import::Table {
+            columns: target.columns().cloned().collect(),
+            tags: target.tags().cloned().collect(),
+            key: target.key_column().map(|column| column.name.clone()),
+            times: target.times(),
+        }
+    }
+
+    fn select(&mut self, columns: &[&str]) -> Result<()> {
+        self.batch = self.writer.batch_of(columns)?;
+        Ok(())
+    }
+}
+
+impl Destination for Sender {
+    fn write(&mut self, batch: Batch, children: &[Child]) -> Result<()> {
+        if self.unacknowledged_bytes >= UNACKNOWLEDGED_BYTES_MAX {
+            self.flush()?;
+        }
+        for Child { name, tags } in children.iter().skip(self.tables.len()) {
+            self.tables.push(if tags.is_empty() {
+                self.batch.table(name)?
+            } else {
+                self.batch.child(name, tags)?
+            });
+        }
+        for part in batch.parts {
+            for (column, array) in self.batch.columns().iter_mut().zip(part) {
+                self.unacknowledged_bytes += array.get_buffer_memory_size();
+                column.append_array(array)?;
+            }
+        }
+        for run in batch.tables.chunk_by(|a, b| a == b) {
+            let table = run.first().and_then(|number| self.tables.get(*number));
+            self.batch.rows_of(*table.ok_or_else(|| Error::internal("a row without a table"))?, run.len());
+        }
+        self.runtime.block_on(self.writer.write(self.batch.take()))
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.unacknowledged_bytes = 0;
+        self.runtime.block_on(self.writer.flush()).map(drop)
+    }
+}
