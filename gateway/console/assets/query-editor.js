@@ -1,11 +1,14 @@
-// The Query page's editor: a text area with line numbers.
+// The Query page's editor: a text area over a drawing of its text.
 //
 // The server counts lines and characters from 1. A text area counts UTF-16 units, and its line ends are always LF.
 
 import { find } from "./dom.js";
+import { draw, frame, showCursor } from "./query-colours.js";
+
+const UNWRAPPED_KEY = "tidemark.unwrapped";
 
 export const editor = find("#sql", HTMLTextAreaElement);
-const numbers = find("#line-numbers", HTMLElement);
+const wrap = find("#wrap", HTMLInputElement);
 
 /**
  * What Run sends: the selection or else everything, and where it starts.
@@ -32,6 +35,7 @@ export function moveCursor(line, column) {
   // Browsers scroll to the cursor only when the text area gains the focus.
   editor.blur();
   editor.focus();
+  showCursor();
 }
 
 /**
@@ -44,7 +48,18 @@ export function insert(text) {
   // Only this deprecated call can be undone.
   if (document.execCommand("insertText", false, text)) return;
   editor.setRangeText(text, editor.selectionStart, editor.selectionEnd, "end");
-  numberLines();
+  editor.dispatchEvent(new Event("input"));
+}
+
+/**
+ * Replaces the whole text, in a way that can be undone.
+ * @param {string} text
+ * @returns {void}
+ */
+export function replaceAll(text) {
+  editor.select();
+  insert(text);
+  moveCursor(1, 1);
 }
 
 /**
@@ -58,18 +73,24 @@ export function append(sql) {
   editor.setSelectionRange(before.length, before.length);
   insert(separator + sql);
   editor.setSelectionRange(before.length + separator.length, editor.value.length);
-  editor.scrollTop = editor.scrollHeight;
+  showCursor();
 }
 
-/** @returns {void} */
-export function numberLines() {
-  const count = editor.value.split("\n").length;
-  if (numbers.dataset["count"] !== String(count)) {
-    numbers.dataset["count"] = String(count);
-    numbers.textContent = Array.from({ length: count }, (_, index) => index + 1).join("\n");
+editor.addEventListener("input", () => {
+  draw();
+  showCursor();
+});
+wrap.addEventListener("change", () => {
+  frame.classList.toggle("unwrapped", !wrap.checked);
+  try {
+    localStorage.setItem(UNWRAPPED_KEY, String(!wrap.checked));
+  } catch {
+    // The storage is full or disabled, so the choice lasts for this visit.
   }
-  numbers.scrollTop = editor.scrollTop;
+});
+try {
+  wrap.checked = localStorage.getItem(UNWRAPPED_KEY) !== "true";
+} catch {
+  // The storage is disabled.
 }
-
-editor.addEventListener("input", numberLines);
-editor.addEventListener("scroll", () => (numbers.scrollTop = editor.scrollTop));
+frame.classList.toggle("unwrapped", !wrap.checked);

@@ -4,6 +4,7 @@ import { find } from "./dom.js";
 import { confirmAction } from "./forms.js";
 
 /** @typedef {{ sql: string, database: string, dialect: string, time: number }} Entry */
+/** @typedef {Entry & { saved?: import("./query-saved.js").Saved | null }} Draft */
 
 const ENTRIES_MAX = 100;
 const SCRIPT_LENGTH_MAX = 10000;
@@ -54,19 +55,20 @@ export function remember(entry) {
 
 /**
  * Keeps the editor's text for the next visit in this tab, unless it may hold a secret.
- * @param {Entry} draft
+ * @param {Draft} draft
  * @returns {void}
  */
 export function saveDraft(draft) {
   try {
     sessionStorage.removeItem(DRAFT_KEY);
-    if (!SECRET_HINT.test(draft.sql)) sessionStorage.setItem(DRAFT_KEY, JSON.stringify(draft));
+    const isSecret = [draft, draft.saved].some((script) => script && SECRET_HINT.test(script.sql));
+    if (!isSecret) sessionStorage.setItem(DRAFT_KEY, JSON.stringify(draft));
   } catch {
     // The storage is full or disabled.
   }
 }
 
-/** @returns {Entry | null} */
+/** @returns {Draft | null} */
 export function readDraft() {
   try {
     return JSON.parse(sessionStorage.getItem(DRAFT_KEY) ?? "null");

@@ -91,7 +91,9 @@ export async function reloadTree() {
   tree.ariaBusy = "true";
   const items = await fetchItems(`${tree.dataset["source"]}?${new URLSearchParams({ search: search.value.trim() })}`);
   if (signal.aborted) return;
+  const isUnfolded = tree.querySelector(".fold[open]") !== null;
   tree.replaceChildren(...items);
+  tree.querySelector(".fold")?.toggleAttribute("open", isUnfolded);
   tree.ariaBusy = null;
   complete(items);
 }

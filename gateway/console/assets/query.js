@@ -1,10 +1,15 @@
 // The Query page: runs and cancels scripts, and keeps the database and the SQL mode.
 
-import { errorNotice, find, parse } from "./dom.js";
+import { errorNotice, find, parse, toast } from "./dom.js";
 import { confirmAction } from "./forms.js";
-import { append, editor, moveCursor, numberLines, textToRun } from "./query-editor.js";
+import { draw, setWords } from "./query-colours.js";
+import { append, editor, moveCursor, textToRun } from "./query-editor.js";
+import "./query-completion.js";
 import { readDraft, readHistory, remember, saveDraft } from "./query-history.js";
 import { contentOf, showReport } from "./query-result.js";
+import { openQuery, setOpenQuery } from "./query-saved.js";
+import { forgetNames, loadWords } from "./query-suggestions.js";
+import { statementAt } from "./query-tokens.js";
 import { reloadTree } from "./query-tree.js";
 import { request } from "./request.js";
 
@@ -13,13 +18,15 @@ import { request } from "./request.js";
  * @property {string} [question] If it is present, nothing else is, and nothing has run.
  * @property {string} markup
  * @property {string} database
- * @property {string[]} databases
+ * @property {string} databaseOptions
  * @property {string} dialect
  * @property {boolean} isSecret
  * @property {boolean} hasWritten
  */
 
 const CANCEL_RETRY_MS = 200;
+/** A longer query does not fit into a URL. */
+const LINK_LENGTH_MAX = 6000;
 const NO_ANSWER = "The server did not answer. If the script makes changes, check them before you run it again.";
 /** Names this page to the server, which keeps one running script and its results for each. */
 const tab = crypto.getRandomValues(new Uint32Array(2)).join("-");
@@ -99,10 +106,12 @@ async function send(fields) {
  */
 function follow(answer, sent) {
   const chosen = answer.database === sent.database ? database.value : answer.database;
-  database.replaceChildren(new Option("(none)", ""), ...answer.databases.map((name) => new Option(name, name)));
+  database.replaceChildren(parse(answer.databaseOptions));
   select(database, chosen);
   if (answer.dialect !== sent.dialect) select(dialect, answer.dialect);
-  if (answer.hasWritten) reloadTree();
+  if (!answer.hasWritten) return;
+  forgetNames();
+  reloadTree();
 }
 
 /**
@@ -114,6 +123,7 @@ function follow(answer, sent) {
 function select(selector, value) {
   selector.value = value;
   if (selector.selectedIndex < 0) selector.selectedIndex = 0;
+  selector.dispatchEvent(new Event("change"));
 }
 
 /**
@@ -135,7 +145,7 @@ async function cancel() {
 }
 
 /**
- * @param {import("./query-history.js").Entry} entry
+ * @param {{ database: string, dialect: string }} entry
  * @returns {void}
  */
 function restoreSettings(entry) {
@@ -143,6 +153,32 @@ function restoreSettings(entry) {
   select(dialect, entry.dialect);
 }
 
+/** @returns {void} */
+function addToDashboard() {
+  const { value, selectionStart, selectionEnd } = editor;
+  const selection = value.slice(selectionStart, selectionEnd).trim();
+  const sql = selection ? selection.replace(/;$/, "") : statementAt(value, selectionStart);
+  if (!sql) return toast("Write a query first.");
+  const params = new URLSearchParams({ sql, database: database.value, dialect: dialect.value });
+  if (params.toString().length > LINK_LENGTH_MAX) {
+    sessionStorage.setItem("tidemark.panel-sql", sql);
+    params.delete("sql");
+  }
+  location.assign(`/console/dashboards/panel?${params}`);
+}
+
+/** @returns {Promise<void>} */
+async function followDialect() {
+  setWords(await loadWords());
+}
+
+dialect.addEventListener("change", followDialect);
+database.addEventListener("change", () => {
+  find("#upload", HTMLAnchorElement).search = String(new URLSearchParams({ database: database.value }));
+});
+find("#add-panel", HTMLElement).addEventListener("click", addToDashboard);
+find("#reload-schema", HTMLElement).addEventListener("click", forgetNames);
+document.addEventListener("settings", (event) => event instanceof CustomEvent && restoreSettings(event.detail));
 runButton.addEventListener("click", run);
 cancelButton.addEventListener("click", cancel);
 document.addEventListener("keydown", (event) => {
@@ -156,15 +192,25 @@ document.addEventListener("recall", (event) => {
   append(event.detail.sql);
 });
 addEventListener("pagehide", () => {
-  saveDraft({ sql: editor.value, database: database.value, dialect: dialect.value, time: Date.now() });
+  saveDraft({
+    sql: editor.value,
+    database: database.value,
+    dialect: dialect.value,
+    time: Date.now(),
+    saved: openQuery,
+  });
 });
 
 // A link fills the editor once, so that a reload does not undo later edits.
 history.replaceState(null, "", location.pathname);
-const last = readDraft() ?? readHistory()[0];
+const draft = readDraft();
+const last = draft ?? readHistory()[0];
 if (last && !editor.value) {
   restoreSettings(last);
   editor.value = last.sql;
+  setOpenQuery(draft?.saved ?? null);
+} else {
+  followDialect();
 }
-numberLines();
+draw();
 reloadTree();

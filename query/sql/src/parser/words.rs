@@ -3,7 +3,7 @@
 /// Sorted. What TDengine 3.3 reserves: words that became reserved later (`type`, `text`, `rows`, `source`,
 /// `password`) name columns in older applications.
 #[rustfmt::skip]
-const RESERVED: &[&str] = &[
+pub(super) const RESERVED: &[&str] = &[
     "ACCOUNT", "ACCOUNTS", "ADD", "AGGREGATE", "ALIVE", "ALL", "ALTER", "ANALYZE", "AND", "ANODE",
     "ANODES", "ANOMALY_WINDOW", "ANTI", "APPS", "ARBGROUPS", "AS", "ASC", "ASOF", "AUTO", "BALANCE",
     "BASE", "BATCH_SCAN", "BETWEEN", "BIGINT", "BINARY", "BNODE", "BNODES", "BOOL", "BOTH", "BUFFER",
@@ -76,7 +76,7 @@ pub const HAVING_HINT: &str =
 
 /// Pseudo columns: readable as columns, not usable as names.
 #[rustfmt::skip]
-const PSEUDO: &[&str] = &[
+pub(super) const PSEUDO: &[&str] = &[
     "_c0", "_irowts", "_irowts_origin", "_isfilled", "_qduration", "_qend", "_qstart", "_rowts", "_tags",
     "_wduration", "_wend", "_wstart",
 ];

@@ -23,7 +23,10 @@ pub(super) async fn page(operator: Operator) -> Response {
             aside.card.schema aria-label="Schema" {
                 div.heading {
                     h2 { "Schema" }
-                    div.actions { button.quiet #reload-schema type="button" { "Reload" } }
+                    div.actions {
+                        a.button #upload href=(Section::Upload.path()) { "Upload file" }
+                        button.quiet #reload-schema type="button" { "Reload" }
+                    }
                 }
                 form #schema-search role="search" {
                     input name="search" type="search" maxlength=(model::limits::NAME_BYTES_MAX) aria-label="Find a table"
@@ -45,26 +48,41 @@ fn editor(operator: &Operator) -> Markup {
                 button #cancel type="button" disabled { "Cancel" }
                 div.setting {
                     label for="database" { "Database" }
-                    select #database {
-                        option value="" { "(none)" }
-                        @for name in schema::database_names(operator) { option value=(name) { (name) } }
-                    }
+                    select #database { (database_options(operator)) }
                 }
                 div.setting {
                     label for="dialect" { "SQL mode" }
                     select #dialect { @for (mode, label) in modes { option value=(mode) { (label) } } }
                 }
                 span.muted #progress role="status" {}
-                button.quiet #show-history type="button" aria-expanded="false" aria-controls="history" { "History" }
+                span #open-query hidden {}
             }
             div.editor {
-                pre #line-numbers aria-hidden="true" { "1" }
-                textarea #sql aria-label="SQL" rows="6" wrap="off" spellcheck="false" autocapitalize="none"
-                    autocomplete="off" autofocus placeholder="SHOW DATABASES;" {
-                    // HTML drops a line break at the start.
-                    "\n" (operator.params.get("sql").unwrap_or_default())
+                div.sheet {
+                    div #colours aria-hidden="true" {}
+                    textarea #sql aria-label="SQL" spellcheck="false" autocapitalize="none" autocorrect="off"
+                        autocomplete="off" autofocus placeholder="SHOW DATABASES;" aria-autocomplete="list"
+                        aria-controls="suggestions" {
+                        // HTML drops a line break at the start.
+                        "\n" (operator.params.get("sql").unwrap_or_default())
+                    }
                 }
             }
+            div #completion hidden {
+                ul #suggestions role="listbox" aria-label="Suggestions" tabindex="-1" {}
+                small.muted { "Tab inserts · ↓ selects · Esc closes" }
+            }
+            div.actions.editor-actions {
+                button.quiet #save type="button" title="Ctrl+S" { "Save" }
+                button.quiet #show-saved type="button" aria-expanded="false" aria-controls="saved" { "Saved queries" }
+                button.quiet #show-history type="button" aria-expanded="false" aria-controls="history" { "History" }
+                button.quiet #add-panel type="button" title="The selection, or else the statement at the cursor" {
+                    "Add to dashboard"
+                }
+                label { input #wrap type="checkbox" checked; "Wrap lines" }
+            }
+            section #saved aria-label="Saved queries" hidden { ol {} }
+            (name_dialog())
             section #history aria-label="History" hidden {
                 ol {}
                 div.actions {
@@ -74,4 +92,26 @@ fn editor(operator: &Operator) -> Markup {
             }
         }
     }
+}
+
+fn name_dialog() -> Markup {
+    html! {
+        dialog #name-query aria-labelledby="name-query-title" {
+            form.stack {
+                h2 #name-query-title {}
+                label { "Name" input name="name" maxlength=(model::document::NAME_BYTES_MAX) required autocomplete="off"; }
+                p.muted {}
+                div data-output {}
+                div.actions {
+                    button type="button" { "Cancel" }
+                    button.primary { "Save" }
+                }
+            }
+        }
+    }
+}
+
+/// The options of the database selector.
+pub(super) fn database_options(operator: &Operator) -> Markup {
+    html! { option value="" { "(none)" } (ui::database_options(&schema::database_names(operator), None)) }
 }

@@ -9,10 +9,10 @@ use model::{Code, Error, Place, Result, SqlDialect};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::editor::database_options;
 use super::report::{self, Ending, Finished, Output};
 use super::results::{Results, Source, Tab};
 use super::running::{Control, Registration, RunningScripts};
-use super::schema::database_names;
 use super::script::{Effect, Script, Step};
 use crate::web::{Form, Operator, Reply};
 
@@ -112,7 +112,7 @@ impl Runner {
         json!({
             "markup": report::render(&script, &finished, &ending).into_string(),
             "database": self.database.unwrap_or_default(),
-            "databases": database_names(&self.operator),
+            "databaseOptions": database_options(&self.operator).into_string(),
             "dialect": self.dialect,
             "isSecret": script.is_secret,
             "hasWritten": has_written,

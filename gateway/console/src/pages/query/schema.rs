@@ -8,7 +8,7 @@ use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Statement};
 
 use super::names::qualified;
-use crate::history;
+use crate::internal;
 use crate::rows::Row;
 use crate::ui::{self, Tone, format};
 use crate::web::{Operator, Reply, fragment};
@@ -24,13 +24,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The user's databases, and then those of the system.
 pub(super) fn database_names(operator: &Operator) -> Vec<String> {
     let mut names = operator.engine.database_names(&operator.session);
-    names.sort_by_key(|name| is_system(name));
+    names.sort_by_key(|name| internal::is_database(name));
     names.extend(SYSTEM_DATABASES.map(str::to_owned));
     names
-}
-
-fn is_system(database: &str) -> bool {
-    SYSTEM_DATABASES.contains(&database) || history::is_internal(database)
 }
 
 pub(super) async fn branch(operator: Operator) -> Reply {
@@ -79,16 +75,19 @@ async fn items(operator: &Operator) -> Result<Markup> {
 }
 
 fn databases(operator: &Operator) -> Markup {
-    let names = database_names(operator);
-    html! {
-        @if names.iter().all(|name| is_system(name)) {
-            li.muted { "No databases. Run CREATE DATABASE, or ask root for READ on one." }
-        }
-        @for name in &names {
-            li.system[is_system(name)] {
-                div.node { (toggle(name, &link(name, "catalog", &[]))) (name_button(&[name])) }
+    let (system, own): (Vec<_>, Vec<_>) =
+        database_names(operator).into_iter().partition(|name| internal::is_database(name));
+    let items = |names: &[String]| {
+        html! {
+            @for name in names {
+                li { div.node { (toggle(name, &link(name, "catalog", &[]))) (name_button(&[name])) } }
             }
         }
+    };
+    html! {
+        @if own.is_empty() { li.muted { "No databases. Run CREATE DATABASE, upload a file, or ask root for READ on one." } }
+        (items(&own))
+        li.system { (ui::internal_fold("internal-databases", system.len(), "database", html! { ul { (items(&system)) } })) }
     }
 }
 
@@ -177,7 +176,7 @@ async fn columns(operator: &Operator, database: &str, table: &str, is_stable: bo
 }
 
 /// The type in a row of DESCRIBE.
-fn type_name(column: &Row) -> String {
+pub(super) fn type_name(column: &Row) -> String {
     match (column.text("type"), column.count("length")) {
         (name @ ("VARCHAR" | "NCHAR" | "VARBINARY" | "GEOMETRY"), Some(length)) => {
             format!("{name}({length})")

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use self::spool::{CHUNK_BYTES, SpoolWriter};
 pub(super) use self::spool::{Cut, Spool, column};
-use self::store::{Lease, Limits, Store};
+pub(super) use self::store::{Lease, Limits, Store};
 use crate::web::Operator;
 
 const LIMITS: Limits = Limits {
@@ -109,14 +109,8 @@ impl Results {
         Ok(kept)
     }
 
-    /// Frees a result when it is idle or its session ends. The task also ends if the result is dropped before.
-    async fn expire(self: Arc<Self>, id: u64, session: Session, mut uses: watch::Receiver<()>) {
-        let idle =
-            async { while let Ok(Ok(())) = tokio::time::timeout(IDLE_TIMEOUT, uses.changed()).await {} };
-        tokio::select! {
-            () = idle => {}
-            () = session.closed() => {}
-        }
+    async fn expire(self: Arc<Self>, id: u64, session: Session, uses: watch::Receiver<()>) {
+        unused(&session, uses).await;
         self.0.remove(id);
     }
 
@@ -134,5 +128,14 @@ impl Results {
     /// Frees the results of a tab's last script.
     pub fn release(&self, tab: &Tab) {
         self.0.release(tab);
+    }
+}
+
+/// Waits until `uses` is idle or its sender is dropped, or until the session ends.
+pub(super) async fn unused(session: &Session, mut uses: watch::Receiver<()>) {
+    let idle = async { while let Ok(Ok(())) = tokio::time::timeout(IDLE_TIMEOUT, uses.changed()).await {} };
+    tokio::select! {
+        () = idle => {}
+        () = session.closed() => {}
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::{Cut, Tab};
 
 #[derive(Clone, Copy)]
-pub(super) struct Limits {
+pub(in crate::pages::query) struct Limits {
     pub result_bytes: u64,
     pub session_bytes: u64,
     pub total_bytes: u64,
@@ -22,7 +22,7 @@ pub(super) struct Limits {
 type Usage = Arc<Mutex<BTreeMap<String, u64>>>;
 
 /// Values that each hold a [`Lease`].
-pub(super) struct Store<T> {
+pub(in crate::pages::query) struct Store<T> {
     limits: Limits,
     /// Least recently used first. This is locked before `usage`, which dropping an entry locks.
     entries: Mutex<Vec<Entry<T>>>,
@@ -37,7 +37,7 @@ struct Entry<T> {
 }
 
 /// The bytes of one result. They also count while it is being written, and while a download reads an evicted result.
-pub(super) struct Lease {
+pub(in crate::pages::query) struct Lease {
     session: String,
     bytes: u64,
     usage: Usage,

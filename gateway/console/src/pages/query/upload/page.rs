@@ -1,0 +1,109 @@
+//! The form. `assets/upload.js` sends the file, and fills the lists of its columns.
+
+use axum::response::Response;
+use maud::{Markup, html};
+
+use super::files::{FILE_BYTES_MAX, too_large};
+use crate::internal;
+use crate::ui::{self, Section};
+use crate::web::Operator;
+
+pub(super) async fn page(operator: Operator) -> Response {
+    let content = html! {
+        div.breadcrumb { a href=(Section::Query.path()) { "Query" } }
+        h1 { "Upload a file" }
+        label.card #drop {
+            span { "Choose a file, or drop it here" }
+            input #file type="file" data-bytes-max=(FILE_BYTES_MAX) data-too-large=(too_large().to_string());
+            small {
+                "CSV, Excel (xlsx), JSON or Parquet, plain or gzip, up to " (FILE_BYTES_MAX >> 20)
+                " MiB. Nothing is written until you choose Import."
+            }
+        }
+        div #upload-error {}
+        div.upload {
+            (form(&operator))
+            section.card #report aria-label="Report" hidden {}
+        }
+    };
+    operator.page(Section::Upload, "Upload a file", Ok(content))
+}
+
+/// The importer's messages name its flags, so each field shows its flag.
+fn form(operator: &Operator) -> Markup {
+    let mut databases = operator.engine.database_names(&operator.session);
+    databases.retain(|name| !internal::is_database(name));
+    let chosen = operator.params.get("database").filter(|name| !internal::is_database(name));
+    let database = chosen.or(databases.first().map(String::as_str)).unwrap_or("uploads");
+    html! {
+        form.card.stack #settings hidden {
+            label {
+                "Database"
+                input name="database" value=(database) list="databases" required autocomplete="off" autocapitalize="none";
+            }
+            datalist #databases { @for name in &databases { option value=(name) {} } }
+            label { "Table" input name="table" required autocomplete="off" autocapitalize="none"; }
+            (time_column("Time column", "Detected"))
+            label {
+                (title("Time zone", "tz"))
+                input name="tz" list="zones" placeholder=(query::zone_text(operator.zone)) autocomplete="off";
+                small { "For times without an offset" }
+            }
+            datalist #zones {}
+            fieldset {
+                legend { (title("Tags", "tags")) }
+                p.muted { "The columns that identify a device" }
+                div #tags {}
+            }
+            (ui::fold("more-options", "More options", more_options()))
+            div.actions {
+                button.primary #import type="button" disabled { "Import" }
+                span.muted #upload-status role="status" {}
+            }
+        }
+    }
+}
+
+fn more_options() -> Markup {
+    html! {
+        div.stack {
+            (text("Time format", "time-format", "Detected, or such as %d/%m/%Y %H:%M"))
+            (time_column("Column with the time of day", "None"))
+            (choice("Repeated hour", "repeated-hour", &[("", "By the order of lines"), ("first", "Before the clock change"), ("second", "After the clock change")]))
+            (text("Delimiter", "delimiter", "Detected, or a character, or tab"))
+            (choice("Decimal mark", "decimal", &[("", "Detected"), (".", "Point"), (",", "Comma")]))
+            (text("Encoding", "encoding", "Detected, or such as windows-1252"))
+            (text("Header line", "header-line", "Detected, or its number; 0 for none"))
+            (text("Excel sheet", "sheet", "The first"))
+            (text("Text for NULL", "null", "Such as -999"))
+            (text("Child table names", "name", "Such as h_{host}"))
+            (choice("Precision of a new database", "precision", &[("", "Detected"), ("ms", "ms"), ("us", "us"), ("ns", "ns")]))
+            (choice("Invalid lines", "on-error", &[("skip", "Skip and list them"), ("stop", "Stop at the first")]))
+            label {
+                input type="checkbox" name="allow-repeats" value="true";
+                (title("Allow most rows to collide", "allow-repeats"))
+            }
+        }
+    }
+}
+
+fn title(label: &str, flag: &str) -> Markup {
+    html! { span { (label) " " code.flag aria-hidden="true" { "--" (flag) } } }
+}
+
+fn text(label: &str, flag: &str, placeholder: &str) -> Markup {
+    html! { label { (title(label, flag)) input name=(flag) placeholder=(placeholder) autocomplete="off" autocapitalize="none"; } }
+}
+
+fn choice(label: &str, flag: &str, options: &[(&str, &str)]) -> Markup {
+    html! {
+        label {
+            (title(label, flag))
+            select name=(flag) { @for (value, text) in options { option value=(value) { (text) } } }
+        }
+    }
+}
+
+fn time_column(label: &str, default: &str) -> Markup {
+    choice(label, "ts", &[("", default)])
+}
