@@ -1,6 +1,5 @@
 //! Rows written a second.
 
-use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -227,7 +226,8 @@ fn insert(tables: &[(u64, usize)], times: &[i64], readings: &[Reading]) -> Strin
 async fn write(connection: &Connection, writes: Vec<Write>) -> Result<Vec<Duration>> {
     let writer = connection.writer(DATABASE, "meters").await?;
     let mut batch = writer.batch()?;
-    let mut known: HashMap<u64, Table> = HashMap::new();
+    // By the table's number. In time order, a hash lookup would be a large part of each row's cost.
+    let mut known: Vec<Option<Table>> = Vec::new();
     let mut times = Vec::new();
     for write in writes {
         match write {
@@ -236,11 +236,15 @@ async fn write(connection: &Connection, writes: Vec<Write>) -> Result<Vec<Durati
                     column.append_array(values)?;
                 }
                 for (table, rows) in tables {
-                    let child = match known.get(&table) {
-                        Some(child) => *child,
+                    let number = usize::try_from(table).map_err(Error::internal)?;
+                    if number >= known.len() {
+                        known.resize(number + 1, None);
+                    }
+                    let child = match known[number] {
+                        Some(child) => child,
                         None => {
                             let tags = [Value::Int(0), Value::Text(String::new())];
-                            *known.entry(table).or_insert(batch.child(&format!("d{table}"), &tags)?)
+                            *known[number].insert(batch.child(&format!("d{table}"), &tags)?)
                         }
                     };
                     batch.rows_of(child, rows);
