@@ -18,7 +18,9 @@ BENCHMARKS = {
     LOAD: [*RATE, "bytes_per_row", "server_rss_anon_mb_max", "restart_after_kill_s"],
     "write --tables 1000 --rows 5000 --batch 1000 --clients 4 --order time": RATE,
     "write --tables 1000 --rows 4000 --batch 10000 --clients 4 --mode sql": RATE,
+    "write --tables 1000 --rows 5000 --batch 100 --clients 1": RATE,
     "consume --rows 10000000": RATE,
+    "consume --rows 5000000 --batch 100": RATE,
     "latency --rate 1000 --seconds 2": ["p50_us", "server_cpu_s_per_mrow"],
     "tables --tables 500000": [
         "tables_per_s",
@@ -43,6 +45,7 @@ QUERIES = [
 QUERY_SECONDS = 0.2
 # Time for the compaction that follows a flush.
 SETTLE_SECONDS = 6
+HEAD = "| Work | Figure | Old | New | Ratio | Better |\n|---|---|---|---|---|---|"
 
 Figures = dict[str, float]
 
@@ -101,7 +104,8 @@ def compare(work: str, keys: list[str], rounds: int, measure: Callable[[int, str
     for key in keys:
         old, new = ([figures[key] for figures in side] for side in sides)
         ratios[key] = ratio = statistics.median(after / before for before, after in zip(old, new, strict=True))
-        print(f"| `{work}` | {key} | {statistics.median(old):.4g} | {statistics.median(new):.4g} | {ratio:.2f} |")
+        figures = f"{statistics.median(old):.4g} | {statistics.median(new):.4g} | {ratio:.2f}"
+        print(f"| `{work}` | {key} | {figures} | {'higher' if key.endswith('_per_s') else 'lower'} |", flush=True)
     return ratios
 
 
@@ -113,7 +117,7 @@ def main() -> None:
     arguments = parser.parse_args()
     binaries: list[Path] = [arguments.old.resolve(), arguments.new.resolve()]
 
-    print("| Work | Figure | Old | New | Ratio |\n|---|---|---|---|---|")
+    print(HEAD)
     for work, keys in BENCHMARKS.items():
         compare(work, keys, arguments.rounds, lambda side, work: bench(binaries[side], f"{work} --embedded"))
     with ExitStack() as stack:

@@ -1,16 +1,16 @@
 """Compares two tidemark binaries on the data and the queries of the `fleet` workload. Needs numpy and pyarrow."""
 
 import argparse
-import runpy
 import statistics
 import subprocess
+import sys
 import time
 import tomllib
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from compare import SETTLE_SECONDS, Figures, compare, serving
+from compare import HEAD, SETTLE_SECONDS, Figures, compare, serving
 
 PEERS = Path(__file__).parents[1] / "peers"
 # Each of the 2,000 trucks has a row for each minute.
@@ -21,7 +21,7 @@ IMPORT = ["--into", "fleet.readings", "--tags", "name,fleet,model,load_capacity"
 
 def queries() -> dict[str, tuple[str, str]]:
     """The SQL mode and the text of each query, by its name."""
-    listed = tomllib.loads((PEERS / "src/workload/fleet/queries.toml").read_text())["query"]
+    listed = tomllib.loads((PEERS / "src/workload/imported/fleet.toml").read_text())["query"]
     return {
         query["name"]: ("tdengine", query["dialect"])
         if "dialect" in query
@@ -40,7 +40,9 @@ def main() -> None:
 
     with ExitStack() as stack:
         file = Path(stack.enter_context(TemporaryDirectory())) / "readings.csv"
-        runpy.run_path(str(PEERS / "python/fleet_data.py"))["write"](str(file), MINUTES)
+        subprocess.run(
+            [sys.executable, "-B", str(PEERS / "python/csv_data.py"), "fleet", str(file), str(MINUTES)], check=True
+        )
         servers = [stack.enter_context(serving(binary)) for binary in binaries]
         texts = queries()
 
@@ -59,10 +61,10 @@ def main() -> None:
             servers[side].run(f"SET sql_dialect = '{mode}'", 1)
             return servers[side].timed(sql)
 
-        print("| Work | Figure | Old | New | Ratio |\n|---|---|---|---|---|")
+        print(HEAD)
         compare("CSV import", ["s"], IMPORT_ROUNDS, load)
         ratios = [compare(name, ["ms"], arguments.rounds, ask)["ms"] for name in texts]
-        print(f"| Geometric mean of {len(ratios)} queries | ms | | | {statistics.geometric_mean(ratios):.2f} |")
+        print(f"| Geometric mean of {len(ratios)} queries | ms | | | {statistics.geometric_mean(ratios):.2f} | lower |")
 
 
 if __name__ == "__main__":

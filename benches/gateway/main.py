@@ -47,6 +47,9 @@ COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
     "mqtt-ingest": mqtt.ingest,
     "native": kafka_port.native,
 }
+# The ratios of the other workloads are of rates.
+LOWER_IS_BETTER = {"ingest-memory", "schema-changes", "sparse", "widths", "idle", "point-query", "mqtt-sessions"}
+LOWER_IS_BETTER |= {"postgres-prepared", "postgres-idle", "postgres-fetch", "kafka-latency", "kafka-idle"}
 
 
 def main() -> None:
@@ -63,10 +66,10 @@ def main() -> None:
             parser.error(f"{name} needs --earlier")
     _, open_files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files_max, open_files_max))
-    print("| Workload | Tidemark | Reference | Ratio |\n|---|---|---|---|")
+    print("| Workload | Tidemark | Reference | Ratio | Better |\n|---|---|---|---|---|")
     for name in WORKLOADS if "all" in args.workloads else args.workloads:
         for row in WORKLOADS[name](args.tidemark, args.rounds):
-            print(f"| {row} |", flush=True)
+            print(f"| {row} | {'lower' if name in LOWER_IS_BETTER else 'higher'} |", flush=True)
 
 
 if __name__ == "__main__":

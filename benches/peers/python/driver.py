@@ -11,23 +11,26 @@ import sys
 import time
 
 import pyarrow as pa
-import pyarrow.compute  # noqa: F401, is pa.compute from here on
+import pyarrow.compute as pc
 
-import fleet_data
+import csv_data
+from sql import Columns, Params, Rows
+
+Answer = dict[str, object]
 
 
-def number(value):
+def number(value: object) -> float:
     """What a cell adds to the sum by which answers are compared."""
     return float(value) if isinstance(value, (int, float)) else 0.0
 
 
-def checked(answer, tags):
+def checked(answer: pa.Table | Rows, tags: set[str]) -> tuple[int, float]:
     """Rows of an answer and the sum of its values, tags left out: they are numbers here and texts there."""
     if isinstance(answer, pa.Table):
         names = [name for name in answer.column_names if name not in tags]
         columns = (answer[name] for name in names)
         values = (c for c in columns if pa.types.is_integer(c.type) or pa.types.is_floating(c.type))
-        return answer.num_rows, sum(float(pa.compute.sum(column).as_py() or 0) for column in values)
+        return answer.num_rows, sum(float(pc.sum(column).as_py() or 0) for column in values)
     names, rows = answer
     counted = [place for place, name in enumerate(names) if name not in tags]
     return len(rows), sum(number(row[place]) for row in rows for place in counted)
@@ -47,17 +50,17 @@ def cells(answer: pa.Table) -> list[tuple[object, ...]]:
 class Calls:
     """What the harness may ask for."""
 
-    def __init__(self, database):
-        self.database = database
+    def __init__(self, name: str, place: list[str]) -> None:
+        self.database = importlib.import_module(f"on_{name}").Database(*place)
 
-    def create(self, table, columns):
+    def create(self, table: str, columns: Columns) -> Answer:
         """Makes the table anew; `columns` are names and SQL types, device, two tags and the time first."""
         self.table = table
         self.tags = {columns[1][0], columns[2][0]}
         self.database.create(table, columns)
         return {}
 
-    def ingest(self, file):
+    def ingest(self, file: str) -> Answer:
         """Writes the rows of an Arrow file. What turns them into the database's own form first is not counted."""
         batches = pa.ipc.open_file(pa.memory_map(file)).read_all()
         seconds = cpu = 0.0
@@ -68,15 +71,15 @@ class Calls:
             cpu += time.process_time() - cpu_before
         return {"seconds": seconds, "cpu_s": cpu}
 
-    def settle(self):
+    def settle(self) -> Answer:
         """Leaves what was written as it stays on disk; the bytes that it takes."""
         return {"bytes": self.database.settle(self.table)}
 
-    def parquet(self, file):
+    def parquet(self, file: str) -> Answer:
         """Writes the rows into a Parquet file, by device and time."""
         return {"bytes": self.database.parquet(self.table, file)}
 
-    def ask(self, query, params):
+    def ask(self, query: str, params: list[Params]) -> Answer:
         """Runs a query once with each of the parameters."""
         ms, rows, total = [], 0, 0.0
         for param in params:
@@ -89,32 +92,32 @@ class Calls:
             total += value
         return {"ms": ms, "rows": rows, "sum": total}
 
-    def write_fleet(self, file: str, minutes: int) -> dict[str, object]:
-        fleet_data.write(file, minutes)
+    def write_csv(self, data: str, file: str, steps: int) -> Answer:
+        csv_data.write(data, file, steps)
         return {}
 
-    def load_fleet(self, file: str) -> dict[str, object]:
+    def load_csv(self, file: str) -> Answer:
         self.table = "readings"
         self.database.drop(self.table)
         started = time.perf_counter()
-        self.database.load_fleet(file)
+        self.database.load_csv(file)
         return {"seconds": time.perf_counter() - started}
 
-    def fleet_parquet(self, file: str) -> dict[str, object]:
+    def fleet_parquet(self, file: str) -> Answer:
         return {"bytes": self.database.fleet_parquet(file)}
 
-    def reopen(self) -> dict[str, object]:
+    def reopen(self) -> Answer:
         self.database.reopen()
         return {}
 
-    def sql(self, text: str, with_rows: bool) -> dict[str, object]:
+    def sql(self, text: str, with_rows: bool) -> Answer:
         started = time.perf_counter()
         answer = self.database.answer(text)
         seconds = time.perf_counter() - started
         return {"seconds": seconds, "cells": cells(answer) if with_rows else []}
 
 
-def serve(calls):
+def serve(calls: Calls) -> None:
     listener = socket.create_server(("127.0.0.1", 0))
     print(listener.getsockname()[1], flush=True)
     connection, _ = listener.accept()
@@ -132,4 +135,4 @@ def serve(calls):
 
 if __name__ == "__main__":
     _, name, *place = sys.argv
-    serve(Calls(importlib.import_module(f"on_{name}").Database(*place)))
+    serve(Calls(name, place))

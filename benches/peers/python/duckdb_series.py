@@ -5,12 +5,12 @@ which is faster than an ASOF JOIN with a generated grid.
 """
 
 
-def queries(table, other, period_ms, by_device):
+def queries(table: str, other: str, period_ms: int, by_device: bool) -> dict[str, str]:
     """The five queries over `table`, by their names."""
     window = f"WINDOW w AS ({'PARTITION BY device' if by_device else ''} ORDER BY ts)"
     same_device = "a.device = b.device AND " if by_device else ""
 
-    def windows(begins, per_window="", total=""):
+    def windows(begins: str, per_window: str = "", total: str = "") -> str:
         return f"""
             WITH marked AS (SELECT *, CASE WHEN {begins} THEN 1 END AS begins FROM {table} {window}),
             numbered AS (SELECT *, count(begins) OVER (w ROWS UNBOUNDED PRECEDING) AS number FROM marked {window}),

@@ -1,13 +1,9 @@
-"""Writes the CSV file of the `fleet` workload.
-
-Each of 2,000 trucks reports once a minute, with jitter. The rows are in time order, as a collector would write them.
-"""
+"""The rows of the `fleet` workload: each of 2,000 trucks reports once a minute, with jitter."""
 
 from collections.abc import Iterator
 
 import numpy as np
 import pyarrow as pa
-import pyarrow.csv
 from numpy.typing import NDArray
 
 TRUCKS = 2_000
@@ -79,12 +75,3 @@ def tables(minutes: int) -> Iterator[pa.Table]:
     fleet = Fleet()
     for first in range(0, minutes, MINUTES_PER_BATCH):
         yield fleet.table(range(first, min(first + MINUTES_PER_BATCH, minutes)))
-
-
-def write(path: str, minutes: int) -> None:
-    with open(path, "wb") as file:
-        for number, table in enumerate(tables(minutes)):
-            if number == 0:
-                file.write((",".join(table.column_names) + "\n").encode())
-            options = pyarrow.csv.WriteOptions(include_header=False, quoting_style="none")
-            pyarrow.csv.write_csv(table, file, options)

@@ -1,8 +1,11 @@
 """chDB, which is ClickHouse in this process, on a folder."""
 
+from collections.abc import Iterator
+
+import pyarrow as pa
 from chdb.session import Session
 
-from sql import each_metric, filled
+from sql import Columns, Params, each_metric, filled
 
 # As for DuckDB: it has no network to save on.
 WRITE_ROWS = 100_000
@@ -42,7 +45,7 @@ FLEET_COLUMNS = """ts DateTime64(3, 'UTC'), name LowCardinality(String), fleet L
 
 
 class Database:
-    def __init__(self, folder):
+    def __init__(self, folder: str) -> None:
         self.folder = folder
         self.session = Session(folder)
         self.session.query("CREATE DATABASE peers")
@@ -56,30 +59,30 @@ class Database:
     def drop(self, table: str) -> None:
         self.session.query(f"DROP TABLE IF EXISTS {table} SYNC")
 
-    def load_fleet(self, file: str) -> None:
+    def load_csv(self, file: str) -> None:
         self.session.query(f"CREATE TABLE readings ({FLEET_COLUMNS}) ENGINE = MergeTree ORDER BY (name, ts)")
         self.session.query(f"INSERT INTO readings FROM INFILE '{file}' FORMAT CSVWithNames")
 
-    def create(self, table, columns):
+    def create(self, table: str, columns: Columns) -> None:
         self.drop(table)
-        columns = ", ".join(f"{name} {TYPES[kind]}" for name, kind in columns)
-        self.session.query(f"CREATE TABLE {table} ({columns}) ENGINE = MergeTree ORDER BY (device, ts)")
+        typed = ", ".join(f"{name} {TYPES[kind]}" for name, kind in columns)
+        self.session.query(f"CREATE TABLE {table} ({typed}) ENGINE = MergeTree ORDER BY (device, ts)")
 
-    def prepared(self, table, rows):
+    def prepared(self, table: str, rows: pa.Table) -> Iterator[tuple[str, pa.Table]]:
         for first in range(0, rows.num_rows, WRITE_ROWS):
             yield table, rows.slice(first, WRITE_ROWS)
 
-    def write(self, part):
-        table, rows = part
+    def write(self, part: tuple[str, pa.Table]) -> None:
+        table, rows = part  # The query finds `rows` among the local variables.
         self.session.query(f"INSERT INTO {table} SELECT * FROM Python(rows)")
 
-    def settle(self, table):
+    def settle(self, table: str) -> int:
         self.session.query(f"OPTIMIZE TABLE {table} FINAL")
         parts = f"SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = '{table}'"
         return int(str(self.session.query(parts, "TSV")))
 
-    def query(self, name, param):
+    def query(self, name: str, param: Params) -> str:
         return filled(QUERIES[name], param)
 
-    def answer(self, sql):
+    def answer(self, sql: str) -> pa.Table:
         return self.session.query(sql, "ArrowTable")

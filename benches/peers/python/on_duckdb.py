@@ -1,11 +1,13 @@
 """DuckDB, in this process, on a file."""
 
 import os
+from collections.abc import Iterator
 
 import duckdb
+import pyarrow as pa
 
 from duckdb_series import SERIES
-from sql import each_metric, filled
+from sql import Columns, Params, each_metric, filled
 
 # It has no network to save on, so that it is given more at once than the servers are.
 WRITE_ROWS = 100_000
@@ -33,7 +35,7 @@ QUERIES = {
 
 
 class Database:
-    def __init__(self, folder):
+    def __init__(self, folder: str) -> None:
         self.path = os.path.join(folder, "rows.duckdb")
         self.connection = duckdb.connect(self.path)
 
@@ -44,7 +46,7 @@ class Database:
     def drop(self, table: str) -> None:
         self.connection.execute(f"DROP TABLE IF EXISTS {table}")
 
-    def load_fleet(self, file: str) -> None:
+    def load_csv(self, file: str) -> None:
         self.connection.execute("CREATE TABLE readings AS FROM read_csv(?)", [file])
 
     def fleet_parquet(self, file: str) -> int:
@@ -52,35 +54,35 @@ class Database:
         self.connection.execute(f"COPY ({rows}) TO '{file}' (FORMAT parquet, COMPRESSION zstd)")
         return os.path.getsize(file)
 
-    def create(self, table, columns):
+    def create(self, table: str, columns: Columns) -> None:
         self.drop(table)
-        columns = ", ".join(f"{name} {kind}" for name, kind in columns)
-        self.connection.execute(f"CREATE TABLE {table} ({columns})")
+        typed = ", ".join(f"{name} {kind}" for name, kind in columns)
+        self.connection.execute(f"CREATE TABLE {table} ({typed})")
 
-    def prepared(self, table, rows):
+    def prepared(self, table: str, rows: pa.Table) -> Iterator[tuple[str, pa.Table]]:
         for first in range(0, rows.num_rows, WRITE_ROWS):
             yield table, rows.slice(first, WRITE_ROWS)
 
-    def write(self, part):
-        table, rows = part
+    def write(self, part: tuple[str, pa.Table]) -> None:
+        table, rows = part  # The query finds `rows` among the local variables.
         self.connection.execute(f"INSERT INTO {table} SELECT * FROM rows")
 
-    def settle(self, table):
+    def settle(self, table: str) -> int:
         self.connection.execute("CHECKPOINT")
         blocks = "SELECT (used_blocks * block_size)::BIGINT FROM pragma_database_size()"
-        return self.connection.execute(blocks).fetchall()[0][0]
+        return int(self.connection.execute(blocks).fetchall()[0][0])
 
-    def parquet(self, table, file):
+    def parquet(self, table: str, file: str) -> int:
         rows = f"SELECT * EXCLUDE ({', '.join(self.tags_of(table))}) FROM {table} ORDER BY device, ts"
         self.connection.execute(f"COPY ({rows}) TO '{file}' (FORMAT parquet, COMPRESSION zstd)")
         return os.path.getsize(file)
 
-    def tags_of(self, table):
+    def tags_of(self, table: str) -> list[str]:
         described = self.connection.execute(f"DESCRIBE {table}").fetchall()
         return [row[0] for row in described[1:3]]
 
-    def query(self, name, param):
+    def query(self, name: str, param: Params) -> str:
         return filled(QUERIES[name], param)
 
-    def answer(self, sql):
+    def answer(self, sql: str) -> pa.Table:
         return self.connection.sql(sql).to_arrow_table()

@@ -5,13 +5,14 @@ import http.client
 import json
 import os
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from sql import METRICS, each_metric, filled
+from sql import METRICS, Columns, Param, Params, Rows, each_metric, filled
 
 CONNECTIONS = 4
 WRITE_ROWS = 10_000
@@ -40,7 +41,7 @@ QUERIES = {
 }
 
 
-def literal(value):
+def literal(value: Param) -> str:
     """InfluxQL has no IN: several names are a pattern."""
     if isinstance(value, list):
         return f"/^({'|'.join(value)})$/"
@@ -48,12 +49,12 @@ def literal(value):
 
 
 class Database:
-    def __init__(self, folder, port):
+    def __init__(self, folder: str, port: str) -> None:
         self.folder = folder
         self.connections = [http.client.HTTPConnection("127.0.0.1", int(port)) for _ in range(CONNECTIONS)]
         self.threads = ThreadPoolExecutor(CONNECTIONS)
 
-    def ask(self, path, body=None, connection=None):
+    def ask(self, path: str, body: bytes | None = None, connection: http.client.HTTPConnection | None = None) -> bytes:
         connection = connection or self.connections[0]
         connection.request("POST", path, body)
         answer = connection.getresponse()
@@ -62,12 +63,12 @@ class Database:
             raise RuntimeError(f"{answer.status}: {text[:500]!r}")
         return text
 
-    def create(self, _table, columns):
+    def create(self, _table: str, columns: Columns) -> None:
         self.columns = columns
         self.ask("/query?q=" + quote("DROP DATABASE peers"))
         self.ask("/query?q=" + quote("CREATE DATABASE peers"))
 
-    def prepared(self, table, rows):
+    def prepared(self, table: str, rows: pa.Table) -> Iterator[list[bytes]]:
         parts = []
         for first in range(0, rows.num_rows, WRITE_ROWS):
             parts.append(lines(table, rows.slice(first, WRITE_ROWS)))
@@ -76,17 +77,17 @@ class Database:
                 parts = []
         yield parts
 
-    def write(self, parts):
-        def send(connection, mine):
+    def write(self, parts: list[bytes]) -> None:
+        def send(connection: http.client.HTTPConnection, mine: list[bytes]) -> None:
             for part in mine:
                 self.ask("/write?db=peers&precision=ms", part, connection)
 
         mine = [parts[number::CONNECTIONS] for number in range(CONNECTIONS)]
         list(self.threads.map(send, self.connections, mine))
 
-    def settle(self, _table):
+    def settle(self, _table: str) -> int:
         """Its files are written and merged in the background: waits until they are let alone."""
-        bytes_before, since = None, time.monotonic()
+        bytes_before, since = 0, time.monotonic()
         while time.monotonic() - since < SETTLED_S:
             time.sleep(0.2)
             now = disk_bytes(f"{self.folder}/data")
@@ -94,10 +95,10 @@ class Database:
                 bytes_before, since = now, time.monotonic()
         return bytes_before
 
-    def query(self, name, param):
+    def query(self, name: str, param: Params) -> str:
         return "/query?db=peers&epoch=ms&q=" + quote(filled(QUERIES[name], param, literal))
 
-    def answer(self, path):
+    def answer(self, path: str) -> Rows:
         result = json.loads(self.ask(path))["results"][0]
         if "error" in result:
             raise RuntimeError(result["error"])
@@ -106,7 +107,7 @@ class Database:
         return names, [row[1:] for part in series for row in part["values"]]
 
 
-def disk_bytes(folder):
+def disk_bytes(folder: str) -> int:
     """What its files take; some are longer than what is in them."""
     total = 0
     for at, _, names in os.walk(folder):
@@ -116,7 +117,7 @@ def disk_bytes(folder):
     return total
 
 
-def lines(table, rows):
+def lines(table: str, rows: pa.Table) -> bytes:
     """The line protocol of a few rows."""
     text = {name: rows[name].combine_chunks().cast(pa.string()) for name in rows.column_names if name != "ts"}
     whole = {name for name in rows.column_names if pa.types.is_integer(rows[name].type)}

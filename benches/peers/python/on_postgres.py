@@ -1,6 +1,7 @@
 """PostgreSQL, over the network. Tags stand in a table of devices, as they do not fit beside each row."""
 
 import io
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import numpy
@@ -8,7 +9,7 @@ import psycopg2
 import pyarrow as pa
 import pyarrow.csv
 
-from sql import each_metric, filled
+from sql import Columns, Params, Rows, each_metric, filled
 
 CONNECTIONS = 4
 WRITE_ROWS = 10_000
@@ -40,9 +41,12 @@ QUERIES = {
     "lastpoint": LAST.format(f"ts, {each_metric('{}')}", "cpu"),
 }
 
+# Tables, each with the text to COPY into it.
+Parts = list[tuple[str, bytes]]
+
 
 class Database:
-    def __init__(self, _folder, port):
+    def __init__(self, _folder: str, port: str) -> None:
         place = f"host=127.0.0.1 port={port} user=peers dbname=postgres"
         self.connections = [psycopg2.connect(place) for _ in range(CONNECTIONS)]
         for connection in self.connections:
@@ -50,15 +54,14 @@ class Database:
         self.cursor = self.connections[0].cursor()
         self.threads = ThreadPoolExecutor(CONNECTIONS)
 
-    def create(self, table, columns):
+    def create(self, table: str, columns: Columns) -> None:
         _, *tags = columns[:3]
-        typed = lambda columns: ", ".join(f"{name} {kind}" for name, kind in columns)  # noqa: E731
         self.cursor.execute(f"DROP TABLE IF EXISTS devices, {table}")
         self.cursor.execute(f"CREATE TABLE devices (id INT PRIMARY KEY, device VARCHAR UNIQUE, {typed(tags)})")
         values = typed(columns[3:]).replace("FLOAT", "REAL").replace("DOUBLE", "DOUBLE PRECISION")
         self.cursor.execute(f"CREATE TABLE {table} (id INT, {values}, PRIMARY KEY (id, ts))")
 
-    def prepared(self, table, rows):
+    def prepared(self, table: str, rows: pa.Table) -> Iterator[Parts]:
         yield [("devices", self.devices(rows))]
         parts = []
         for first in range(0, rows.num_rows, WRITE_ROWS):
@@ -70,13 +73,13 @@ class Database:
                 parts = []
         yield parts
 
-    def devices(self, rows):
+    def devices(self, rows: pa.Table) -> bytes:
         """Each device once, with the tags of its first row."""
         ids, first = numpy.unique(device_ids(rows).to_numpy(), return_index=True)
         return text(rows.select(rows.column_names[:3]).take(first).add_column(0, "id", pa.array(ids)))
 
-    def write(self, parts):
-        def send(connection, mine):
+    def write(self, parts: Parts) -> None:
+        def send(connection: psycopg2.extensions.connection, mine: Parts) -> None:
             with connection.cursor() as cursor:
                 for table, rows in mine:
                     cursor.copy_expert(f"COPY {table} FROM STDIN (FORMAT csv)", io.BytesIO(rows))
@@ -84,31 +87,37 @@ class Database:
         mine = [parts[number::CONNECTIONS] for number in range(CONNECTIONS)]
         list(self.threads.map(send, self.connections, mine))
 
-    def settle(self, table):
+    def settle(self, table: str) -> int:
         self.cursor.execute(f"VACUUM ANALYZE devices, {table}")
         self.cursor.execute("CHECKPOINT")
         self.cursor.execute("SELECT pg_total_relation_size('devices') + pg_total_relation_size(%s)", [table])
         return int(self.cursor.fetchone()[0])
 
-    def query(self, name, param):
+    def query(self, name: str, param: Params) -> str:
         return filled(QUERIES[name], param)
 
-    def answer(self, sql):
+    def answer(self, sql: str) -> Rows:
         self.cursor.execute(sql)
         return [column.name for column in self.cursor.description], self.cursor.fetchall()
 
 
-def device_ids(rows):
+def typed(columns: Columns) -> str:
+    return ", ".join(f"{name} {kind}" for name, kind in columns)
+
+
+def device_ids(rows: pa.Table) -> pa.ChunkedArray:
     """Their places among the names, which all batches share."""
     return pa.chunked_array([chunk.indices for chunk in rows["device"].chunks])
 
 
-def text(rows):
+def text(rows: pa.Table) -> bytes:
     """As COPY reads it."""
-    plain = pa.table({
-        name: column.cast(pa.string()) if pa.types.is_dictionary(column.type) else column
-        for name, column in zip(rows.column_names, rows.columns)
-    })
+    plain = pa.table(
+        {
+            name: column.cast(pa.string()) if pa.types.is_dictionary(column.type) else column
+            for name, column in zip(rows.column_names, rows.columns, strict=True)
+        }
+    )
     sink = io.BytesIO()
     pa.csv.write_csv(plain, sink, pa.csv.WriteOptions(include_header=False))
     return sink.getvalue()

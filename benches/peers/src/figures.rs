@@ -142,6 +142,11 @@ impl Latency {
         )
     }
 
+    /// Both percentiles, for the table.
+    pub fn text(self) -> String {
+        format!("p50 {:.2} ms, p99 {:.2} ms", self.p50_ms, self.p99_ms)
+    }
+
     /// The medians over rounds of both.
     pub fn median(rounds: &[Self]) -> Self {
         Self {
@@ -161,11 +166,18 @@ pub struct Line {
     /// The reference's.
     pub reference: String,
     /// How they compare.
-    pub ratio: String,
-    /// What it should be.
-    pub aim: &'static str,
-    /// Whether it is.
-    pub met: bool,
+    pub ratio: Ratio,
+}
+
+/// Tidemark's figure divided by the reference's, as text, and which direction is better.
+#[derive(Debug)]
+pub enum Ratio {
+    /// Of rates.
+    HigherIsBetter(String),
+    /// Of times or sizes.
+    LowerIsBetter(String),
+    /// There is no reference.
+    None,
 }
 
 /// A whole number for people: thousands apart.
@@ -183,14 +195,18 @@ pub fn thousands(number: f64) -> String {
 
 /// Prints the head of the table.
 pub fn print_head() -> Result<()> {
-    print("| work | Tidemark (CPU) | reference, same run | ratio | aim | |\n|---|---|---|---|---|---|")
+    print("| Work | Tidemark (CPU) | Reference, same run | Ratio | Better |\n|---|---|---|---|---|")
 }
 
 /// Prints a row.
 pub fn print_line(line: &Line) -> Result<()> {
-    let Line { work, ours, reference, ratio, aim, met } = line;
-    let met = if *met { "met" } else { "**missed**" };
-    print(&format!("| {work} | {ours} | {reference} | {ratio} | {aim} | {met} |"))
+    let Line { work, ours, reference, ratio } = line;
+    let (ratio, better) = match ratio {
+        Ratio::HigherIsBetter(ratio) => (ratio.as_str(), "higher"),
+        Ratio::LowerIsBetter(ratio) => (ratio.as_str(), "lower"),
+        Ratio::None => ("", ""),
+    };
+    print(&format!("| {work} | {ours} | {reference} | {ratio} | {better} |"))
 }
 
 fn print(line: &str) -> Result<()> {

@@ -100,11 +100,18 @@ impl Load {
 
     /// Gives all of it to the writer and waits until it is acknowledged. `first_write` continues an earlier load.
     pub async fn write(&self, writer: &Writer, first_write: u64) -> Result<()> {
-        for write in first_write..first_write + self.writes {
-            let (table, turn) = (write % self.tables, write / self.tables);
+        let writes = first_write..first_write + self.writes;
+        let names =
+            (0..self.writes.min(self.tables)).map(|n| format!("d{}", (first_write + n) % self.tables));
+        let (names, mut arrays) = (Vec::from_iter(names), Vec::new());
+        for (write, name) in writes.zip(names.iter().cycle()) {
+            // The tables of a turn share its arrays, so that generating values is hardly part of what is timed.
+            if write == first_write || write.is_multiple_of(self.tables) {
+                arrays = self.schema.arrays(write / self.tables * self.rows, self.rows);
+            }
             let mut batch = writer.batch()?;
-            let child = batch.child(&format!("d{table}"), &[Value::Int(0)])?;
-            batch.push_arrays(child, &self.schema.arrays(turn * self.rows, self.rows))?;
+            let child = batch.child(name, &[Value::Int(0)])?;
+            batch.push_arrays(child, &arrays)?;
             writer.write(batch).await?;
         }
         writer.flush().await?;

@@ -23,8 +23,8 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, backup, cluster, filter, fleet, hanging_sink, idle, join, latency, mqtt, publish,
-    rebalance, rules, series, sinks, storage, stream, streams,
+    Bench, acked, backup, cluster, filter, hanging_sink, idle, imported, join, latency, mqtt, publish, rules,
+    series, sinks, storage, stream, streams,
 };
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
@@ -39,7 +39,7 @@ struct Args {
     #[arg(long, global = true, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/release/tidemark"))]
     tidemark: PathBuf,
     /// Turns of each peer; medians are taken over them.
-    #[arg(long, global = true, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
     /// Share of the full amounts, in percent: little of it shows that everything works.
     #[arg(long, global = true, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000))]
@@ -74,15 +74,13 @@ enum Row {
     Latency,
     /// 1,000 consumers that wait.
     Idle,
-    /// The rebalance of a large group.
-    Rebalance,
     /// Join to first message.
     Join,
     /// Meters stored and queried, against databases.
     Meters,
     /// Hosts of TSBS' cpu-only stored and queried, against databases.
     Hosts,
-    /// Meters written in time order, against databases.
+    /// Meters written in time order, against databases and against device order; INSERT text.
     TimeOrder,
     /// Child tables made.
     Children,
@@ -90,10 +88,18 @@ enum Row {
     Storage,
     /// Import, size and 41 varied queries over noisy readings, against DuckDB and chDB.
     Fleet,
+    /// Import and 16 queries over 1,000 machines as loaded, after a restart and compacted, against DuckDB.
+    Machines,
+    /// Import and grouping of 200,000 short series, against DuckDB.
+    ManySeries,
+    /// Dashboards, time-ordered writes and a consumer at once, each against its figure without the others.
+    Dashboards,
     /// Windows, DIFF, INTERP and ASOF JOIN, against DuckDB.
     Series,
-    /// Three nodes: replicated writes against NATS, the cost of replicas, failover, and idle CPU.
+    /// Three nodes: replicated writes against NATS, the cost of replicas, and failover.
     Cluster,
+    /// 300 idle vgroups on three nodes.
+    ClusterIdle,
     /// QoS 1 publishes of 100 clients, against mosquitto.
     Mqtt,
     /// 10,000 idle MQTT connections, against mosquitto.
@@ -106,8 +112,10 @@ enum Row {
     Integrations,
     /// Rule chains: against direct ingest and the bare script call, write to alarm, and memory under a backlog.
     Rules,
-    /// Streams: a rollup under load, write to result, and the cost of a row after a long history.
+    /// Streams: a rollup under load, and write to result.
     Streams,
+    /// A stream's cost of a row after a long history, against a short one.
+    StreamHistory,
     /// A backup against `cp -r`, and writes during it.
     Backup,
     /// Every row.
@@ -119,8 +127,8 @@ enum Row {
 
 const STORAGE: [Row; 4] = [Row::Meters, Row::Hosts, Row::TimeOrder, Row::Children];
 const INTEGRATIONS: [Row; 4] = [Row::Mqtt, Row::MqttIdle, Row::Sinks, Row::HangingSink];
-const QUEUE: [Row; 8] =
-    [Row::Stream, Row::Acked, Row::Filter, Row::Publish, Row::Latency, Row::Idle, Row::Rebalance, Row::Join];
+const QUEUE: [Row; 7] =
+    [Row::Stream, Row::Acked, Row::Filter, Row::Publish, Row::Latency, Row::Idle, Row::Join];
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -147,9 +155,17 @@ async fn run(args: Args) -> Result<()> {
         Row::All => [
             &QUEUE[..],
             &STORAGE,
-            &[Row::Fleet, Row::Series, Row::Cluster],
+            &[
+                Row::Fleet,
+                Row::Machines,
+                Row::ManySeries,
+                Row::Dashboards,
+                Row::Series,
+                Row::Cluster,
+                Row::ClusterIdle,
+            ],
             &INTEGRATIONS,
-            &[Row::Rules, Row::Streams, Row::Backup],
+            &[Row::Rules, Row::Streams, Row::StreamHistory, Row::Backup],
         ]
         .concat(),
         Row::Integrations => INTEGRATIONS.to_vec(),
@@ -172,13 +188,16 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Publish => vec![publish::run(bench).await?],
         Row::Latency => latency::run(bench).await?,
         Row::Idle => vec![idle::run(bench).await?],
-        Row::Rebalance => vec![rebalance::run(bench)?],
         Row::Join => vec![join::run(bench).await?],
         Row::Meters => storage::run(bench, Kind::Meters).await?,
         Row::Hosts => storage::run(bench, Kind::Cpu).await?,
         Row::TimeOrder => storage::by_time(bench).await?,
         Row::Children => vec![storage::create_children(bench).await?],
-        Row::Fleet => fleet::run(bench).await?,
+        Row::Fleet => imported::run(bench, &imported::FLEET).await?,
+        Row::Machines => imported::run(bench, &imported::MACHINES).await?,
+        Row::ManySeries => imported::run(bench, &imported::MANY_SERIES).await?,
+        Row::Dashboards => storage::dashboards(bench).await?,
+        Row::ClusterIdle => vec![cluster::idle(bench).await?],
         Row::Series => series::run(bench).await?,
         Row::Cluster => cluster::run(bench).await?,
         Row::Mqtt => mqtt::ingest(bench).await?,
@@ -187,6 +206,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::HangingSink => hanging_sink::run(bench).await?,
         Row::Rules => rules::run(bench).await?,
         Row::Streams => streams::run(bench).await?,
+        Row::StreamHistory => streams::history::run(bench).await?,
         Row::Backup => backup::run(bench).await?,
         Row::All | Row::Storage | Row::Integrations | Row::ServeReference => Vec::new(),
     };

@@ -1,13 +1,13 @@
 //! The rows that are stored: one and the same for Tidemark and every database beside it, made once and kept in memory.
 //!
-//! What a value is counts here, as data files are compressed. So meters walk at random as those of `tidemark bench` do
-//! (the very code), and hosts as TSBS lets them.
+//! What a value is counts here, as data files are compressed. So meters walk at random, and hosts as TSBS
+//! lets them.
 
 mod arrow_file;
 mod hosts;
-#[path = "../../../../tools/bench/src/values.rs"]
 mod meters;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Float32Array, Float64Array, Int32Array, TimestampMillisecondArray};
@@ -149,26 +149,27 @@ impl Amount {
 
     /// All rows, as writes of [`WRITE_ROWS`].
     pub fn writes(&self, order: Order) -> Vec<Write> {
-        let mut source = Source::new(self.kind);
-        self.runs(order).into_iter().map(|runs| source.write(runs)).collect()
+        self.writes_of(0..self.devices, order, WRITE_ROWS)
     }
 
-    /// Whose rows each write holds.
-    fn runs(&self, order: Order) -> Vec<Vec<Run>> {
-        let Self { devices, first, rows, .. } = *self;
-        match order {
-            Order::Device => cut((0..devices).map(|device| Run { device, first, rows })),
+    /// The rows of some devices, as writes of `write_rows`.
+    pub fn writes_of(&self, devices: Range<u64>, order: Order, write_rows: u64) -> Vec<Write> {
+        let Self { first, rows, .. } = *self;
+        let runs = match order {
+            Order::Device => cut(devices.map(|device| Run { device, first, rows }), write_rows),
             Order::Time => {
-                let of_row = |first| (0..devices).map(move |device| Run { device, first, rows: 1 });
-                cut((first..first + rows).flat_map(of_row))
+                let of_row = |first| devices.clone().map(move |device| Run { device, first, rows: 1 });
+                cut((first..first + rows).flat_map(of_row), write_rows)
             }
-        }
+        };
+        let mut source = Source::new(self.kind);
+        runs.into_iter().map(|runs| source.write(runs)).collect()
     }
 }
 
-/// Fills writes of [`WRITE_ROWS`], the last of which may be smaller.
-fn cut(runs: impl Iterator<Item = Run>) -> Vec<Vec<Run>> {
-    let (mut writes, mut write, mut room) = (Vec::new(), Vec::new(), WRITE_ROWS);
+/// Fills writes of `write_rows`, the last of which may be smaller.
+fn cut(runs: impl Iterator<Item = Run>, write_rows: u64) -> Vec<Vec<Run>> {
+    let (mut writes, mut write, mut room) = (Vec::new(), Vec::new(), write_rows);
     for mut rest in runs {
         while rest.rows > 0 {
             let rows = rest.rows.min(room);
@@ -178,7 +179,7 @@ fn cut(runs: impl Iterator<Item = Run>) -> Vec<Vec<Run>> {
             room -= rows;
             if room == 0 {
                 writes.push(std::mem::take(&mut write));
-                room = WRITE_ROWS;
+                room = write_rows;
             }
         }
     }

@@ -80,11 +80,6 @@ impl Database {
         Ok(Self { kind, driver, server: server.map(|(server, _)| server), _folder: folder })
     }
 
-    /// Whether it runs in its driver's process and not as a server.
-    pub const fn is_in_process(&self) -> bool {
-        self.server.is_none()
-    }
-
     /// Asks its driver.
     pub async fn call(&mut self, call: &Call<'_>) -> Result<Answer> {
         self.driver.call(call).await

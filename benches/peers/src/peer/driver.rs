@@ -44,15 +44,17 @@ pub enum Call<'a> {
         /// Its parameters.
         params: &'a [Params],
     },
-    /// Generates the CSV file of the `fleet` workload.
-    WriteFleet {
+    /// Generates a CSV file.
+    WriteCsv {
+        /// The name of its generator in `python/csv_data.py`.
+        data: &'a str,
         /// Where to.
         file: &'a Path,
-        /// Rows per truck.
-        minutes: u64,
+        /// Rows per series.
+        steps: u64,
     },
-    /// Replaces the table `readings` with the rows of that file.
-    LoadFleet {
+    /// Replaces the table `readings` with the rows of such a file.
+    LoadCsv {
         /// Where it is.
         file: &'a Path,
     },

@@ -28,6 +28,8 @@ pub const SERVE: &str = "serve-reference";
 /// Tidemark's SDK has these, so that a stream does not stop for a round trip after every 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
+/// As in the SDK. Each frame costs the sender a system call.
+const FRAME_BYTES_MAX: u32 = 256 << 10;
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// A server that ends with this.
@@ -54,6 +56,7 @@ impl Reference {
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .max_frame_size(FRAME_BYTES_MAX)
             .connect()
             .await
             .map_err(Error::peer(NAME))?;

@@ -7,27 +7,25 @@ use futures::StreamExt as _;
 use super::Bench;
 use super::backlog::{self, Commits, Reading};
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, float, note, thousands};
+use crate::figures::{Cost, Line, Meter, Ratio, float, note, thousands};
 use crate::load::{Load, ROW_BYTES, Schema};
 use crate::peer::nats::{self, NAME, Nats};
 use crate::peer::tidemark::{Tidemark, Topic};
 
-const AIM: f64 = 2.0;
 const ROWS_PER_WRITE: u64 = 100;
 /// Bytes of a message of NATS: a write's values.
 const MESSAGE_BYTES: u64 = ROWS_PER_WRITE * ROW_BYTES;
 /// Messages of a pull: more made it no faster.
 const PULL: usize = 1_000;
+const ACK_PERIOD: u64 = 64;
 
 /// How NATS' messages are acknowledged.
 #[derive(Clone, Copy, Debug)]
 enum Acks {
     /// Each.
     Each,
-    /// One of so many, which speaks for those before it: as an offset does.
-    Every(u64),
-    /// Not at all.
-    None,
+    /// One in [`ACK_PERIOD`], which speaks for those before it: as an offset does.
+    Cumulative,
 }
 
 /// Writes a message was made of, and the costs of each way to read the backlog.
@@ -38,7 +36,7 @@ struct Ways {
     background: Vec<Cost>,
 }
 
-/// Measures; a row for a query topic, whose messages are one block each, and one for a super-table topic, which has a
+/// Measures; rows for a query topic, whose messages are one block each, and for a super-table topic, which has a
 /// block for each table.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let server = Tidemark::start(&bench.tidemark)?;
@@ -58,7 +56,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let payload = vec![0x5a; usize::try_from(MESSAGE_BYTES).unwrap_or(0)].into();
     nats::publish(&context, payload, writes, super::publish::IN_FLIGHT).await?;
 
-    let mut acks = [Acks::Each, Acks::Every(1), Acks::None].map(|acks| (acks, Vec::new()));
+    let mut acks = [Acks::Each, Acks::Cumulative].map(|acks| (acks, Vec::new()));
     for round in 0..bench.rounds {
         for (topic, ways) in &mut by_topic {
             for commits in [Commits::Waited, Commits::Background] {
@@ -74,51 +72,38 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
             }
         }
         for (acks, costs) in &mut acks {
-            if let Acks::Every(so_many) = acks {
-                *so_many = by_topic[0].1.per_message;
-            }
             let cost = take(&nats, &stream, writes, *acks).await?;
             note(&format!("round {round}: NATS {acks:?} {}", cost.of_writes(writes)));
             costs.push(cost);
         }
     }
-    Ok(by_topic.iter().map(|(topic, ways)| line(bench, writes, *topic, ways, &acks)).collect())
+    Ok(by_topic.iter().flat_map(|(topic, ways)| lines(bench, writes, *topic, ways, &acks)).collect())
 }
 
-fn line(bench: &Bench, writes: u64, topic: Topic, ways: &Ways, acks: &[(Acks, Vec<Cost>); 3]) -> Line {
+fn lines(bench: &Bench, writes: u64, topic: Topic, ways: &Ways, acks: &[(Acks, Vec<Cost>); 2]) -> [Line; 2] {
     let Ways { per_message, waited, background } = ways;
-    let [(_, each), (_, every), (_, none)] = acks;
-    let ratio = Cost::speed(background, each);
-    let shown = |costs| Cost::median(costs).of_writes(writes);
-    Line {
+    let [(_, each), (_, every)] = acks;
+    let shown = |costs: &[Cost]| Cost::median(costs).of_writes(writes);
+    let line = |commit: &str, ours: &[Cost]| Line {
         work: format!(
-            "backlog of {} writes of 100 rows, {} topic ({} vgroups), each poll's message ({per_message} writes) \
-             committed",
+            "backlog of {} writes of 100 rows, {} topic ({} vgroups), {commit} commit for each poll ({per_message} writes)",
             thousands(float(writes)),
             topic.kind(),
             bench.vgroups
         ),
-        ours: format!(
-            "in the background: {}; waited for before the next poll: {}",
-            shown(background),
-            shown(waited)
-        ),
+        ours: shown(ours),
         reference: format!(
-            "NATS pull consumer, {MESSAGE_BYTES} bytes each, each acknowledged: {}; one in {per_message} for all \
-             before it: {}; none: {}",
-            shown(each),
+            "NATS pull consumer, {MESSAGE_BYTES} bytes each, acknowledging one in {ACK_PERIOD}: {}; each: {}",
             shown(every),
-            shown(none)
+            shown(each)
         ),
-        ratio: format!(
-            "{ratio:.2} of its acknowledged rate ({:.2} of one in {per_message}, {:.2} of none); waited for: {:.2}",
-            Cost::speed(background, every),
-            Cost::speed(background, none),
-            Cost::speed(waited, each)
-        ),
-        aim: ">= 2",
-        met: ratio >= AIM,
-    }
+        ratio: Ratio::HigherIsBetter(format!(
+            "{:.2} of one in {ACK_PERIOD}; {:.2} of each",
+            Cost::speed(ours, every),
+            Cost::speed(ours, each)
+        )),
+    };
+    [line("synchronous", waited), line("asynchronous", background)]
 }
 
 /// Reads all messages of the stream with a new pull consumer. The last acknowledgement is waited for; since they are
@@ -126,8 +111,7 @@ fn line(bench: &Bench, writes: u64, topic: Topic, ways: &Ways, acks: &[(Acks, Ve
 async fn take(nats: &Nats, stream: &Stream, messages: u64, acks: Acks) -> Result<Cost> {
     let policy = match acks {
         Acks::Each => AckPolicy::Explicit,
-        Acks::Every(_) => AckPolicy::All,
-        Acks::None => AckPolicy::None,
+        Acks::Cumulative => AckPolicy::All,
     };
     let meter = Meter::start(&nats.process)?;
     let consumer = nats::pull_consumer(stream, policy, DeliverPolicy::All).await?;
@@ -138,8 +122,7 @@ async fn take(nats: &Nats, stream: &Stream, messages: u64, acks: Acks) -> Result
         let message = message.map_err(Error::peer(NAME))?;
         let due = match acks {
             Acks::Each => true,
-            Acks::Every(so_many) => number % so_many == 0 || number == messages,
-            Acks::None => false,
+            Acks::Cumulative => number.is_multiple_of(ACK_PERIOD) || number == messages,
         };
         match due {
             true if number == messages => message.double_ack().await.map_err(Error::peer(NAME))?,

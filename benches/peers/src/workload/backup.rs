@@ -8,13 +8,11 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Line, float, median, note, now, thousands};
+use crate::figures::{Line, Ratio, float, median, note, now, thousands};
 use crate::load::{Load, Schema};
 use crate::peer::folder;
 use crate::peer::tidemark::{self, DATABASE, Tidemark};
 
-const SPEED_AIM: f64 = 0.5;
-const SLOWDOWN_AIM: f64 = 0.25;
 /// About 1 GB of WAL and data files.
 const STORED: Load = Load { schema: Schema::Meters, tables: 1_000, writes: 50_000, rows: 1_000 };
 const BURST: Load = Load { writes: 50, ..STORED };
@@ -42,9 +40,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         work: format!("Full backup of {:.0} MB to a directory, with fsync", of(|round| round.bytes / 1e6)),
         ours: format!("{:.0} MB/s", of(|round| round.bytes / round.backup_s / 1e6)),
         reference: format!("{reference}: {reference_mb:.0} MB/s"),
-        ratio: format!("{ratio:.2}"),
-        aim: "at least 0.5",
-        met: ratio >= SPEED_AIM,
+        ratio: Ratio::HigherIsBetter(format!("{ratio:.2}")),
     };
     let kept = of(|round| round.rate_during_backup / round.rate);
     Ok(vec![
@@ -62,9 +58,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
             work: "1,000-row writes at the highest rate during that backup".into(),
             ours: format!("{} rows/s", thousands(of(|round| round.rate_during_backup))),
             reference: format!("without it: {} rows/s", thousands(of(|round| round.rate))),
-            ratio: format!("{kept:.2}"),
-            aim: "above 0.75",
-            met: kept > 1.0 - SLOWDOWN_AIM,
+            ratio: Ratio::HigherIsBetter(format!("{kept:.2}")),
         },
     ])
 }

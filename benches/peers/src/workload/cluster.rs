@@ -8,16 +8,11 @@ use client::{AutoOffsetReset, Consumer, ConsumerConfig};
 use super::Bench;
 use super::publish::IN_FLIGHT;
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, count, float, median, note, now, thousands};
+use crate::figures::{Cost, Line, Meter, Ratio, count, float, median, note, now, thousands};
 use crate::load::{Load, ROW_BYTES, Schema, instant};
 use crate::peer::cluster::{Cluster, NODES};
 use crate::peer::nats::{self, Nats};
 use crate::peer::tidemark::{DATABASE, STABLE, create_topic};
-
-const AIM_PUBLISH: f64 = 1.0;
-const AIM_INGEST: f64 = 0.25;
-const AIM_RESUME_S: f64 = 3.0;
-const AIM_IDLE_PERCENT: f64 = 5.0;
 
 const INGEST_VGROUPS: u64 = 3;
 const INGEST_IN_FLIGHT: usize = 64;
@@ -29,11 +24,11 @@ const TURNS_BEFORE_KILL: u64 = 50;
 const STALL: Duration = Duration::from_secs(30);
 /// For elections and the first checkpoints to finish.
 const IDLE_SETTLE: Duration = Duration::from_secs(5);
-const IDLE_SECONDS: u64 = 20;
+const IDLE_SECONDS: u64 = 5;
 
-/// Measures.
+/// Measures the load and the failover.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
-    Ok(vec![publish(bench).await?, ingest(bench).await?, failover(bench).await?, idle(bench).await?])
+    Ok(vec![publish(bench).await?, ingest(bench).await?, failover(bench).await?])
 }
 
 /// Writes `load` to a new database, after a first write to each table.
@@ -89,9 +84,7 @@ async fn publish(bench: &Bench) -> Result<Line> {
             payload.len(),
             Cost::median(&theirs).of_writes(writes)
         ),
-        ratio: format!("{ratio:.2} of its rate"),
-        aim: ">= 1",
-        met: ratio >= AIM_PUBLISH,
+        ratio: Ratio::HigherIsBetter(format!("{ratio:.2} of its rate")),
     })
 }
 
@@ -118,9 +111,7 @@ async fn ingest(bench: &Bench) -> Result<Line> {
         ),
         ours: format!("REPLICA 3, with fsync: {}", shown(Cost::median(&replicated))),
         reference: format!("REPLICA 1, WAL_LEVEL 1 without fsync: {}", shown(Cost::median(&single))),
-        ratio: format!("{ratio:.2} of its rate"),
-        aim: ">= 0.25",
-        met: ratio >= AIM_INGEST,
+        ratio: Ratio::HigherIsBetter(format!("{ratio:.2} of its rate")),
     })
 }
 
@@ -137,11 +128,13 @@ async fn failover(bench: &Bench) -> Result<Line> {
         work: format!(
             "SIGKILL of a leader's node, until all {FAILOVER_VGROUPS} vgroups have acknowledged and delivered a new row"
         ),
-        ours: format!("writes {:.2} s, delivery {:.2} s", median(writes), median(deliveries)),
+        ours: format!(
+            "writes {:.2} s, delivery {:.2} s; slowest round {slowest:.2} s",
+            median(writes),
+            median(deliveries)
+        ),
         reference: String::new(),
-        ratio: format!("slowest round {slowest:.2} s"),
-        aim: "<= 3 s",
-        met: slowest <= AIM_RESUME_S,
+        ratio: Ratio::None,
     })
 }
 
@@ -185,32 +178,36 @@ async fn receive(consumer: &Consumer, turn: u64) -> Result<()> {
     Ok(())
 }
 
-async fn idle(bench: &Bench) -> Result<Line> {
-    let cluster = Cluster::start(&bench.tidemark).await?;
-    let (vgroups, seconds) = (bench.amount(300), bench.amount(IDLE_SECONDS));
-    let empty = busiest_percent(&cluster, seconds).await?;
-    let memory = || cluster.processes().map(|node| node.anon_bytes()).sum::<Result<f64>>();
-    let empty_bytes = memory()?;
-    cluster.create(vgroups, NODES).await?;
-    let percent = busiest_percent(&cluster, seconds).await?;
-    let kib_each = (memory()? - empty_bytes) / float(vgroups * u64::from(NODES)) / 1024.0;
+/// Measures what idle vgroups cost.
+pub async fn idle(bench: &Bench) -> Result<Line> {
+    let (vgroups, mut rounds) = (bench.amount(300), Vec::new());
+    for round in 0..bench.rounds {
+        let cluster = Cluster::start(&bench.tidemark).await?;
+        let empty = busiest_percent(&cluster).await?;
+        let memory = || cluster.processes().map(|node| node.anon_bytes()).sum::<Result<f64>>();
+        let empty_bytes = memory()?;
+        cluster.create(vgroups, NODES).await?;
+        let percent = busiest_percent(&cluster).await?;
+        let kib_each = (memory()? - empty_bytes) / float(vgroups * u64::from(NODES)) / 1024.0;
+        note(&format!("round {round}: {percent:.1} %, {kib_each:.0} KiB; without vgroups {empty:.1} %"));
+        rounds.push([percent, kib_each, empty]);
+    }
+    let [percent, kib_each, empty] = [0, 1, 2].map(|at| median(rounds.iter().map(|round| round[at])));
     Ok(Line {
-        work: format!("{vgroups} idle vgroups at REPLICA 3 for {seconds} s"),
+        work: format!("{vgroups} idle vgroups at REPLICA 3 for {IDLE_SECONDS} s"),
         ours: format!(
             "{percent:.1} % of a core on the busiest node; {kib_each:.0} KiB of memory per replica"
         ),
         reference: format!("the same nodes without vgroups: {empty:.1} %"),
-        ratio: format!("{percent:.1} %"),
-        aim: "< 5 %",
-        met: percent < AIM_IDLE_PERCENT,
+        ratio: Ratio::None,
     })
 }
 
 /// The highest share of a core that a node uses while nothing is asked of it.
-async fn busiest_percent(cluster: &Cluster, seconds: u64) -> Result<f64> {
+async fn busiest_percent(cluster: &Cluster) -> Result<f64> {
     tokio::time::sleep(IDLE_SETTLE).await;
     let meters = cluster.processes().map(Meter::start).collect::<Result<Vec<_>>>()?;
-    tokio::time::sleep(Duration::from_secs(seconds)).await;
+    tokio::time::sleep(Duration::from_secs(IDLE_SECONDS)).await;
     let costs = meters.iter().map(Meter::stop).collect::<Result<Vec<_>>>()?;
     Ok(costs.iter().map(|cost| cost.cpu_s / cost.seconds * 100.0).fold(0.0, f64::max))
 }

@@ -3,11 +3,10 @@
 use super::Bench;
 use super::backlog::{self, Commits, Reading};
 use crate::error::Result;
-use crate::figures::{Cost, Line, float, note};
+use crate::figures::{Cost, Line, Ratio, float, note};
 use crate::load::{Load, Schema};
 use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, Topic, create_topic};
 
-const AIM: f64 = 1.5;
 /// Of the rows, those whose value is in the upper tenth.
 const KEPT: u64 = 10;
 
@@ -55,8 +54,6 @@ pub async fn run(bench: &Bench) -> Result<Line> {
         ),
         ours: shown(&ours),
         reference: format!("the same as a database topic: {}", shown(&whole)),
-        ratio: format!("{ratio:.2} of its rows scanned a second"),
-        aim: ">= 1.5",
-        met: ratio >= AIM,
+        ratio: Ratio::HigherIsBetter(format!("{ratio:.2} of its rows scanned a second")),
     })
 }

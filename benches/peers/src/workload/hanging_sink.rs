@@ -7,11 +7,10 @@ use tokio::time::interval;
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Latency, Line, Meter, float, median, note, now, thousands};
+use crate::figures::{Cost, Latency, Line, Meter, Ratio, float, median, note, now, thousands};
 use crate::load::{Load, Schema};
 use crate::peer::tidemark::{self, Tidemark, Topic};
 
-const AIM: f64 = 0.1;
 const VGROUPS: u32 = 4;
 const WRITE: Load = Load { schema: Schema::Meters, tables: 100, writes: 1, rows: 100 };
 /// One write in this time is 50,000 rows a second.
@@ -46,17 +45,15 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         let mib = median(rounds[side].iter().map(|round| round.mib));
         format!("p99 {:.2} ms, {mib:.0} MiB", Latency::median(&latencies[side]).p99_ms)
     });
-    let line = |work: &str, ours, bare, ratio: f64, met| Line {
+    let line = |work: &str, ours, bare, ratio| Line {
         work: format!("100-row writes beside a hanging sink, {work}"),
         ours,
         reference: format!("without the integration: {bare}"),
-        ratio: format!("{ratio:.2}"),
-        aim: "within 10 %",
-        met,
+        ratio,
     };
     Ok(vec![
-        line("highest rate", rate, bare_rate, speed, speed > 1.0 - AIM),
-        line("50,000 rows/s", paced, bare_paced, p99, p99 < 1.0 + AIM),
+        line("highest rate", rate, bare_rate, Ratio::HigherIsBetter(format!("{speed:.2}"))),
+        line("50,000 rows/s", paced, bare_paced, Ratio::LowerIsBetter(format!("{p99:.2} of its p99"))),
     ])
 }
 

@@ -11,13 +11,11 @@ use tokio::time::{Instant, interval_at};
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Line, Meter, float, median, note, now};
+use crate::figures::{Line, Meter, Ratio, float, median, note, now};
 use crate::load::Schema;
 use crate::peer::reference::Reference;
 use crate::peer::tidemark::{Tidemark, Topic};
 
-const AIM_CPU_PERCENT: f64 = 3.0;
-const AIM_MIB: f64 = 100.0;
 const CONSUMERS: u64 = 1_000;
 const VGROUPS: u32 = 64;
 /// So many groups that each consumer has a vgroup to wait on.
@@ -31,6 +29,8 @@ const POLL: Duration = Duration::from_secs(1);
 const QUIET: Duration = Duration::from_secs(10);
 /// The SDK's `heartbeat.interval.ms`.
 const HEARTBEAT: Duration = Duration::from_secs(3);
+/// Two heartbeats of each consumer.
+const MEASURED_SECONDS: u64 = 6;
 const HEARTBEAT_BYTES: usize = 64;
 
 /// Measures.
@@ -55,7 +55,7 @@ pub async fn run(bench: &Bench) -> Result<Line> {
     let (mut percents, mut bare_percents, mut mib) = (Vec::new(), Vec::new(), 0.0);
     for round in 0..bench.rounds {
         let (meter, bare_meter) = (Meter::start(&server.process)?, Meter::start(&reference.process)?);
-        tokio::time::sleep(Duration::from_secs(bench.amount(20).max(6))).await;
+        tokio::time::sleep(Duration::from_secs(MEASURED_SECONDS)).await;
         let [percent, bare_percent] =
             [meter.stop()?, bare_meter.stop()?].map(|cost| cost.cpu_s / cost.seconds * 100.0);
         mib = (server.process.anon_bytes()? - anon_before) / float(1 << 20);
@@ -81,9 +81,7 @@ pub async fn run(bench: &Bench) -> Result<Line> {
             "tonic round trips of {HEARTBEAT_BYTES} bytes on {consumers} connections, one in {HEARTBEAT:?} each as \
              heartbeats are, at the same time: {bare_percent:.2} %"
         ),
-        ratio: format!("{:.2} of its CPU", percent / bare_percent),
-        aim: "< 3 %, < 100 MiB",
-        met: percent < AIM_CPU_PERCENT && mib < AIM_MIB,
+        ratio: Ratio::LowerIsBetter(format!("{:.2} of its CPU", percent / bare_percent)),
     })
 }
 

@@ -8,11 +8,10 @@ use tokio::time::interval;
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Latency, Line, note, now};
+use crate::figures::{Latency, Line, Ratio, note, now};
 use crate::load::{Load, Schema};
 use crate::peer::tidemark::{Tidemark, Topic};
 
-const AIM_MS: f64 = 300.0;
 const VGROUPS: u32 = 4;
 const GROUP: &str = "joined";
 /// One-row writes a second, of as many tables in turn: no vgroup is without for longer than some milliseconds.
@@ -78,10 +77,8 @@ pub async fn run(bench: &Bench) -> Result<Line> {
             "join to first message at the new owner, second consumer of {VGROUPS} vgroups, {PER_SECOND} one-row writes a second"
         ),
         ours: format!("median {p50:.0} ms, worst of {joins} {worst:.0} ms"),
-        reference: "-".into(),
-        ratio: "-".into(),
-        aim: "< 300 ms",
-        met: worst < AIM_MS,
+        reference: String::new(),
+        ratio: Ratio::None,
     })
 }
 

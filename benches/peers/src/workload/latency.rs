@@ -14,14 +14,12 @@ use tokio::time::{Interval, interval};
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Latency, Line, Meter, count, note, now};
+use crate::figures::{Latency, Line, Meter, Ratio, count, note, now};
 use crate::load::{ROW_BYTES, Schema, instant};
 use crate::peer::nats::{self, NAME, Nats, STREAM};
 use crate::peer::reference::{Client, Reference};
 use crate::peer::tidemark::{Tidemark, Topic};
 
-const AIM_P50: f64 = 2.0;
-const AIM_P99: f64 = 4.0;
 const PER_SECOND: u32 = 1_000;
 /// Delivered before anything is counted, so that nothing is measured cold.
 const WARM_UP: u64 = 200;
@@ -118,12 +116,10 @@ fn line(topic: Topic, ours: &Rounds, echo: &Rounds, echo_paced: &Rounds, by_nats
             echo_paced.shown(),
             by_nats.shown()
         ),
-        ratio: format!(
+        ratio: Ratio::LowerIsBetter(format!(
             "{p50:.2} / {p99:.2} of the round trip, {p50_paced:.2} / {p99_paced:.2} of that at the same rate, \
              {p50_nats:.2} of NATS' p50"
-        ),
-        aim: "<= 2 / <= 4, < 1",
-        met: p50 <= AIM_P50 && p99 <= AIM_P99 && p50_nats < 1.0,
+        )),
     }
 }
 

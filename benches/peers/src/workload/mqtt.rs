@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, float, note, now};
+use crate::figures::{Cost, Line, Meter, Ratio, float, median, note, now};
 use crate::peer::mosquitto::Mosquitto;
 use crate::peer::mqtt_client::MqttClient;
 use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, run};
@@ -22,7 +22,6 @@ const TELEMETRY: &str = "v1/devices/me/telemetry";
 const ROWS_POLL: Duration = Duration::from_millis(100);
 const ROWS_TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_CONNECTIONS: u64 = 10_000;
-const IDLE_AIM_MIB: f64 = 300.0;
 const CONNECTING_AT_ONCE: usize = 64;
 /// Lets the allocator return what connecting left behind.
 const IDLE_WAIT: Duration = Duration::from_secs(5);
@@ -46,9 +45,7 @@ pub async fn ingest(bench: &Bench) -> Result<Vec<Line>> {
                 work: format!("QoS 1 from {CLIENTS} clients, {in_flight} in flight each, {target}"),
                 ours: Cost::median(&ours).of_writes(total),
                 reference: format!("mosquitto to one subscriber: {}", Cost::median(&theirs).of_writes(total)),
-                ratio: format!("{ratio:.2}"),
-                aim: ">= 1",
-                met: ratio >= 1.0,
+                ratio: Ratio::HigherIsBetter(format!("{ratio:.2}")),
             });
         }
     }
@@ -131,18 +128,20 @@ pub async fn idle(bench: &Bench) -> Result<Line> {
     setrlimit(Resource::Nofile, limit).map_err(Error::peer("the limit on open files"))?;
     let count = bench.amount(IDLE_CONNECTIONS);
 
-    let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark, "table")?;
-    create_devices(&server.connect().await?, bench.vgroups, count).await?;
-    let ours = idle_mib(&server.process, &address, count).await?;
-    let broker = Mosquitto::start().await?;
-    let theirs = idle_mib(&broker.process, &broker.address(), count).await?;
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for _ in 0..bench.rounds {
+        let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark, "table")?;
+        create_devices(&server.connect().await?, bench.vgroups, count).await?;
+        ours.push(idle_mib(&server.process, &address, count).await?);
+        let broker = Mosquitto::start().await?;
+        theirs.push(idle_mib(&broker.process, &broker.address(), count).await?);
+    }
+    let (ours, theirs) = (median(ours), median(theirs));
     Ok(Line {
         work: format!("{count} idle MQTT connections, each of its own device"),
         ours: format!("{ours:.0} MiB (RssAnon of the whole server)"),
         reference: format!("mosquitto: {theirs:.0} MiB"),
-        ratio: format!("{:.1} of its memory", ours / theirs),
-        aim: "< 300 MiB",
-        met: ours < IDLE_AIM_MIB,
+        ratio: Ratio::LowerIsBetter(format!("{:.1} of its memory", ours / theirs)),
     })
 }
 

@@ -6,12 +6,11 @@ use client::Connection;
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, count, note, now, thousands};
+use crate::figures::{Cost, Line, Meter, Ratio, count, note, now, thousands};
 use crate::load::{Load, Schema, instant};
 use crate::peer::sink::{Kind, Reading, Sink};
 use crate::peer::tidemark::{self, DATABASE, STABLE, Tidemark, Topic};
 
-const AIM: f64 = 0.7;
 const TABLES: u64 = 100;
 const ROWS_PER_WRITE: u64 = 10;
 /// Each sink with the rows of its backlog, which take a few seconds.
@@ -49,9 +48,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
                 work: format!("{} sink, packs of {pack}, ordering `{ordering}`", sink.definition().0),
                 ours: format!("{}/s ({:.1} us each)", thousands(ours.rate(rows)), ours.cpu_us_each(rows)),
                 reference: format!("its client library: {}/s", thousands(theirs.rate(rows))),
-                ratio: format!("{ratio:.2}"),
-                aim: ">= 0.7",
-                met: ratio >= AIM,
+                ratio: Ratio::HigherIsBetter(format!("{ratio:.2}")),
             });
         }
     }

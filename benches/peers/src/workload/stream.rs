@@ -3,12 +3,11 @@
 use super::Bench;
 use super::backlog::{self, Commits, Reading};
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, float, note};
+use crate::figures::{Cost, Line, Meter, Ratio, float, note};
 use crate::load::{Load, ROW_BYTES, Schema};
 use crate::peer::reference::Reference;
 use crate::peer::tidemark::{Tidemark, Topic};
 
-const AIM: f64 = 0.6;
 const ROWS_PER_WRITE: u64 = 10_000;
 
 /// Measures.
@@ -63,8 +62,6 @@ pub async fn run(bench: &Bench) -> Result<Line> {
         ),
         ours: shown(&ours),
         reference: format!("tonic stream of {message_bytes}-byte buffers: {}", shown(&theirs)),
-        ratio: format!("{ratio:.2} of its MB/s"),
-        aim: ">= 0.6",
-        met: ratio >= AIM,
+        ratio: Ratio::HigherIsBetter(format!("{ratio:.2} of its MB/s")),
     })
 }

@@ -9,13 +9,12 @@ use tokio::time::interval;
 
 use super::{filter, set_root};
 use crate::error::{Error, Result};
-use crate::figures::{Latency, Line, note, now};
+use crate::figures::{Latency, Line, Ratio, note, now};
 use crate::load::{Load, Schema};
 use crate::peer::tidemark::{self, Tidemark, Topic, create_topic};
 use crate::workload::Bench;
 use crate::workload::mqtt::await_rows;
 
-const AIM_MS: f64 = 10.0;
 const WRITE: Load = Load { schema: Schema::Meters, tables: 100, writes: 1, rows: 1 };
 const PERIOD: Duration = Duration::from_millis(1);
 const WRITES: u64 = 10_000;
@@ -31,14 +30,11 @@ pub(super) async fn run(bench: &Bench) -> Result<Line> {
     }
     let (_, ratio) = Latency::ratio(&ours, &direct);
     let [ours, direct] = [ours, direct].map(|rounds| Latency::median(&rounds));
-    let describe = |latency: Latency| format!("p50 {:.2} ms, p99 {:.2} ms", latency.p50_ms, latency.p99_ms);
     Ok(Line {
         work: "Write to alarm at 1,000 writes/s, each of which updates an alarm".into(),
-        ours: describe(ours),
-        reference: format!("write to delivery without a chain: {}", describe(direct)),
-        ratio: format!("{ratio:.1} of its p99"),
-        aim: "p99 < 10 ms",
-        met: ours.p99_ms < AIM_MS,
+        ours: ours.text(),
+        reference: format!("write to delivery without a chain: {}", direct.text()),
+        ratio: Ratio::LowerIsBetter(format!("{ratio:.1} of its p99")),
     })
 }
 

@@ -6,13 +6,11 @@ use client::Connection;
 
 use super::{filter, save, set_root, type_switch};
 use crate::error::{Error, Result};
-use crate::figures::{Line, float, median, note, now, thousands};
+use crate::figures::{Line, Ratio, float, median, note, now, thousands};
 use crate::load::{Load, Schema};
 use crate::peer::tidemark::{self, DATABASE, Tidemark, Topic};
 use crate::workload::Bench;
 
-/// Allocators and sampling vary by about this much.
-const AIM: f64 = 1.2;
 const ROWS: [u64; 2] = [10_000_000, 1_000_000];
 const ROWS_PER_WRITE: u64 = 100;
 const POLL: Duration = Duration::from_millis(100);
@@ -36,9 +34,7 @@ pub(super) async fn run(bench: &Bench) -> Result<Line> {
         work: "Peak memory of the whole server while a queue processes a backlog".into(),
         ours,
         reference,
-        ratio: format!("{ratio:.2}"),
-        aim: "the same",
-        met: ratio <= AIM,
+        ratio: Ratio::LowerIsBetter(format!("{ratio:.2}")),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Step, filter, save, set_root, type_switch};
 use crate::error::Result;
-use crate::figures::{Cost, Line, Meter, count, median, note, thousands};
+use crate::figures::{Cost, Line, Meter, Ratio, count, median, note, thousands};
 use crate::peer::quickjs;
 use crate::peer::tidemark::{DATABASE, STABLE, Tidemark};
 use crate::workload::Bench;
@@ -11,9 +11,6 @@ use crate::workload::mqtt::{CLIENTS, Load, await_rows, connect, create_devices, 
 const SCRIPT: &str = "return msg.voltage > 100;";
 const IN_FLIGHT: u64 = 20;
 const MESSAGES_PER_CLIENT: u64 = 5_000;
-const RATE_AIM: f64 = 0.5;
-const CPU_AIM_US: f64 = 25.0;
-const SCRIPT_CALLS_AIM: f64 = 4.0;
 
 pub(super) async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let load = Load { in_flight: IN_FLIGHT, messages: bench.amount(MESSAGES_PER_CLIENT) };
@@ -35,17 +32,13 @@ pub(super) async fn run(bench: &Bench) -> Result<Vec<Line>> {
             work: "MQTT telemetry through type switch and save".into(),
             ours: Cost::median(&plain).of_writes(total),
             reference: format!("stored directly: {}", Cost::median(&direct).of_writes(total)),
-            ratio: format!("{speed:.2}"),
-            aim: ">= 0.5",
-            met: speed >= RATE_AIM,
+            ratio: Ratio::HigherIsBetter(format!("{speed:.2}")),
         },
         Line {
             work: "MQTT telemetry through type switch, script filter and save".into(),
             ours: scripted.of_writes(total),
             reference: format!("bare script call: {}/s", thousands(bare.rate(total))),
-            ratio: format!("{calls:.1} of its CPU"),
-            aim: "<= 4, and <= 25 us",
-            met: calls <= SCRIPT_CALLS_AIM && scripted.cpu_us_each(total) <= CPU_AIM_US,
+            ratio: Ratio::LowerIsBetter(format!("{calls:.1} of its CPU")),
         },
     ])
 }

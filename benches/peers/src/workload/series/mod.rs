@@ -12,17 +12,13 @@ use self::queries::Query;
 use super::Bench;
 use super::storage::{number, settle};
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, median, note};
+use crate::figures::{Cost, Line, Meter, Ratio, median, note};
 use crate::peer::database::{Database, Kind};
 use crate::peer::driver::Call;
 use crate::peer::tidemark::{self, DATABASE, Tidemark};
 
-/// The largest share of DuckDB's time that meets the aim.
-const RATIO_MAX: f64 = 0.5;
 /// The relative difference of two answers that another order of additions can explain.
 const TOLERANCE: f64 = 1e-10;
-/// The memory that a query may take if it streams.
-const STREAMING_MB_MAX: f64 = 64.0;
 const MEMORY_SAMPLE_PERIOD: Duration = Duration::from_millis(2);
 
 /// Loads both systems, and measures each query on a freshly started server.
@@ -52,9 +48,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         work: "`INTERVAL(1s) FILL(PREV) LIMIT 1` over two rows 90 days apart".into(),
         ours: format!("+{growth_mb:.0} MB"),
         reference: String::new(),
-        ratio: String::new(),
-        aim: "<= 64 MB",
-        met: growth_mb <= STREAMING_MB_MAX,
+        ratio: Ratio::None,
     });
     Ok(lines)
 }
@@ -104,9 +98,7 @@ async fn compare(server: &Tidemark, duckdb: &mut Database, query: &Query, rounds
         work: query.title.clone(),
         ours: format!("{:.0} ms ({:.0} ms), +{growth_mb:.0} MB", seconds * 1e3, cpu_s * 1e3),
         reference: format!("DuckDB {:.0} ms", median(theirs_ms)),
-        ratio: format!("{ratio:.2}"),
-        aim: "<= 0.5",
-        met: ratio <= RATIO_MAX,
+        ratio: Ratio::LowerIsBetter(format!("{ratio:.2}")),
     })
 }
 

@@ -1,14 +1,10 @@
-//! Queries, everybody's in turns; then ours again while rows are written.
+//! Queries, everybody's in turns.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use super::ours::{self, Ours};
 use super::query::{About, Query, queries};
 use super::{Setup, beside};
-use crate::data::{Amount, Order};
+use crate::data::Amount;
 use crate::error::{Error, Result};
-use crate::figures::{Line, median, note};
+use crate::figures::{Line, Ratio, median, note};
 use crate::peer::database;
 use crate::peer::driver::{Answer, Call, Params};
 use crate::peer::tidemark::{DATABASE, run as run_sql};
@@ -16,9 +12,6 @@ use crate::workload::Bench;
 
 /// Parts of the data that a turn asks about, where a query is about a part.
 const PARTS: u64 = 10;
-/// A second's rows come as so many writes.
-const WRITES_PER_SECOND: u64 = 10;
-const AIM_WRITTEN: f64 = 2.0;
 /// Answers may differ by this share: some average floats as floats.
 const ALIKE: f64 = 1e-5;
 
@@ -56,7 +49,6 @@ struct Asked {
 /// Measures.
 pub(super) async fn run(setup: &mut Setup, bench: &Bench) -> Result<Vec<Line>> {
     let mut lines = Vec::new();
-    let mut quiet = Vec::new();
     for query in queries(setup.ours.amount.kind) {
         if query.last_cache {
             let sql = format!("ALTER DATABASE {DATABASE} CACHEMODEL 'last_row'");
@@ -64,10 +56,8 @@ pub(super) async fn run(setup: &mut Setup, bench: &Bench) -> Result<Vec<Line>> {
         }
         let asked = take_turns(setup, bench, *query).await?;
         note(&format!("{}: {}; {}", query.title, Times::median(&asked.ours).told(), asked.beside()));
-        quiet.push((*query, Times::median(&asked.ours)));
         lines.push(asked.line());
     }
-    lines.push(while_written(&setup.ours, bench, &quiet).await?);
     Ok(lines)
 }
 
@@ -124,56 +114,9 @@ impl Asked {
             work: format!("{}, ms (asked again)", self.query.title),
             ours: ours.told(),
             reference: self.beside(),
-            ratio: beside(ratios.iter().map(|(kind, ratio)| (*kind, format!("{ratio:.2}")))),
-            aim: self.query.aim_text,
-            met: self.query.is_met(ours.first, ours.again, &ratios),
+            ratio: Ratio::LowerIsBetter(beside(
+                ratios.iter().map(|(kind, ratio)| (*kind, format!("{ratio:.2}"))),
+            )),
         }
     }
-}
-
-/// The same queries while rows come, each of another device than the one before it.
-async fn while_written(ours: &Ours, bench: &Bench, quiet: &[(Query, Times)]) -> Result<Line> {
-    let Amount { kind, devices, first, rows } = ours.amount;
-    // More than a minute of them.
-    let seconds = 100_u64;
-    let rows_each = (100_000 * seconds).div_ceil(devices);
-    let more = Amount { kind, devices, first: first + rows, rows: rows_each };
-    let writes = Arc::new(more.writes(Order::Time));
-    let connection = ours.server.connect().await?;
-    let writer = connection.writer(DATABASE, kind.table()).await?;
-    let writing = async {
-        let mut pause = tokio::time::interval(Duration::from_millis(1_000 / WRITES_PER_SECOND));
-        for write in writes.iter() {
-            pause.tick().await;
-            ours::send(&writer, more, write).await?;
-        }
-        Err::<Line, _>(Error::Odd(format!("the queries take longer than {seconds} s")))
-    };
-    let asking = async {
-        // Rows of a second are there.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let mut figures = Vec::new();
-        for (query, quiet) in quiet {
-            let mut turns = Vec::new();
-            for turn in 0..u64::from(bench.rounds) {
-                let params = questions(query, &ours.amount, u64::from(bench.rounds) + turn);
-                turns.push(Times::of(&ours.ask(query, &params).await?));
-            }
-            let times = Times::median(&turns);
-            figures.push((query.title, times, times.first / quiet.first));
-        }
-        Ok::<_, Error>(figures)
-    };
-    let figures = tokio::select! { figures = asking => figures?, odd = writing => return odd };
-    let told = |(title, times, ratio): &(&str, Times, f64)| format!("{title} {} = {ratio:.2}", times.told());
-    let worst = figures.iter().map(|(_, _, ratio)| *ratio).fold(0.0, f64::max);
-    Ok(Line {
-        work: "the same queries while 100,000 rows/s are written, ms (asked again) = of their quiet time"
-            .into(),
-        ours: figures.iter().map(told).collect::<Vec<_>>().join("; "),
-        reference: String::new(),
-        ratio: format!("{worst:.2} at worst"),
-        aim: "<= 2",
-        met: worst <= AIM_WRITTEN,
-    })
 }

@@ -3,10 +3,8 @@
 use super::ours::{CONNECTIONS, Ours};
 use crate::data::{Amount, Kind};
 use crate::error::Result;
-use crate::figures::{Cost, Line, Meter, note, thousands};
+use crate::figures::{Cost, Line, Meter, Ratio, note, thousands};
 use crate::workload::Bench;
-
-const AIM: f64 = 75_000.0;
 
 /// Measures.
 pub async fn run(bench: &Bench) -> Result<Line> {
@@ -27,8 +25,6 @@ pub async fn run(bench: &Bench) -> Result<Line> {
         work: format!("{} child tables, 1,000 a statement, {CONNECTIONS} connections", amount.devices),
         ours: format!("{}/s ({:.1} us each)", thousands(rate), cost.cpu_us_each(amount.devices)),
         reference: "none has them".into(),
-        ratio: String::new(),
-        aim: ">= 75,000 /s",
-        met: rate >= AIM,
+        ratio: Ratio::None,
     })
 }

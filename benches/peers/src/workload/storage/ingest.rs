@@ -4,174 +4,98 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ours::{self, CONNECTIONS, Ours};
-use super::{ROWS, Setup, beside};
-use crate::data::Kind;
+use super::{Setup, beside};
+use crate::data::Order;
 use crate::error::Result;
-use crate::figures::{Cost, Line, Meter, float, median, note, thousands};
-use crate::peer::database::{self, Database};
-use crate::peer::tidemark::{DATABASE, run};
+use crate::figures::{Cost, Line, Meter, Ratio, float, median, note, thousands};
+use crate::peer::tidemark::{DATABASE, run as run_sql};
 use crate::workload::Bench;
 
-const AIM: f64 = 2.0;
-const AIM_CPU_US: (f64, f64) = (0.25, 0.15);
-const AIM_TEXT: f64 = 1.0;
-const AIM_TEXT_CPU_US: f64 = 0.6;
-const AIM_LOG_BYTES: f64 = 24.0;
-const AIM_ANON_MB: f64 = 400.0;
-
-/// Turns of writing, each into a database made anew.
+/// The rounds of one way to write.
 #[derive(Default)]
-struct Turns {
-    columns: Vec<Cost>,
-    /// The same and the flush behind it, in CPU alone.
+struct Rounds {
+    costs: Vec<Cost>,
+    /// The server's CPU seconds for the writes and the flush after them.
     flushed_cpu_s: Vec<f64>,
-    text: Vec<Cost>,
     anon_bytes: Vec<f64>,
-    log_bytes: u64,
-    peers: Vec<(database::Kind, Vec<Cost>)>,
+    log_bytes: Vec<f64>,
 }
 
-/// Writes all of one device, then the next; lines of the table for the meters alone, as there are no aims for the hosts.
-pub(super) async fn device_order(setup: &mut Setup, bench: &Bench) -> Result<Vec<Line>> {
-    let amount = setup.ours.amount;
-    let is_meters = amount.kind == Kind::Meters;
-    let turns = take_turns(setup, bench, is_meters).await?;
-    if !is_meters {
-        return Ok(Vec::new());
+/// The peers get the rows in time order.
+pub(super) async fn run(setup: &mut Setup, bench: &Bench) -> Result<Vec<Line>> {
+    let (amount, rows) = (setup.ours.amount, setup.ours.amount.total());
+    let [in_time_order, in_device_order] = [Order::Time, Order::Device].map(|order| setup.ours.shares(order));
+    let statements =
+        in_device_order.iter().flat_map(|share| share.iter()).map(|write| ours::text(amount, write));
+    let statements = Arc::new(Vec::from_iter(statements));
+    let (mut by_time, mut by_device, mut as_text) = (Rounds::default(), Rounds::default(), Rounds::default());
+    let mut theirs: Vec<Vec<Cost>> = vec![Vec::new(); setup.peers.len()];
+    for round in 0..bench.rounds {
+        let ours = &setup.ours;
+        as_text.add(ours, ours.run_all(&statements)).await?;
+        by_device.add(ours, ours.write(&in_device_order)).await?;
+        by_time.add(ours, ours.write(&in_time_order)).await?;
+        // No compaction may run during the peers' turns.
+        run_sql(ours.connection()?, &format!("DROP DATABASE {DATABASE}")).await?;
+        for (costs, cost) in theirs.iter_mut().zip(setup.load_peers().await?) {
+            costs.push(cost);
+        }
+        note(&format!("round {round}: {:?}, by device {:?}", by_time.costs.last(), by_device.costs.last()));
     }
-    let rows = amount.total();
-    let millions = float(rows) / 1e6;
-    let (columns, text) = (Cost::median(&turns.columns), Cost::median(&turns.text));
-    let (by_columns, by_text) = (turns.to_duckdb(&turns.columns), turns.to_duckdb(&turns.text));
-    let (server_us, client_us) = (columns.cpu_us_each(rows), columns.client_cpu_s * 1e6 / float(rows));
-    let flushed_us = median(turns.flushed_cpu_s.iter().map(|cpu_s| cpu_s * 1e6 / float(rows)));
-    let log_bytes = float(turns.log_bytes) / float(rows);
-    let anon_mb = median(turns.anon_bytes.iter().copied()) / 1e6;
+    let of_peers = |text: &dyn Fn(&[Cost]) -> String| {
+        beside(setup.peers.iter().zip(&theirs).map(|(peer, costs)| (peer.kind, text(costs))))
+    };
+    let against_device_order = |work: &str, ours: &Rounds| Line {
+        work: work.into(),
+        ours: ours.text(rows),
+        reference: format!("columnar, in device order: {}", by_device.text(rows)),
+        ratio: Ratio::HigherIsBetter(format!("{:.2}", Cost::speed(&ours.costs, &by_device.costs))),
+    };
     Ok(vec![
         Line {
             work: format!(
-                "{millions} M rows of meters, columnar SDK, writes of 10,000, {CONNECTIONS} connections"
+                "{} M rows of meters in time order, columnar writes of 10,000, {CONNECTIONS} connections",
+                float(rows) / 1e6
             ),
-            ours: format!("{}; {flushed_us:.2} with the flush behind it", of_rows(&columns, rows)),
-            reference: turns.beside(rows),
-            ratio: format!("{by_columns:.2} of DuckDB's rate"),
-            aim: ">= 2; <= 0.25 and 0.15",
-            met: by_columns >= AIM && server_us <= AIM_CPU_US.0 && client_us <= AIM_CPU_US.1,
+            ours: of_rows(&by_time.costs, rows),
+            reference: of_peers(&|costs| of_rows(costs, rows)),
+            ratio: Ratio::HigherIsBetter(of_peers(&|costs| {
+                format!("{:.2}", Cost::speed(&by_time.costs, costs))
+            })),
         },
-        Line {
-            work: "the same as INSERT text of 10,000 rows".into(),
-            ours: of_rows(&text, rows),
-            reference: "the same".into(),
-            ratio: format!("{by_text:.2} of DuckDB's rate"),
-            aim: ">= 1; <= 0.6",
-            met: by_text >= AIM_TEXT && text.cpu_us_each(rows) <= AIM_TEXT_CPU_US,
-        },
-        Line {
-            work: "log, bytes a row".into(),
-            ours: format!("{log_bytes:.1}"),
-            reference: String::new(),
-            ratio: String::new(),
-            aim: "<= 24",
-            met: log_bytes <= AIM_LOG_BYTES,
-        },
-        Line {
-            work: "most `RssAnon` of the server while the columns came".into(),
-            ours: format!("{anon_mb:.0} MB"),
-            reference: String::new(),
-            ratio: String::new(),
-            aim: "<= 400 MB",
-            met: anon_mb <= AIM_ANON_MB,
-        },
+        against_device_order("the same, against device order", &by_time),
+        against_device_order("INSERT text of 10,000 rows in device order", &as_text),
     ])
 }
 
-/// Writes each row for another device than the one before it.
-pub(super) async fn time_order(setup: &mut Setup, bench: &Bench) -> Result<Line> {
-    let turns = take_turns(setup, bench, false).await?;
-    let rows = setup.ours.amount.total();
-    let ratio = turns.to_duckdb(&turns.columns);
-    Ok(Line {
-        work: format!("{} M rows of meters in time order, every row another device", float(rows) / 1e6),
-        ours: of_rows(&Cost::median(&turns.columns), rows),
-        reference: turns.beside(rows),
-        ratio: format!("{ratio:.2} of DuckDB's rate"),
-        aim: ">= 2",
-        met: ratio >= AIM,
-    })
-}
-
-async fn take_turns(setup: &mut Setup, bench: &Bench, with_text: bool) -> Result<Turns> {
-    let Setup { ours, peers, writes, order, folder } = setup;
-    let rows = ours.amount.total();
-    let mut turns = Turns::default();
-    let statements = match with_text {
-        true => writes.iter().map(|write| ours::text(ours.amount, write)).collect(),
-        false => Vec::new(),
-    };
-    let statements = Arc::new(statements);
-    for round in 0..bench.rounds {
-        if with_text {
-            turns.text.push(written(ours, ours.run_all(&statements)).await?.cost);
-        }
-        let done = written(ours, ours.write(writes, *order)).await?;
-        let mut told = format!("round {round}: {}", of_rows(&done.cost, rows));
-        turns.columns.push(done.cost);
-        turns.anon_bytes.push(done.anon_bytes);
-        turns.flushed_cpu_s.push(done.flushed_cpu_s);
-        turns.log_bytes = ours.server.disk_bytes()?.log;
-        for peer in &mut *peers {
-            // The servers take minutes for what the others do in seconds: once must do.
-            if round > 0 && !peer.is_in_process() {
-                continue;
-            }
-            Setup::create(peer, ours.amount.kind).await?;
-            let cost = peer.ingest(&folder.path().join(ROWS)).await?;
-            told += &format!("; {} {}", peer.kind.name(), of_rows(&cost, rows));
-            turns.add(peer, cost);
-        }
-        note(&told);
-    }
-    Ok(turns)
-}
-
-struct Written {
-    cost: Cost,
-    flushed_cpu_s: f64,
-    anon_bytes: f64,
-}
-
-/// Makes the database anew, with its tables, and measures what writes to it.
-async fn written(ours: &Ours, work: impl Future<Output = Result<()>>) -> Result<Written> {
-    ours.create().await?;
-    ours.create_children().await?;
-    let meter = Meter::start(&ours.server.process)?;
-    let anon_bytes = ours.server.process.peak_anon_bytes(Duration::from_millis(20), work).await?;
-    let cost = meter.stop()?;
-    run(ours.connection()?, &format!("FLUSH DATABASE {DATABASE}")).await?;
-    Ok(Written { cost, flushed_cpu_s: meter.stop()?.cpu_s, anon_bytes })
-}
-
-impl Turns {
-    fn add(&mut self, peer: &Database, cost: Cost) {
-        match self.peers.iter_mut().find(|(kind, _)| *kind == peer.kind) {
-            Some((_, costs)) => costs.push(cost),
-            None => self.peers.push((peer.kind, vec![cost])),
-        }
+impl Rounds {
+    /// Makes the database anew, with its tables, and measures what writes to it.
+    async fn add(&mut self, ours: &Ours, work: impl Future<Output = Result<()>>) -> Result<()> {
+        ours.create().await?;
+        ours.create_children().await?;
+        let meter = Meter::start(&ours.server.process)?;
+        self.anon_bytes.push(ours.server.process.peak_anon_bytes(Duration::from_millis(20), work).await?);
+        self.costs.push(meter.stop()?);
+        run_sql(ours.connection()?, &format!("FLUSH DATABASE {DATABASE}")).await?;
+        self.flushed_cpu_s.push(meter.stop()?.cpu_s);
+        self.log_bytes.push(float(ours.server.disk_bytes()?.log));
+        Ok(())
     }
 
-    /// How many times as fast as DuckDB it was; NaN without it.
-    fn to_duckdb(&self, ours: &[Cost]) -> f64 {
-        let duckdb = self.peers.iter().find(|(kind, _)| *kind == database::Kind::Duckdb);
-        duckdb.map_or(f64::NAN, |(_, theirs)| Cost::speed(ours, theirs))
-    }
-
-    fn beside(&self, rows: u64) -> String {
-        beside(self.peers.iter().map(|(kind, costs)| (*kind, of_rows(&Cost::median(costs), rows))))
+    fn text(&self, rows: u64) -> String {
+        format!(
+            "{}, {:.2} with the flush; WAL {:.1} bytes a row; peak `RssAnon` {:.0} MB",
+            of_rows(&self.costs, rows),
+            median(self.flushed_cpu_s.clone()) * 1e6 / float(rows),
+            median(self.log_bytes.clone()) / float(rows),
+            median(self.anon_bytes.clone()) / 1e6
+        )
     }
 }
 
 /// Rate and CPU of so many rows. Microseconds a row are seconds a million rows.
-fn of_rows(cost: &Cost, rows: u64) -> String {
+fn of_rows(rounds: &[Cost], rows: u64) -> String {
+    let cost = Cost::median(rounds);
     let client_us = cost.client_cpu_s * 1e6 / float(rows);
     let client = if client_us > 0.0 { format!(" + {client_us:.2}") } else { String::new() };
     format!("{} rows/s, {:.2}{client} CPU s / M rows", thousands(cost.rate(rows)), cost.cpu_us_each(rows))

@@ -2,33 +2,31 @@
 
 mod asked;
 mod children;
+mod dashboards;
 mod ingest;
 mod ours;
 mod query;
 mod size;
 
-use std::sync::Arc;
-
 use tempfile::TempDir;
 
 use self::ours::Ours;
 use super::Bench;
-use crate::data::{Amount, Kind, Order, Write};
+use crate::data::{Amount, Kind, Order};
 use crate::error::{Error, Result};
-use crate::figures::{Line, note};
+use crate::figures::{Cost, Line, note};
 use crate::peer::database::{self, Database};
 use crate::peer::driver::Call;
 
 pub use children::run as create_children;
+pub use dashboards::run as dashboards;
 pub use ours::{number, settle};
 
 /// What takes part: all hold the same rows once they are written.
 struct Setup {
     ours: Ours,
     peers: Vec<Database>,
-    writes: Arc<Vec<Write>>,
-    order: Order,
-    /// Of the Arrow file with the same writes.
+    /// Of the Arrow file for the peers.
     folder: TempDir,
 }
 
@@ -41,43 +39,50 @@ impl Setup {
         };
         let amount = Amount { kind, devices, first: 0, rows };
         note(&format!("making {} rows", amount.total()));
-        let writes = Arc::new(amount.writes(order));
         let folder = tempfile::Builder::new().prefix("peers-rows-").tempdir();
         let folder = folder.map_err(Error::io("cannot make a temporary folder"))?;
-        amount.save(&writes, &folder.path().join(ROWS))?;
+        amount.save(&amount.writes(order), &folder.path().join(ROWS))?;
         let ours = Ours::start(&bench.tidemark, amount).await?;
         let mut peers = Vec::new();
         for kind in &bench.databases {
             peers.push(Database::start(*kind).await?);
         }
-        Ok(Self { ours, peers, writes, order, folder })
+        Ok(Self { ours, peers, folder })
     }
 
-    /// Makes the peer's table anew.
-    async fn create(peer: &mut Database, kind: Kind) -> Result<()> {
+    /// Writes all rows into a new table of each peer.
+    async fn load_peers(&mut self) -> Result<Vec<Cost>> {
+        let (kind, mut costs) = (self.ours.amount.kind, Vec::new());
         let [number, text] = kind.tags();
-        let mut columns =
-            vec![("device", "VARCHAR"), (number, "INT"), (text, "VARCHAR"), ("ts", "TIMESTAMP")];
-        columns.extend(kind.values());
-        peer.call(&Call::Create { table: kind.table(), columns }).await.map(drop)
+        for peer in &mut self.peers {
+            let mut columns =
+                vec![("device", "VARCHAR"), (number, "INT"), (text, "VARCHAR"), ("ts", "TIMESTAMP")];
+            columns.extend(kind.values());
+            peer.call(&Call::Create { table: kind.table(), columns }).await?;
+            costs.push(peer.ingest(&self.folder.path().join(ROWS)).await?);
+        }
+        Ok(costs)
     }
 }
 
 /// Name of the Arrow file.
 const ROWS: &str = "rows.arrow";
 
-/// Device after device: writing, bytes on disk, queries.
+/// Bytes on disk and queries, after the rows were written in device order.
 pub async fn run(bench: &Bench, kind: Kind) -> Result<Vec<Line>> {
     let mut setup = Setup::new(bench, kind, Order::Device).await?;
-    let mut lines = ingest::device_order(&mut setup, bench).await?;
-    lines.extend(size::run(&mut setup).await?);
+    setup.ours.create().await?;
+    setup.ours.create_children().await?;
+    setup.ours.write(&setup.ours.shares(Order::Device)).await?;
+    setup.load_peers().await?;
+    let mut lines = size::run(&mut setup).await?;
     lines.extend(asked::run(&mut setup, bench).await?);
     Ok(lines)
 }
 
-/// Meters, each row another device's: writing.
+/// Writing meters in time order, in device order and as INSERT text.
 pub async fn by_time(bench: &Bench) -> Result<Vec<Line>> {
-    Ok(vec![ingest::time_order(&mut Setup::new(bench, Kind::Meters, Order::Time).await?, bench).await?])
+    ingest::run(&mut Setup::new(bench, Kind::Meters, Order::Time).await?, bench).await
 }
 
 /// Figures of peers for a cell of the table.

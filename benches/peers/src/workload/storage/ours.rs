@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Connection, Value, value_at};
+use client::{Connection, Value, Writer, value_at};
 
 use super::query::Query;
-use crate::data::{Amount, Order, Write, number_tag, text_tag};
+use crate::data::{Amount, Order, WRITE_ROWS, Write, number_tag, text_tag};
 use crate::error::{Error, Result};
 use crate::figures::{count, float, now};
 use crate::peer::driver::{Answer, Params};
@@ -21,12 +21,17 @@ const TABLES_PER_STATEMENT: u64 = 1_000;
 /// A compaction may take so long.
 const COMPACT: Duration = Duration::from_secs(600);
 
+/// The writes of one connection.
+pub type Share = Arc<Vec<Write>>;
+
 /// A server with the rows of [`Amount`].
 pub struct Ours {
     /// The server.
     pub server: Tidemark,
     /// What it holds.
     pub amount: Amount,
+    /// Of the devices, by number.
+    names: Arc<Vec<String>>,
     connections: Vec<Connection>,
 }
 
@@ -38,7 +43,8 @@ impl Ours {
         for _ in 0..CONNECTIONS {
             connections.push(server.connect().await?);
         }
-        Ok(Self { server, amount, connections })
+        let names = Arc::new((0..amount.devices).map(|device| amount.kind.device(device)).collect());
+        Ok(Self { server, amount, names, connections })
     }
 
     /// The connection that asks.
@@ -99,15 +105,27 @@ impl Ours {
         Ok(())
     }
 
+    /// The writes of each connection, which has devices of its own.
+    pub fn shares(&self, order: Order) -> Vec<Share> {
+        let bound = |number: usize| self.amount.devices * count(number) / count(CONNECTIONS);
+        let share = |number| self.amount.writes_of(bound(number)..bound(number + 1), order, WRITE_ROWS);
+        (0..CONNECTIONS).map(|number| Arc::new(share(number))).collect()
+    }
+
+    /// Gives a write to the SDK.
+    pub async fn send(&self, writer: &Writer, write: &Write) -> Result<()> {
+        send(writer, &self.names, write).await
+    }
+
     /// Writes through the columnar SDK until all is acknowledged.
-    pub async fn write(&self, writes: &Arc<Vec<Write>>, order: Order) -> Result<()> {
+    pub async fn write(&self, shares: &[Share]) -> Result<()> {
         let mut tasks = tokio::task::JoinSet::new();
-        for (number, connection) in self.connections.iter().cloned().enumerate() {
-            let (writes, amount) = (Arc::clone(writes), self.amount);
+        for (connection, writes) in self.connections.iter().cloned().zip(shares.iter().cloned()) {
+            let (names, table) = (Arc::clone(&self.names), self.amount.kind.table());
             tasks.spawn(async move {
-                let writer = connection.writer(DATABASE, amount.kind.table()).await?;
-                for write in share(&writes, order, number) {
-                    send(&writer, amount, write).await?;
+                let writer = connection.writer(DATABASE, table).await?;
+                for write in writes.iter() {
+                    send(&writer, &names, write).await?;
                 }
                 writer.flush().await?;
                 Ok::<_, Error>(())
@@ -174,25 +192,15 @@ pub fn number(value: &Value) -> f64 {
     }
 }
 
-/// The writes of one connection: by device a part of the devices, by time every so many, so that time goes on for all.
-fn share(writes: &[Write], order: Order, number: usize) -> Box<dyn Iterator<Item = &Write> + Send + '_> {
-    match order {
-        Order::Device => {
-            let part = writes.len().div_ceil(CONNECTIONS);
-            Box::new(writes.iter().skip(number * part).take(part))
-        }
-        Order::Time => Box::new(writes.iter().skip(number).step_by(CONNECTIONS)),
-    }
-}
-
 /// Gives a write to the SDK, its arrays as they are.
-pub async fn send(writer: &client::Writer, amount: Amount, write: &Write) -> Result<()> {
+async fn send(writer: &Writer, names: &[String], write: &Write) -> Result<()> {
     let mut batch = writer.batch()?;
     for (column, array) in batch.columns().iter_mut().zip(&write.columns) {
         column.append_array(Arc::clone(array))?;
     }
     for run in &write.runs {
-        let table = batch.table(&amount.kind.device(run.device))?;
+        let name = usize::try_from(run.device).ok().and_then(|device| names.get(device));
+        let table = batch.table(name.ok_or_else(|| Error::Odd("a row of an unknown device".into()))?)?;
         batch.rows_of(table, usize::try_from(run.rows).unwrap_or(0));
     }
     Ok(writer.write(batch).await?)

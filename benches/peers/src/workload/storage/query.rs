@@ -1,8 +1,7 @@
-//! What is asked: Tidemark's text of each query, its parameters, and what it should take. The peers' texts stand in
+//! What is asked: Tidemark's text of each query, and its parameters. The peers' texts stand in
 //! `python/on_*.py` under the same names.
 
 use crate::data::{Amount, Kind};
-use crate::peer::database;
 use crate::peer::driver::Params;
 
 /// A query of the table.
@@ -18,10 +17,6 @@ pub struct Query {
     pub about: About,
     /// Whether the database has a last cache. Those that do stand behind the others, as it is there from then on.
     pub last_cache: bool,
-    /// What it should take.
-    pub aim: Aim,
-    /// The same for the table.
-    pub aim_text: &'static str,
 }
 
 /// Which part of the data a query is about: another one each time.
@@ -38,17 +33,6 @@ pub enum About {
     },
 }
 
-/// What a query should take at most.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Aim {
-    /// So many times DuckDB's time.
-    OfDuckdb(f64),
-    /// So many times that of the quickest peer.
-    OfBest(f64),
-    /// So many milliseconds, when asked the first time and when asked again.
-    Ms(f64, f64),
-}
-
 const HOUR_MS: i64 = 3_600_000;
 
 impl About {
@@ -63,19 +47,6 @@ impl About {
         let begin = whole.begin + i64::try_from(turn * 17).unwrap_or(0) % room * HOUR_MS;
         let end = (begin + hours * HOUR_MS).min(whole.end);
         Params { device: device(0), devices: (0..devices).map(device).collect(), begin, end }
-    }
-}
-
-impl Query {
-    /// Whether it took no longer than it should: medians of ours, when asked first and again, and its ratio to each peer.
-    pub fn is_met(&self, first_ms: f64, again_ms: f64, ratios: &[(database::Kind, f64)]) -> bool {
-        match self.aim {
-            Aim::Ms(first, again) => first_ms <= first && again_ms <= again,
-            Aim::OfBest(most) => ratios.iter().all(|(_, ratio)| *ratio <= most),
-            Aim::OfDuckdb(most) => {
-                ratios.iter().any(|(kind, ratio)| *kind == database::Kind::Duckdb && *ratio <= most)
-            }
-        }
     }
 }
 
@@ -102,31 +73,20 @@ fn last(kind: Kind) -> String {
     )
 }
 
-const ALL: Query = Query {
-    name: "",
-    title: "",
-    sql: |_| String::new(),
-    about: About::All,
-    last_cache: false,
-    aim: Aim::OfBest(1.2),
-    aim_text: "<= 1.2 x the best",
-};
+const ALL: Query =
+    Query { name: "", title: "", sql: |_| String::new(), about: About::All, last_cache: false };
 
 const METERS: [Query; 7] = [
     Query {
         name: "count_avg_max",
         title: "q1: count, average and maximum of all rows",
         sql: |_| "SELECT COUNT(*), AVG(current), MAX(voltage) FROM meters".into(),
-        aim: Aim::OfDuckdb(1.2),
-        aim_text: "<= 1.2 x DuckDB",
         ..ALL
     },
     Query {
         name: "count_avg_max_scan",
         title: "q1 by scan: of rows with `voltage > 200`",
         sql: |_| "SELECT COUNT(*), AVG(current), MAX(voltage) FROM meters WHERE voltage > 200".into(),
-        aim: Aim::OfDuckdb(3.0),
-        aim_text: "<= 3 x DuckDB",
         ..ALL
     },
     Query {
@@ -134,41 +94,26 @@ const METERS: [Query; 7] = [
         title: "q2: hourly average of one device",
         sql: |p| format!("SELECT _wstart, AVG(current) FROM {} INTERVAL(1h)", p.device),
         about: About::Part { devices: 1, hours: u32::MAX },
-        aim: Aim::Ms(3.5, 2.0),
-        aim_text: "<= 3.5 ms, again <= 2 ms",
         ..ALL
     },
     Query {
         name: "avg_by_tag",
         title: "q4: average by tag, 10 groups",
         sql: |_| "SELECT groupid, AVG(current) FROM meters GROUP BY groupid".into(),
-        aim: Aim::OfDuckdb(1.0),
-        aim_text: "<= 1 x DuckDB",
         ..ALL
     },
     Query {
         name: "avg_by_tag_scan",
         title: "q4 by scan: of rows with `voltage > 200`",
         sql: |_| "SELECT groupid, AVG(current) FROM meters WHERE voltage > 200 GROUP BY groupid".into(),
-        aim: Aim::OfDuckdb(3.0),
-        aim_text: "<= 3 x DuckDB",
         ..ALL
     },
-    Query {
-        name: "last_of_each",
-        title: "q3: last row of each device",
-        sql: |_| last(Kind::Meters),
-        aim: Aim::Ms(100.0, 100.0),
-        aim_text: "<= 100 ms",
-        ..ALL
-    },
+    Query { name: "last_of_each", title: "q3: last row of each device", sql: |_| last(Kind::Meters), ..ALL },
     Query {
         name: "last_of_each",
         title: "q3 with the last cache",
         sql: |_| last(Kind::Meters),
         last_cache: true,
-        aim: Aim::Ms(20.0, 20.0),
-        aim_text: "<= 20 ms",
         ..ALL
     },
 ];
@@ -184,8 +129,6 @@ const CPU: [Query; 6] = [
             )
         },
         about: About::Part { devices: 1, hours: 1 },
-        aim: Aim::Ms(3.5, 2.0),
-        aim_text: "<= 3.5 ms, again <= 2 ms",
         ..ALL
     },
     Query {

@@ -3,7 +3,7 @@
 use super::{Setup, beside};
 use crate::data::Kind;
 use crate::error::Result;
-use crate::figures::{Line, float, note};
+use crate::figures::{Line, Ratio, float, note};
 use crate::peer::database;
 use crate::peer::driver::Call;
 
@@ -31,8 +31,6 @@ pub(super) async fn run(setup: &mut Setup) -> Result<Vec<Line>> {
         .into(),
         ours: format!("{ours:.2}"),
         reference: format!("DuckDB's zstd Parquet by device and time {parquet:.2}; their own files: {own}"),
-        ratio: format!("{:.2} of the Parquet", ours / parquet),
-        aim: "<= 1",
-        met: ours <= parquet,
+        ratio: Ratio::LowerIsBetter(format!("{:.2} of the Parquet", ours / parquet)),
     }])
 }

@@ -6,12 +6,11 @@ use tokio::time::interval;
 
 use super::{catch_up, check_rows, columns, create_stream, write};
 use crate::error::Result;
-use crate::figures::{Line, Meter};
+use crate::figures::{Line, Meter, Ratio, median};
 use crate::load::Schema;
 use crate::peer::tidemark::{self, DATABASE, Tidemark};
 use crate::workload::Bench;
 
-const AIM: f64 = 1.5;
 const DEVICES: u64 = 50;
 /// Rows of each device.
 const SHORT: u64 = 1_000;
@@ -34,18 +33,22 @@ const fn time_and_voltage(row: u64) -> (u64, u64) {
     ((row + row / 100 * 20) * 1_000, row % 200)
 }
 
-pub(super) async fn run(bench: &Bench) -> Result<Vec<Line>> {
+/// Measures.
+pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let mut lines = Vec::new();
     for window in WINDOWS {
         let long_rows = bench.amount(LONG).next_multiple_of(SHORT);
-        let (short, long) = (measure(bench, window, SHORT).await?, measure(bench, window, long_rows).await?);
+        let (mut short, mut long) = (Vec::new(), Vec::new());
+        for _ in 0..bench.rounds {
+            short.push(measure(bench, window, SHORT).await?);
+            long.push(measure(bench, window, long_rows).await?);
+        }
+        let (short, long) = (median(short), median(long));
         lines.push(Line {
             work: format!("CPU for a new row, {window}"),
             ours: format!("after {} rows: {long:.1} us", long_rows * DEVICES),
             reference: format!("after {} rows: {short:.1} us", SHORT * DEVICES),
-            ratio: format!("{:.2}", long / short),
-            aim: "does not grow",
-            met: long / short < AIM,
+            ratio: Ratio::LowerIsBetter(format!("{:.2}", long / short)),
         });
     }
     Ok(lines)

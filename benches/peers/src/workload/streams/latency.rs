@@ -8,12 +8,11 @@ use tokio::time::interval;
 
 use super::{TARGET, catch_up, columns, create_stream, write};
 use crate::error::{Error, Result};
-use crate::figures::{Latency, Line, count, note, now};
+use crate::figures::{Latency, Line, Ratio, count, note, now};
 use crate::load::Schema;
 use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, create_topic};
 use crate::workload::Bench;
 
-const AIM_MS: f64 = 50.0;
 const DEVICES: u64 = 1_000;
 const PERIOD: Duration = Duration::from_millis(1);
 const WRITES: u64 = 10_000;
@@ -28,14 +27,11 @@ pub(super) async fn run(bench: &Bench) -> Result<Line> {
     }
     let (_, ratio) = Latency::ratio(&ours, &direct);
     let [ours, direct] = [ours, direct].map(|rounds| Latency::median(&rounds));
-    let describe = |latency: Latency| format!("p50 {:.1} ms, p99 {:.1} ms", latency.p50_ms, latency.p99_ms);
     Ok(Line {
         work: "Write to AT_ONCE result at 1,000 rows/s over 1,000 devices".into(),
-        ours: describe(ours),
-        reference: format!("write to delivery without a stream: {}", describe(direct)),
-        ratio: format!("{ratio:.1} of its p99"),
-        aim: "p99 < 50 ms",
-        met: ours.p99_ms < AIM_MS,
+        ours: ours.text(),
+        reference: format!("write to delivery without a stream: {}", direct.text()),
+        ratio: Ratio::LowerIsBetter(format!("{ratio:.1} of its p99")),
     })
 }
 

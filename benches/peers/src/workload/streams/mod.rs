@@ -1,6 +1,6 @@
 //! Streams: a rollup under load, the delay of a result, and the cost of a row after a long history.
 
-mod history;
+pub mod history;
 mod latency;
 mod rollup;
 
@@ -21,10 +21,9 @@ const FIRST_MS: i64 = 1_700_000_040_000;
 const PATIENCE: Duration = Duration::from_secs(300);
 const TARGET: &str = "results";
 
-/// Measures all of them.
+/// Measures the delay and the rollup.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let mut lines = vec![latency::run(bench).await?];
-    lines.extend(history::run(bench).await?);
     lines.extend(rollup::run(bench).await?);
     Ok(lines)
 }

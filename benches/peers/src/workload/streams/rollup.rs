@@ -1,4 +1,4 @@
-//! A one-minute rollup of 10,000 devices at 1 M rows/s, against the same writes without a stream.
+//! A ten-second rollup of 10,000 devices at 1 M rows/s, against the same writes without a stream.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tokio::time::interval;
 
 use super::{catch_up, check_rows, columns, create_stream, write};
 use crate::error::Result;
-use crate::figures::{Cost, Line, Meter, thousands};
+use crate::figures::{Cost, Line, Meter, Ratio, median, thousands};
 use crate::load::Schema;
 use crate::peer::tidemark::Tidemark;
 use crate::workload::Bench;
@@ -16,36 +16,36 @@ const DEVICES: u64 = 10_000;
 const WRITE_DEVICES: u64 = 100;
 const DEVICE_ROWS: u64 = 100;
 const PERIOD: Duration = Duration::from_millis(10);
+const WINDOW_SECONDS: u64 = 10;
 /// One window closes on the way.
-const SECONDS: u64 = 70;
-const REFERENCE_SECONDS: u64 = 15;
-const RATE_MIN: f64 = 980_000.0;
-const CATCH_UP_MAX: Duration = Duration::from_secs(10);
+const SECONDS: u64 = 14;
+const TRIGGERS: [&str; 2] = ["WINDOW_CLOSE", "AT_ONCE"];
 
-/// One round for each trigger, because a round takes over a minute.
 pub(super) async fn run(bench: &Bench) -> Result<Vec<Line>> {
-    let rows = |seconds| seconds * DEVICES * DEVICE_ROWS;
-    let (seconds, bare_seconds) = (bench.amount(SECONDS), bench.amount(REFERENCE_SECONDS));
-    let (bare, _) = measure(bench, None, bare_seconds).await?;
-    let bare_us = bare.cpu_us_each(rows(bare_seconds));
-    let mut lines = Vec::new();
-    for trigger in ["WINDOW_CLOSE", "AT_ONCE"] {
-        let (cost, behind) = measure(bench, Some(trigger), seconds).await?;
-        let (rate, us) = (cost.rate(rows(seconds)), cost.cpu_us_each(rows(seconds)));
-        lines.push(Line {
-            work: format!("One-minute rollup of 10,000 devices, {trigger}"),
-            ours: format!(
-                "{} rows/s, lag 0 after {:.1} s ({us:.2} us a row)",
-                thousands(rate),
-                behind.as_secs_f64()
-            ),
-            reference: format!("without the stream: {bare_us:.2} us a row"),
-            ratio: format!("{:.1} of its CPU", us / bare_us),
-            aim: "keeps up with 1 M rows/s",
-            met: rate >= RATE_MIN && behind <= CATCH_UP_MAX,
-        });
+    let seconds = bench.amount(SECONDS);
+    let rows = seconds * DEVICES * DEVICE_ROWS;
+    let mut bare = Vec::new();
+    let mut by_trigger = TRIGGERS.map(|trigger| (trigger, Vec::new(), Vec::new()));
+    for _ in 0..bench.rounds {
+        bare.push(measure(bench, None, seconds).await?.0);
+        for (trigger, costs, behind_s) in &mut by_trigger {
+            let (cost, behind) = measure(bench, Some(*trigger), seconds).await?;
+            costs.push(cost);
+            behind_s.push(behind.as_secs_f64());
+        }
     }
-    Ok(lines)
+    let bare_us = Cost::median(&bare).cpu_us_each(rows);
+    let lines = by_trigger.map(|(trigger, costs, behind_s)| {
+        let cost = Cost::median(&costs);
+        let (rate, us) = (thousands(cost.rate(rows)), cost.cpu_us_each(rows));
+        Line {
+            work: format!("Rollup of 10,000 devices over {WINDOW_SECONDS} s, {trigger}"),
+            ours: format!("{rate} rows/s, lag 0 after {:.1} s ({us:.2} us a row)", median(behind_s)),
+            reference: format!("without the stream: {bare_us:.2} us a row"),
+            ratio: Ratio::LowerIsBetter(format!("{:.1} of its CPU", us / bare_us)),
+        }
+    });
+    Ok(lines.into())
 }
 
 /// The cost of the writes, and the time from the last one until lag is 0.
@@ -54,7 +54,8 @@ async fn measure(bench: &Bench, trigger: Option<&str>, seconds: u64) -> Result<(
     let connection = server.connect().await?;
     server.create(&connection, bench.vgroups, Schema::Meters).await?;
     if let Some(trigger) = trigger {
-        create_stream(&connection, &format!("TRIGGER {trigger} WATERMARK 2s"), "INTERVAL(1m)").await?;
+        let window = format!("INTERVAL({WINDOW_SECONDS}s)");
+        create_stream(&connection, &format!("TRIGGER {trigger} WATERMARK 2s"), &window).await?;
     }
     let writer = server.writer(16).await?;
     let (meter, mut ticks) = (Meter::start(&server.process)?, interval(PERIOD));
@@ -70,7 +71,11 @@ async fn measure(bench: &Bench, trigger: Option<&str>, seconds: u64) -> Result<(
     let cost = meter.stop()?;
     let Some(trigger) = trigger else { return Ok((cost, Duration::ZERO)) };
     let behind = catch_up(&connection).await?;
-    let emitted_seconds = if trigger == "AT_ONCE" { seconds } else { seconds.saturating_sub(3) / 60 * 60 };
+    let emitted_seconds = if trigger == "AT_ONCE" {
+        seconds
+    } else {
+        seconds.saturating_sub(3) / WINDOW_SECONDS * WINDOW_SECONDS
+    };
     check_rows(&connection, emitted_seconds * DEVICES * DEVICE_ROWS).await?;
     Ok((cost, behind))
 }

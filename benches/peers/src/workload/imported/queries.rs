@@ -1,4 +1,8 @@
-//! The queries of `queries.toml`, as each system is sent them.
+//! The queries of a TOML file, as each system is sent them.
+//!
+//! `sql` runs on every system, and on Tidemark in standard mode. `dialect` replaces it for Tidemark, and `chdb` for chDB.
+//! `$ten_minutes` is each system's expression for the start of a row's ten-minute window. Answers are compared as sets of
+//! rows, so an ORDER BY with a LIMIT must leave no ties.
 
 use model::SqlDialect;
 use serde::Deserialize;
@@ -22,9 +26,9 @@ struct File {
     query: Vec<Query>,
 }
 
-pub fn all() -> Result<Vec<Query>> {
-    let file = toml::from_str::<File>(include_str!("queries.toml"));
-    Ok(file.map_err(|error| Error::Odd(format!("queries.toml: {error}")))?.query)
+pub fn parse(text: &str) -> Result<Vec<Query>> {
+    let file = toml::from_str::<File>(text);
+    Ok(file.map_err(|error| Error::Odd(format!("cannot parse the queries: {error}")))?.query)
 }
 
 impl Query {
