@@ -106,6 +106,7 @@ impl Batch {
     /// Moves the rows into a new batch for writing. This batch becomes empty and its [`Table`] handles stay valid.
     #[must_use]
     pub fn take(&mut self) -> Self {
+        let next_runs = Vec::with_capacity(self.runs.len());
         Self {
             target: Arc::clone(&self.target),
             ids: self.ids.clone(),
@@ -113,7 +114,7 @@ impl Batch {
             columns: self.columns.iter_mut().map(ColumnBuilder::take).collect(),
             tables: Arc::clone(&self.tables),
             next_table: self.next_table,
-            runs: std::mem::take(&mut self.runs),
+            runs: std::mem::replace(&mut self.runs, next_runs),
             merges_repeats: self.merges_repeats,
         }
     }
@@ -124,6 +125,7 @@ impl Batch {
     }
 
     /// Returns the number of rows that have been assigned to a table.
+    #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
         self.runs.last().map_or(0, |(_, end)| *end)
@@ -153,6 +155,7 @@ impl Batch {
     }
 
     /// Assigns the next `rows` rows to `table`.
+    #[inline]
     pub fn rows_of(&mut self, table: Table, rows: usize) {
         let end = self.len() + rows;
         match self.runs.last_mut() {

@@ -14,11 +14,11 @@ use model::{Code, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use proto::names::TableNumbers;
 use proto::v1;
+use proto::write::WriteBlock;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
-use super::join::join;
 use super::routes::{Route, StreamId};
 use super::window::{Next, Request, Window};
 use crate::connection::Connection;
@@ -35,8 +35,10 @@ pub(super) struct Shared {
     pub(super) database: String,
     pub(super) started: Instant,
     pub(super) window: Mutex<Window>,
-    /// Notified when the window changes.
+    /// Notified when the window gains or loses a request, or a stream ends.
     pub(super) changed: Notify,
+    /// Notified when a stream may have a request to send, or has ended. Waking a stream often wakes a thread.
+    pub(super) sendable: Notify,
     /// Notified when a vgroup has a new leader.
     pub(super) leaders_changed: Notify,
 }
@@ -176,6 +178,7 @@ struct OpenStream<'a> {
 impl Drop for OpenStream<'_> {
     fn drop(&mut self) {
         self.shared.window.lock().disconnected(self.id);
+        self.shared.sendable.notify_waiters();
         self.shared.changed.notify_waiters();
     }
 }
@@ -194,7 +197,7 @@ fn requests(shared: Arc<Shared>, stream: StreamId) -> impl Stream<Item = v1::Wri
 }
 
 fn to_wire(database: &str, request: &Request, tables: &mut TableNumbers) -> Result<v1::WriteRequest> {
-    let blocks = join(&request.writes)?;
+    let blocks = request.writes.blocks();
     let to_wire = |block| proto::convert::block_to_wire(VgroupId(request.vgroup), block);
     let mut message = v1::WriteRequest {
         id: request.id,
@@ -202,7 +205,7 @@ fn to_wire(database: &str, request: &Request, tables: &mut TableNumbers) -> Resu
         blocks: blocks.iter().map(to_wire).collect::<Result<_>>()?,
         ..v1::WriteRequest::default()
     };
-    tables.fill(&mut message, &blocks);
+    tables.fill(&mut message, blocks);
     Ok(message)
 }
 
@@ -224,15 +227,20 @@ impl Shared {
     }
 
     fn answered(&self, id: u64, answer: Result<u64>) {
-        self.window.lock().answered(id, answer, self.started.elapsed());
+        let may_have_unsent = {
+            let mut window = self.window.lock();
+            window.answered(id, answer, self.started.elapsed());
+            window.may_have_unsent()
+        };
+        if may_have_unsent {
+            self.sendable.notify_waiters();
+        }
         self.changed.notify_waiters();
     }
 
     async fn next_request(&self, stream: StreamId) -> Option<Request> {
         loop {
-            let changed = self.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
+            let sendable = self.sendable.notified();
             let next = {
                 let mut window = self.window.lock();
                 if !window.routes.is_open(stream) {
@@ -244,10 +252,19 @@ impl Shared {
                 Next::Send(request) => return Some(request),
                 Next::Wait(Some(until)) => {
                     // Either way the window is looked at again.
-                    let _ = tokio::time::timeout_at(self.started + until, changed).await;
+                    let _ = tokio::time::timeout_at(self.started + until, sendable).await;
                 }
-                Next::Wait(None) => changed.await,
+                Next::Wait(None) => sendable.await,
             }
+        }
+    }
+
+    /// Adds a write to the window.
+    pub(super) fn push(&self, write: WriteBlock, vgroup: VgroupId) {
+        let is_news = self.window.lock().push(write, vgroup.0);
+        if is_news {
+            self.changed.notify_waiters();
+            self.sendable.notify_waiters();
         }
     }
 
@@ -266,9 +283,8 @@ impl Shared {
     /// What `look` finds in the window, now or after a change.
     pub(super) async fn wait_until<T>(&self, look: impl Fn(&mut Window) -> Option<T>) -> T {
         loop {
+            // From its creation on, this misses no `notify_waiters`.
             let changed = self.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
             if let Some(found) = look(&mut self.window.lock()) {
                 return found;
             }

@@ -1,91 +1,152 @@
 //! Small writes that go up in one request: rows with the same columns lie in one block, as if one batch had brought them.
+//!
+//! A write's values are copied as it arrives. They are still in the cache then, and the thread that allocated them frees them.
 
-use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use arrow_array::{Array, ArrayRef};
-use model::{Error, Result};
-use proto::write::{TableRun, WriteBlock};
+use model::ColumnId;
+use proto::write::{NameKey, TableRun, WriteBlock};
 
+use super::growing::GrowingColumn;
 use super::split::ticks;
 
-/// The blocks of `writes`, which are for one vgroup, in their order: later rows win over earlier ones.
-pub(super) fn join(writes: &[WriteBlock]) -> Result<Cow<'_, [WriteBlock]>> {
-    if let [_only] = writes {
-        return Ok(Cow::Borrowed(writes));
-    }
-    let mut joined = Vec::new();
-    let mut rest = writes;
-    while let Some(first) = rest.first() {
-        let mut block = Joined::new(first);
-        let alike = 1 + rest.iter().skip(1).take_while(|write| block.takes(write)).count();
-        let (together, others) = rest.split_at(alike);
-        joined.push(block.finish(together)?);
-        rest = others;
-    }
-    Ok(Cow::Owned(joined))
+/// A write of more bytes, or of more tables, keeps its own block. Joining would cost more than the block does.
+const JOINED_BYTES_MAX: usize = 16 << 10;
+const JOINED_RUNS_MAX: usize = 64;
+
+/// Writes for one vgroup, in their order: later rows win over earlier ones.
+#[derive(Debug, Default)]
+pub(super) struct Joined {
+    /// A table has one run in each.
+    blocks: Vec<WriteBlock>,
+    /// For each write, its block and the row behind its last.
+    places: Vec<(usize, u32)>,
+    /// Whether the last block may take more writes.
+    is_open: bool,
+    /// The time of the last row.
+    last_tick: Option<i64>,
+    /// Those of the last block, once a second write has tried to join it.
+    tables: HashSet<NameKey>,
+    /// Unless empty, the values of the last block, whose own arrays are outdated.
+    growing: Vec<GrowingColumn>,
+    /// How much room the first block that grows starts with. Reallocating would copy its values twice more.
+    expected_bytes: usize,
 }
 
-/// A block in the making. A table has one run in it.
-struct Joined<'a> {
-    last: &'a WriteBlock,
-    runs: Vec<TableRun>,
-    /// Whose rows are here; only known once a second write came.
-    tables: HashSet<&'a str>,
-}
-
-impl<'a> Joined<'a> {
-    fn new(first: &'a WriteBlock) -> Self {
-        Self { last: first, runs: first.runs.clone(), tables: HashSet::new() }
+impl Joined {
+    /// For writes that will probably have `expected_bytes` in all.
+    pub(super) fn expecting(expected_bytes: usize) -> Self {
+        Self { expected_bytes, ..Self::default() }
     }
 
-    /// Takes a write's runs in where it has a place here.
-    fn takes(&mut self, next: &'a WriteBlock) -> bool {
-        let columns = |block: &'a WriteBlock| block.columns.iter().map(|(id, _)| id);
-        if self.last.stable != next.stable || !columns(self.last).eq(columns(next)) {
+    /// The number of writes.
+    pub(super) fn len(&self) -> usize {
+        self.places.len()
+    }
+
+    /// Adds a write whose rows have `bytes`.
+    pub(super) fn push(&mut self, write: WriteBlock, bytes: usize) {
+        let is_small = bytes <= JOINED_BYTES_MAX && write.runs.len() <= JOINED_RUNS_MAX;
+        let last_tick = times(&write).and_then(|times| times.last().copied());
+        if !(is_small && self.is_open && self.append(&write, bytes)) {
+            self.finish();
+            self.places.push((self.blocks.len(), rows(&write)));
+            self.blocks.push(write);
+            self.is_open = is_small;
+        }
+        self.last_tick = last_tick;
+    }
+
+    /// Copies a write into the last block, if it has a place there.
+    fn append(&mut self, write: &WriteBlock, bytes: usize) -> bool {
+        let (Some(block), Some(&(at, before))) = (self.blocks.last_mut(), self.places.last()) else {
+            return false;
+        };
+        if block.stable != write.stable || !types(block).eq(types(write)) {
             return false;
         }
-        if self.tables.is_empty() {
-            self.tables.extend(self.last.runs.iter().map(|run| run.table.name.as_str()));
+        let key = |run: &TableRun| NameKey(Arc::clone(&run.table));
+        // A device that writes row by row goes on with its run.
+        let goes_on = matches!((&write.runs[..], block.runs.last()), ([only], Some(last)) if only.table == last.table)
+            && self.last_tick.is_some()
+            && self.last_tick < times(write).and_then(|times| times.first().copied());
+        if !goes_on {
+            if self.tables.is_empty() {
+                self.tables.extend(block.runs.iter().map(key));
+            }
+            // After a repeat the block is finished, and the set is cleared.
+            if !write.runs.iter().all(|run| self.tables.insert(key(run))) {
+                return false;
+            }
         }
-        let before = self.runs.last().map_or(0, |run| run.end);
-        if self.goes_on_with(next) {
-            self.runs.pop();
-        } else if next.runs.iter().any(|run| self.tables.contains(run.table.name.as_str())) {
-            return false;
+        if self.growing.is_empty() {
+            let writes = (std::mem::take(&mut self.expected_bytes) / bytes.max(1)).max(8);
+            let rows = block.rows() + write.rows() * writes;
+            let growing: Option<Vec<_>> =
+                block.columns.iter().map(|(_, values)| GrowingColumn::new(values.as_ref(), rows)).collect();
+            let Some(growing) = growing else { return false };
+            self.growing = growing;
         }
-        self.tables.extend(next.runs.iter().map(|run| run.table.name.as_str()));
-        let run =
-            |run: &TableRun| TableRun { table: Arc::clone(&run.table), end: before.saturating_add(run.end) };
-        self.runs.extend(next.runs.iter().map(run));
-        self.last = next;
+        for (column, (_, values)) in self.growing.iter_mut().zip(&write.columns) {
+            column.append(values.as_ref());
+        }
+        if goes_on {
+            block.runs.pop();
+        }
+        let moved = |run: &TableRun| TableRun { table: Arc::clone(&run.table), end: before + run.end };
+        block.runs.extend(write.runs.iter().map(moved));
+        self.places.push((at, before + rows(write)));
         true
     }
 
-    /// Whether a write holds later rows of the table that the last one ends with, and nothing else: a device that writes
-    /// row by row.
-    fn goes_on_with(&self, next: &WriteBlock) -> bool {
-        let ([only], Some(last)) = (&next.runs[..], self.runs.last()) else { return false };
-        let ends = times(self.last).and_then(|times| times.last());
-        let begins = times(next).and_then(|times| times.first());
-        only.table == last.table && ends.is_some() && ends < begins
+    /// Completes the last block. To be called between [`Self::push`] and reading.
+    pub(super) fn finish(&mut self) {
+        self.tables.clear();
+        let columns = self.blocks.last_mut().into_iter().flat_map(|block| &mut block.columns);
+        for ((_, values), grown) in columns.zip(self.growing.drain(..)) {
+            *values = grown.finish();
+        }
     }
 
-    fn finish(self, writes: &[WriteBlock]) -> Result<WriteBlock> {
-        let [first, others @ ..] = writes else { return Err(Error::internal("a request without writes")) };
-        if others.is_empty() {
-            return Ok(first.clone());
-        }
-        let column = |(at, (id, _)): (usize, &(_, ArrayRef))| {
-            let pieces = writes.iter().filter_map(|write| Some(write.columns.get(at)?.1.as_ref()));
-            let pieces: Vec<&dyn Array> = pieces.collect();
-            let joined = arrow_select::concat::concat(&pieces);
-            Ok((*id, joined.map_err(|e| Error::internal("cannot concatenate writes").caused_by(e))?))
-        };
-        let columns = first.columns.iter().enumerate().map(column).collect::<Result<_>>()?;
-        Ok(WriteBlock { stable: first.stable, columns, runs: self.runs })
+    /// The rows of all writes.
+    pub(super) fn blocks(&self) -> &[WriteBlock] {
+        &self.blocks
     }
+
+    /// The write at `index` alone.
+    pub(super) fn only(&self, index: usize) -> Self {
+        let mut only = Self::default();
+        if let Some(write) = self.write(index) {
+            only.push(write, usize::MAX);
+        }
+        only
+    }
+
+    fn write(&self, index: usize) -> Option<WriteBlock> {
+        let &(at, end) = self.places.get(index)?;
+        let before = index.checked_sub(1).and_then(|index| self.places.get(index));
+        let start = before.filter(|(block, _)| *block == at).map_or(0, |(_, end)| *end);
+        let block = self.blocks.get(at)?;
+        let mut runs = Vec::new();
+        for run in block.runs.iter().skip_while(|run| run.end <= start) {
+            runs.push(TableRun { table: Arc::clone(&run.table), end: run.end.min(end) - start });
+            if run.end >= end {
+                break;
+            }
+        }
+        let columns = block.columns.iter();
+        let columns = columns.map(|(id, values)| (*id, values.slice(start as usize, (end - start) as usize)));
+        Some(WriteBlock { stable: block.stable, columns: columns.collect(), runs })
+    }
+}
+
+fn rows(block: &WriteBlock) -> u32 {
+    u32::try_from(block.rows()).unwrap_or(u32::MAX)
+}
+
+fn types(block: &WriteBlock) -> impl Iterator<Item = (ColumnId, &arrow_schema::DataType)> {
+    block.columns.iter().map(|(id, values)| (*id, values.data_type()))
 }
 
 fn times(block: &WriteBlock) -> Option<&[i64]> {
@@ -94,8 +155,12 @@ fn times(block: &WriteBlock) -> Option<&[i64]> {
 
 #[cfg(test)]
 mod tests {
-    use arrow_array::{Int32Array, TimestampMillisecondArray};
-    use model::{ColumnId, TableUid};
+    use arrow_array::{
+        ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Int32Array, Int64Array, StringArray,
+        TimestampMillisecondArray,
+    };
+    use model::TableUid;
+    use proptest::prelude::*;
     use proto::write::TableName;
 
     use super::*;
@@ -115,6 +180,13 @@ mod tests {
             end: u32::try_from(at + 1).unwrap(),
         };
         WriteBlock { stable: Some(TableUid(9)), columns, runs: rows.iter().enumerate().map(run).collect() }
+    }
+
+    fn join(writes: &[WriteBlock]) -> Joined {
+        let mut joined = Joined::default();
+        writes.iter().for_each(|write| joined.push(write.clone(), 1));
+        joined.finish();
+        joined
     }
 
     /// Of each block the runs and the times.
@@ -138,7 +210,7 @@ mod tests {
             write(2, &[("c", 1), ("d", 1)]),
             write(2, &[("d", 9)]),
         ];
-        assert_eq!(shown(&join(&writes).unwrap()), [("a:1 b:3 c:4 d:6".to_owned(), vec![5, 1, 2, 1, 1, 9])]);
+        assert_eq!(shown(join(&writes).blocks()), [("a:1 b:3 c:4 d:6".to_owned(), vec![5, 1, 2, 1, 1, 9])]);
     }
 
     #[test]
@@ -150,9 +222,73 @@ mod tests {
             write(2, &[("a", 6)]),
             write(3, &[("c", 1)]),
         ];
-        let blocks = join(&writes).unwrap();
+        let joined = join(&writes);
+        let blocks = joined.blocks();
         let expected = [("a:1", vec![5]), ("a:1 b:2", vec![5, 1]), ("a:1", vec![6]), ("c:1", vec![1])];
-        assert_eq!(shown(&blocks), expected.map(|(runs, times)| (runs.to_owned(), times)));
+        assert_eq!(shown(blocks), expected.map(|(runs, times)| (runs.to_owned(), times)));
         assert_eq!(blocks[3].columns[1].0, ColumnId(3));
+    }
+
+    #[test]
+    fn a_column_of_another_type_starts_a_block() {
+        let mut wider = write(2, &[("b", 1)]);
+        wider.columns[1].1 = Arc::new(Int64Array::from(vec![1]));
+        assert_eq!(join(&[write(2, &[("a", 1)]), wider]).blocks().len(), 2);
+    }
+
+    /// One row for each table, with columns of every layout. Some values are NULL.
+    fn varied(tables: &[u8], time: i64) -> WriteBlock {
+        let names = Vec::from_iter(tables.iter().map(u8::to_string));
+        let mut block = write(2, &Vec::from_iter(names.iter().map(|name| (name.as_str(), time))));
+        let values =
+            || tables.iter().map(|table| Some(i64::from(*table) + time).filter(|value| value % 3 != 0));
+        let texts = || values().map(|value| value.map(|value| value.to_string()));
+        let decimals = Decimal128Array::from_iter(values().map(|value| value.map(i128::from)));
+        let columns: [ArrayRef; 4] = [
+            Arc::new(BooleanArray::from_iter(values().map(|value| value.map(|value| value % 2 == 0)))),
+            Arc::new(StringArray::from_iter(texts())),
+            Arc::new(BinaryArray::from_iter(texts())),
+            Arc::new(decimals.with_precision_and_scale(9, 2).unwrap()),
+        ];
+        block.columns.extend((3..).map(ColumnId).zip(columns));
+        block
+    }
+
+    proptest! {
+        #[test]
+        fn every_write_is_found_again_and_blocks_are_valid(
+            writes in prop::collection::vec(
+                (prop::collection::btree_set(0_u8..8, 1..3), 0_i64..9, 0_u8..8),
+                1..30,
+            ),
+        ) {
+            let mut joined = Joined::expecting(20);
+            let mut given = Vec::new();
+            for (tables, time, event) in writes {
+                let write = varied(&Vec::from_iter(tables), time);
+                joined.push(write.clone(), if event == 0 { JOINED_BYTES_MAX + 1 } else { 1 });
+                given.push(write);
+                // Sent, and then open again because the stream broke.
+                if event == 1 {
+                    joined.finish();
+                }
+            }
+            joined.finish();
+            prop_assert_eq!(joined.len(), given.len());
+            for (index, write) in given.iter().enumerate() {
+                let only = joined.only(index);
+                prop_assert_eq!(&only.blocks()[0].runs, &write.runs);
+                prop_assert_eq!(&only.blocks()[0].columns, &write.columns);
+            }
+            for block in joined.blocks() {
+                let (mut start, mut tables) = (0, HashSet::new());
+                for run in &block.runs {
+                    prop_assert!(tables.insert(run.table.name.as_str()), "a table has one run");
+                    prop_assert!(times(block).unwrap()[start..run.end as usize].is_sorted_by(|a, b| a < b));
+                    start = run.end as usize;
+                }
+                prop_assert_eq!(start, block.rows());
+            }
+        }
     }
 }

@@ -3,6 +3,7 @@
 mod batch;
 mod column;
 mod driver;
+mod growing;
 mod join;
 mod routes;
 mod split;
@@ -148,6 +149,7 @@ impl Connection {
                     jitter_seed,
                 )),
                 changed: Notify::new(),
+                sendable: Notify::new(),
                 leaders_changed: Notify::new(),
             };
             leaders.into_iter().for_each(|leader| shared.learn(leader));
@@ -214,9 +216,8 @@ impl Writer {
         };
         for (vgroup, write) in writes {
             self.shared.room().await?;
-            self.shared.window.lock().push(write, vgroup.0);
+            self.shared.push(write, vgroup);
             self.start_driver();
-            self.shared.changed.notify_waiters();
         }
         Ok(())
     }

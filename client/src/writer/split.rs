@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
@@ -20,6 +21,8 @@ use super::target::Target;
 
 /// A request grows to about this many bytes.
 const REQUEST_BYTES: usize = 16 << 20;
+/// A counting sort visits every place between a batch's first and last table. It is used up to so many for each run.
+const PLACES_PER_RUN_MAX: usize = 16;
 
 /// The writes that `batch` becomes, each for one vgroup.
 pub(super) fn split(target: &Target, batch: &Finished) -> Result<Vec<(VgroupId, WriteBlock)>> {
@@ -43,13 +46,16 @@ pub(super) fn split(target: &Target, batch: &Finished) -> Result<Vec<(VgroupId, 
         return Ok(vec![(*vgroup, WriteBlock { stable: target.stable, columns: columns.clone(), runs })]);
     }
     let mut writes = Vec::new();
-    for (vgroup, pieces) in target.vgroups.iter().zip(by_vgroup(target, tables, runs)?) {
-        let ordered = ordered(pieces, &order);
+    let by_vgroup = match dense_places(runs) {
+        Some(places) => counting_sort(target, tables, runs, places, &order)?,
+        None => by_vgroup(target, tables, runs)?.into_iter().map(|pieces| ordered(pieces, &order)).collect(),
+    };
+    for (vgroup, ordered) in target.vgroups.iter().zip(by_vgroup) {
         for part in cut(&ordered, &limit) {
-            let run = |(table, end): (Table, u32)| {
-                Ok(TableRun { table: Arc::clone(&tables.get(table)?.name), end })
-            };
-            let runs = part.runs.into_iter().map(run).collect::<Result<_>>()?;
+            let mut runs = Vec::with_capacity(part.runs.len());
+            for (table, end) in part.runs {
+                runs.push(TableRun { table: Arc::clone(&tables.get(table)?.name), end });
+            }
             let columns = pick(columns, part.rows, &ordered.repeats)?;
             writes.push((*vgroup, WriteBlock { stable: target.stable, columns, runs }));
         }
@@ -66,6 +72,7 @@ struct Piece {
 }
 
 /// Rows of one vgroup, by their numbers in the batch: one run a table, each ascending.
+#[derive(Default)]
 struct Ordered {
     rows: Vec<u32>,
     /// Table, and first row that is not its.
@@ -114,46 +121,109 @@ fn by_vgroup(target: &Target, tables: &Tables, runs: &[(Table, usize)]) -> Resul
     Ok(slots)
 }
 
-/// Sorts by table. The sort is stable, because the last row of a key wins.
-fn by_table(mut pieces: Vec<Piece>) -> Vec<Piece> {
-    let places = pieces.iter().map(|piece| piece.table.place as usize + 1).max().unwrap_or(0);
-    if places > pieces.len() / 2 {
-        pieces.sort_by_key(|piece| piece.table);
-        return pieces;
+fn ordered(mut pieces: Vec<Piece>, order: &Order<'_>) -> Ordered {
+    // Stable, because the last row of a key wins.
+    pieces.sort_by_key(|piece| piece.table);
+    let mut ordered = Ordered::default();
+    ordered.rows.reserve(pieces.iter().map(|piece| (piece.end - piece.start) as usize).sum());
+    for of_table in pieces.chunk_by(|a, b| a.table == b.table) {
+        let Some(first) = of_table.first() else { continue };
+        of_table.iter().for_each(|piece| ordered.rows.extend(piece.start..piece.end));
+        ordered.end_run(first.table, order);
     }
-    // Rows in time order make a piece each, and a counting sort moves each only once.
-    let (mut next, mut total) = (vec![0; places], 0);
-    for piece in &pieces {
-        next[piece.table.place as usize] += 1;
-    }
-    for slot in &mut next {
-        total += std::mem::replace(slot, total);
-    }
-    let mut sorted = pieces.clone();
-    for piece in pieces {
-        let slot = &mut next[piece.table.place as usize];
-        sorted[*slot] = piece;
-        *slot += 1;
-    }
-    sorted
+    ordered
 }
 
-fn ordered(pieces: Vec<Piece>, order: &Order<'_>) -> Ordered {
-    let pieces = by_table(pieces);
-    let mut rows = Vec::with_capacity(pieces.iter().map(|piece| (piece.end - piece.start) as usize).sum());
-    let mut runs = Vec::new();
-    let mut repeats = Repeats::new();
-    for of_table in pieces.chunk_by(|a, b| a.table == b.table) {
-        let first = rows.len();
-        rows.extend(of_table.iter().flat_map(|piece| piece.start..piece.end));
-        if !order.ascends(rows.get(first..).unwrap_or_default()) {
-            let mut unordered = rows.split_off(first);
-            order.sort(&mut unordered, &mut repeats);
-            rows.append(&mut unordered);
+impl Ordered {
+    /// Makes the rows behind the last run the run of `table`, and sorts them.
+    fn end_run(&mut self, table: Table, order: &Order<'_>) {
+        let first = self.runs.last().map_or(0, |(_, end)| *end);
+        if !order.ascends(self.rows.get(first..).unwrap_or_default()) {
+            let mut unordered = self.rows.split_off(first);
+            order.sort(&mut unordered, &mut self.repeats);
+            self.rows.append(&mut unordered);
         }
-        runs.extend(of_table.first().map(|piece| (piece.table, rows.len())));
+        self.runs.push((table, self.rows.len()));
     }
-    Ordered { rows, runs, repeats }
+
+    /// The same runs, each sorted.
+    fn sorted(&self, order: &Order<'_>) -> Self {
+        let (mut sorted, mut start) = (Self::default(), 0);
+        sorted.rows.reserve(self.rows.len());
+        for (table, end) in &self.runs {
+            sorted.rows.extend_from_slice(self.rows.get(start..*end).unwrap_or_default());
+            sorted.end_run(*table, order);
+            start = *end;
+        }
+        sorted
+    }
+}
+
+/// The places from the first to the last table of `runs`, unless they are many more than the runs.
+fn dense_places(runs: &[(Table, usize)]) -> Option<RangeInclusive<u32>> {
+    let places = runs.iter().map(|(table, _)| table.place);
+    let (first, last) =
+        places.fold((u32::MAX, 0), |(first, last), place| (first.min(place), last.max(place)));
+    ((last.checked_sub(first)? as usize) < runs.len().saturating_mul(PLACES_PER_RUN_MAX))
+        .then_some(first..=last)
+}
+
+/// The state of one table in a counting sort.
+#[derive(Clone, Copy)]
+struct Counter {
+    /// First the number of its rows, then the position of the next one in its vgroup.
+    next: u32,
+    vgroup_index: u32,
+    last_tick: i64,
+}
+
+/// The rows of each vgroup. Rows in time order make a run each, and this moves each only once. `places` has all tables of
+/// `runs`, which cover the rows of `order`.
+fn counting_sort(
+    target: &Target,
+    tables: &Tables,
+    runs: &[(Table, usize)],
+    places: RangeInclusive<u32>,
+    order: &Order<'_>,
+) -> Result<Vec<Ordered>> {
+    let first = *places.start();
+    let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+    let unused = Counter { next: 0, vgroup_index: 0, last_tick: i64::MIN };
+    let mut counters = vec![unused; (places.end() - first) as usize + 1];
+    let mut start = 0_usize;
+    for (table, end) in runs {
+        tables.get(*table)?;
+        counters[(table.place - first) as usize].next += narrow(end - start);
+        start = *end;
+    }
+
+    let mut vgroups = Vec::from_iter(target.vgroups.iter().map(|_| Ordered::default()));
+    for (counter, place) in counters.iter_mut().zip(places).filter(|(counter, _)| counter.next > 0) {
+        let table = tables.handle(place);
+        let index = tables.get(table)?.vgroup_index;
+        let runs = &mut vgroups.get_mut(index).ok_or_else(no_vgroup)?.runs;
+        let start = runs.last().map_or(0, |(_, end)| *end);
+        runs.push((table, start + counter.next as usize));
+        (counter.next, counter.vgroup_index) = (narrow(start), narrow(index));
+    }
+    for vgroup in &mut vgroups {
+        vgroup.rows = vec![0; vgroup.runs.last().map_or(0, |(_, end)| *end)];
+    }
+
+    let (mut row, mut ascends) = (0_usize, true);
+    for (table, end) in runs {
+        let counter = &mut counters[(table.place - first) as usize];
+        let rows = &mut vgroups[counter.vgroup_index as usize].rows;
+        let (mut next, mut last_tick) = (counter.next, counter.last_tick);
+        while row < *end {
+            let tick = order.ticks[row];
+            ascends &= last_tick < tick;
+            rows[next as usize] = narrow(row);
+            (row, next, last_tick) = (row + 1, next + 1, tick);
+        }
+        (counter.next, counter.last_tick) = (next, last_tick);
+    }
+    Ok(if ascends { vgroups } else { vgroups.iter().map(|vgroup| vgroup.sorted(order)).collect() })
 }
 
 /// The values of a composite key.
@@ -243,7 +313,7 @@ fn cut<'a>(ordered: &'a Ordered, limit: &RequestLimit<'_>) -> Vec<Part<'a>> {
     let mut rows_max = fitting(0);
     let mut parts = Vec::new();
     let (mut first, mut at) = (0, 0);
-    let mut runs = Vec::new();
+    let mut runs = Vec::with_capacity(ordered.runs.len());
     let part = |first: usize, end: usize, runs| Part {
         rows: ordered.rows.get(first..end).unwrap_or_default(),
         runs,

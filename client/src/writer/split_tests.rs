@@ -79,12 +79,19 @@ proptest! {
     #[test]
     fn any_order_of_rows_becomes_ordered_writes(
         rows in prop::collection::vec((0_u8..6, -20_i64..20, any::<i32>()), 0..200),
+        is_in_time_order in any::<bool>(),
+        // With many tables that get no rows, the sort is not a counting sort.
+        idle_tables in prop::sample::select(vec![0, 3, 500]),
     ) {
         let target = target(9);
         let mut batch = batch(&target);
+        batch.table("d0").unwrap();
+        for idle in 0..idle_tables {
+            batch.table(&format!("idle{idle}")).unwrap();
+        }
         let mut expected: BTreeMap<String, BTreeMap<i64, i32>> = BTreeMap::new();
-        for (table, ts, value) in rows {
-            let name = format!("d{table}");
+        for (row, (table, ts, value)) in (0..).zip(rows) {
+            let (name, ts) = (format!("d{table}"), if is_in_time_order { row } else { ts });
             let table = batch.table(&name).unwrap();
             batch.push(table, &[Value::Timestamp(ts), Value::Int(value.into())]).unwrap();
             expected.entry(name).or_default().insert(ts, value);

@@ -40,9 +40,15 @@ pub(super) struct NamedTable {
 }
 
 impl Tables {
+    #[inline]
     pub(super) fn get(&self, table: Table) -> Result<&NamedTable> {
         let found = self.at(table.place).filter(|_| table.batch == self.batch);
         found.ok_or_else(|| Error::with(Code::InvalidParameters, "the table handle belongs to another batch"))
+    }
+
+    /// This batch's handle for a place.
+    pub(super) fn handle(&self, place: u32) -> Table {
+        Table { place, batch: self.batch }
     }
 
     /// The table at a place.

@@ -16,13 +16,16 @@ use model::{Error, Result, Retry, VgroupId, VgroupOutcomes};
 use proto::size::rows_bytes;
 use proto::write::WriteBlock;
 
+use super::join::Joined;
 use super::routes::{Route, Routes, StreamId};
 use crate::retry::{RetryPolicy, cost};
 
 /// While so many requests for a vgroup are unanswered, small writes for it wait and share the next.
 const REQUESTS_IN_FLIGHT: usize = 2;
-/// Writes share a request up to about this many bytes. One that has them waits for no answer.
-const SHARED_BYTES: usize = 64 << 10;
+/// Writes share a request up to about this many bytes. A request that has them waits for no answer.
+const SHARED_BYTES: usize = 256 << 10;
+/// Nor does one with a write of this many bytes.
+const LARGE_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -38,15 +41,17 @@ pub(super) struct Request {
     /// Another each time it is sent: an answer to an earlier attempt says nothing about this one.
     pub(super) id: u64,
     pub(super) vgroup: u32,
-    pub(super) writes: Arc<Vec<WriteBlock>>,
+    pub(super) writes: Arc<Joined>,
 }
 
 /// Writes that share a request.
 #[derive(Debug)]
 struct Entry {
     vgroup: u32,
-    writes: Arc<Vec<WriteBlock>>,
+    writes: Arc<Joined>,
     bytes: usize,
+    /// It takes no more writes, so it has no reason to wait.
+    is_full: bool,
     state: State,
     /// Refused together, they go one by one, so that only those fail which are to blame: the place of the next.
     one_by_one: Option<usize>,
@@ -106,11 +111,14 @@ pub(super) struct Window {
 }
 
 impl Entry {
-    fn new(vgroup: u32, write: WriteBlock) -> Self {
+    fn new(vgroup: u32, write: WriteBlock, expected_bytes: usize) -> Self {
+        let (bytes, mut writes) = (bytes(&write), Joined::expecting(expected_bytes));
+        writes.push(write, bytes);
         Self {
             vgroup,
-            bytes: bytes(&write),
-            writes: Arc::new(vec![write]),
+            writes: Arc::new(writes),
+            bytes,
+            is_full: bytes >= LARGE_BYTES,
             state: State::Unsent,
             one_by_one: None,
             counted: 0,
@@ -119,19 +127,29 @@ impl Entry {
         }
     }
 
-    /// Whether writes may still join it.
-    fn is_open(&self) -> bool {
+    /// Adds a write, or returns it if writes may not join any more.
+    fn join(&mut self, write: WriteBlock) -> Option<WriteBlock> {
         let is_new = self.state == State::Unsent && self.refusals == 0 && self.counted == 0;
-        is_new && self.one_by_one.is_none() && self.bytes < SHARED_BYTES
+        let is_open = is_new && self.one_by_one.is_none() && !self.is_full;
+        let Some(writes) = Arc::get_mut(&mut self.writes).filter(|_| is_open) else { return Some(write) };
+        let bytes = bytes(&write);
+        writes.push(write, bytes);
+        self.bytes = self.bytes.saturating_add(bytes);
+        self.is_full = bytes >= LARGE_BYTES || self.bytes >= SHARED_BYTES;
+        None
     }
 
     fn is_sent(&self) -> bool {
         matches!(self.state, State::Sent(_))
     }
 
-    fn request(&self, id: u64) -> Request {
+    fn request(&mut self, id: u64) -> Request {
+        // If an earlier request still holds them, they are finished and nothing has joined since.
+        if let Some(writes) = Arc::get_mut(&mut self.writes) {
+            writes.finish();
+        }
         let writes = match self.one_by_one {
-            Some(at) => Arc::new(self.writes.get(at).cloned().into_iter().collect()),
+            Some(at) => Arc::new(self.writes.only(at)),
             None => Arc::clone(&self.writes),
         };
         Request { id, vgroup: self.vgroup, writes }
@@ -194,20 +212,27 @@ impl Window {
         self.outcomes.has_failed()
     }
 
-    /// Takes a write in; the caller has looked for room.
-    pub(super) fn push(&mut self, write: WriteBlock, vgroup: u32) {
+    /// Takes a write in; the caller has looked for room. Returns whether there may be a request to send that there was not
+    /// before.
+    pub(super) fn push(&mut self, mut write: WriteBlock, vgroup: u32) -> bool {
         self.writes += 1;
         let newest = self.newest.get(&vgroup).and_then(|number| self.place(*number));
-        match newest.and_then(|at| self.entries.get_mut(at)).filter(|entry| entry.is_open()) {
-            Some(open) => {
-                open.bytes = open.bytes.saturating_add(bytes(&write));
-                Arc::make_mut(&mut open.writes).push(write);
-            }
-            None => {
-                self.newest.insert(vgroup, self.first + self.entries.len() as u64);
-                self.entries.push_back(Entry::new(vgroup, write));
+        let mut expected_bytes = 0;
+        if let Some(entry) = newest.and_then(|at| self.entries.get_mut(at)) {
+            expected_bytes = entry.bytes.min(SHARED_BYTES);
+            match entry.join(write) {
+                Some(refused) => write = refused,
+                None => return entry.is_full,
             }
         }
+        self.newest.insert(vgroup, self.first + self.entries.len() as u64);
+        self.entries.push_back(Entry::new(vgroup, write, expected_bytes));
+        true
+    }
+
+    /// False only if every write is sent.
+    pub(super) fn may_have_unsent(&self) -> bool {
+        self.unsent_from < self.first + self.entries.len() as u64
     }
 
     /// Whether some write can only be sent through the connection's node.
@@ -240,7 +265,7 @@ impl Window {
                     held.insert(entry.vgroup);
                     until = until.into_iter().chain([entry.not_before]).min();
                 }
-                State::Unsent if in_flight.requests >= REQUESTS_IN_FLIGHT && entry.bytes < SHARED_BYTES => {
+                State::Unsent if in_flight.requests >= REQUESTS_IN_FLIGHT && !entry.is_full => {
                     held.insert(entry.vgroup);
                 }
                 State::Unsent => {
@@ -353,7 +378,7 @@ mod tests {
     const NOW: Duration = Duration::ZERO;
     const LATER: Duration = Duration::from_millis(50);
     /// Rows of a write that shares its request with nobody.
-    const LARGE: usize = SHARED_BYTES / size_of::<i64>();
+    const LARGE: usize = LARGE_BYTES / size_of::<i64>();
 
     fn window(room: usize) -> Window {
         let mut window = Window::new(room, RetryPolicy { attempts: 3, ..RetryPolicy::default() }, 1);
@@ -377,7 +402,9 @@ mod tests {
     }
 
     fn push(window: &mut Window, rows: usize, vgroups: &[u32]) {
-        vgroups.iter().for_each(|vgroup| window.push(write(rows), *vgroup));
+        for vgroup in vgroups {
+            window.push(write(rows), *vgroup);
+        }
     }
 
     /// What goes up now: id, vgroup and writes of each request.
@@ -451,8 +478,8 @@ mod tests {
         assert_eq!(sent(&mut window, NOW), [(3, 3, 2)], "another vgroup does not wait");
         window.answered(1, Ok(1), NOW);
         assert_eq!(sent(&mut window, NOW), [(4, 2, 3)]);
-        push(&mut window, LARGE / 2, &[2, 2, 2]);
-        assert_eq!(sent(&mut window, NOW), [(5, 2, 2)], "enough of them wait for nothing");
+        push(&mut window, LARGE / 2, &[2; 9]);
+        assert_eq!(sent(&mut window, NOW), [(5, 2, 8)], "enough of them wait for nothing");
         window.answered(4, Ok(3), NOW);
         window.answered(2, Ok(1), NOW);
         assert_eq!(sent(&mut window, NOW), [(6, 2, 1)]);
@@ -461,6 +488,19 @@ mod tests {
         }
         assert!(window.is_empty());
         assert_eq!(window.take_result().unwrap(), 10);
+    }
+
+    #[test]
+    fn streams_are_woken_only_for_a_new_or_full_request() {
+        let mut window = window(100);
+        let news = [(); 9].map(|()| window.push(write(LARGE / 2), 2));
+        assert_eq!(news, [true, false, false, false, false, false, false, true, true]);
+        assert!(window.may_have_unsent());
+        assert_eq!(sent(&mut window, NOW), [(1, 2, 8), (2, 2, 1)]);
+        window.answered(2, Ok(1), NOW);
+        assert!(!window.may_have_unsent());
+        window.answered(1, busy(), NOW);
+        assert!(window.may_have_unsent());
     }
 
     #[test]
