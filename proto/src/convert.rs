@@ -160,11 +160,11 @@ pub(crate) fn block_from_wire(
         return Err(bad("the number of tables differs from the number of run ends"));
     }
     let ids = block.column_ids.into_iter().map(column_id).collect::<Result<Vec<_>>>()?;
-    let run = |(number, end): (&u32, &u32)| {
+    let mut runs = Vec::with_capacity(block.ends.len());
+    for (number, end) in block.tables.iter().zip(&block.ends) {
         let table = table(*number).ok_or_else(|| bad("table number is not registered on this stream"))?;
-        Ok(TableRun { table, end: *end })
-    };
-    let runs = block.tables.iter().zip(&block.ends).map(run).collect::<Result<_>>()?;
+        runs.push(TableRun { table, end: *end });
+    }
     let stable = (block.stable != 0).then_some(TableUid(block.stable));
     let write = WriteBlock { stable, columns: ids.into_iter().zip(frame.columns).collect(), runs };
     Ok((VgroupId(block.vgroup), write))

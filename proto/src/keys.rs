@@ -74,6 +74,7 @@ impl RowKeys {
     }
 
     /// Whether rows ascend strictly by time and key; `ticks` are the times of those from `first` on.
+    #[inline]
     #[must_use]
     pub fn ascend(&self, ticks: &[i64], first: usize) -> bool {
         match self {

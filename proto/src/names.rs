@@ -17,6 +17,9 @@ use crate::write::{NameKey, TableName, WriteBlock};
 /// all its tables at once.
 pub const NUMBERS_MAX: usize = 1 << 16;
 
+/// How many numbers are tried before a name is hashed.
+const GUESSES: usize = 16;
+
 /// The sender's end.
 #[derive(Debug, Default)]
 pub struct TableNumbers {
@@ -55,15 +58,15 @@ impl TableNumbers {
         })
     }
 
-    /// The number of a table. That is `guess` as a rule: who writes row by row of many tables does so in the same order each
-    /// time.
+    /// The number of a table. That is `guess` or soon after it as a rule: writes have their tables in the same order, though
+    /// some may be missing.
     fn known(&self, table: &Arc<TableName>, guess: u32) -> Option<u32> {
-        let at = |number: u32| self.tables.get(number as usize);
-        if at(guess).is_some_and(|known| Arc::ptr_eq(known, table)) {
-            return Some(guess);
+        let near = self.tables.get(guess as usize..).unwrap_or_default().iter().take(GUESSES);
+        if let Some((_, number)) = near.zip(guess..).find(|(known, _)| Arc::ptr_eq(known, table)) {
+            return Some(number);
         }
         let number = *self.by_name.get(table.name.as_str())?;
-        let known = at(number)?;
+        let known = self.tables.get(number as usize)?;
         (Arc::ptr_eq(known, table) || known == table).then_some(number)
     }
 
