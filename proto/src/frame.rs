@@ -23,7 +23,7 @@ use arrow_array::types::{
     UInt32Type, UInt64Type,
 };
 use arrow_array::{Array, ArrayRef, BooleanArray, Decimal128Array, PrimitiveArray, make_array};
-use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer, ScalarBuffer};
 use arrow_data::ArrayData;
 use arrow_schema::{DataType, TimeUnit};
 use bytes::Bytes;
@@ -203,9 +203,17 @@ fn data_type_of(number: u8) -> Option<DataType> {
 /// When the columns differ in length, there are none or too many, or one has a type that frames do not carry. `out` is
 /// then as it was.
 pub fn encode(columns: &[ArrayRef], out: &mut Vec<u8>) -> Result<(), FrameError> {
+    encode_parts(&[columns], out)
+}
+
+/// Appends one frame with the rows of all `parts` in order. It equals the frame of their concatenation, and saves that copy.
+///
+/// # Errors
+/// As [`encode`], and when the parts differ in their column types.
+pub fn encode_parts(parts: &[&[ArrayRef]], out: &mut Vec<u8>) -> Result<(), FrameError> {
     let start = out.len();
-    let result = encode_descriptor(columns, out)
-        .and_then(|()| columns.iter().try_for_each(|column| encode_column(column, out)));
+    let result = encode_descriptor(parts, out)
+        .and_then(|columns| (0..columns).try_for_each(|at| encode_column(ColumnParts { parts, at }, out)));
     if result.is_err() {
         out.truncate(start);
     }
@@ -223,32 +231,72 @@ pub fn bytes_of(column: &ArrayRef) -> usize {
     values + validity + buffers * align(1, values) + padding
 }
 
-fn encode_descriptor(columns: &[ArrayRef], out: &mut Vec<u8>) -> Result<(), FrameError> {
-    let rows = columns.first().ok_or(FrameError::Shape("no columns"))?.len();
-    if columns.iter().any(|column| column.len() != rows) {
+/// The arrays that make up one column of a frame.
+#[derive(Clone, Copy)]
+struct ColumnParts<'a> {
+    parts: &'a [&'a [ArrayRef]],
+    at: usize,
+}
+
+impl<'a> ColumnParts<'a> {
+    fn arrays(self) -> impl Iterator<Item = &'a ArrayRef> {
+        self.parts.iter().filter_map(move |part| part.get(self.at))
+    }
+
+    fn rows(self) -> usize {
+        self.arrays().map(|array| array.len()).sum()
+    }
+
+    fn has_nulls(self) -> bool {
+        self.arrays().any(|array| array.null_count() > 0)
+    }
+
+    /// The bytes of the values in each array, for text and binary columns.
+    fn variable_values(self) -> impl Iterator<Item = &'a [u8]> {
+        self.arrays().filter_map(variable).map(|(offsets, data)| {
+            let at =
+                |offset: Option<&i32>| offset.and_then(|&offset| usize::try_from(offset).ok()).unwrap_or(0);
+            data.get(at(offsets.first())..at(offsets.last())).unwrap_or_default()
+        })
+    }
+}
+
+/// Returns the number of columns.
+fn encode_descriptor(parts: &[&[ArrayRef]], out: &mut Vec<u8>) -> Result<usize, FrameError> {
+    let columns = parts.first().filter(|part| !part.is_empty()).ok_or(FrameError::Shape("no columns"))?;
+    if parts.iter().any(|part| part.windows(2).any(|pair| pair[0].len() != pair[1].len())) {
         return Err(FrameError::Shape("columns of different length"));
     }
+    let differs = |part: &&[ArrayRef]| {
+        !part.iter().map(|column| column.data_type()).eq(columns.iter().map(|column| column.data_type()))
+    };
+    if parts.iter().skip(1).any(differs) {
+        return Err(FrameError::Shape("parts with different columns"));
+    }
+    let rows = ColumnParts { parts, at: 0 }.rows();
     let rows = u32::try_from(rows).map_err(|_| FrameError::Shape("too many rows"))?;
     let count = u16::try_from(columns.len()).map_err(|_| FrameError::Shape("too many columns"))?;
     out.resize(out.len().next_multiple_of(8), 0);
     out.extend_from_slice(&rows.to_le_bytes());
     out.extend_from_slice(&count.to_le_bytes());
     out.extend_from_slice(&[0; 2]);
-    for column in columns {
-        let number = type_number(column.data_type())
-            .ok_or_else(|| FrameError::UnsupportedType(column.data_type().clone()))?;
-        let flags = if column.null_count() > 0 { HAS_VALIDITY } else { 0 };
+    for (at, first) in columns.iter().enumerate() {
+        let column = ColumnParts { parts, at };
+        let number = type_number(first.data_type())
+            .ok_or_else(|| FrameError::UnsupportedType(first.data_type().clone()))?;
+        let flags = if column.has_nulls() { HAS_VALIDITY } else { 0 };
         out.extend_from_slice(&[number, flags]);
-        if let DataType::Decimal128(precision, scale) = column.data_type() {
+        if let DataType::Decimal128(precision, scale) = first.data_type() {
             out.extend_from_slice(&[*precision, scale.cast_unsigned()]);
         }
-        if let Some((offsets, _)) = variable(column) {
-            let bytes = offsets.last().copied().unwrap_or(0) - offsets.first().copied().unwrap_or(0);
+        if variable(first).is_some() {
+            let bytes: usize = column.variable_values().map(<[u8]>::len).sum();
+            let bytes = i32::try_from(bytes).map_err(|_| FrameError::Shape("too much text"))?;
             out.extend_from_slice(&[0; 2]);
             out.extend_from_slice(&bytes.to_le_bytes());
         }
     }
-    Ok(())
+    Ok(columns.len())
 }
 
 /// Offsets and data of a column whose values differ in length.
@@ -257,14 +305,24 @@ fn variable(column: &ArrayRef) -> Option<(&[i32], &[u8])> {
     text.or_else(|| column.as_binary_opt::<i32>().map(|bytes| (bytes.value_offsets(), bytes.value_data())))
 }
 
-fn put(bytes: &[u8], out: &mut Vec<u8>) {
-    out.resize(align(out.len(), bytes.len()), 0);
-    out.extend_from_slice(bytes);
+/// Pads `out` for a buffer of `bytes`.
+fn begin_buffer(bytes: usize, out: &mut Vec<u8>) {
+    out.resize(align(out.len(), bytes), 0);
 }
 
-fn put_bits(bits: &BooleanBuffer, out: &mut Vec<u8>) {
-    put(bits.sliced().as_slice().get(..bits.len().div_ceil(8)).unwrap_or_default(), out);
-    let used = bits.len() % 8;
+/// Appends one bitmap for all arrays of a column. `bits_of` gives `None` if all bits of an array are set.
+fn put_bits(column: ColumnParts<'_>, bits_of: fn(&ArrayRef) -> Option<&BooleanBuffer>, out: &mut Vec<u8>) {
+    let mut all = BooleanBufferBuilder::new(column.rows());
+    for array in column.arrays() {
+        match bits_of(array) {
+            Some(bits) => all.append_buffer(bits),
+            None => all.append_n(array.len(), true),
+        }
+    }
+    let bytes = all.len().div_ceil(8);
+    begin_buffer(bytes, out);
+    out.extend_from_slice(all.as_slice().get(..bytes).unwrap_or_default());
+    let used = all.len() % 8;
     if used > 0
         && let Some(last) = out.last_mut()
     {
@@ -272,30 +330,49 @@ fn put_bits(bits: &BooleanBuffer, out: &mut Vec<u8>) {
     }
 }
 
-fn encode_column(column: &ArrayRef, out: &mut Vec<u8>) -> Result<(), FrameError> {
-    if let Some(nulls) = column.nulls().filter(|nulls| nulls.null_count() > 0) {
-        put_bits(nulls.inner(), out);
+fn encode_column(column: ColumnParts<'_>, out: &mut Vec<u8>) -> Result<(), FrameError> {
+    let Some(first) = column.arrays().next() else { return Ok(()) };
+    if column.has_nulls() {
+        put_bits(column, |array| array.nulls().map(NullBuffer::inner), out);
     }
-    if let Some(bools) = column.as_boolean_opt() {
-        put_bits(bools.values(), out);
-        return Ok(());
+    match first.data_type() {
+        DataType::Boolean => put_bits(column, |array| array.as_boolean_opt().map(BooleanArray::values), out),
+        DataType::Utf8 | DataType::Binary => put_variable(column, out),
+        data_type => {
+            if matches!(data_type, DataType::Decimal128(..)) {
+                out.resize(out.len().next_multiple_of(DECIMAL_BYTES), 0);
+            }
+            begin_buffer(column.rows() * data_type.primitive_width().unwrap_or(0), out);
+            for array in column.arrays() {
+                out.extend_from_slice(fixed_values(array)?);
+            }
+        }
     }
-    if let Some((offsets, data)) = variable(column) {
-        let (first, last) = (offsets.first().copied().unwrap_or(0), offsets.last().copied().unwrap_or(0));
-        out.resize(align(out.len(), size_of_val(offsets)), 0);
-        out.extend(offsets.iter().flat_map(|offset| (offset - first).to_le_bytes()));
-        let range = usize::try_from(first).unwrap_or(0)..usize::try_from(last).unwrap_or(0);
-        put(data.get(range).unwrap_or_default(), out);
-        return Ok(());
+    Ok(())
+}
+
+fn put_variable(column: ColumnParts<'_>, out: &mut Vec<u8>) {
+    begin_buffer((column.rows() + 1) * size_of::<i32>(), out);
+    // The descriptor has checked that the last offset fits.
+    let mut end = 0_i32;
+    out.extend_from_slice(&end.to_le_bytes());
+    for (offsets, _) in column.arrays().filter_map(variable) {
+        let Some((first, rest)) = offsets.split_first() else { continue };
+        let shift = end - first;
+        out.extend(rest.iter().flat_map(|offset| (offset + shift).to_le_bytes()));
+        end = rest.last().map_or(end, |last| last + shift);
     }
+    begin_buffer(usize::try_from(end).unwrap_or(0), out);
+    column.variable_values().for_each(|values| out.extend_from_slice(values));
+}
+
+/// The bytes of a column whose values have one width.
+fn fixed_values(column: &ArrayRef) -> Result<&[u8], FrameError> {
     if let Some(decimals) = column.as_primitive_opt::<Decimal128Type>() {
-        out.resize(out.len().next_multiple_of(DECIMAL_BYTES), 0);
-        put(decimals.values().inner().as_slice(), out);
-        return Ok(());
+        return Ok(decimals.values().inner().as_slice());
     }
     with_primitive!(column.data_type(), Err(FrameError::UnsupportedType(column.data_type().clone())), |T| {
-        put(column.as_primitive::<T>().values().inner().as_slice(), out);
-        Ok(())
+        Ok(column.as_primitive::<T>().values().inner().as_slice())
     })
 }
 
@@ -504,6 +581,36 @@ mod tests {
             Arc::new(Int32Array::from(vec![221])),
             Arc::new(Float32Array::from(vec![0.25])),
         ]
+    }
+
+    #[test]
+    fn parts_make_the_frame_of_their_concatenation() {
+        // NULLs are rare, so that some parts have none. Buffers pass the size from which they are aligned to 64 bytes.
+        let values = || (0..1_500).map(|n: i32| (n % 701 != 9).then_some(n));
+        let decimals: Decimal128Array = values().map(|n| n.map(i128::from)).collect();
+        let columns: Vec<ArrayRef> = vec![
+            Arc::new(Int64Array::from_iter_values(0..1_500)),
+            Arc::new(values().collect::<Int32Array>()),
+            Arc::new(values().map(|n| n.map(|n| n % 3 == 0)).collect::<BooleanArray>()),
+            Arc::new(values().map(|n| n.map(|n| format!("ö{n}"))).collect::<StringArray>()),
+            Arc::new(decimals.with_precision_and_scale(12, 2).unwrap()),
+            Arc::new(values().map(|n| n.map(i32::to_le_bytes)).collect::<BinaryArray>()),
+        ];
+        let slice =
+            |from: usize, to: usize| columns.iter().map(|c| c.slice(from, to - from)).collect::<Vec<_>>();
+        for cuts in [&[0, 3, 3, 11, 700, 1_500][..], &[5, 6, 9], &[7, 7, 7], &[13, 800, 801, 1_403]] {
+            let whole = slice(cuts[0], cuts[cuts.len() - 1]);
+            let parts: Vec<_> = cuts.windows(2).map(|cut| slice(cut[0], cut[1])).collect();
+            let (mut of_whole, mut of_parts) = (vec![1], vec![1]);
+            encode(&whole, &mut of_whole).unwrap();
+            encode_parts(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut of_parts).unwrap();
+            assert!(of_parts == of_whole, "{cuts:?}");
+            round_trip(&whole);
+        }
+        let mut out = Vec::new();
+        assert!(encode_parts(&[&columns[..2], &columns[..1]], &mut out).is_err());
+        assert!(encode_parts(&[&columns[..1], &columns[1..2]], &mut out).is_err());
+        assert!(encode_parts(&[], &mut out).is_err() && out.is_empty());
     }
 
     #[test]
