@@ -11,6 +11,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         "tidemark/backup/v1/backup.proto",
     ];
     let descriptors = protox::compile(files, ["proto"])?;
-    tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .bytes(".")
+        .extern_path(".tidemark.v1.WriteBlock", "crate::v1::WriteBlock")
+        .codec_path("crate::codec::Codec")
+        .compile_fds(descriptors)?;
     Ok(())
 }

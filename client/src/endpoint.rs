@@ -19,6 +19,9 @@ const DEFAULT_PORT: u16 = 6030;
 /// A peer that vanished without a word is noticed after these two.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The server makes a system call for each HTTP/2 frame, so the default of 16 KiB is slow. Much larger frames would take
+/// longer than the keep-alive allows on a slow link.
+const FRAME_BYTES_MAX: u32 = 256 << 10;
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const TLS_ALERT: u8 = 0x15;
 
@@ -126,6 +129,7 @@ fn endpoint(settings: &ConnectionSettings) -> Result<Endpoint> {
     Ok(endpoint
         .connect_timeout(settings.connect_timeout)
         .tcp_nodelay(true)
+        .max_frame_size(FRAME_BYTES_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)

@@ -208,6 +208,10 @@ impl Session {
         request
     }
 
+    pub(crate) fn channel(&self) -> Channel {
+        self.lease.channel()
+    }
+
     pub(crate) fn session(&self) -> SessionClient<Channel> {
         SessionClient::new(self.lease.channel())
     }

@@ -3,6 +3,8 @@
 //!
 //! Not for: deciding what a request means.
 
+mod block_message;
+pub mod codec;
 pub mod convert;
 pub mod frame;
 pub mod keys;
@@ -17,6 +19,8 @@ pub mod write;
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub)]
 #[allow(clippy::cast_possible_truncation, clippy::disallowed_methods)]
 pub mod v1 {
+    pub use crate::block_message::WriteBlock;
+
     tonic::include_proto!("tidemark.v1");
 }
 

@@ -8,6 +8,9 @@ use model::Result;
 
 use crate::v1;
 
+/// The HTTP/2 path of the `Consume` call.
+pub const CONSUME_PATH: &str = "/tidemark.v1.Subscription/Consume";
+
 /// The calls of a consumer, made on behalf of one authenticated user.
 ///
 /// The engine implements this directly, and the SDK implements it over gRPC. Each method is one attempt of the RPC of

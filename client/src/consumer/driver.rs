@@ -387,9 +387,11 @@ impl Shared {
         for (commit, result) in commits {
             state.commit_done(commit, &result);
         }
-        drop(state);
         // A hand-over may have waited for this.
-        self.outgoing.notify_waiters();
+        if state.has_pending_requests() {
+            drop(state);
+            self.outgoing.notify_waiters();
+        }
     }
 }
 

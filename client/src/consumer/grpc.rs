@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use proto::status::to_status;
@@ -11,17 +11,26 @@ use proto::subscription::SubscriptionService;
 use proto::v1;
 use proto::v1::subscription_client::SubscriptionClient;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
+use super::commit_stream::CommitStreams;
+use super::consume_call;
 use crate::connection::Connection;
 use crate::failure::{Repeat, error_of};
 use crate::node::{Node, Session};
 use crate::retry::is_transient;
 
 #[derive(Debug)]
-pub(super) struct GrpcService(pub(super) Connection);
+pub(super) struct GrpcService {
+    connection: Connection,
+    commits: CommitStreams,
+}
 
 impl GrpcService {
+    pub(super) fn new(connection: Connection) -> Self {
+        Self { connection, commits: CommitStreams::default() }
+    }
+
     /// Sends `message` to the first node that takes it. All calls of this service are idempotent.
     async fn call_at<M: Clone, T, F>(
         &self,
@@ -38,7 +47,7 @@ impl GrpcService {
                 Ok((session.node(), response.into_inner()))
             }
         };
-        self.0.once(Repeat::Always, &call).await.map_err(|failure| failure.error)
+        self.connection.once(Repeat::Always, &call).await.map_err(|failure| failure.error)
     }
 
     async fn call<M: Clone, T, F>(
@@ -53,26 +62,28 @@ impl GrpcService {
     }
 
     /// The messages of a stream, which also fails if its node has to be abandoned.
-    fn guarded<T: Send + 'static>(
-        &self,
-        node: Arc<Node>,
-        stream: Streaming<T>,
-    ) -> BoxStream<'static, Result<T>> {
-        let next = |(connection, node, mut stream): (Connection, Arc<Node>, Streaming<T>)| async move {
-            let message = connection.nodes().guard(&node, Repeat::Always, stream.message()).await;
+    fn guarded<T: Send + 'static, S>(&self, node: Arc<Node>, stream: S) -> BoxStream<'static, Result<T>>
+    where
+        S: Stream<Item = Result<T, Status>> + Send + Unpin + 'static,
+    {
+        let next = |(connection, node, mut stream): (Connection, Arc<Node>, S)| async move {
+            let message = connection.nodes().guard(&node, Repeat::Always, stream.try_next()).await;
             let message = message.map_err(|status| error_of(&status));
             if message.as_ref().is_err_and(is_transient) {
                 connection.nodes().leave(&node);
             }
             Some((message.transpose()?, (connection, node, stream)))
         };
-        futures::stream::unfold((self.0.clone(), node, stream), next).boxed()
+        futures::stream::unfold((self.connection.clone(), node, stream), next).boxed()
     }
 }
 
 #[tonic::async_trait]
 impl SubscriptionService for GrpcService {
     async fn subscribe(&self, request: v1::SubscribeRequest) -> Result<()> {
+        if request.topics.is_empty() {
+            self.commits.close();
+        }
         self.call(request, |mut client, request| async move { client.subscribe(request).await })
             .await
             .map(drop)
@@ -96,12 +107,19 @@ impl SubscriptionService for GrpcService {
         requests: BoxStream<'static, v1::ConsumeRequest>,
     ) -> Result<BoxStream<'static, Result<v1::ConsumeResponse>>> {
         let requests = Mutex::new(Some(requests));
-        let stream = self.call_at((), |client, request| open(client, request, requests.lock().take()));
-        stream.await.map(|(node, stream)| self.guarded(node, stream))
+        let call = |session: Session| {
+            let opening = requests.lock().take().map(|requests| consume_call::open(&session, requests));
+            async move {
+                let responses = opening.ok_or_else(requests_used_up)?.await?;
+                Ok(self.guarded(session.node(), responses))
+            }
+        };
+        self.connection.once(Repeat::Always, &call).await.map_err(|failure| failure.error)
     }
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {
-        self.call(request, |mut client, request| async move { client.commit(request).await }).await
+        let call = |session: Session| self.commits.commit(session, &request);
+        self.connection.once(Repeat::Always, &call).await.map_err(|failure| failure.error)
     }
 
     async fn release(&self, request: v1::ReleaseRequest) -> Result<()> {
@@ -114,13 +132,6 @@ impl SubscriptionService for GrpcService {
 }
 
 /// A request stream can be sent only once. If the first attempt used it up, the consumer reconnects with a new one.
-async fn open(
-    mut client: SubscriptionClient<Channel>,
-    request: Request<()>,
-    requests: Option<BoxStream<'static, v1::ConsumeRequest>>,
-) -> Result<Response<Streaming<v1::ConsumeResponse>>, Status> {
-    let requests = requests.ok_or_else(|| {
-        to_status(&Error::text(Code::Terminated, "the session ended while the stream was opening"))
-    })?;
-    futures::FutureExt::boxed(client.consume(request.map(|()| requests))).await
+fn requests_used_up() -> Status {
+    to_status(&Error::text(Code::Terminated, "the session ended while the stream was opening"))
 }

@@ -1,7 +1,9 @@
 //! Consumers of topics.
 
 mod background;
+mod commit_stream;
 mod config;
+mod consume_call;
 mod driver;
 mod grpc;
 mod hand_over;
@@ -170,7 +172,7 @@ impl Connection {
     /// [`Code::InvalidParameters`] for a missing or invalid group, or a heartbeat interval not below the session
     /// timeout.
     pub fn consumer_with(&self, settings: ConsumerSettings) -> Result<Consumer> {
-        Consumer::build(Arc::new(GrpcService(self.clone())), self.settings().retry.clone(), settings)
+        Consumer::build(Arc::new(GrpcService::new(self.clone())), self.settings().retry.clone(), settings)
     }
 
     /// Like [`Self::consumer_with`], with the configuration of earlier releases.

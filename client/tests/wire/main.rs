@@ -3,6 +3,7 @@
 #![allow(missing_docs)]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "helpers of tests stand outside of them")]
 
+mod commits;
 mod failover;
 
 use std::collections::BTreeMap;
@@ -42,6 +43,12 @@ struct Disk {
     /// Version n holds the value n.
     versions: u64,
     committed: Option<u64>,
+    /// Like a server from before streams of commits.
+    lacks_commit_streams: bool,
+    /// Calls of `Commits`, whether they were served or not.
+    commit_streams: usize,
+    /// Calls of `Commit`.
+    commit_calls: usize,
     members: Vec<u64>,
     subscribes: usize,
     logins: usize,
@@ -73,6 +80,13 @@ fn refusal(code: Code) -> Status {
 }
 
 impl Fake {
+    fn store(&self, request: &v1::CommitRequest) -> v1::CommitResponse {
+        for offset in &request.offsets {
+            self.disk.lock().committed = Some(offset.offset);
+        }
+        v1::CommitResponse { results: vec![v1::CommitResult { error: None }; request.offsets.len()] }
+    }
+
     fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let given = request.metadata().get("authorization").and_then(|token| token.to_str().ok());
         if given == Some(&format!("Bearer {}", self.token)) {
@@ -221,12 +235,23 @@ impl Subscription for Fake {
 
     async fn commit(&self, r: Request<v1::CommitRequest>) -> Result<Response<v1::CommitResponse>, Status> {
         self.check(&r)?;
-        let offsets = r.into_inner().offsets;
-        let results = offsets.iter().map(|_| v1::CommitResult { error: None }).collect();
-        for offset in offsets {
-            self.disk.lock().committed = Some(offset.offset);
+        self.disk.lock().commit_calls += 1;
+        Ok(Response::new(self.store(&r.into_inner())))
+    }
+
+    type CommitsStream = Answers<v1::CommitResponse>;
+
+    async fn commits(
+        &self,
+        r: Request<Streaming<v1::CommitRequest>>,
+    ) -> Result<Response<Self::CommitsStream>, Status> {
+        self.check(&r)?;
+        self.disk.lock().commit_streams += 1;
+        if self.disk.lock().lacks_commit_streams {
+            return Err(Status::unimplemented("as in release 0.1"));
         }
-        Ok(Response::new(v1::CommitResponse { results }))
+        let fake = self.clone();
+        Ok(Response::new(r.into_inner().map(move |request| Ok(fake.store(&request?))).boxed()))
     }
 
     async fn release(&self, r: Request<v1::ReleaseRequest>) -> Result<Response<v1::ReleaseResponse>, Status> {

@@ -3,11 +3,13 @@
 //! It does not bind ports, and leaves authorization to the engine. Each layer imports only those below it:
 //!
 //! 1. `server`: the limits, the interceptors, and the list of services.
-//! 2. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
-//! 3. `failover`, `in_flight`, `pause`, `call`: what the services share.
+//! 2. `consume_route`: encodes the messages of `subscription`.
+//! 3. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
+//! 4. `failover`, `in_flight`, `pause`, `call`: what the services share.
 
 mod backup;
 mod call;
+mod consume_route;
 mod executor;
 mod failover;
 mod in_flight;

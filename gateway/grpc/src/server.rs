@@ -13,7 +13,6 @@ use proto::backup::backup_server::BackupServer;
 use proto::executor::executor_server::ExecutorServer;
 use proto::v1::session_server::SessionServer;
 use proto::v1::sql_server::SqlServer;
-use proto::v1::subscription_server::SubscriptionServer;
 use proto::v1::writer_server::WriterServer;
 use services::Services;
 use tokio::net::TcpStream;
@@ -22,12 +21,15 @@ use tonic::service::{InterceptorLayer, Routes};
 use tonic::transport::{Server, ServerTlsConfig};
 use tonic::{Request, Status};
 
-use crate::{backup, call, executor, session, sql, subscription, writer};
+use crate::consume_route::SubscriptionRoutes;
+use crate::{backup, call, executor, session, sql, writer};
 
 /// Large enough that round trips do not limit a stream's throughput.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 /// Room for 128 full streams, so that write streams under backpressure do not stall the other calls of their connection.
 const CONNECTION_WINDOW_BYTES: u32 = 128 * STREAM_WINDOW_BYTES;
+/// A sender makes a system call for each frame, and each may wake the server. HTTP/2's default is 16 KiB.
+const FRAME_BYTES_MAX: u32 = 512 << 10;
 /// The longest statement with its database and zone. A longer request is refused by its length prefix, unread.
 const SQL_REQUEST_BYTES_MAX: usize = model::limits::STATEMENT_BYTES_MAX + 4_096;
 /// Room for a dead letter of the largest size, after others.
@@ -81,6 +83,7 @@ async fn serve_until_shutdown(
     builder(tls)?
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES_MAX)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
         .http2_max_pending_accept_reset_streams(Some(ABANDONED_CALLS_MAX))
@@ -102,11 +105,7 @@ async fn serve_until_shutdown(
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
             known.clone(),
         ))
-        .add_service(InterceptedService::new(
-            SubscriptionServer::new(subscription::SubscriptionService(Arc::clone(&engine)))
-                .max_encoding_message_size(MESSAGE_BYTES_MAX),
-            known,
-        ))
+        .add_service(InterceptedService::new(SubscriptionRoutes::new(Arc::clone(&engine)), known))
         .add_optional_service(peer_service)
         .add_optional_service(query_worker)
         .add_optional_service(executor_service)

@@ -4,11 +4,12 @@ use std::future::ready;
 use std::sync::Arc;
 
 use engine::{Engine, Subscriptions};
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
+use proto::status::to_status;
 use proto::subscription::SubscriptionService as _;
 use proto::v1;
-use tonic::{Request, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::call::{Reply, reply, session, with_statuses};
 
@@ -25,6 +26,7 @@ impl SubscriptionService {
 impl v1::subscription_server::Subscription for SubscriptionService {
     type WatchAssignmentStream = BoxStream<'static, Result<v1::Assignment, Status>>;
     type ConsumeStream = BoxStream<'static, Result<v1::ConsumeResponse, Status>>;
+    type CommitsStream = BoxStream<'static, Result<v1::CommitResponse, Status>>;
 
     async fn subscribe(&self, request: Request<v1::SubscribeRequest>) -> Reply<v1::SubscribeResponse> {
         reply(self.of(&request)?.subscribe(request.into_inner()).await.map(|()| v1::SubscribeResponse {}))
@@ -52,6 +54,19 @@ impl v1::subscription_server::Subscription for SubscriptionService {
 
     async fn commit(&self, request: Request<v1::CommitRequest>) -> Reply<v1::CommitResponse> {
         reply(self.of(&request)?.commit(request.into_inner()).await)
+    }
+
+    async fn commits(&self, request: Request<Streaming<v1::CommitRequest>>) -> Reply<Self::CommitsStream> {
+        let (metadata, extensions, requests) = request.into_parts();
+        let (this, head) = (Self(Arc::clone(&self.0)), Request::from_parts(metadata, extensions, ()));
+        let engine = Arc::clone(&self.0);
+        let requests = requests.take_until(async move { engine.shutting_down().await });
+        let responses = requests.and_then(move |request| {
+            // Each request is authenticated, and counts as a use of the session.
+            let service = this.of(&head);
+            async move { service?.commit(request).await.map_err(|error| to_status(&error)) }
+        });
+        Ok(Response::new(responses.boxed()))
     }
 
     async fn release(&self, request: Request<v1::ReleaseRequest>) -> Reply<v1::ReleaseResponse> {

@@ -54,6 +54,7 @@ const METHODS: &[Row] = &[
     ("Subscription.Consume", ROOTS_OWN),
     ("Subscription.Release", ROOTS_OWN),
     ("Subscription.Commit", ROOTS_OWN),
+    ("Subscription.Commits", ROOTS_OWN),
     ("Subscription.Offsets", SUBSCRIBES),
 ];
 
@@ -136,12 +137,19 @@ impl Caller {
         code(self.subscription().subscribe(self.request(request)).await)
     }
 
+    async fn commit_in_stream(&self, held: Held) -> u16 {
+        let answer = match self.subscription().commits(self.request(iter([commit_of(held)]))).await {
+            Ok(answers) => answers.into_inner().message().await,
+            Err(status) => Err(status),
+        };
+        match answer {
+            Ok(answer) => detail(answer.expect("an answer").results.remove(0).error),
+            Err(status) => from_status(&status).code().number(),
+        }
+    }
+
     async fn commit(&self, held: Held) -> u16 {
-        let Held { topic, vgroup, epoch } = held;
-        let offset = v1::CommitOffset { topic, vgroup, epoch, offset: 1, sequence: 1, ..Default::default() };
-        let request =
-            v1::CommitRequest { consumer: CONSUMER, group: GROUP.into(), offsets: vec![offset], keep: false };
-        match self.subscription().commit(self.request(request)).await {
+        match self.subscription().commit(self.request(commit_of(held))).await {
             Ok(answer) => detail(answer.into_inner().results.remove(0).error),
             Err(status) => from_status(&status).code().number(),
         }
@@ -222,10 +230,16 @@ impl Caller {
                 code(subscription.release(self.request(request)).await)
             }
             "Subscription.Commit" => self.commit(held).await,
+            "Subscription.Commits" => self.commit_in_stream(held).await,
             "Subscription.Offsets" => self.offsets(self.topic.1, held.vgroup).await,
             other => panic!("{other} is not called here"),
         }
     }
+}
+
+fn commit_of(Held { topic, vgroup, epoch }: Held) -> v1::CommitRequest {
+    let offset = v1::CommitOffset { topic, vgroup, epoch, offset: 1, sequence: 1, ..Default::default() };
+    v1::CommitRequest { consumer: CONSUMER, group: GROUP.into(), offsets: vec![offset], keep: false }
 }
 
 fn asked(action: Action) -> v1::ConsumeRequest {
@@ -283,7 +297,7 @@ async fn everybody_may_call_what_the_table_says() {
     // Subscribing comes first in no group that has something to lose: each has its own consumer.
     for (method, codes) in METHODS {
         let got = each(|at| callers[at].call(method, at as u64, held)).await;
-        if *method == "Subscription.Commit" {
+        if method.starts_with("Subscription.Commit") {
             // Others have joined root's group meanwhile and may have its vgroup.
             assert_eq!(got[..6], codes[..6], "{method}");
             assert!(matches!(got[6], 0 | 0x4001), "{:#06x}", got[6]);
@@ -352,6 +366,7 @@ async fn a_subscriber_reads_for_as_long_as_the_right_stands() {
     let Some(Event::Fault(fault)) = event else { panic!("{event:?}") };
     assert_eq!(detail(fault.error), PRIVILEGE);
     assert_eq!(user.commit(held).await, PRIVILEGE);
+    assert_eq!(user.commit_in_stream(held).await, PRIVILEGE);
     assert_eq!(user.subscribe(CONSUMER + 1).await, PRIVILEGE);
     query(&people.root, "GRANT SUBSCRIBE ON pumps TO subscriber").await;
     assert_eq!(user.commit(held).await, 0);
