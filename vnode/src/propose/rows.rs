@@ -134,8 +134,12 @@ pub(super) fn check_runs(
                 run.table.name
             )));
         }
-        for tick in rows.first().into_iter().chain(rows.last()) {
-            options.check_tick(&accepted, *tick, &run.table.name)?;
+        // Rows in time order make a run each, so the name is read only for an error.
+        if let (Some(first), Some(last)) = (rows.first(), rows.last())
+            && !(accepted.contains(first) && accepted.contains(last))
+        {
+            options.check_tick(&accepted, *first, &run.table.name)?;
+            options.check_tick(&accepted, *last, &run.table.name)?;
         }
         start = end;
     }

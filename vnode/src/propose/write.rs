@@ -214,12 +214,8 @@ impl Resolver<'_> {
             };
             runs.push(BlockRun { table, end: run.end });
         }
-        if !runs.is_sorted_by(|a, b| a.table < b.table) {
-            let mut tables: Vec<_> = runs.iter().map(|run| run.table).collect();
-            tables.sort_unstable();
-            if tables.windows(2).any(|pair| matches!(pair, [a, b] if a == b)) {
-                return Err(bad_request("a table may have only one run per block"));
-            }
+        if repeats_a_table(&runs) {
+            return Err(bad_request("a table may have only one run per block"));
         }
         Ok(RowBlock {
             owner: block.owner,
@@ -280,6 +276,27 @@ impl Resolver<'_> {
     }
 }
 
+fn repeats_a_table(runs: &[BlockRun]) -> bool {
+    if runs.is_sorted_by(|a, b| a.table < b.table) {
+        return false;
+    }
+    let uids = || runs.iter().map(|run| run.table.0);
+    let (first, last) = (uids().min().unwrap_or(0), uids().max().unwrap_or(0));
+    let word = |uid: u64| usize::try_from((uid - first) / 64).unwrap_or(usize::MAX);
+    if word(last) > 4 * runs.len() {
+        let mut uids = Vec::from_iter(uids());
+        uids.sort_unstable();
+        return !uids.is_sorted_by(|a, b| a < b);
+    }
+    let mut seen = vec![0_u64; word(last) + 1];
+    uids().any(|uid| {
+        let (bits, bit) = (&mut seen[word(uid)], 1_u64 << ((uid - first) % 64));
+        let is_repeat = *bits & bit != 0;
+        *bits |= bit;
+        is_repeat
+    })
+}
+
 /// Validates the name of a new table. The caller checks that no table has it already.
 pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) -> Result<()> {
     model::limits::check_table_name(name)?;
@@ -293,4 +310,27 @@ pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) 
         )));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::{Rng as _, SeedableRng as _};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn a_repeated_table_is_found_among_near_and_distant_uids() {
+        let mut random = ChaCha8Rng::seed_from_u64(1);
+        for step in [1, 32, 1 << 40] {
+            for count in 0..400 {
+                let run = |end| BlockRun { table: TableUid(7 + step * random.random_range(0..40_u64)), end };
+                let runs = Vec::from_iter((0..count % 16).map(run));
+                let distinct = BTreeSet::from_iter(runs.iter().map(|run| run.table));
+                assert_eq!(repeats_a_table(&runs), distinct.len() < runs.len(), "{runs:?}");
+            }
+        }
+    }
 }

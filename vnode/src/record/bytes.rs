@@ -2,6 +2,7 @@
 
 use super::RecordError;
 
+#[inline]
 pub(super) fn put_varint(mut value: u64, out: &mut Vec<u8>) {
     while value >= 0x80 {
         out.push((value & 0x7f) as u8 | 0x80);
@@ -52,7 +53,20 @@ impl<'a> Cursor<'a> {
         Ok(i64::from_le_bytes(bytes.try_into().unwrap_or_default()))
     }
 
+    /// Runs take two of these each, and nearly all are one byte.
+    #[inline]
     pub(super) fn varint(&mut self) -> Result<u64, RecordError> {
+        match self.bytes.get(self.at) {
+            Some(&byte) if byte < 0x80 => {
+                self.at += 1;
+                Ok(u64::from(byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    #[inline(never)]
+    fn long_varint(&mut self) -> Result<u64, RecordError> {
         let mut value = 0_u64;
         for shift in (0..64).step_by(7) {
             let byte = self.u8()?;
@@ -68,11 +82,13 @@ impl<'a> Cursor<'a> {
         Err(RecordError::Invalid("varint exceeds 64 bits"))
     }
 
+    #[inline]
     pub(super) fn signed(&mut self) -> Result<i64, RecordError> {
         self.varint().map(unzigzag)
     }
 
     /// A varint that must fit the type asked for.
+    #[inline]
     pub(super) fn number<T: TryFrom<u64>>(&mut self) -> Result<T, RecordError> {
         T::try_from(self.varint()?).map_err(|_| RecordError::Invalid("number out of range"))
     }

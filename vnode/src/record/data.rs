@@ -281,6 +281,7 @@ fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> 
 }
 
 /// Rows between the `end` before and the next one, which takes its place.
+#[inline]
 fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordError> {
     let rows = next.checked_sub(*end).filter(|rows| *rows > 0);
     put_varint(u64::from(rows.ok_or(RecordError::Invalid("run ends are not increasing"))?), out);
@@ -289,6 +290,7 @@ fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordErr
 }
 
 /// The end that lies behind `end` by the number of rows at the cursor.
+#[inline]
 fn next_end(end: u32, cursor: &mut Cursor<'_>) -> Result<u32, RecordError> {
     let rows: u32 = cursor.number()?;
     end.checked_add(rows).filter(|_| rows > 0).ok_or(RecordError::Invalid("run ends are not increasing"))
