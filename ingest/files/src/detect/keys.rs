@@ -1,11 +1,11 @@
 //! Samples the rows by their time and tags, to find those that would overwrite each other.
 
 use model::Result;
-use sql::collisions::{KeySample, combine_bytes};
+use sql::collisions::{KeySample, combine, combine_bytes};
 
 use super::names::TimeName;
 use crate::read::Input;
-use crate::read::block::Block;
+use crate::read::block::{Block, RawCell};
 use crate::read::parallel::for_each_block;
 
 pub struct Keys {
@@ -40,11 +40,42 @@ impl Keys {
 
     pub fn add(&mut self, block: &Block) {
         for row in (0..block.rows()).map(|row| block.row(row)) {
-            let hash = |before, column: usize| combine_bytes(before, row.raw(column).bytes());
+            let hash = |before, column: usize| combine_cell(before, row.raw(column));
             let key = self.columns.iter().fold(0, |key, column| hash(key, *column));
             if self.sample.wants(key) {
                 self.sample.add(key, (0..self.width).map(|column| hash(0, column)).collect());
             }
+        }
+    }
+}
+
+/// [`combine_bytes`] without its loop over the last bytes.
+#[inline(always)]
+fn combine_cell(hash: u64, cell: RawCell<'_>) -> u64 {
+    let words = cell.window().and_then(|window| window.as_chunks::<8>().0.get(..=cell.len() / 8));
+    let Some([words @ .., last]) = words else { return combine_bytes(hash, cell.bytes()) };
+    let bits = 8 * (cell.len() % 8);
+    let last = 1 << bits | u64::from_be_bytes(*last) >> 1 >> (63 - bits);
+    combine(words.iter().fold(hash, |hash, word| combine(hash, u64::from_le_bytes(*word))), last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::read::source::Source;
+    use crate::{Options, TableName};
+
+    #[test]
+    fn a_cell_of_any_length_has_the_hash_of_its_bytes() {
+        let cell = |len: usize| String::from_iter(('a'..='z').cycle().take(len));
+        let rows = String::from_iter((0..50).map(|len| format!("2026-01-01,{}\n", cell(len))));
+        let source = Source::from_pipe("f", std::io::Cursor::new(format!("ts,v\n{rows}"))).unwrap();
+        let args = Options::parse(TableName { database: "d".into(), table: "t".into() }, &[]).unwrap();
+        let (input, mut block) =
+            (crate::detect::open(source, &args, &mut Vec::new()).unwrap(), Block::default());
+        assert!(input.reader().unwrap().next(&mut block).unwrap());
+        for (len, raw) in block.column(1, 0..50) {
+            assert_eq!(combine_cell(7, raw), combine_bytes(7, cell(len).as_bytes()), "len={len}");
         }
     }
 }

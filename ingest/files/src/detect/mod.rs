@@ -11,6 +11,7 @@ pub(super) mod keys;
 pub(super) mod names;
 pub(super) mod numbers;
 pub(super) mod profile;
+mod short_numbers;
 mod time_column;
 pub(super) mod times;
 mod zone;

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use hashbrown::{HashMap, HashSet};
 use model::DataType;
 
+use super::short_numbers::ShortNumbers;
 use crate::message::{Ambiguity, Example};
 use crate::parse::digits::Digits;
 use crate::parse::number::DecimalMark::{self, Comma, Point};
@@ -90,6 +91,21 @@ impl NumberStats {
         self.comma_has_fractions |= has_comma | (has_point & is_unmarked);
         self.has_leading_zeros |= starts_with_zero & !digits.is_negative & (whole_digits > 1);
         self.exceeds_u64 |= digits.is_negative;
+        true
+    }
+
+    /// Does what [`Self::add_digits`] does for each of `numbers`. Returns `false` if one of them needs a closer look.
+    pub(super) fn add_short(&mut self, numbers: ShortNumbers) -> bool {
+        let needs_example = numbers.ambiguous > 0 && self.ambiguous_point.is_none();
+        if needs_example || (numbers.count > 0 && self.spellings.is_some()) {
+            return false;
+        }
+        self.unmarked += numbers.count - numbers.with_point;
+        self.ambiguous += numbers.ambiguous;
+        self.point_only += numbers.with_point - numbers.ambiguous;
+        self.point_has_fractions |= numbers.with_point > 0;
+        self.has_leading_zeros |= numbers.has_leading_zeros;
+        self.exceeds_u64 |= numbers.has_negative;
         true
     }
 

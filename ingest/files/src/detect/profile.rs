@@ -7,6 +7,7 @@ use model::{Error, Result};
 use super::header::is_all_quoted;
 use super::keys::Keys;
 use super::numbers::NumberStats;
+use super::short_numbers::ShortNumbers;
 use super::times::TimeStats;
 use crate::message::Example;
 use crate::options::Options;
@@ -119,9 +120,13 @@ impl ColumnProfile {
         }
     }
 
-    fn add_rows(&mut self, block: &Block, rows: Range<usize>, args: &Options) {
+    fn add_rows(&mut self, block: &Block, mut rows: Range<usize>, args: &Options) {
         let is_unquoted = |(_, cell): (_, RawCell<'_>)| cell.kind() != Kind::Quoted;
         self.has_unquoted = self.has_unquoted || block.column(self.index, rows.clone()).any(is_unquoted);
+        if self.first.is_some() && args.null.is_empty() && args.time_format.is_none() {
+            self.take_short_numbers(block, &mut rows);
+            self.take_words(block, &mut rows);
+        }
         for (row, cell) in block.column(self.index, rows) {
             if cell.len() == 0 || cell.is_in(&args.null) {
                 continue;
@@ -130,6 +135,41 @@ impl ColumnProfile {
                 self.add(cell.cell(), block.line(row), args);
             }
         }
+    }
+
+    /// Adds the short numbers at the start of `rows`, and removes their rows.
+    fn take_short_numbers(&mut self, block: &Block, rows: &mut Range<usize>) {
+        let mut rest = rows.clone();
+        let numbers = ShortNumbers::take(block, self.index, &mut rest);
+        if self.numbers.add_short(numbers) {
+            self.times.add_short_numbers(numbers.count);
+            self.count_bare(numbers.count, numbers.bytes_max);
+            *rows = rest;
+        }
+    }
+
+    /// The same for unquoted text.
+    #[inline(never)]
+    fn take_words(&mut self, block: &Block, rows: &mut Range<usize>) {
+        let (mut count, mut booleans, mut bytes_max) = (0, 0, 0);
+        for (_, cell) in block.column(self.index, rows.clone()) {
+            let text = cell.bytes();
+            if cell.kind() != Kind::Bare || !is_surely_text(text) {
+                break;
+            }
+            count += 1;
+            booleans += u64::from(boolean_word(text).is_some());
+            bytes_max = bytes_max.max(text.len());
+        }
+        rows.start += count;
+        self.booleans += booleans;
+        self.count_bare(count as u64, bytes_max);
+    }
+
+    fn count_bare(&mut self, count: u64, bytes_max: usize) {
+        self.values += count;
+        self.kinds[Kind::Bare as usize] += count;
+        self.bytes_max = self.bytes_max.max(bytes_max);
     }
 
     /// Does what [`Self::add`] does for the usual spellings of words, numbers and times. Returns `false` for others.

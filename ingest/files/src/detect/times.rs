@@ -122,6 +122,11 @@ impl TimeStats {
         }
     }
 
+    /// Adds numbers that have too few digits for a time.
+    pub fn add_short_numbers(&mut self, count: u64) {
+        self.numbers += count;
+    }
+
     /// Returns whether `format` reads the cell.
     pub fn add_formatted(&mut self, format: &TimeFormat, text: &str, line: u64) -> bool {
         format.parse(text).map(|time| self.formatted.add(time, line)).is_some()

@@ -183,6 +183,26 @@ fn blocks_and_threads_change_no_result() {
     assert!(written > 3_000, "most files load: {written}");
 }
 
+/// Any `--null` makes detection look at each cell singly.
+#[test]
+fn runs_of_short_numbers_and_words_are_detected_like_single_cells() {
+    let cells =
+        ["1", "-20", "007", "0.125", "1.200", "1,5", "12345678", "", "ok", "TRUE", "faux", "NA", "\"3\""];
+    for seed in 0..100 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let some: Vec<_> = cells.choose_multiple(&mut random, 3).copied().collect();
+        let row = |time: i64| {
+            format!("{time};{}\n", pick(&mut random, &some[..1 + usize::from(seed % 2 == 0)], &some))
+        };
+        let content = format!("ts;v\n{}", (1_774_742_400..).take(60).map(row).collect::<String>());
+        let [runs, single] = ["", "--null never"].map(|null| {
+            let parallelism = Parallelism { threads: 1, block_bytes: 400 };
+            import(content.as_bytes(), &format!("--on-error skip {null}"), None, parallelism)
+        });
+        assert_eq!(runs, single, "seed={seed}");
+    }
+}
+
 #[test]
 fn a_load_stops_between_the_lines_around_a_bad_one() {
     let content =

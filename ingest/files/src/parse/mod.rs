@@ -33,8 +33,15 @@ pub(super) fn is_null_word(text: &str) -> bool {
 }
 
 /// The value of `true` or `false` in any case, also as spreadsheets write them in other languages.
-#[inline]
+#[inline(always)]
 pub(super) fn boolean_word(text: &[u8]) -> Option<bool> {
+    // Most text is dismissed here, without a call.
+    let start = text.first_chunk::<2>()?.map(|byte| byte | 0x20);
+    matches!(&start, b"tr" | b"wa" | b"vr" | b"ve" | b"fa" | b"on").then(|| find_boolean_word(text))?
+}
+
+#[inline(never)]
+fn find_boolean_word(text: &[u8]) -> Option<bool> {
     let is_in = |words: &[&[u8]]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
     match text.first()?.to_ascii_lowercase() {
         b't' | b'v' | b'w' => {
