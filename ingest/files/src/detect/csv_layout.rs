@@ -16,6 +16,9 @@ use crate::read::source::Source;
 /// In order of preference.
 const DELIMITERS: &[u8] = b",;\t| ";
 const SAMPLE_ROWS: usize = 500;
+/// A sample ends after this much of the file, even if its lines were blank.
+const SAMPLE_LINES_MAX: usize = 50_000;
+const SAMPLE_BYTES_MAX: usize = 4 * LINE_BYTES_MAX;
 
 /// Compared field by field; greater is better.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,16 +79,26 @@ fn announced_delimiter(mut lines: Lines) -> Result<Option<u8>> {
 /// Malformed records are kept as far as they were read: one of them may be the header or the first row.
 fn read_sample(mut lines: Lines, dialect: Dialect, first_line: u64, rows: &mut Vec<Record>) -> Result<()> {
     while lines.number() + 1 < first_line && lines.advance()? {}
+    let file = lines.file().to_owned();
     let (mut reader, mut record, mut bytes) = (CsvReader::new(lines, dialect), Record::default(), 0);
-    while rows.len() < SAMPLE_ROWS && bytes < 2 * LINE_BYTES_MAX {
+    let mut read_bytes = 0;
+    for _ in 0..SAMPLE_LINES_MAX {
+        if rows.len() >= SAMPLE_ROWS || bytes >= 2 * LINE_BYTES_MAX || read_bytes >= SAMPLE_BYTES_MAX {
+            break;
+        }
         match reader.next(&mut record)? {
-            Next::End => break,
+            Next::End => return Ok(()),
             Next::Row if record.used() == 0 || is_border(&record) => {}
             _ => {
                 bytes += record.memory_bytes();
                 rows.push(record.clone());
             }
         }
+        read_bytes += reader.record_bytes();
+    }
+    if rows.is_empty() {
+        let text = format!("file={file} line={first_line}: there is no header up to line {}", record.line);
+        return Err(Error::text(Code::CsvCell, text).hint("remove the blank lines, or give --header-line"));
     }
     Ok(())
 }

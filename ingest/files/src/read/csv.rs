@@ -39,6 +39,11 @@ impl CsvReader {
         Self { lines, dialect }
     }
 
+    /// The length of the last record in the file; for a malformed one, of its first line.
+    pub fn record_bytes(&self) -> usize {
+        self.lines.record_bytes()
+    }
+
     /// Rejects only the first line of the record, so that a stray quote does not swallow the lines after it.
     fn bad_quote(&mut self, line: u64, what: &str) -> Error {
         self.lines.rewind();

@@ -1,6 +1,6 @@
 //! Numbered lines of bounded length, ended by LF, CRLF or CR.
 
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 
 use encoding_rs::{Encoding, UTF_8};
 use encoding_rs_io::DecodeReaderBytesBuilder;
@@ -10,7 +10,7 @@ use super::record::{LINE_BYTES_MAX, line_too_long};
 use super::source::Source;
 use crate::message::bad_line;
 
-const READ_BYTES: u64 = 128 << 10;
+const READ_BYTES: usize = 128 << 10;
 
 /// A cursor over the lines of a source, transcoded to UTF-8.
 pub struct Lines {
@@ -47,7 +47,9 @@ impl Lines {
 
     /// Moves to the next line, which starts a record. Returns `false` at the end.
     pub fn advance(&mut self) -> Result<bool> {
-        if self.current.end > self.buffer.len() / 2 && self.current.end as u64 > READ_BYTES {
+        // Blank lines fill no block, so the check between blocks may never come.
+        self.source.limits().check_stop(self.file())?;
+        if self.current.end > self.buffer.len() / 2 && self.current.end > READ_BYTES / 2 {
             self.buffer.drain(..self.current.end);
             self.current.end = 0;
         }
@@ -144,8 +146,20 @@ impl Lines {
     }
 
     fn fill(&mut self) -> Result<bool> {
-        let read = self.decoded.by_ref().take(READ_BYTES).read_to_end(&mut self.buffer);
-        Ok(read.map_err(|e| self.source.error(e))? > 0)
+        // `read_to_end` would begin with small reads.
+        let start = self.buffer.len();
+        self.buffer.resize(start + READ_BYTES, 0);
+        let (mut end, mut result) = (start, Ok(()));
+        while end < self.buffer.len() && result.is_ok() {
+            match self.decoded.read(self.buffer.split_at_mut(end).1) {
+                Ok(0) => break,
+                Ok(count) => end += count,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => result = Err(self.source.error(error)),
+            }
+        }
+        self.buffer.truncate(end);
+        result.map(|()| end > start)
     }
 }
 

@@ -73,7 +73,7 @@ impl Input {
         let lines = || Lines::open(&self.source, self.encoding);
         let format = match &self.format {
             Format::Csv(layout) => FormatReader::Csv(Box::new(CsvTable::new(lines(), layout.clone())?)),
-            Format::JsonLines => FormatReader::Json(lines()),
+            Format::JsonLines => FormatReader::Json(Box::new(lines())),
             Format::Parquet(_) => FormatReader::Parquet(Box::new(ParquetReader::open(&self.source)?)),
         };
         Ok(Reader { input: self, format, has_more: Ok(true) })
@@ -127,7 +127,7 @@ pub(super) struct Reader<'a> {
 
 enum FormatReader {
     Csv(Box<CsvTable>),
-    Json(Lines),
+    Json(Box<Lines>),
     Parquet(Box<ParquetReader>),
 }
 

@@ -20,12 +20,15 @@ pub struct Limits {
     pub unpacked_bytes_max: Option<u64>,
     /// The child tables that are held in memory: those of the file, and those that exist.
     pub tables_max: Option<usize>,
-    /// Setting it ends the import at its next block.
+    /// The memory of rows that wait for more rows of their tables.
+    pub pending_bytes_max: Option<usize>,
+    /// Setting it ends the import at its next line or read.
     pub is_stopped: Arc<AtomicBool>,
 }
 
 impl Limits {
     /// Fails once [`Self::is_stopped`] is set.
+    #[inline]
     pub(crate) fn check_stop(&self, file: &str) -> Result<()> {
         if !self.is_stopped.load(Relaxed) {
             return Ok(());
@@ -76,11 +79,16 @@ impl Source {
     /// Reads an open regular file within `limits`. `name` is for messages.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If it cannot be read, or is too large when unpacked.
     pub fn from_file(name: &str, file: &File, limits: Limits) -> Result<Self> {
         let len = file.metadata().map_err(|e| unreadable(name, e))?.len();
         let file = file.try_clone().map_err(|e| unreadable(name, e))?;
-        Ok(Self { limits, ..Self::new(name, Stored { file, len: len.into(), pipe: None.into() })? })
+        let source = Self { limits, ..Self::new(name, Stored { file, len: len.into(), pipe: None.into() })? };
+        // Unpacking is far quicker than reading lines, so a file that is too large is refused early.
+        if source.is_gzip && source.limits.unpacked_bytes_max.is_some() {
+            io::copy(&mut source.bytes(), &mut io::sink()).map_err(|e| source.error(e))?;
+        }
+        Ok(source)
     }
 
     pub(crate) fn from_pipe(name: &str, pipe: impl Read + Send + 'static) -> Result<Self> {
@@ -133,12 +141,16 @@ impl Source {
 
     /// The content from its start.
     pub(crate) fn bytes(&self) -> Box<dyn Read + Send> {
-        let cursor = Cursor { stored: Arc::clone(&self.stored), position: 0 };
+        let cursor = self.cursor(0);
         if !self.is_gzip {
             return Box::new(cursor);
         }
         let bytes_max = self.limits.unpacked_bytes_max.unwrap_or(u64::MAX);
         Box::new(Unpacked { decoder: MultiGzDecoder::new(cursor), bytes: 0, bytes_max })
+    }
+
+    fn cursor(&self, position: u64) -> Cursor {
+        Cursor { stored: Arc::clone(&self.stored), position, is_stopped: Arc::clone(&self.limits.is_stopped) }
     }
 
     /// The first few kilobytes of the content.
@@ -151,9 +163,10 @@ impl Source {
     /// The whole content as a file, for random access.
     pub(crate) fn to_file(&self) -> Result<File> {
         if self.is_gzip {
-            return Self::from_pipe(&self.name, self.bytes())?.to_file();
+            return Self { limits: self.limits.clone(), ..Self::from_pipe(&self.name, self.bytes())? }
+                .to_file();
         }
-        let mut rest = Cursor { stored: Arc::clone(&self.stored), position: self.stored.len.load(Relaxed) };
+        let mut rest = self.cursor(self.stored.len.load(Relaxed));
         io::copy(&mut rest, &mut io::sink())
             .and_then(|_| self.stored.file.try_clone())
             .map_err(|e| self.error(e))
@@ -162,6 +175,9 @@ impl Source {
     /// Describes a failed read.
     pub(crate) fn error(&self, cause: io::Error) -> Error {
         use io::ErrorKind::{FileTooLarge, InvalidData, InvalidInput, UnexpectedEof};
+        if let Err(stopped) = self.limits.check_stop(&self.name) {
+            return stopped;
+        }
         if let (FileTooLarge, Some(bytes_max)) = (cause.kind(), self.limits.unpacked_bytes_max) {
             return too_large(&self.name, bytes_max);
         }
@@ -244,10 +260,14 @@ fn copy_failed(cause: &io::Error) -> io::Error {
 struct Cursor {
     stored: Arc<Stored>,
     position: u64,
+    is_stopped: Arc<AtomicBool>,
 }
 
 impl Read for Cursor {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.is_stopped.load(Relaxed) {
+            return Err(io::Error::other("the import was stopped"));
+        }
         if buffer.is_empty() {
             return Ok(0);
         }

@@ -133,6 +133,7 @@ impl SheetReader<'_> {
         while let Some(cell) =
             cells.next_cell_with_formula_metadata().map_err(|cause| damaged(file, &cause))?
         {
+            self.source.limits().check_stop(file)?;
             let (row, column) = cell.pos;
             if row >= ROWS_MAX || previous.replace((row, column)) >= Some((row, column)) {
                 return Err(damaged(

@@ -23,6 +23,7 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 const TIME_MAX: Duration = Duration::from_secs(10 * 60);
 const UNPACKED_BYTES_MAX: u64 = 500 << 20;
 const TABLES_MAX: usize = 100_000;
+const PENDING_BYTES_MAX: usize = 16 << 20;
 
 /// Limits the jobs that run on this node.
 pub(super) struct Jobs {
@@ -47,7 +48,7 @@ pub(super) struct Job {
 }
 
 impl Jobs {
-    /// Dropping the future stops a preview. An import goes on, so that a closed page does not leave half of a file.
+    /// Dropping the future stops the job, unless it has begun to write: a closed page must not leave half of a file.
     pub async fn run(&self, job: Job) -> Result<Report> {
         let (own, all) = (self.of_user(&job.operator.session.user), Arc::clone(&self.all));
         let permits = timeout(WAIT_MAX, async { (own.acquire_owned().await, all.acquire_owned().await) });
@@ -56,9 +57,10 @@ impl Jobs {
             Error::text(Code::Overloaded, text).hint("nothing was imported: try again when one has finished")
         })?;
         let is_stopped = Arc::new(AtomicBool::new(false));
-        let _stop_preview = job.options.dry_run.then(|| StopOnDrop(Arc::clone(&is_stopped)));
+        let stop_on_leave = StopOnDrop::new(&is_stopped);
+        let is_writing = Arc::clone(&stop_on_leave.is_exempt);
         let (engine, session) = (Arc::clone(&job.operator.engine), job.operator.session.clone());
-        let stop = StopOnDrop(Arc::clone(&is_stopped));
+        let stop = StopOnDrop::new(&is_stopped);
         let (done, is_done) = tokio::sync::oneshot::channel::<()>();
         tokio::spawn(async move {
             tokio::select! {
@@ -69,11 +71,15 @@ impl Jobs {
             }
             drop(stop);
         });
-        let limits =
-            Limits { unpacked_bytes_max: Some(UNPACKED_BYTES_MAX), tables_max: Some(TABLES_MAX), is_stopped };
+        let limits = Limits {
+            unpacked_bytes_max: Some(UNPACKED_BYTES_MAX),
+            tables_max: Some(TABLES_MAX),
+            pending_bytes_max: Some(PENDING_BYTES_MAX),
+            is_stopped,
+        };
         let work = tokio::task::spawn_blocking(move || {
             let _held = (permits, done);
-            job.run(&limits)
+            job.run(&limits, &is_writing)
         });
         work.await.map_err(Error::internal)
     }
@@ -87,35 +93,46 @@ impl Jobs {
     }
 }
 
-struct StopOnDrop(Arc<AtomicBool>);
+struct StopOnDrop {
+    is_stopped: Arc<AtomicBool>,
+    /// Once this is set, dropping does nothing. The lock keeps a stop from arriving after that.
+    is_exempt: Arc<Mutex<bool>>,
+}
+
+impl StopOnDrop {
+    fn new(is_stopped: &Arc<AtomicBool>) -> Self {
+        Self { is_stopped: Arc::clone(is_stopped), is_exempt: Arc::default() }
+    }
+}
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
+        let is_exempt = self.is_exempt.lock();
+        self.is_stopped.fetch_or(!*is_exempt, Ordering::Relaxed);
     }
 }
 
 impl Job {
-    fn run(mut self, limits: &Limits) -> Report {
+    fn run(mut self, limits: &Limits, is_writing: &Mutex<bool>) -> Report {
         let existing = Local(&self.operator).writer(&self.options.into).map(|writer| writer.table());
         if let Ok(table) = &existing
             && self.options.tags.is_empty()
         {
             self.options.tags = table.tags.iter().map(|tag| tag.name.clone()).collect();
         }
-        let (mut report, suggested) = self.attempt(limits);
+        let (mut report, suggested) = self.attempt(limits, is_writing);
         if self.guesses_tags && self.options.dry_run && !suggested.is_empty() {
             self.options.tags = suggested;
-            (report, _) = self.attempt(limits);
+            (report, _) = self.attempt(limits, is_writing);
         }
         Report { has_table: existing.is_ok(), ..report }
     }
 
     /// Also returns the tags that the importer asks for.
-    fn attempt(&self, limits: &Limits) -> (Report, Vec<String>) {
+    fn attempt(&self, limits: &Limits, is_writing: &Mutex<bool>) -> (Report, Vec<String>) {
         let Options { into, tags, dry_run, .. } = self.options.clone();
         let report = Report { into, tags, is_preview: dry_run, ..Report::default() };
-        let recorder = Recorder { report: RefCell::new(report), suggested: RefCell::default() };
+        let recorder = Recorder { report: RefCell::new(report), suggested: RefCell::default(), is_writing };
         let imported = self.import(limits, &recorder);
         let mut report = recorder.report.into_inner();
         match imported {
@@ -125,7 +142,7 @@ impl Job {
         (report, recorder.suggested.into_inner())
     }
 
-    fn import(&self, limits: &Limits, recorder: &Recorder) -> Result<Summary> {
+    fn import(&self, limits: &Limits, recorder: &Recorder<'_>) -> Result<Summary> {
         let content = self.file.file.lock();
         let source = Source::from_file(&self.file.name, &content, limits.clone())?;
         let name = self.options.name.clone().filter(|_| !self.options.tags.is_empty());
@@ -136,12 +153,13 @@ impl Job {
     }
 }
 
-struct Recorder {
+struct Recorder<'a> {
     report: RefCell<Report>,
     suggested: RefCell<Vec<String>>,
+    is_writing: &'a Mutex<bool>,
 }
 
-impl Observer for Recorder {
+impl Observer for Recorder<'_> {
     fn progress(&self, _: u64) {}
 
     fn skipped(&self, error: &Error) {
@@ -152,7 +170,7 @@ impl Observer for Recorder {
     }
 }
 
-impl Reporter for Recorder {
+impl Reporter for Recorder<'_> {
     fn note(&self, text: &str) {
         self.report.borrow_mut().notes.push(text.to_owned());
     }
@@ -165,7 +183,39 @@ impl Reporter for Recorder {
         }
     }
 
+    fn loading(&self, _: u64) {
+        *self.is_writing.lock() = !self.report.borrow().is_preview;
+    }
+
     fn needs_tags(&self, tags: &[String]) {
         self.suggested.replace(tags.to_vec());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaving_stops_all_but_an_import_that_writes() {
+        for (is_preview, is_loading, stops) in
+            [(true, true, true), (false, false, true), (false, true, false)]
+        {
+            let is_stopped = Arc::default();
+            let stop_on_leave = StopOnDrop::new(&is_stopped);
+            let report = RefCell::new(Report { is_preview, ..Report::default() });
+            let recorder =
+                Recorder { report, suggested: RefCell::default(), is_writing: &stop_on_leave.is_exempt };
+            if is_loading {
+                recorder.loading(1);
+            }
+            drop(recorder);
+            drop(stop_on_leave);
+            assert_eq!(
+                is_stopped.load(Ordering::Relaxed),
+                stops,
+                "preview={is_preview} loading={is_loading}"
+            );
+        }
     }
 }
