@@ -128,6 +128,8 @@ impl Import<'_> {
         }
         self.reporter.loading(self.detected.profile.rows);
         let destination = writer.as_mut().map(|writer| &mut **writer as &mut dyn Destination);
+        // A stream on an existing table would ignore the rows of tables that lag behind the others.
+        job.may_delay_tables = is_new_table;
         let mut outcome = load::run(&job, destination, self.reporter);
         // A new table holds only this file's rows, so its size gives the exact number of repeats.
         if outcome.repeats.is_lower_bound
@@ -151,6 +153,7 @@ mod tests {
     use model::{Code, Error, Value};
 
     use super::*;
+    use crate::read::lines::Lines;
     use crate::{Limits, Observer, TableName, Writer};
 
     const TWO_SITES: &str = "time;site;temp\n2026-01-01 08:00;a;1,5\n2026-01-01 08:00;b;NA\nlate;a;2,5\n\
@@ -193,12 +196,9 @@ mod tests {
     }
 
     fn dry_run(content: &[u8], limits: Limits) -> Result<Sample> {
-        let mut file = tempfile::tempfile().unwrap();
-        file.write_all(content).unwrap();
         let flags = ["--tags=site", "--tz=+02:00", "--on-error=skip", "--dry-run"].map(str::to_owned);
         let options = Options::parse(TableName { database: "d".into(), table: "t".into() }, &flags)?;
-        let (file, server) =
-            (DataFile::open(Source::from_file("f", &file, limits)?, None, options)?, Empty::default());
+        let (file, server) = (DataFile::open(source(content, limits)?, None, options)?, Empty::default());
         file.import(&server, &server, 1_790_000_000)?.error.map_or(Ok(server.0.take()), Err)
     }
 
@@ -217,13 +217,51 @@ mod tests {
         assert_eq!(Vec::from_iter(rows), expected);
     }
 
+    fn gzip(content: &str) -> Vec<u8> {
+        let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        packed.write_all(content.as_bytes()).unwrap();
+        packed.finish().unwrap()
+    }
+
+    fn source(content: &[u8], limits: Limits) -> Result<Source> {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(content).unwrap();
+        Source::from_file("f", &file, limits)
+    }
+
+    #[test]
+    fn blank_lines_end_a_sample() {
+        for blank in ["\n", ",,\n", "--+--\n"] {
+            let content = format!("{}{TWO_SITES}", blank.repeat(60_000));
+            let error = dry_run(content.as_bytes(), Limits::default()).unwrap_err();
+            assert!(error.message().contains("no header up to line 50000"), "{blank:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn the_unpacked_size_is_checked_before_any_line_is_read() {
+        let limits = |max| Limits { unpacked_bytes_max: Some(max), ..Limits::default() };
+        let packed = gzip(&"\n".repeat(100_000));
+        assert_eq!(source(&packed, limits(99_999)).err().unwrap().code(), Code::RequestTooLarge);
+        assert!(source(&packed, limits(100_000)).is_ok());
+    }
+
+    #[test]
+    fn a_stop_is_noticed_in_lines_that_are_no_rows() {
+        for content in [b"\n".repeat(10_000), gzip(&"\n".repeat(10_000))] {
+            let limits = Limits::default();
+            let source = source(&content, limits.clone()).unwrap();
+            let mut lines = Lines::open(&source, encoding_rs::UTF_8);
+            assert!(lines.advance().unwrap());
+            limits.is_stopped.store(true, std::sync::atomic::Ordering::Relaxed);
+            assert_eq!(lines.advance().unwrap_err().code(), Code::RequestTimeout);
+            assert_eq!(source.head().unwrap_err().code(), Code::RequestTimeout);
+        }
+    }
+
     #[test]
     fn each_limit_ends_the_import() {
-        let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        packed
-            .write_all(format!("{TWO_SITES}{}", "2026-01-02 09:00;b;4,5\n".repeat(1_000)).as_bytes())
-            .unwrap();
-        let packed = packed.finish().unwrap();
+        let packed = gzip(&format!("{TWO_SITES}{}", "2026-01-02 09:00;b;4,5\n".repeat(1_000)));
         let code = |limits| dry_run(&packed, limits).unwrap_err().code();
         assert_eq!(
             code(Limits { unpacked_bytes_max: Some(10_000), ..Limits::default() }),

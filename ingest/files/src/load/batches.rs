@@ -35,13 +35,21 @@ pub struct Batches {
     rows: usize,
     bytes: usize,
     tables: usize,
-    /// Whether each table has pending rows.
+    /// Runs of consecutive rows of one table.
+    runs: usize,
+    /// No row has a table with a lower number.
+    first_table: usize,
+    /// Whether each table from `first_table` on has pending rows.
     has_rows: Vec<bool>,
     /// The last pending batch that holds each repeated key.
     repeated: HashMap<RowKey, usize>,
 }
 
 impl Batches {
+    pub fn new(first_table: usize) -> Self {
+        Self { first_table, ..Self::default() }
+    }
+
     /// Adds a row of the current block. `children` are the tables that the numbers in keys stand for.
     #[inline]
     pub fn push(&mut self, row: u32, key: RowKey, is_new_key: bool, children: &[Child]) {
@@ -50,10 +58,12 @@ impl Batches {
         if self.pending.len() <= index {
             self.pending.resize_with(index + 1, Batch::default);
         }
-        if self.has_rows.len() <= key.table {
-            self.has_rows.resize(key.table + 1, false);
+        let place = key.table - self.first_table;
+        if self.has_rows.len() <= place {
+            self.has_rows.resize(place + 1, false);
         }
-        if let Some((batch, has_rows)) = self.pending.get_mut(index).zip(self.has_rows.get_mut(key.table)) {
+        if let Some((batch, has_rows)) = self.pending.get_mut(index).zip(self.has_rows.get_mut(place)) {
+            self.runs += usize::from(batch.tables.last() != Some(&key.table));
             batch.selected.push(row);
             batch.tables.push(key.table);
             if !std::mem::replace(has_rows, true) {
@@ -86,15 +96,25 @@ impl Batches {
         self.pending.len() >= BATCHES_MAX
     }
 
+    /// About the memory of the rows that [`Self::take_rows`] has taken.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes + self.rows * size_of::<usize>() + self.repeated.len() * size_of::<(RowKey, usize)>()
+    }
+
     pub fn is_full(&self) -> bool {
         self.bytes >= BYTES_MAX || self.rows >= ROWS_MIN.max(self.tables * ROWS_PER_TABLE)
     }
 
+    /// Like [`Self::is_full`], but tables that take turns fill all the bytes of a batch.
+    pub fn is_full_of_runs(&self) -> bool {
+        self.bytes >= BYTES_MAX || self.rows >= ROWS_MIN.max(self.runs * ROWS_PER_TABLE)
+    }
+
     /// The batches in the order in which they must be written.
     pub fn drain(&mut self) -> impl Iterator<Item = Batch> {
-        self.repeated.clear();
+        self.repeated = HashMap::new();
         self.has_rows.fill(false);
-        (self.rows, self.bytes, self.tables) = (0, 0, 0);
+        (self.rows, self.bytes, self.tables, self.runs) = (0, 0, 0, 0);
         self.pending.drain(..).filter(|batch| !batch.tables.is_empty())
     }
 }

@@ -10,13 +10,13 @@ use model::limits::{NAME_BYTES_MAX, check_table_name};
 use model::{Error, Result, Value, quote_text};
 
 use super::job::Job;
+use super::spellings::Spellings;
 use crate::message::{excerpt, list};
 use crate::plan::Plan;
 use crate::read::block::Block;
 
 /// A cache starts again at this size, because bad lines can have any number of spellings.
 const CACHE_BYTES_MAX: usize = 32 << 20;
-const CACHE_ENTRY_BYTES: usize = 64;
 
 /// A table that gets rows.
 pub struct Child {
@@ -52,18 +52,12 @@ pub struct ChildRefs {
 pub struct ChildCache {
     thread: usize,
     columns: Vec<usize>,
-    known: HashMap<Box<[u8]>, Known>,
-    bytes: usize,
+    known: Spellings,
+    /// Whether each spelling has NULL words. It is then converted for every row, so that the words are counted.
+    has_null_words: Vec<bool>,
     /// The spellings of some rows, and where each ends.
     keys: Vec<u8>,
     key_ends: Vec<usize>,
-}
-
-#[derive(Clone, Copy)]
-struct Known {
-    number: usize,
-    /// Such a spelling is converted for every row, so that the words are counted.
-    has_null_words: bool,
 }
 
 impl ChildCache {
@@ -71,15 +65,20 @@ impl ChildCache {
         let mut columns: Vec<_> = plan.tags.iter().map(|tag| tag.source).chain(plan.name.columns()).collect();
         columns.sort_unstable();
         columns.dedup();
-        Self { thread, columns, known: HashMap::new(), bytes: 0, keys: Vec::new(), key_ends: Vec::new() }
+        let (known, has_null_words, keys, key_ends) = Default::default();
+        Self { thread, columns, known, has_null_words, keys, key_ends }
     }
 
     pub fn start_block(&mut self) -> ChildRefs {
-        if self.bytes > CACHE_BYTES_MAX {
-            self.known.clear();
-            self.bytes = 0;
+        if self.known.memory_bytes() > CACHE_BYTES_MAX {
+            (self.known, self.has_null_words) = Default::default();
         }
-        ChildRefs { thread: self.thread, first_new: self.known.len(), new: Vec::new(), spellings: Vec::new() }
+        ChildRefs {
+            thread: self.thread,
+            first_new: self.known.count(),
+            new: Vec::new(),
+            spellings: Vec::new(),
+        }
     }
 
     /// Adds the next rows. `convert` gives a row's child and whether its tags have NULL words, or `None` for a bad row.
@@ -94,19 +93,17 @@ impl ChildCache {
         let mut start = 0;
         for (row, &end) in rows.zip(&self.key_ends) {
             let key = self.keys.get(std::mem::replace(&mut start, end)..end).unwrap_or_default();
-            let number = match self.known.get(key).copied() {
-                Some(Known { number, has_null_words }) => {
-                    if has_null_words {
+            let number = match self.known.find(key) {
+                Some(number) => {
+                    if self.has_null_words.get(number) == Some(&true) {
                         convert(row);
                     }
                     number
                 }
                 None => convert(row).map_or(usize::MAX, |(child, has_null_words)| {
-                    let number = self.known.len();
-                    self.known.insert(key.into(), Known { number, has_null_words });
-                    self.bytes += key.len() + CACHE_ENTRY_BYTES;
+                    self.has_null_words.push(has_null_words);
                     refs.new.push(child);
-                    number
+                    self.known.add(key)
                 }),
             };
             refs.spellings.push(number);

@@ -20,13 +20,22 @@ pub struct Job<'a> {
     pub plan: Plan,
     /// The tags of the children that exist on the server.
     pub children: HashMap<String, Vec<Value>>,
+    /// Whether the rows of some tables may be written long after later rows of others.
+    pub may_delay_tables: bool,
     hours: RepeatedHours,
 }
 
 impl<'a> Job<'a> {
     /// Reads the input again if it has local times that occur twice, and refuses it if their order does not place them.
     pub fn new(input: &'a Input, args: &'a Options, plan: Plan) -> Result<Self> {
-        let mut job = Self { input, args, plan, children: HashMap::new(), hours: RepeatedHours::default() };
+        let mut job = Self {
+            input,
+            args,
+            plan,
+            children: HashMap::new(),
+            may_delay_tables: false,
+            hours: RepeatedHours::default(),
+        };
         if job.plan.has_repeated_hour {
             let mut hours = RepeatedHours::default();
             job.for_each_time(|row, table, instant| {

@@ -9,8 +9,10 @@ mod job;
 #[cfg(test)]
 mod new_table_tests;
 pub(super) mod overwrites;
+mod partitions;
 mod repeated_hour;
 mod repeats;
+mod spellings;
 #[cfg(test)]
 mod tests;
 mod usual_times;
@@ -23,11 +25,11 @@ use super::options::OnError;
 use super::read::block::{Block, LineCount};
 use super::read::parallel::for_each_block;
 pub use batches::Batch;
-use batches::Batches;
 pub use children::Child;
 use children::Children;
 use convert::{Converted, Converter};
 pub(super) use job::Job;
+use partitions::Partitions;
 use repeats::{Repeats, RowKey};
 
 /// Where the rows of a load go. Its methods block.
@@ -101,7 +103,7 @@ pub(super) fn run(
 ) -> Outcome {
     let output = destination.map(|destination| Output {
         destination,
-        batches: Batches::default(),
+        batches: Partitions::of(job),
         rows: 0,
         error: None,
     });
@@ -142,7 +144,7 @@ impl Load<'_, '_> {
         let Some(output) = &mut self.output else { return added };
         output.batches.take_rows(&block.arrays)?;
         added?;
-        if output.batches.is_full() { output.send(&self.children) } else { Ok(()) }
+        output.send(&self.children)
     }
 
     /// Counts in `reached` the rows that it has looked at.
@@ -172,12 +174,11 @@ impl Load<'_, '_> {
             let key = RowKey { table, ticks, composite: block.composites.get(row).copied().unwrap_or(0) };
             let is_new_key = self.outcome.repeats.insert(key);
             self.outcome.rows += 1;
-            if let Some(output) = &mut self.output {
-                output.batches.push(index, key, is_new_key, &self.children.all);
-                if output.batches.are_too_many() {
-                    output.batches.take_rows(&block.arrays)?;
-                    output.send(&self.children)?;
-                }
+            if let Some(output) = &mut self.output
+                && output.batches.push(index, key, is_new_key, &self.children.all)
+            {
+                output.batches.take_rows(&block.arrays)?;
+                output.send(&self.children)?;
             }
         }
         faults.try_for_each(|(_, error)| self.reject(error))
@@ -205,7 +206,7 @@ impl Load<'_, '_> {
 /// The rows on their way to a destination.
 struct Output<'a> {
     destination: &'a mut dyn Destination,
-    batches: Batches,
+    batches: Partitions,
     /// Rows that were sent.
     rows: u64,
     /// Why a write failed. Nothing is sent after it.
@@ -225,6 +226,7 @@ impl Output<'_> {
 
     /// Sends the rest and returns the number of rows, once all of them are acknowledged.
     fn finish(mut self, children: &Children<'_>) -> Result<u64> {
+        self.batches.finish();
         let sent = self.error.take().map_or_else(|| self.send(children), Err);
         // If an earlier write failed, only `flush` knows why.
         self.destination.flush()?;

@@ -46,7 +46,9 @@ impl Destination for Sender {
         if self.unacknowledged_bytes >= UNACKNOWLEDGED_BYTES_MAX {
             self.flush()?;
         }
-        for Child { name, tags } in children.iter().skip(self.tables.len()) {
+        // Later tables are named when they get rows, while the server is busy with these.
+        let needed = batch.tables.iter().max().map_or(0, |last| last + 1);
+        for Child { name, tags } in children.iter().take(needed).skip(self.tables.len()) {
             self.tables.push(if tags.is_empty() {
                 self.batch.table(name)?
             } else {
