@@ -3,6 +3,7 @@
 use arrow_array::RecordBatch;
 use model::{Error, Result, Version};
 use parking_lot::RwLock;
+use proto::frame;
 
 use super::compiled::{Compiled, Source};
 use super::evaluate::{TopicOutput, WriteOutput};
@@ -107,15 +108,8 @@ impl BatchBuilder {
         if let Source::Query(query) = &topic.source
             && !self.batches.is_empty()
         {
-            let columns = match &self.batches[..] {
-                [only] => only.columns().to_vec(),
-                several => arrow_select::concat::concat_batches(&query.topic.schema(), several)
-                    .map_err(|e| Error::internal("cannot concatenate the rows of a topic").caused_by(e))?
-                    .columns()
-                    .to_vec(),
-            };
             let schema = std::sync::Arc::clone(&query.schema);
-            blocks.push(Block { tables: Tables::default(), schema, values: Values::Columns(columns) });
+            blocks.push(Block { tables: Tables::default(), schema, values: join(&self.batches)? });
         }
         let created = meta::create_tables(&state.read(), &self.creates);
         let (kind, json) = match (self.rows > 0, created) {
@@ -148,6 +142,19 @@ impl BatchBuilder {
             snapshot: None,
         })
     }
+}
+
+/// The rows of a query topic as one block. Several batches go straight into the frame that will be sent.
+fn join(batches: &[RecordBatch]) -> Result<Values> {
+    if let [only] = batches {
+        return Ok(Values::Columns(only.columns().to_vec()));
+    }
+    let parts: Vec<_> = batches.iter().map(RecordBatch::columns).collect();
+    let room: usize = parts.iter().copied().flatten().map(frame::bytes_of).sum();
+    let mut bytes = Vec::with_capacity(room + 64);
+    frame::encode_parts(&parts, &mut bytes)
+        .map_err(|e| Error::internal("cannot concatenate the rows of a topic").caused_by(e))?;
+    Ok(Values::Frame { bytes: bytes.into(), rows: batches.iter().map(RecordBatch::num_rows).sum() })
 }
 
 #[cfg(test)]

@@ -276,16 +276,26 @@ impl Evaluator<'_> {
         body: &Bytes,
         shown: &mut WriteOutput,
     ) -> Result<()> {
-        let uids: Vec<_> = header.runs.iter().map(|run| run.table).collect();
-        let tables = rows::live_tables_at(&self.state.read(), version, &uids);
-        shown.has_skipped_rows |= tables.iter().any(Option::is_none);
-        if !uids.iter().zip(&tables).any(|(uid, table)| table.is_some() && query.reads(*uid)) {
-            self.counters.skipped();
-            return Ok(());
-        }
-        let block = header.rows_of(body, |id| query.topic.required().contains(&ScanColumn::Column(id)))?;
-        self.counters.decoded(block.columns.len());
-        let input = rows::query_input(&query.topic, &block, &tables, |uid| query.reads(uid))?;
+        let decode = || {
+            let block = header.rows_of(body, |id| query.topic.required().contains(&ScanColumn::Column(id)));
+            block.inspect(|block| self.counters.decoded(block.columns.len()))
+        };
+        let reads_all = |state: &VnodeState| {
+            header.runs.iter().all(|run| query.reads(run.table) && state.tables.exists(run.table))
+        };
+        // With few rows for each table, decoding the tags would take most of the time.
+        let input = if !rows::reads_labels(&query.topic) && reads_all(&self.state.read()) {
+            rows::unlabeled_input(&query.topic, &decode()?)?
+        } else {
+            let uids: Vec<_> = header.runs.iter().map(|run| run.table).collect();
+            let tables = rows::live_tables_at(&self.state.read(), version, &uids);
+            shown.has_skipped_rows |= tables.iter().any(Option::is_none);
+            if !uids.iter().zip(&tables).any(|(uid, table)| table.is_some() && query.reads(*uid)) {
+                self.counters.skipped();
+                return Ok(());
+            }
+            rows::query_input(&query.topic, &decode()?, &tables, |uid| query.reads(uid))?
+        };
         let batch = query.topic.evaluate(&input)?;
         if batch.num_rows() > 0 {
             shown.batches.push(batch);

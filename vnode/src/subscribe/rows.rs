@@ -92,7 +92,22 @@ pub(super) fn query_input(
     tables: &[Option<RunTable>],
     reads: impl Fn(TableUid) -> bool,
 ) -> Result<RecordBatch> {
-    let selected = SelectedRuns::new(block, tables, reads);
+    input_of(topic, block, &SelectedRuns::new(block, tables, reads))
+}
+
+/// Whether a topic reads the tags or the names of tables.
+pub(super) fn reads_labels(topic: &CompiledTopic) -> bool {
+    topic.required().iter().any(|column| !matches!(column, ScanColumn::Column(_)))
+}
+
+/// Like [`query_input`] for all rows of the block, without looking up their tables. The topic must not
+/// [read labels](reads_labels).
+pub(super) fn unlabeled_input(topic: &CompiledTopic, block: &RowBlock) -> Result<RecordBatch> {
+    let rows = block.runs.last().map_or(0, |run| usize::try_from(run.end).unwrap_or(usize::MAX));
+    input_of(topic, block, &SelectedRuns { tables: Vec::new(), ranges: Vec::new(), rows, is_all: true })
+}
+
+fn input_of(topic: &CompiledTopic, block: &RowBlock, selected: &SelectedRuns<'_>) -> Result<RecordBatch> {
     let schema = topic.input_schema();
     let columns = topic.required().iter().zip(schema.fields()).map(|(column, field)| match column {
         ScanColumn::Column(id) => selected.column(block, *id, field.data_type()),

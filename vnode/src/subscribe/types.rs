@@ -249,9 +249,9 @@ impl Tables {
 pub enum Values {
     /// Computed or filtered columns.
     Columns(Vec<ArrayRef>),
-    /// A frame (`proto::frame`) straight from the WAL, passed on without decoding. Used if all its rows are delivered.
+    /// A frame (`proto::frame`), passed on without decoding. It is the WAL's own if all its rows are delivered unchanged.
     Frame {
-        /// Shared with the record that was read.
+        /// The encoded frame.
         bytes: Bytes,
         /// Its rows.
         rows: usize,

@@ -531,6 +531,29 @@ async fn a_query_topic_sees_tags_as_of_each_write() {
     vnode.close().await.unwrap();
 }
 
+/// Only a topic that reads tags or names looks its tables up.
+#[tokio::test]
+async fn a_query_topic_has_the_same_rows_with_and_without_tags() {
+    for filter in ["", "where zone > 0"] {
+        let dir = tempfile::tempdir().unwrap();
+        let vnode = open(dir.path(), &clock()).await;
+        with_meter(&vnode).await;
+        let definition = select_topic(&format!("create topic t as select v from meter {filter}"), 1);
+        vnode.apply_topic(TopicDdl::Create(definition)).await.unwrap();
+        own(&vnode, "g", ME, 1).await;
+        vnode.write(rows(&[("a", 1, 1), ("a", 2, 2), ("b", 1, 3)], Some(1))).await.unwrap();
+        vnode.write(rows(&[("c", 1, 4)], Some(1))).await.unwrap();
+        vnode.write(rows(&[("b", 2, 5), ("c", 2, 6), ("a", 2, 7)], Some(1))).await.unwrap();
+        let mut partial = rows(&[("b", 0, 8)], Some(1));
+        partial.blocks[0].columns.remove(1);
+        vnode.write(partial).await.unwrap();
+        vnode.drop_tables(vec![DropTable { name: "c".into(), if_exists: false }]).await.unwrap();
+        let mut reader = subscribe(&vnode, OffsetReset::Earliest).await;
+        assert_eq!(texts(&mut reader), [["1"], ["2"], ["3"], ["5"], ["7"], ["NULL"]], "{filter}");
+        vnode.close().await.unwrap();
+    }
+}
+
 /// The children of a stable topic are those that match when they are written.
 #[tokio::test]
 async fn a_stable_topic_filters_as_of_each_write() {
