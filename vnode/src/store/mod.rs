@@ -15,8 +15,8 @@
 //! 4. `flush`: writing merged rows to files.
 //! 5. `scan`: merging memtables and files into a stream.
 //! 6. `file`: reading, writing and verifying data files.
-//! 7. `cache`: the decoded-page cache and the last cache.
-//! 8. `memtable`, `format`: rows in memory; the layout of a data file.
+//! 7. `memtable`: rows in memory.
+//! 8. `cache`, `format`: the decoded-page cache and the last cache; the layout of a data file.
 //! 9. `deletions`: tombstones and dropped tables.
 //! 10. `rows`, `manifest`: row sets, keys and batches; the list of data files.
 //! 11. `budget`, `foreground`: memory accounting; tracking of running writes and scans.
@@ -68,8 +68,9 @@ pub use format::encode::CompressionLevels;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;
+pub(crate) use rows::KeyedTag;
 pub use rows::{FoundTables, Selection, TableDirectory};
-pub(crate) use rows::{ValueRef, bucket_of, bucket_range};
+pub(crate) use rows::{bucket_of, bucket_range};
 pub(crate) use scan::BlockScan;
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
@@ -122,7 +123,8 @@ struct TrackedMemtable {
 impl TrackedMemtable {
     fn new(generation: u64, since: Version, memory: &VnodeMemory) -> Self {
         let bytes = memory.budget.charge(Holder::Memtables);
-        Self { memtable: Arc::new(Memtable::new(generation)), rows: 0, bytes, since }
+        let memtable = Arc::new(Memtable::new(generation, Arc::clone(memory.pages())));
+        Self { memtable, rows: 0, bytes, since }
     }
 }
 

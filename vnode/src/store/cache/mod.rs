@@ -5,4 +5,4 @@ mod page_cache;
 
 pub(crate) use last::{CacheHits, LastCache, LoadRequest};
 pub use last::{LastRows, LoadedRows};
-pub(crate) use page_cache::{Caching, FileNumber, PageCache, Part};
+pub(crate) use page_cache::{CachedValue, Caching, FileNumber, PageCache, Part};

@@ -2,11 +2,13 @@
 //!
 //! `quick_cache` handles eviction: among entries that were used only once, the oldest go first.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use arrow_array::{Array as _, ArrayRef};
 use metrics::Gauge;
+use model::ColumnId;
 use query::memory::MEMORY_BYTES;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -43,17 +45,24 @@ pub(crate) struct PageCache {
     next_file: AtomicU64,
 }
 
-/// Uniquely identifies an open file in the cache.
+/// Uniquely identifies an open file or a memtable in the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FileNumber(u64);
 
-/// A cached part of a file.
+/// A cached part of a file, or of the memtable's chunk whose first and last block have the sequence numbers `seqs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Part {
     Block { leaf: usize, first_row: u64 },
     Dictionary { leaf: usize, group: usize },
     Sums,
+    ChunkLayout { seqs: (u64, u64) },
+    ChunkColumn { seqs: (u64, u64), column: ColumnId, page: usize },
+    ChunkRead { seqs: (u64, u64), column: ColumnId },
+    ChunkSums { seqs: (u64, u64), column: ColumnId, page: usize },
 }
+
+/// A value whose type belongs to a higher layer.
+pub(crate) type CachedValue = Arc<dyn Any + Send + Sync>;
 
 type Key = (FileNumber, Part);
 
@@ -70,6 +79,7 @@ struct Entry {
 enum Value {
     Array(ArrayRef),
     Sums(Arc<BlockSumsReader>),
+    Other(CachedValue),
 }
 
 impl Clone for Entry {
@@ -134,7 +144,7 @@ impl PageCache {
         }
         match &self.entries.get(&(file, part))?.value {
             Value::Array(array) => Some(Arc::clone(array)),
-            Value::Sums(_) => None,
+            Value::Sums(_) | Value::Other(_) => None,
         }
     }
 
@@ -146,7 +156,7 @@ impl PageCache {
     pub(crate) fn blocks(&self, file: FileNumber) -> Option<Arc<BlockSumsReader>> {
         match &self.entries.get(&(file, Part::Sums))?.value {
             Value::Sums(blocks) => Some(Arc::clone(blocks)),
-            Value::Array(_) => None,
+            Value::Array(_) | Value::Other(_) => None,
         }
     }
 
@@ -156,6 +166,20 @@ impl PageCache {
             self.insert((file, Part::Sums), blocks.held_bytes(), Value::Sums(Arc::clone(blocks)));
             self.update_gauge();
         }
+    }
+
+    /// A part of a chunk, if it is cached.
+    pub(crate) fn value(&self, memtable: FileNumber, part: Part) -> Option<CachedValue> {
+        match &self.entries.get(&(memtable, part))?.value {
+            Value::Other(value) => Some(Arc::clone(value)),
+            Value::Array(_) | Value::Sums(_) => None,
+        }
+    }
+
+    /// Adds a part of a chunk.
+    pub(crate) fn insert_value(&self, memtable: FileNumber, part: Part, value: CachedValue, bytes: usize) {
+        self.insert((memtable, part), bytes, Value::Other(value));
+        self.update_gauge();
     }
 
     fn insert(&self, key: Key, bytes: usize, value: Value) {

@@ -88,12 +88,7 @@ impl FlushJob {
     /// Values of a column from all over an owner's rows.
     fn sample(&self, owner: TableUid, column: ColumnId, data_type: &DataType) -> Result<Sample> {
         let blocks = self.memtable.spaced_blocks(owner, SAMPLE_BLOCKS);
-        let arrays = blocks.iter().filter_map(|block| {
-            // The columns of a block are usually in order.
-            let at = block.columns.binary_search_by_key(&column, |(id, _)| *id).ok();
-            block.columns.get(at.or_else(|| block.columns.iter().position(|(id, _)| *id == column))?)
-        });
-        let arrays: Vec<_> = arrays.map(|(_, array)| array).collect();
+        let arrays: Vec<_> = blocks.iter().filter_map(|block| block.column(column)).collect();
         let rows: usize = arrays.iter().map(|array| array.len()).sum();
         let mut sample = Sample::default();
         for array in arrays {

@@ -138,7 +138,7 @@ pub(crate) fn converted(sum: BlockSum, from: &DataType, to: &DataType) -> BlockS
 }
 
 /// Aggregates the values of an array.
-fn sum(array: &dyn Array) -> BlockSum {
+pub(crate) fn sum(array: &dyn Array) -> BlockSum {
     macro_rules! numeric {
         ($($pattern:pat => $native:ty, $bits:expr, $add:expr);+ $(;)?) => {
             match array.data_type() {

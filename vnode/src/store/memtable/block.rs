@@ -49,6 +49,24 @@ impl MemBlock {
         }
     }
 
+    /// The values of a column, if the block supplies it.
+    pub(crate) fn column(&self, id: ColumnId) -> Option<&ArrayRef> {
+        // The columns of a block are usually in order.
+        let at = self.columns.binary_search_by_key(&id, |(own, _)| *own).ok();
+        let at = at.or_else(|| self.columns.iter().position(|(own, _)| *own == id))?;
+        self.columns.get(at).map(|(_, array)| array)
+    }
+
+    /// Calls `visit` with the table number and the rows of each run.
+    pub(crate) fn for_each_run(&self, mut visit: impl FnMut(usize, Range<usize>)) {
+        let mut start = 0;
+        for (at, table) in self.tables.iter().enumerate() {
+            let end = self.ends.get(at).map_or(at + 1, |end| *end as usize);
+            visit(table.cast_unsigned() as usize, start..end);
+            start = end;
+        }
+    }
+
     /// The table number and end row of each run.
     pub(super) fn runs(&self) -> impl Iterator<Item = (i32, usize)> {
         let ends = self.ends.iter().map(|end| *end as usize);

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::TableUid;
+use arrow_array::cast::AsArray as _;
+use model::{ColumnId, TableUid};
 use query::source::TimeRange;
 
 use super::block::{BlockSlice, MemBlock};
+use super::chunk::Units;
 use crate::store::rows::{bucket_of, bucket_range};
 
 /// Log2 of the slots per index page. Small pages suit sparse uids; large pages let a block of consecutive tables
@@ -62,6 +64,7 @@ impl Entries {
 #[derive(Debug)]
 pub(super) struct OwnerRows {
     pub(super) blocks: Vec<Arc<MemBlock>>,
+    pub(super) units: Units,
     entries: Entries,
     pub(super) pages: Vec<TablePage>,
     /// Index into `pages` by the upper bits of a uid. Uids are sequential, so pages are dense, and iterating over
@@ -77,6 +80,34 @@ pub(super) struct OwnerRows {
     pub(super) partial: bool,
     /// Whether every table's rows arrived with strictly increasing timestamps.
     pub(super) is_sorted: bool,
+    /// Number of tables with rows.
+    pub(super) table_count: usize,
+    /// Bytes of the longest value of each text or binary column.
+    pub(super) longest: BTreeMap<ColumnId, usize>,
+}
+
+/// Maps the table numbers of an owner's blocks to uids.
+#[derive(Debug, Default)]
+pub(crate) struct TableNumbers {
+    /// The upper bits of the uids and the index of each page, ascending.
+    pages: Vec<(u64, usize)>,
+    /// Whether every table's rows arrived with strictly increasing timestamps.
+    pub(crate) is_sorted: bool,
+}
+
+impl TableNumbers {
+    /// All numbers are less than this.
+    pub(crate) fn end(&self) -> usize {
+        self.pages.len() * PAGE_SLOTS
+    }
+
+    /// Each number with its uid, by ascending uid. That includes unused numbers.
+    pub(crate) fn ascending(&self) -> impl Iterator<Item = (TableUid, usize)> {
+        self.pages.iter().flat_map(|&(upper, at)| {
+            (0..PAGE_SLOTS)
+                .map(move |slot| (TableUid(upper << PAGE_BITS | slot as u64), at * PAGE_SLOTS + slot))
+        })
+    }
 }
 
 /// Index slots for tables whose uids share their upper bits. A table's number is its slot index across all pages.
@@ -86,17 +117,22 @@ pub(super) struct TablePage {
     number: u64,
     /// One-based index of each table's newest entry; 0 if there is none.
     pub(super) heads: [u32; PAGE_SLOTS],
-    /// The last timestamp written to each table.
+    /// The largest timestamp of each table.
     latest: [i64; PAGE_SLOTS],
     /// The smallest timestamp of each table.
     earliest: [i64; PAGE_SLOTS],
+    /// A bit for each table that got a row out of order, or twice.
+    unsorted: u64,
 }
+
+const _: () = assert!(PAGE_SLOTS <= u64::BITS as usize);
 
 impl Default for OwnerRows {
     fn default() -> Self {
         let nothing = TimeRange { first: i64::MAX, last_inclusive: i64::MIN };
         Self {
             blocks: Vec::new(),
+            units: Units::default(),
             entries: Entries::default(),
             pages: Vec::new(),
             page_indexes: BTreeMap::new(),
@@ -107,6 +143,8 @@ impl Default for OwnerRows {
             rows: 0,
             partial: false,
             is_sorted: true,
+            table_count: 0,
+            longest: BTreeMap::new(),
         }
     }
 }
@@ -122,20 +160,41 @@ impl OwnerRows {
             self.note_time(ticks, duration_ticks);
             let table = usize::try_from(table).unwrap_or(usize::MAX);
             let (page, place) = (self.pages.get_mut(table / PAGE_SLOTS), table % PAGE_SLOTS);
-            if let Some(TablePage { heads, latest, earliest, .. }) = page
+            if let Some(TablePage { heads, latest, earliest, unsorted, .. }) = page
                 && let (Some(head), Some(latest)) = (heads.get_mut(place), latest.get_mut(place))
                 && let (Some(first), Some(last)) = (ticks.first(), ticks.last())
             {
                 let narrow = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
                 self.entries.push(Entry { block: number, start: narrow(start), previous: *head });
+                self.table_count += usize::from(*head == 0);
                 *head = narrow(self.entries.len());
-                self.is_sorted &= *first > *latest;
-                *latest = *last;
+                if *first <= *latest {
+                    self.is_sorted = false;
+                    *unsorted |= 1 << place;
+                }
+                *latest = (*latest).max(*last);
                 earliest.get_mut(place).into_iter().for_each(|earliest| *earliest = (*earliest).min(*first));
             }
             start = end;
         }
+        self.note_lengths(&block);
         self.blocks.push(block);
+        self.units.add_last(&self.blocks);
+    }
+
+    fn note_lengths(&mut self, block: &MemBlock) {
+        for (id, array) in &block.columns {
+            let offsets = array.as_string_opt::<i32>().map(|text| text.value_offsets());
+            let Some(offsets) = offsets.or_else(|| Some(array.as_binary_opt::<i32>()?.value_offsets()))
+            else {
+                continue;
+            };
+            let ends = offsets.get(1..).unwrap_or_default();
+            let length =
+                offsets.iter().zip(ends).fold(0, |longest: i32, (start, end)| longest.max(end - start));
+            let longest = self.longest.entry(*id).or_default();
+            *longest = (*longest).max(length.cast_unsigned() as usize);
+        }
     }
 
     fn note_time(&mut self, ticks: &[i64], duration_ticks: i64) {
@@ -185,6 +244,7 @@ impl OwnerRows {
                 heads: [0; PAGE_SLOTS],
                 latest: [i64::MIN; PAGE_SLOTS],
                 earliest: [i64::MAX; PAGE_SLOTS],
+                unsorted: 0,
             });
             self.pages.len() - 1
         });
@@ -196,7 +256,27 @@ impl OwnerRows {
     pub(super) fn table_time(&self, table: TableUid) -> Option<TimeRange> {
         let page = self.pages.get(*self.page_indexes.get(&(table.0 >> PAGE_BITS))?)?;
         let slot = slot_in_page(table);
-        (*page.heads.get(slot)? != 0).then_some(TimeRange { first: *page.earliest.get(slot)?, ..self.time })
+        let time = TimeRange { first: *page.earliest.get(slot)?, last_inclusive: *page.latest.get(slot)? };
+        (*page.heads.get(slot)? != 0).then_some(time)
+    }
+
+    pub(super) fn slice_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn table_numbers(&self) -> TableNumbers {
+        let pages = self.page_indexes.iter().map(|(upper, at)| (*upper, *at)).collect();
+        TableNumbers { pages, is_sorted: self.is_sorted }
+    }
+
+    /// The tables that got a row out of order, or twice.
+    pub(super) fn unsorted_tables(&self) -> Vec<TableUid> {
+        let mut tables = Vec::new();
+        for TablePage { number, unsorted, .. } in self.pages.iter().filter(|page| page.unsorted != 0) {
+            let slots = (0..PAGE_SLOTS as u64).filter(|slot| (unsorted >> slot) & 1 == 1);
+            tables.extend(slots.map(|slot| TableUid(number << PAGE_BITS | slot)));
+        }
+        tables
     }
 
     pub(super) fn head(&self, table: TableUid) -> Option<u32> {

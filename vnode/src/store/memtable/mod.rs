@@ -1,24 +1,28 @@
 //! Rows that are not flushed yet: blocks in apply order, and an index of the slices that belong to each table.
 //!
 //! Writes sort nothing. A block costs one reference, and each table's slice of it a 12-byte index entry. Readers
-//! merge the slices, each of which is already sorted.
+//! merge the slices, each of which is already sorted, or regroup whole chunks of blocks.
 
 mod block;
+mod chunk;
 mod index;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow_array::Array;
-use model::{TableUid, Version};
+use model::{ColumnId, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::TimeRange;
 
 use self::index::{Entry, OwnerRows, PAGE_BITS};
+use super::cache::{FileNumber, PageCache};
 use super::rows::ticks_of;
 use crate::block::RowBlock;
 
 pub(crate) use block::{BlockSlice, MemBlock};
+pub(crate) use chunk::Chunk;
+pub(crate) use index::TableNumbers;
 
 /// Measured memory of a block beside its values: the headers and padding of the record, and its allocations.
 const BLOCK_OVERHEAD_BYTES: usize = 384;
@@ -53,11 +57,32 @@ pub(crate) struct Added {
 pub(crate) struct Memtable {
     pub(crate) generation: u64,
     owners: RwLock<BTreeMap<TableUid, OwnerRows>>,
+    cache: Arc<PageCache>,
+    /// Identifies its regrouped chunks in `cache`, once a query has used that.
+    cache_number: OnceLock<FileNumber>,
+}
+
+impl Drop for Memtable {
+    fn drop(&mut self) {
+        if let Some(number) = self.cache_number.get() {
+            self.cache.evict_file(*number);
+        }
+    }
 }
 
 impl Memtable {
-    pub(crate) fn new(generation: u64) -> Self {
-        Self { generation, owners: RwLock::default() }
+    pub(crate) fn new(generation: u64, cache: Arc<PageCache>) -> Self {
+        Self { generation, owners: RwLock::default(), cache, cache_number: OnceLock::new() }
+    }
+
+    /// The most that one query may add to the cache.
+    pub(crate) fn cache_bytes_max(&self) -> u64 {
+        self.cache.fill_bytes_max()
+    }
+
+    /// Where to keep what is derived from its chunks. It is evicted with the memtable.
+    pub(crate) fn cache(&self) -> (&PageCache, FileNumber) {
+        (&self.cache, *self.cache_number.get_or_init(|| self.cache.file()))
     }
 
     /// Inserts a block. `duration_ticks` is the length of a time bucket.
@@ -121,6 +146,8 @@ impl Memtable {
         Some(OwnerSummary {
             time: rows.time,
             rows: rows.rows,
+            tables: rows.table_count,
+            slices: rows.slice_count(),
             buckets: rows.buckets.iter().copied().collect(),
             partial: rows.partial,
             first_version: rows.blocks.first().map(|b| b.version).unwrap_or_default(),
@@ -147,6 +174,27 @@ impl Memtable {
             }
         }
         Some(DisjointBlocks { blocks, tables: rows.tables() })
+    }
+
+    /// Chunks, in apply order, that have all of the owner's rows in `time` that were applied before `seq_end`.
+    pub(crate) fn chunks(&self, owner: TableUid, seq_end: u64, time: TimeRange) -> Vec<Chunk> {
+        let owners = self.owners.read();
+        owners.get(&owner).map(|rows| rows.units.chunks(&rows.blocks, seq_end, time)).unwrap_or_default()
+    }
+
+    /// The uids of the table numbers in an owner's blocks.
+    pub(crate) fn table_numbers(&self, owner: TableUid) -> TableNumbers {
+        self.owners.read().get(&owner).map(OwnerRows::table_numbers).unwrap_or_default()
+    }
+
+    /// An owner's tables that got a row out of order, or twice.
+    pub(crate) fn unsorted_tables(&self, owner: TableUid) -> Vec<TableUid> {
+        self.owners.read().get(&owner).map(OwnerRows::unsorted_tables).unwrap_or_default()
+    }
+
+    /// Bytes of the longest value that was written to a text or binary column.
+    pub(crate) fn longest_value(&self, owner: TableUid, column: ColumnId) -> usize {
+        self.owners.read().get(&owner).and_then(|rows| rows.longest.get(&column).copied()).unwrap_or(0)
     }
 
     /// For each table, a range that contains its timestamps; `None` if it has no rows.
@@ -234,6 +282,10 @@ pub(crate) struct OwnerSummary {
     pub(crate) time: TimeRange,
     /// Number of rows written, including duplicate keys.
     pub(crate) rows: usize,
+    /// Number of tables with rows.
+    pub(crate) tables: usize,
+    /// Number of runs of one table in all blocks.
+    pub(crate) slices: usize,
     /// Time buckets with rows, ascending.
     pub(crate) buckets: Vec<i64>,
     /// Whether some block does not supply all columns.
@@ -245,7 +297,7 @@ pub(crate) struct OwnerSummary {
 #[cfg(test)]
 mod tests {
     use arrow_array::{ArrayRef, Int32Array, TimestampMillisecondArray};
-    use model::{ColumnId, SchemaVersion};
+    use model::SchemaVersion;
 
     use super::*;
     use crate::block::BlockRun;
@@ -258,7 +310,7 @@ mod tests {
         let (owner, schema_version) = (TableUid(1), SchemaVersion(1));
         let runs = vec![BlockRun { table: owner, end: 1 }];
         let block = RowBlock { owner, schema_version, runs, columns, complete: true };
-        let added = Memtable::new(1).insert(0, Version(1), block, 1_000);
+        let added = Memtable::new(1, Arc::new(PageCache::new(0))).insert(0, Version(1), block, 1_000);
         assert!(added.bytes > 20 * size_of::<Int32Array>(), "{added:?}");
     }
 }

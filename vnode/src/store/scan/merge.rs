@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use model::{Result, TableUid};
 
+use super::chunk::ChunkSource;
 use super::file_source::FileSource;
 use super::memtable_source::{Chain, MemtableSource};
 use crate::store::rows::{
@@ -19,6 +20,7 @@ use crate::store::rows::{
 #[derive(Debug)]
 pub(crate) enum Source {
     Mem(Box<MemtableSource>),
+    Chunk(Box<ChunkSource>),
     File(Box<FileSource>),
 }
 
@@ -27,7 +29,17 @@ impl Source {
     fn peek(&mut self) -> Result<Option<TableUid>> {
         match self {
             Self::Mem(source) => source.peek(),
+            Self::Chunk(source) => source.peek(),
             Self::File(source) => source.peek(),
+        }
+    }
+
+    /// The next rows of `table`, from an input that is read on demand.
+    fn next_segment(&mut self, table: TableUid) -> Result<Option<Segment>> {
+        match self {
+            Self::Mem(_) => Ok(None),
+            Self::Chunk(source) => source.next_segment(table),
+            Self::File(source) => source.next_segment(table),
         }
     }
 }
@@ -36,8 +48,8 @@ impl Source {
 #[derive(Debug)]
 enum CursorInput {
     Chain(Chain),
-    /// Index of a file source, which is read on demand.
-    File(usize),
+    /// Index of a file or chunk, which is read on demand.
+    Source(usize),
 }
 
 /// A position in a strictly ascending sequence of the current table's rows.
@@ -127,6 +139,7 @@ impl<K: RowKey> MergeBy<K> {
     fn held_bytes(&self) -> usize {
         let held = self.sources.iter().map(|source| match source {
             Source::Mem(_) => 0,
+            Source::Chunk(source) => source.held_bytes(),
             Source::File(source) => source.held_bytes(),
         });
         held.sum()
@@ -191,9 +204,9 @@ impl<K: RowKey> MergeBy<K> {
                             }
                         }
                     }
-                    Source::File(source) => {
+                    Source::Chunk(_) | Source::File(_) => {
                         if let Some(current) = source.next_segment(table)? {
-                            self.cursors.push(Cursor { current, feed: CursorInput::File(number) });
+                            self.cursors.push(Cursor { current, feed: CursorInput::Source(number) });
                         }
                     }
                 }
@@ -213,9 +226,9 @@ impl<K: RowKey> MergeBy<K> {
         if cursor.current.start >= cursor.current.end {
             let next = match &mut cursor.feed {
                 CursorInput::Chain(chain) => chain.pop_front(),
-                CursorInput::File(source) => match self.sources.get_mut(*source) {
-                    Some(Source::File(source)) => source.next_segment(self.table)?,
-                    _ => None,
+                CursorInput::Source(source) => match self.sources.get_mut(*source) {
+                    Some(source) => source.next_segment(self.table)?,
+                    None => None,
                 },
             };
             let Some(next) = next else { return Ok(()) };

@@ -1,14 +1,16 @@
 //! The read path.
 //!
 //! A `snapshot` pins memtables and files. The `scanner` splits them into `merge_groups` that overlap in time, and
-//! `sources` decides how each is read: by a `direct_scan` of a file, an `unordered_scan` of a memtable, or a `merge` of
-//! `file_source`s and `memtable_source`s. The rows pass the `row_filter`, `coalesce` combines what is left, and `output`
+//! `sources` decides how each is read: by a `direct_scan` of a file, by `chunk` or by an `unordered_scan` of a memtable,
+//! or by a `merge` of `file_source`s, chunks and `memtable_source`s.
+//! The rows pass the `row_filter`, `coalesce` combines what is left, and `output`
 //! adds the `tag_columns`. `pruning` skips rows by statistics and for ORDER BY .. LIMIT. `stream` adapts the scanner
 //! to DataFusion, and `block_scan` to subscriptions.
 
 mod admission;
 mod bitmask;
 mod block_scan;
+mod chunk;
 mod coalesce;
 mod dictionary;
 mod dictionary_filter;

@@ -39,6 +39,37 @@ pub(super) fn take_isolated(
     isolated
 }
 
+/// The tables whose rows in `memtables` need a merge, ascending. `files` are those that [`take_isolated`] has left.
+pub(super) fn merged_tables(
+    files: &[FileRows],
+    memtables: &[(Arc<Memtable>, u64)],
+    owner: TableUid,
+) -> Vec<TableUid> {
+    let meet = |one: Option<TimeRange>, other: Option<TimeRange>| {
+        one.zip(other).is_some_and(|(one, other)| !one.intersect(other).is_empty())
+    };
+    let time_of = |memtable: &Memtable| memtable.summary(owner).map(|summary| summary.time);
+    let mut merged: Vec<TableUid> =
+        files.iter().flat_map(|file| &file.ranges).map(|range| range.table).collect();
+    for (at, (memtable, _)) in memtables.iter().enumerate() {
+        merged.extend(memtable.unsorted_tables(owner));
+        for (other, _) in
+            memtables.iter().take(at).filter(|(other, _)| meet(time_of(other), time_of(memtable)))
+        {
+            let tables: Vec<TableUid> =
+                memtable.table_numbers(owner).ascending().map(|(table, _)| table).collect();
+            for tables in tables.chunks(TABLES_PER_LOCK) {
+                let [own, others] = [memtable, other].map(|of| of.table_times(owner, tables.iter().copied()));
+                let times = tables.iter().zip(own.into_iter().zip(others));
+                merged.extend(times.filter(|(_, (own, other))| meet(*own, *other)).map(|(table, _)| *table));
+            }
+        }
+    }
+    merged.sort();
+    merged.dedup();
+    merged
+}
+
 /// For each range of `file`, whether another input may have rows of its table in the same time range.
 fn overlapping(
     file: &FileRows,

@@ -11,6 +11,7 @@ use proto::size::batch_bytes;
 use query::memory::{Reservation, SCAN_ROWS};
 use query::source::{LatestRows, ScanOrder, Summand, SummedBlocks};
 
+use super::chunk::{ChunkRows, ChunkScan};
 use super::coalesce::Coalescer;
 use super::direct_scan::DirectScan;
 use super::error::ScanError;
@@ -74,6 +75,7 @@ pub(crate) struct Scan {
 #[derive(Debug)]
 enum Reader {
     Direct(DirectScan),
+    Chunk(Box<ChunkScan>),
     Unordered(UnorderedScan),
     Merge(Merge),
 }
@@ -146,7 +148,7 @@ impl Scan {
         rows <= SHORT_ROWS_MAX && self.groups.iter().all(|group| group.files.is_empty())
     }
 
-    /// Whether the next step is not worth a thread handoff. Steps that verify a file, sort, or belong to a long
+    /// Whether the next step is not worth a thread handoff. Steps that open a file, sort, or belong to a long
     /// merge are.
     pub(super) fn is_next_step_short(&self) -> bool {
         if let Some(latest) = &self.latest {
@@ -266,6 +268,7 @@ impl Scan {
         if let Some(part) = self.parts.pop_front() {
             self.reader = Some(match part {
                 Part::Direct(rows, range) => Reader::Direct(self.open_direct(rows, &range)?),
+                Part::Chunk(rows) => Reader::Chunk(Box::new(self.open_chunk(rows)?)),
                 Part::Unordered(scan) => Reader::Unordered(scan),
                 Part::Merge(inputs) => Reader::Merge(inputs.open(self.rows_wanted(), &self.plan.memory)?),
             });
@@ -313,11 +316,24 @@ impl Scan {
         DirectScan::new(rows, range, &self.plan.memory)
     }
 
+    fn open_chunk(&mut self, rows: ChunkRows) -> Result<ChunkScan> {
+        let mut scan = ChunkScan::open(rows, &mut self.output, &self.plan.memory)?;
+        if let Some(summing) = &self.summing {
+            scan.take_sums(summing, &mut self.output, &self.held)?;
+        }
+        Ok(scan)
+    }
+
     /// Reads and filters the next rows of a part, and puts the reader back if it has more.
     fn read(&mut self, mut reader: Reader) -> Result<(), ScanError> {
         let limit = self.limit();
         let (rows, has_more) = match &mut reader {
             Reader::Direct(scan) => {
+                self.reserve_inputs(scan.held_bytes() + self.coalescer.held_bytes())?;
+                (scan.next(limit.rows, &mut self.filters, &self.output)?, !scan.is_finished())
+            }
+            Reader::Chunk(scan) => {
+                self.top.iter().try_for_each(|top| scan.prune(top))?;
                 self.reserve_inputs(scan.held_bytes() + self.coalescer.held_bytes())?;
                 (scan.next(limit.rows, &mut self.filters, &self.output)?, !scan.is_finished())
             }
@@ -340,7 +356,9 @@ impl Scan {
         while let Some(rows) = self.coalescer.pop() {
             self.untagged.push_back(match &reader {
                 Reader::Unordered(scan) => TableBatch::numbered(rows, Arc::clone(&scan.tables)),
-                Reader::Direct(_) | Reader::Merge(_) => self.output.resolve(rows, &self.plan.tables)?,
+                Reader::Direct(_) | Reader::Chunk(_) | Reader::Merge(_) => {
+                    self.output.resolve(rows, &self.plan.tables)?
+                }
             });
         }
         self.reader = has_more.then_some(reader);

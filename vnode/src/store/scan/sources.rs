@@ -3,21 +3,23 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use model::Result;
+use model::{Result, TableUid};
 use query::memory::QueryMemory;
 use query::source::ScanOrder;
 
+use super::chunk::{ChunkRows, ChunkSource, chunks_of};
 use super::file_source::{DecodeLimit, FileSource};
 use super::memtable_source::MemtableSource;
 use super::merge::{Merge, Source};
 use super::merge_groups::MergeGroup;
 use super::output::Output;
-use super::overlap::take_isolated;
+use super::overlap::{merged_tables, take_isolated};
 use super::plan::{BATCH_BYTES, BATCH_ROWS, ScanPlan, SourceRange};
 use super::pruning::prune;
 use super::row_ranges::FileRows;
 use super::unordered_scan::UnorderedScan;
 use crate::store::memtable::Memtable;
+use crate::store::rows::Selection;
 
 /// Decoded batches that all inputs of a merge may buffer in total.
 const INPUT_BATCHES: usize = 16;
@@ -30,6 +32,7 @@ const INPUT_ROWS_MIN: usize = 256;
 #[derive(Debug)]
 pub(super) enum Part {
     Direct(FileRows, SourceRange),
+    Chunk(ChunkRows),
     Unordered(UnorderedScan),
     Merge(MergeInputs),
 }
@@ -62,7 +65,13 @@ impl MergeInputs {
         direct.retain(|rows| !rows.ranges.is_empty());
         let mut parts: VecDeque<Part> =
             direct.into_iter().map(|file| Part::Direct(file, self.range.clone())).collect();
-        if !self.files.is_empty() {
+        if let Some(chunks) = self.direct_chunks(plan) {
+            let merged = self.keep_merged_tables();
+            parts.extend(chunks.into_iter().map(|rows| Part::Chunk(rows.without(&merged))));
+            if !merged.is_empty() {
+                parts.push_back(Part::Merge(self));
+            }
+        } else if !self.files.is_empty() {
             parts.push_back(Part::Merge(self));
         } else if !self.memtables.is_empty() {
             match UnorderedScan::of(&self.memtables, plan, &self.range, output) {
@@ -71,6 +80,30 @@ impl MergeInputs {
             }
         }
         parts
+    }
+
+    /// The chunks of all memtables, if the tables that need no merge should be read from those. A scan with a limit is
+    /// too short to pay for regrouping.
+    fn direct_chunks(&self, plan: &ScanPlan) -> Option<Vec<ChunkRows>> {
+        if plan.order != ScanOrder::Any || plan.limit.is_some() {
+            return None;
+        }
+        let mut chunks = Vec::new();
+        for memtable in &self.memtables {
+            chunks.extend(chunks_of(memtable, &self.range)?);
+        }
+        chunks.iter().any(ChunkRows::is_sealed).then_some(chunks)
+    }
+
+    /// Narrows the selection to the tables that need a merge, and returns them.
+    fn keep_merged_tables(&mut self) -> Arc<[TableUid]> {
+        let mut tables = merged_tables(&self.files, &self.memtables, self.range.owner);
+        if let Selection::Listed(selected, _) = &self.range.selection {
+            tables.retain(|table| selected.binary_search(table).is_ok());
+        }
+        let tables: Arc<[TableUid]> = tables.into();
+        self.range.selection = Selection::Listed(Arc::clone(&tables), None);
+        tables
     }
 
     /// Starts the merge, of which about `rows_wanted` rows will be read.
@@ -85,8 +118,25 @@ impl MergeInputs {
             source.use_cache(memory);
             sources.push(Source::File(Box::new(source)));
         }
-        for (memtable, seq_end) in memtables {
-            sources.push(Source::Mem(Box::new(MemtableSource::new(memtable, seq_end, range.clone()))));
+        let pages_bytes_max = INPUT_BYTES / memtables.len().max(1);
+        for input in memtables {
+            // A chunk keeps only the newest row of a key, which must therefore have all columns.
+            let is_complete = input.0.summary(range.owner).is_some_and(|summary| !summary.partial);
+            // A merge holds a page of each chunk, whereas blocks are read in place.
+            let chunks = chunks_of(&input, &range).filter(|chunks| {
+                rows_wanted >= BATCH_ROWS
+                    && chunks.iter().map(ChunkRows::page_bytes).sum::<usize>() <= pages_bytes_max
+            });
+            match chunks.filter(|chunks| is_complete && chunks.iter().any(ChunkRows::is_sealed)) {
+                Some(chunks) => {
+                    for rows in chunks {
+                        sources.push(Source::Chunk(Box::new(ChunkSource::open(rows, memory)?)));
+                    }
+                }
+                None => {
+                    sources.push(Source::Mem(Box::new(MemtableSource::new(input.0, input.1, range.clone()))))
+                }
+            }
         }
         Ok(Merge::new(sources, &range.projection))
     }

@@ -73,7 +73,18 @@ impl Summing {
         let Ok(held) = held.another(BlockSumsReader::bytes(blocks, columns).saturating_mul(2)) else {
             return Ok(());
         };
-        let mut blocks = self.take_summed(&rows.file, &mut rows.ranges, range)?;
+        let blocks = self.take_summed(&rows.file, &mut rows.ranges, range)?;
+        self.emit(blocks, range, output, held)
+    }
+
+    /// Emits `blocks` with the names and tags of their tables. `held` covers them.
+    pub(super) fn emit(
+        &self,
+        mut blocks: AggregatedBlocks,
+        range: &SourceRange,
+        output: &mut Output,
+        held: Reservation,
+    ) -> Result<()> {
         let count = blocks.tables.len();
         if count == 0 {
             return Ok(());
@@ -123,8 +134,7 @@ impl Summing {
         let Some(places) = places.into_iter().collect::<Option<Vec<_>>>() else {
             return Ok(AggregatedBlocks::default());
         };
-        let mut taken =
-            AggregatedBlocks { sums: vec![Vec::new(); places.len()], ..AggregatedBlocks::default() };
+        let mut taken = AggregatedBlocks::new(places.len());
         let (mut sums, mut next, mut rest) = (Vec::with_capacity(places.len()), 0, Vec::new());
         // Fills `sums` for a block; returns false if the block cannot be used.
         let sum_up = |block: usize, selected: &Range<u64>, sums: &mut Vec<BlockSum>| {
@@ -178,7 +188,7 @@ impl Summing {
 
 /// Blocks that are answered from block sums instead of being read.
 #[derive(Debug, Default)]
-struct AggregatedBlocks {
+pub(super) struct AggregatedBlocks {
     tables: Vec<TableUid>,
     /// Row count of each block.
     rows: Vec<u64>,
@@ -188,7 +198,11 @@ struct AggregatedBlocks {
 }
 
 impl AggregatedBlocks {
-    fn push(&mut self, table: TableUid, rows: u64, time: TimeRange, sums: &[BlockSum]) {
+    pub(super) fn new(summands: usize) -> Self {
+        Self { sums: vec![Vec::new(); summands], ..Self::default() }
+    }
+
+    pub(super) fn push(&mut self, table: TableUid, rows: u64, time: TimeRange, sums: &[BlockSum]) {
         self.tables.push(table);
         self.rows.push(rows);
         self.times.push(time);

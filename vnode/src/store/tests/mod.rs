@@ -1,6 +1,7 @@
 //! Tests of the store as a whole, against a model that is a plain map.
 
 mod cases;
+mod chunks;
 mod compaction;
 mod crash;
 mod descriptors;

@@ -7,7 +7,7 @@ use crate::store::scan::{Chain, MemtableSource, SourceRange};
 
 /// A memtable that took a block for each of `writes`, whose rows are table and time, read as a flush reads it.
 fn source(writes: &[&[(u64, i64)]]) -> MemtableSource {
-    let memtable = Memtable::new(1);
+    let memtable = Memtable::new(1, Arc::clone(VnodeMemory::default().pages()));
     for (seq, rows) in (0..).zip(writes) {
         let runs = (1..).zip(*rows).map(|(end, (table, _))| BlockRun { table: TableUid(*table), end });
         let times = TimestampMillisecondArray::from_iter_values(rows.iter().map(|(_, time)| *time));

@@ -3,13 +3,15 @@
 use std::collections::VecDeque;
 
 use arrow_array::RecordBatch;
-use model::Result;
+use model::{ColumnId, Result};
 use query::memory::SCAN_ROWS;
-use query::source::{RowFilter, ScanOrder, TimeRange};
+use query::source::{BlockSum, RowFilter, ScanOrder, TimeRange};
 
 use super::bound::Bound;
+use super::keys::Rank;
 use super::pieces::Pieces;
 use super::ranking::SortKey;
+use crate::store::format::page_statistics::{Key, Page};
 use crate::store::scan::merge_groups::MergeGroup;
 use crate::store::scan::plan::ScanPlan;
 use crate::store::scan::sources::Part;
@@ -32,7 +34,7 @@ pub(in crate::store::scan) struct TopNScan {
     bound: Bound,
     /// Rows of files that need no merge.
     pieces: Pieces,
-    /// Merges and memtables. They have no statistics, so they are read after the pieces have set a bound.
+    /// Merges and memtables. They cannot be ranked, so they are read after the pieces have set a bound.
     deferred: VecDeque<Part>,
     /// The rows that the next time slice should have.
     slice_rows: u64,
@@ -148,6 +150,25 @@ impl TopNScan {
     pub(in crate::store::scan) fn filter(&self) -> Option<RowFilter> {
         let SortKey::Column(column, _) = self.key else { return None };
         self.bound.filter(column)
+    }
+
+    /// The key if it is a data column, once the bound can rule out rows.
+    pub(in crate::store::scan) fn bounded_column(&self) -> Option<ColumnId> {
+        let SortKey::Column(column, _) = self.key else { return None };
+        (!self.bound.admits(&Rank::NullLast)).then_some(column)
+    }
+
+    /// Whether one of `rows` rows, whose keys have this sum, can be in the result.
+    pub(in crate::store::scan) fn admits_sum(&self, sum: &BlockSum, rows: u64) -> bool {
+        let SortKey::Column(_, data_type) = &self.key else { return true };
+        let key = |bits: u64| match (data_type.is_floating(), data_type.is_signed_integer()) {
+            (true, _) => Key::float(f64::from_bits(bits)),
+            (false, true) => Key::Integer(bits.cast_signed().into()),
+            (false, false) => Key::Integer(bits.into()),
+        };
+        let bounds = (sum.count > 0).then(|| (key(sum.min), key(sum.max)));
+        let page = Page { rows: 0..rows, bounds, nulls_max: rows.saturating_sub(sum.count) };
+        !sum.is_known() || self.bound.admits(&Rank::best_of(page, self.bound.order()))
     }
 
     /// Tightens the bound with a batch of the scan's output, and returns the rows that are within it.

@@ -69,6 +69,27 @@ fn bounded_scans_return_the_first_rows_and_their_ties() {
 }
 
 #[test]
+fn memtable_rows_that_are_skipped_by_their_sums_are_not_among_the_first() {
+    let (mut fixture, rng) = (fixture(), &mut ChaCha8Rng::seed_from_u64(6));
+    for start in (0..12_000).step_by(1_000) {
+        write(&mut fixture, 1..9, start..start + 1_000, rng, stretches());
+    }
+    for name in ["i", "f", "u64", "plain_nan"] {
+        let mut plan = plan(&fixture, &[name]);
+        let all = scan(&fixture, &plan);
+        for (descending, rows) in [(true, 1), (false, 1), (true, 900), (false, 900)] {
+            let top = TopN {
+                nulls_first: rng.random(),
+                with_ties: rng.random(),
+                ..top(FIRST_NAMED, descending, rows)
+            };
+            plan.top = Some(top.clone());
+            check(&top, &all, &scan(&fixture, &plan), &format!("{top:?} of {name}"));
+        }
+    }
+}
+
+#[test]
 fn both_zeros_are_ties() {
     let (mut fixture, rng) = (fixture(), &mut ChaCha8Rng::seed_from_u64(5));
     // Level -1 is -0.0. Each table has only one of the zeros.

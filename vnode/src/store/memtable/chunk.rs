@@ -1,0 +1,108 @@
+//! Divides an owner's blocks into chunks, which queries regroup by table and cache.
+//!
+//! Consecutive blocks are sealed into units, and a chunk is an aligned group of units. Later writes change neither, so
+//! what is derived from a chunk stays valid. Large chunks have long runs of each table, and small ones serve the
+//! newest rows and short time ranges.
+
+use std::sync::Arc;
+
+use query::source::TimeRange;
+
+use super::block::MemBlock;
+
+/// A unit is sealed at this many rows. Lower in tests, so that small data sets have chunks too.
+const UNIT_ROWS: usize = if cfg!(test) { 64 } else { 16 * 1024 };
+/// Or at this many blocks, because reading a small block costs more than its rows.
+const UNIT_BLOCKS: usize = 256;
+/// The numbers of units that a chunk can have, largest first. Each divides the one before.
+const CHUNK_UNITS: [usize; 2] = if cfg!(test) { [4, 2] } else { [64, 8] };
+/// Units are not combined beyond this many rows, which bounds the step that regroups them.
+const CHUNK_ROWS_MAX: usize = 2 << 20;
+
+/// Consecutive blocks.
+#[derive(Debug)]
+struct Unit {
+    blocks: Vec<Arc<MemBlock>>,
+    rows: usize,
+    time: TimeRange,
+}
+
+impl Unit {
+    fn of(blocks: Vec<Arc<MemBlock>>) -> Self {
+        let time = TimeRange {
+            first: blocks.iter().map(|block| block.time.first).min().unwrap_or(i64::MAX),
+            last_inclusive: blocks.iter().map(|block| block.time.last_inclusive).max().unwrap_or(i64::MIN),
+        };
+        Self { rows: blocks.iter().map(|block| block.ticks.len()).sum(), time, blocks }
+    }
+}
+
+/// The sealed units of one owner.
+#[derive(Debug, Default)]
+pub(super) struct Units {
+    sealed: Vec<Arc<Unit>>,
+    /// The index of the first block that is in no unit.
+    open_start: usize,
+    open_rows: usize,
+}
+
+impl Units {
+    /// Accounts for the last of the owner's `blocks`, which is new.
+    pub(super) fn add_last(&mut self, blocks: &[Arc<MemBlock>]) {
+        let open = blocks.get(self.open_start..).unwrap_or_default();
+        self.open_rows += open.last().map_or(0, |block| block.ticks.len());
+        if self.open_rows >= UNIT_ROWS || open.len() >= UNIT_BLOCKS {
+            self.sealed.push(Arc::new(Unit::of(open.to_vec())));
+            (self.open_start, self.open_rows) = (blocks.len(), 0);
+        }
+    }
+
+    /// Chunks, in apply order, that have all rows in `time` of the `blocks` before `seq_end`.
+    pub(super) fn chunks(&self, blocks: &[Arc<MemBlock>], seq_end: u64, time: TimeRange) -> Vec<Chunk> {
+        let is_visible = |unit: &Arc<Unit>| unit.blocks.last().is_some_and(|block| block.seq < seq_end);
+        let (visible, later) = self.sealed.split_at(self.sealed.partition_point(is_visible));
+        let overlaps = |other: TimeRange| !other.intersect(time).is_empty();
+        let needed = |units: &[Arc<Unit>]| units.iter().filter(|unit| overlaps(unit.time)).count();
+        let (mut chunks, mut at) = (Vec::new(), 0_usize);
+        while let Some(one) = visible.get(at..=at) {
+            let aligned = CHUNK_UNITS.into_iter().filter(|count| at.is_multiple_of(*count));
+            let units = aligned.filter_map(|count| visible.get(at..at + count)).find(|units| {
+                2 * needed(units) > units.len()
+                    && units.iter().map(|unit| unit.rows).sum::<usize>() <= CHUNK_ROWS_MAX
+            });
+            let units = units.unwrap_or(one);
+            if needed(units) > 0 {
+                chunks.push(Chunk { units: units.to_vec(), is_sealed: true });
+            }
+            at += units.len();
+        }
+        let rest = later.first().map_or(blocks.get(self.open_start..), |unit| Some(unit.blocks.as_slice()));
+        let rest = rest.into_iter().flatten().filter(|block| block.seq < seq_end && overlaps(block.time));
+        let rest = Unit::of(rest.cloned().collect());
+        if rest.rows > 0 {
+            chunks.push(Chunk { units: vec![Arc::new(rest)], is_sealed: false });
+        }
+        chunks
+    }
+}
+
+/// Some blocks of one owner.
+#[derive(Debug)]
+pub(crate) struct Chunk {
+    units: Vec<Arc<Unit>>,
+    /// Whether later scans get the same chunk. The blocks after the last unit change with each write.
+    pub(crate) is_sealed: bool,
+}
+
+impl Chunk {
+    /// In apply order.
+    pub(crate) fn blocks(&self) -> impl DoubleEndedIterator<Item = &MemBlock> {
+        self.units.iter().flat_map(|unit| &unit.blocks).map(Arc::as_ref)
+    }
+
+    /// The sequence numbers of the first and last block, which identify a sealed chunk.
+    pub(crate) fn seqs(&self) -> (u64, u64) {
+        let seq = |block: Option<&MemBlock>| block.map_or(0, |block| block.seq);
+        (seq(self.blocks().next()), seq(self.blocks().next_back()))
+    }
+}
