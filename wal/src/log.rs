@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -34,6 +35,7 @@ pub struct Wal {
     pub(crate) writer: Mutex<Writer>,
     /// Its permit is held during an fsync and while the end of the log moves backwards. Lock order: before `writer`.
     pub(crate) sync_queue: SyncQueue,
+    is_evicting: AtomicBool,
 }
 
 /// How long a non-blocking call waits for the writer lock. An append takes less; a longer holder is waiting for the
@@ -98,7 +100,12 @@ impl Wal {
             rolling: options.rolling(),
         };
         let shared = Shared::new(disk, dir.to_path_buf(), options, found.segments, found.next, padding);
-        let wal = Self { shared: Arc::new(shared), writer: Mutex::new(writer), sync_queue: SyncQueue::new() };
+        let wal = Self {
+            shared: Arc::new(shared),
+            writer: Mutex::new(writer),
+            sync_queue: SyncQueue::new(),
+            is_evicting: AtomicBool::new(false),
+        };
         if let Some(durable_next) = found.unsynced_from {
             wal.shared.publish_durable(durable_next);
             wal.shared.set_poisoned(true);
@@ -217,17 +224,26 @@ impl Wal {
             return Ok(self.shared.durable_next());
         };
         // Read the end again after the wait, so that this fsync covers more waiters.
-        let (next, file, segment) = {
+        let (next, file, segment, evictable) = {
             let mut writer = self.writer.lock();
             let Some(tail) = &mut writer.tail else { return Ok(self.shared.durable_next()) };
-            (self.shared.next(), tail.file(&self.shared)?, Arc::clone(&tail.segment))
+            (self.shared.next(), tail.file(&self.shared)?, Arc::clone(&tail.segment), tail.take_evictable())
         };
         sync_or_poison(&self.shared, &*file, &segment)?;
         // A roll may have raised the durable version further. Nothing lowers it while the permit is held.
         self.shared.raise_durable(next);
         let durable = self.shared.durable_next();
         permit.complete(durable);
+        if !evictable.is_empty() && self.is_evicting.load(Ordering::Relaxed) {
+            file.evict(evictable);
+        }
         Ok(durable)
+    }
+
+    /// Sets whether [`sync`](Self::sync) drops the records that it has made durable from the page cache. A log that
+    /// nobody reads then reuses a few pages, instead of displacing those of other files.
+    pub fn set_evicting(&self, is_evicting: bool) {
+        self.is_evicting.store(is_evicting, Ordering::Relaxed);
     }
 
     /// Preallocates disk space for `bytes` of future records ([`record_bytes`](crate::record_bytes) each), so that a

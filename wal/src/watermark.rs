@@ -46,7 +46,13 @@ impl Watermark {
 
     /// Moves the position forwards, or backwards after a truncation, and wakes the waiters that it has passed.
     pub fn set(&self, to: Version) {
+        self.set_with(to, || ());
+    }
+
+    /// Like [`set`](Self::set), and calls `before_waking` once the new position is visible.
+    pub fn set_with(&self, to: Version, before_waking: impl FnOnce()) {
         self.at.store(to.0, Ordering::Release);
+        before_waking();
         // Pairs with the fence in `poll`: either this thread sees the waiter, or the waiter sees the new position.
         fence(Ordering::SeqCst);
         if self.parked.load(Ordering::Relaxed) > 0 {

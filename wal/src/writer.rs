@@ -1,6 +1,7 @@
 //! The writer: appends to the last segment, and starts new segments.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::sync::Arc;
 
 use model::is_far_ahead;
@@ -22,6 +23,9 @@ use crate::{LastRecord, Rolling, Version};
 
 /// Disk space is preallocated in multiples of this.
 const RESERVE_BYTES: u64 = 1 << 20;
+
+/// Pages are evicted in multiples of this, which no page cache folio crosses.
+const EVICT_BYTES: u64 = 2 << 20;
 
 /// The zeros that follow the blocks of a large append.
 static FILLER: [u8; FILLER_BYTES_MAX] = [0; FILLER_BYTES_MAX];
@@ -68,6 +72,8 @@ pub(crate) struct Tail {
     pub(crate) file_len: u64,
     /// The log's next version when an append last crossed a multiple of `filler_bytes`.
     pub(crate) last_step: Version,
+    /// The offset up to which eviction has been considered.
+    pub(crate) evicted: u64,
 }
 
 /// The end of a segment's blocks, and the CRC that the next block chains to.
@@ -111,7 +117,23 @@ impl Tail {
 impl Tail {
     /// A tail that continues at `end` with version `next`, in a file of `file_len` bytes.
     pub(crate) fn new(segment: Arc<Segment>, end: End, file_len: u64, next: Version) -> Self {
-        Self { segment, file: None, used: false, end, open: true, reserved: 0, file_len, last_step: next }
+        Self {
+            segment,
+            file: None,
+            used: false,
+            end,
+            open: true,
+            reserved: 0,
+            file_len,
+            last_step: next,
+            evicted: 0,
+        }
+    }
+
+    /// The range that has become complete since the last call.
+    pub(crate) fn take_evictable(&mut self) -> Range<u64> {
+        let end = self.end.offset - self.end.offset % EVICT_BYTES;
+        std::mem::replace(&mut self.evicted, end)..end
     }
 
     /// The file, opened if necessary.

@@ -11,6 +11,7 @@ mod std_disk;
 
 use std::fmt;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -101,6 +102,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn reserve(&self, len: u64) -> io::Result<()>;
     /// Frees preallocated space beyond the file's size.
     fn release(&self) -> io::Result<()>;
+    /// Hints that a durable range will not be read soon, so that its pages can leave the page cache.
+    fn evict(&self, _range: Range<u64>) {}
+
     /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)

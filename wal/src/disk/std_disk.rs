@@ -178,4 +178,12 @@ impl DiskFile for StdFile {
     fn release(&self) -> io::Result<()> {
         self.file.set_len(self.len()?)
     }
+
+    #[cfg(target_os = "linux")]
+    fn evict(&self, range: std::ops::Range<u64>) {
+        if let Some(len) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start)) {
+            // After a failure the pages only stay cached.
+            let _ = rustix::fs::fadvise(&self.file, range.start, Some(len), rustix::fs::Advice::DontNeed);
+        }
+    }
 }

@@ -1,10 +1,12 @@
 //! An idle log holds no file handle, however many segments it has.
 
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use parking_lot::Mutex;
 use wal::disk::{Access, DirEntry, DiskLock};
 use wal::{Disk, DiskFile, Options, Version, Wal};
 use wal_sim::{Op, SimDisk};
@@ -18,6 +20,7 @@ const SEGMENTS: u64 = 100;
 struct Handles {
     open: AtomicUsize,
     most: AtomicUsize,
+    evicted: Mutex<Vec<Range<u64>>>,
 }
 
 #[derive(Debug, Clone)]
@@ -118,6 +121,22 @@ impl DiskFile for Handle {
     fn release(&self) -> io::Result<()> {
         self.0.release()
     }
+    fn evict(&self, range: Range<u64>) {
+        self.1.evicted.lock().push(range);
+    }
+}
+
+#[test]
+fn an_evicting_log_gives_up_each_synced_range_once() {
+    let disk = Counting::new();
+    let log = disk.log("/a");
+    for version in 0..7 {
+        log.set_evicting(version >= 2);
+        log.append(Version(version), &[record(vec![1; 1 << 20])], 0).unwrap();
+        log.sync().unwrap();
+    }
+    assert_eq!(*disk.1.evicted.lock(), [(2 << 20)..(4 << 20), (4 << 20)..(6 << 20)]);
+    assert_eq!(read_all(&log).unwrap().len(), 7);
 }
 
 #[test]

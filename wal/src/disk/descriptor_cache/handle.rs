@@ -169,4 +169,11 @@ impl DiskFile for Handle {
     fn release(&self) -> io::Result<()> {
         self.file()?.release()
     }
+
+    fn evict(&self, range: std::ops::Range<u64>) {
+        let file = self.state.lock().file.clone();
+        if let Some(file) = file {
+            file.evict(range);
+        }
+    }
 }
