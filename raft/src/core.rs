@@ -8,6 +8,7 @@ use openraft::{Config, ServerState, SnapshotPolicy, StepDownPolicy};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::oneshot;
 
+use crate::direct::Direct;
 use crate::error::{of_fatal, outcome_unknown};
 use crate::log_reader::Recent;
 use crate::log_store::LogStore;
@@ -28,8 +29,19 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 2_000;
 /// Timeout of a vote or leader transfer request.
 const VOTE_TIMEOUT_MS: u64 = 3_000;
 
+/// What a core is started for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// To serve the members that the log names.
+    Serve,
+    /// To take other members.
+    Grow,
+}
+
 pub(crate) struct Core {
     pub(crate) raft: Opaque<Raft>,
+    /// If set, it writes the log, and `raft` must not.
+    pub(crate) direct: Option<Direct>,
     /// Weak, so that the proposals in it are dropped, and thereby answered, when openraft ends.
     recent: Weak<Mutex<Recent>>,
     /// Resolves when nothing is applied through this core any more.
@@ -47,6 +59,7 @@ impl Core {
         shared: &Arc<Shared>,
         state: &Arc<RwLock<dyn StateMachine>>,
         options: &GroupOptions,
+        purpose: Purpose,
     ) -> Result<Self> {
         if !shared.wal.unpadded().is_empty() {
             let state = Arc::clone(state);
@@ -55,7 +68,8 @@ impl Core {
             };
             shared.blocking(pad).await.inspect_err(|e| shared.fail(e.clone()))?;
         }
-        *shared.purged.lock() = purged(shared);
+        let stays_alone = purpose == Purpose::Serve && !shared.syncer.is_replicated();
+        *shared.purged.lock() = purged(shared, stays_alone);
         // As after reading the file, so that a former leader starts as a follower.
         shared.vote.lock().iter_mut().for_each(|vote| vote.committed = false);
         let log = LogStore::new(Arc::clone(shared));
@@ -65,13 +79,16 @@ impl Core {
         let peers = Peers { shared: Arc::clone(shared), network: options.replication.network.clone() };
         let raft = Raft::new(shared.node, Arc::new(config(options)?), peers, log, machine).await;
         let raft = raft.map_err(|e| shared.failure_of_life().unwrap_or_else(|| of_fatal(e)))?;
-        let core = Self {
+        let mut core = Self {
             raft: Box::new(Box::new(raft)),
+            direct: None,
             recent,
             machine_ended: tokio::sync::Mutex::new(Some(machine_ended)),
         };
         let started = if shared.is_lone_voter() {
-            core.lead(shared).await
+            let term = core.lead(shared).await;
+            let is_direct = stays_alone && !options.sync_before_apply;
+            term.map(|term| core.direct = is_direct.then(|| Direct::start(shared, state, term)))
         } else {
             // The metrics are valid once the core has answered a request.
             core.raft.with_raft_state(|_| ()).await.map_err(of_fatal)
@@ -85,7 +102,8 @@ impl Core {
         }
     }
 
-    async fn lead(&self, shared: &Shared) -> Result<()> {
+    /// Returns the new term.
+    async fn lead(&self, shared: &Shared) -> Result<u64> {
         self.raft.trigger().elect(false).await.map_err(of_fatal)?;
         let mut metrics = self.raft.metrics();
         loop {
@@ -98,7 +116,7 @@ impl Core {
                     && applied_term == Some(now.current_term)
                 {
                     tracing::info!(group = shared.group, term = now.current_term, "raft group became leader");
-                    return Ok(());
+                    return Ok(now.current_term);
                 }
             }
             metrics.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
@@ -132,13 +150,18 @@ impl Core {
 
     /// Ends the core and waits until nothing of it is left that could write or apply.
     pub(crate) async fn stop(&self) {
+        if let Some(direct) = &self.direct {
+            direct.stop().await;
+        }
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "raft core did not shut down cleanly");
         }
         // What was committed is still applied and answered: the machine works off its queue before it ends.
-        if let Some(ended) = self.machine_ended.lock().await.take() {
+        let mut machine_ended = self.machine_ended.lock().await;
+        if let Some(ended) = &mut *machine_ended {
             let _ = ended.await; // never sent to: resolves when the sender is dropped
         }
+        *machine_ended = None;
         if let Some(recent) = self.recent.upgrade() {
             recent.lock().close();
         }
@@ -147,10 +170,9 @@ impl Core {
 
 /// Where openraft's log begins. Followers can catch up from the whole retained log. Without any, openraft is shown
 /// only what follows the floor, because it searches its log for term boundaries when it starts.
-fn purged(shared: &Shared) -> Option<LogId> {
+fn purged(shared: &Shared, stays_alone: bool) -> Option<LogId> {
     let floor = (*shared.floor.lock()).min(shared.progress.lock().applied);
-    let hidden =
-        floor.filter(|floor| !shared.syncer.is_replicated() && floor.index < shared.wal.next_version().get());
+    let hidden = floor.filter(|floor| stays_alone && floor.index < shared.wal.next_version().get());
     hidden.max(shared.before_first())
 }
 

@@ -145,7 +145,8 @@ impl Replica {
         shared.liveness.lock().postpone_campaign(pause);
         drop(shared.reserve(CAMPAIGN_BYTES).await?);
         let last = core.last_log_id().as_ref().map(position_of);
-        let message = wire::encode(&Request::Group(shared.group, GroupRequest::PreVote { last }))?;
+        let message =
+            wire::encode_request(&Request::Group(shared.group, GroupRequest::PreVote { last }), &[])?;
         let members = shared.members();
         let ask = |node: u64| {
             let answer = network.call::<bool>(dnode(node), message.clone());

@@ -25,7 +25,7 @@ use crate::{snapshot, state_files};
 
 /// An open replica. `Group` documents the methods.
 pub(crate) struct ErasedGroup {
-    pub(crate) replica: Opaque<Replica>,
+    pub(crate) replica: Opaque<Arc<Replica>>,
 }
 
 impl ErasedGroup {
@@ -39,7 +39,7 @@ impl ErasedGroup {
     ) -> BoxFuture<'static, Result<(Self, OpenReport)>> {
         Box::pin(async move {
             let (replica, report) = Replica::open(options, disk, clock, state, checkpoint).await?;
-            Ok((Self { replica: Box::new(replica) }, report))
+            Ok((Self { replica: Box::new(Box::new(replica)) }, report))
         })
     }
 

@@ -14,16 +14,24 @@ use crate::replica::Replica;
 use crate::shared::Shared;
 use crate::status::Role;
 use crate::types::{LogId, NOBODY, TypeConfig, Vote};
-use crate::wire::{self, Answer, Appended, Claim, GroupRequest, Voted, WireVote};
+use crate::wire::{self, Answer, Appended, Claim, GroupRequest, Payload, Voted, WireVote};
 
 /// How long a replica holds back its own campaign for a candidate that it supports.
 const SUPPORT_TICKS: u64 = 3;
 
 impl Replica {
-    pub(crate) async fn handle(&self, from: u64, request: GroupRequest, payload: &[u8]) -> Result<Bytes> {
+    pub(crate) async fn handle(&self, from: u64, request: GroupRequest, payload: Payload) -> Result<Bytes> {
         let core = self
             .current()
             .ok_or_else(|| self.shared.failure().unwrap_or_else(|| Error::of(Code::Unreachable)))?;
+        if core.direct.is_some() && !matches!(request, GroupRequest::PreVote { .. }) {
+            // The sender has been removed, and openraft would answer it from an outdated view of the log.
+            let group = self.shared.group;
+            return Err(Error::with(
+                Code::Conflict,
+                format_args!("dnode={from} is no member of group={group}"),
+            ));
+        }
         match request {
             GroupRequest::Append { term, prev, commit, entries } => {
                 let vote = Vote::new_committed(wire::checked_term(term)?, from);

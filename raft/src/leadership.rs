@@ -50,6 +50,8 @@ impl Replica {
         // A lone voter leads even without a core, unless a learner with a higher term has deposed it.
         let is_lone = shared.is_lone_voter() && (leads || running.is_none());
         let leads = (leads || is_lone) && !self.is_detached();
+        // Consumers read only the leader's log.
+        shared.wal.set_evicting(!leads && shared.syncer.is_replicated());
         let has_applied =
             shared.progress.lock().applied.is_some_and(|applied| applied.leader_id.term == term);
         let continued = old.serving_term.filter(|_| is_lone || old.term == term);

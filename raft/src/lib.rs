@@ -9,14 +9,16 @@
 //!
 //! From the top: `group` and `upkeep` (the API) > `erased` (its non-generic, boxed futures) > `replica` (one open
 //! replica), `leadership`, `membership`, `driver` (elections and recovery), `inbound` (requests of peers) > `core` (one
-//! run of openraft) > `log_store`, `log_reader`, `machine`, `peer`, `runtime` (openraft's traits) > `recovery`,
-//! `state_files`, `format` (disk) and `wire` (messages). `network` sends the node heartbeats, `liveness` turns them
-//! into timeouts, `clocks` compares the times in them, and `syncer` batches fsyncs. `restore` builds a log from backups.
+//! run of openraft) > `direct` (proposals of a group of one) > `log_store`, `log_reader`, `machine`, `peer`, `runtime`
+//! (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages). `network` sends the node
+//! heartbeats, `liveness` turns them into timeouts, `clocks` compares the times in them, and `syncer` batches fsyncs.
+//! `restore` builds a log from backups.
 
 mod checkpoint;
 mod clocks;
 mod core;
 mod coverage;
+mod direct;
 mod driver;
 mod entry;
 mod erased;

@@ -83,6 +83,11 @@ impl Recent {
         }
     }
 
+    pub(crate) fn take(&mut self) -> Vec<Entry> {
+        self.bytes = 0;
+        self.entries.drain(..).collect()
+    }
+
     pub(crate) fn close(&mut self) {
         *self = Self { is_closed: true, ..Self::default() };
     }

@@ -38,6 +38,12 @@ impl LogStore {
         Self { shared, reader, last_time_ns, batch: Vec::new() }
     }
 
+    /// Writes a batch, and returns the entries with their records instead of keeping them.
+    pub(crate) async fn write_and_return(&mut self, entries: Vec<Entry>) -> Result<Vec<Entry>> {
+        self.write(entries).await?;
+        Ok(self.reader.recent.lock().take())
+    }
+
     /// Writes a batch and keeps it in memory. Returns its last version.
     async fn write(&mut self, mut entries: Vec<Entry>) -> Result<Option<Version>> {
         // Only openraft's storage suite appends what it has purged.

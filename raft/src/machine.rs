@@ -9,6 +9,7 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use parking_lot::RwLock;
 use tokio::sync::oneshot;
+use wal::Kind;
 
 use crate::entry::{Content, Entry};
 use crate::proposal::StateMachine;
@@ -18,7 +19,7 @@ use crate::syncer::Syncer;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// How many records are applied before readers of the state get a turn.
-const APPLY_MAX: usize = 256;
+pub(crate) const APPLY_MAX: usize = 256;
 
 /// Applies committed records. One per core; its end is told through `_alive`.
 pub(crate) struct Machine {
@@ -77,34 +78,43 @@ impl Machine {
             tokio::time::sleep(POLL).await;
         }
     }
+}
 
-    /// Applies `entries` under one lock, then tells how far that is, then answers.
-    fn apply_some(&self, entries: &[Entry]) -> Result<()> {
-        // Such an entry has been through the log, which leaves its record with it. To pass over it would lose it.
-        if let Some(entry) = entries.iter().find(|entry| entry.record.is_none() && !entry.is_of_raft()) {
-            return Err(Error::internal(format_args!("committed entry without a record entry={entry}")));
+/// Applies `entries` under one lock, then tells how far that is, then answers.
+pub(crate) fn apply(shared: &Shared, state: &RwLock<dyn StateMachine>, entries: &[Entry]) -> Result<()> {
+    // Such an entry has been through the log, which leaves its record with it. To pass over it would lose it.
+    if let Some(entry) = entries.iter().find(|entry| entry.record.is_none() && !entry.is_of_raft()) {
+        return Err(Error::internal(format_args!("committed entry without a record entry={entry}")));
+    }
+    let Some(last) = entries.last() else { return Ok(()) };
+    let mut state = state.write();
+    for entry in entries {
+        // None is with entries that no log holds, which only openraft's storage suite applies.
+        if let Some(record) = &entry.record {
+            state.apply(record);
         }
-        let mut state = self.state.write();
-        for entry in entries {
-            // None is with entries that no log holds, which only openraft's storage suite applies.
-            if let Some(record) = &entry.record {
-                state.apply(record);
-            }
-            note(&mut self.shared.progress.lock(), entry);
+        note(&mut shared.progress.lock(), entry);
+    }
+    drop(state);
+    // tokio runs the task that was woken last at once, while the others may wait for a thread to wake up. That should
+    // be a reader if there are new rows, and otherwise the proposer.
+    if last.record.as_ref().is_some_and(|record| record.kind == Kind::Data) {
+        shared.applied.set_with(last.version(), || answer(shared, entries));
+    } else {
+        shared.applied.set(last.version());
+        answer(shared, entries);
+    }
+    Ok(())
+}
+
+fn answer(shared: &Shared, entries: &[Entry]) {
+    for entry in entries {
+        if let Content::Proposed(proposed) = &entry.content {
+            proposed.applied();
+            shared.syncer.applied(shared, entry.version(), Arc::clone(proposed));
+        } else if entry.is_of_raft() {
+            shared.changed.notify_one();
         }
-        drop(state);
-        if let Some(last) = entries.last() {
-            self.shared.applied.set(last.version());
-        }
-        for entry in entries {
-            if let Content::Proposed(proposed) = &entry.content {
-                proposed.applied();
-                self.shared.syncer.applied(&self.shared, entry.version(), Arc::clone(proposed));
-            } else if entry.is_of_raft() {
-                self.shared.changed.notify_one();
-            }
-        }
-        Ok(())
     }
 }
 
@@ -139,7 +149,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 self.make_durable(last.log_id).await.map_err(|e| self.shared.ends_core(e))?;
             }
             self.wait_for_memory(&entries).await;
-            self.apply_some(&entries).map_err(|e| self.shared.ends_core(e))?;
+            apply(&self.shared, &self.state, &entries).map_err(|e| self.shared.ends_core(e))?;
             responders.into_iter().flatten().for_each(|responder| responder.send(()));
         }
         Ok(())

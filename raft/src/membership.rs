@@ -1,6 +1,7 @@
 //! Changes a group's members: add as learner, catch up, promote by joint consensus, remove.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, DnodeId, Error, Result};
@@ -14,15 +15,20 @@ use crate::types::{MembershipExt, membership_of};
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Replica {
-    pub(crate) async fn set_members(&self, voters: &[DnodeId], learners: &[DnodeId]) -> Result<()> {
+    pub(crate) async fn set_members(
+        self: &Arc<Self>,
+        voters: &[DnodeId],
+        learners: &[DnodeId],
+    ) -> Result<()> {
         let ids = |nodes: &[DnodeId]| nodes.iter().map(|node| u64::from(node.0)).collect::<BTreeSet<_>>();
         let (node, voters) = (self.shared.node, ids(voters));
         let all = &voters | &ids(learners);
-        if voters.is_empty() || (self.network().is_none() && all != BTreeSet::from([node])) {
+        let has_others = all != BTreeSet::from([node]);
+        if voters.is_empty() || (self.network().is_none() && has_others) {
             let group = self.shared.group;
             return Err(Error::with(Code::InvalidPlacement, format_args!("group={group} voters={voters:?}")));
         }
-        let core = self.leading().await?;
+        let core = if has_others { self.growing().await? } else { self.leading().await? };
         let _one_at_a_time = self.step("another change is running", self.changing_members.lock()).await?;
         let committed = || self.shared.progress.lock().membership == *self.shared.members();
         self.step("the previous change is not committed", self.await_metrics(&core, committed)).await?;

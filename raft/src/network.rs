@@ -41,8 +41,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Carries messages to the [`Network`] of another node.
 #[async_trait]
 pub trait Transport: Send + Sync + fmt::Debug {
-    /// Returns what [`Network::handle`] returns at `to`. A message is about 1 MiB plus one record at most.
-    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes>;
+    /// Returns what [`Network::handle`] returns at `to`. A message is about 1 MiB plus one record at most. It is
+    /// the concatenation of its parts, and may arrive in different ones.
+    async fn call(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes>;
 }
 
 /// One per node: the registry of its groups, their heartbeats, and a failure detector.
@@ -117,18 +118,18 @@ impl Network {
     /// # Errors
     /// The message is malformed, its group is not open here, or the group cannot store it.
     #[inline(never)]
-    pub fn handle(&self, from: DnodeId, message: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+    pub fn handle(&self, from: DnodeId, message: Vec<Bytes>) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(self.answer(from, message))
     }
 
-    async fn answer(&self, from: DnodeId, message: Bytes) -> Result<Bytes> {
+    async fn answer(&self, from: DnodeId, message: Vec<Bytes>) -> Result<Bytes> {
         if from == self.node {
             return Err(Error::with(
                 Code::ClusterMismatch,
                 format_args!("two nodes have the id dnode={from}"),
             ));
         }
-        match wire::decode(&message)? {
+        match wire::decode_request(message)? {
             (Request::Heartbeat(claims), _) => wire::encode(&HeartbeatReply {
                 answers: self.answer_heartbeat(from, &claims),
                 time_ns: self.read_clock(),
@@ -219,11 +220,12 @@ impl Network {
         self.state.lock().random.random_range(0..bound)
     }
 
-    pub(crate) async fn call<T: DeserializeOwned>(&self, to: DnodeId, message: Bytes) -> Result<T> {
-        let timeout = CALL_TIMEOUT + Duration::from_secs((message.len() >> 20) as u64);
+    pub(crate) async fn call<T: DeserializeOwned>(&self, to: DnodeId, message: Vec<Bytes>) -> Result<T> {
+        let bytes: usize = message.iter().map(Bytes::len).sum();
+        let timeout = CALL_TIMEOUT + Duration::from_secs((bytes >> 20) as u64);
         let answer = tokio::time::timeout(timeout, self.transport.call(to, message)).await;
         let timed_out = |_| Error::with(Code::Unreachable, format_args!("raft request timed out dnode={to}"));
-        Ok(wire::decode(&answer.map_err(timed_out)??)?.0)
+        wire::decode(&answer.map_err(timed_out)??)
     }
 
     fn replica(&self, group: u32) -> Option<Arc<Replica>> {
@@ -285,7 +287,7 @@ impl Network {
                 targets.extend(replica.shared.members().nodes().map(|(node, _)| dnode(*node)));
             }
         }
-        let Ok(message) = wire::encode(&Request::Heartbeat(claims)) else { return };
+        let Ok(message) = wire::encode_request(&Request::Heartbeat(claims), &[]) else { return };
         for to in targets {
             if to != self.node && self.state.lock().sending.insert(to) {
                 tasks.spawn(Arc::clone(self).send_heartbeat(to, message.clone()));
@@ -293,7 +295,7 @@ impl Network {
         }
     }
 
-    async fn send_heartbeat(self: Arc<Self>, to: DnodeId, message: Bytes) {
+    async fn send_heartbeat(self: Arc<Self>, to: DnodeId, message: Vec<Bytes>) {
         let sent_ns = self.read_clock();
         let reply = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.call::<HeartbeatReply>(to, message)).await;
         let answered_ns = self.read_clock();

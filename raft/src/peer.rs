@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::{Code, Error, Result};
 use openraft::EmptyNode;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -62,9 +63,9 @@ fn unreachable(error: Error) -> RPCError<TypeConfig> {
 }
 
 impl Peer {
-    async fn call<T: DeserializeOwned>(&self, request: GroupRequest, payloads: &[&[u8]]) -> Result<T> {
+    async fn call<T: DeserializeOwned>(&self, request: GroupRequest, payloads: &[&Bytes]) -> Result<T> {
         let network = self.peers.network.as_ref().ok_or_else(|| Error::of(Code::Unreachable))?;
-        let message = wire::encode_with(&Request::Group(self.peers.shared.group, request), payloads)?;
+        let message = wire::encode_request(&Request::Group(self.peers.shared.group, request), payloads)?;
         network.call(dnode(self.node), message).await
     }
 

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use wal::{Disk, OpenReport, Version};
 
 use crate::checkpoint::Checkpoint;
-use crate::core::Core;
+use crate::core::{Core, Purpose};
 use crate::entry::{Command, Proposed, Refusal};
 use crate::error::{of_fatal, of_join, of_wal};
 use crate::network::Network;
@@ -34,6 +34,8 @@ pub(crate) struct Replica {
     state: Arc<RwLock<dyn StateMachine>>,
     /// None during a restart.
     pub(crate) core: RwLock<Option<Arc<Core>>>,
+    /// The previous core until it has stopped, because whoever stops it may be cancelled.
+    stopping: Mutex<Option<Arc<Core>>>,
     pub(crate) status: watch::Sender<Status>,
     /// A follower has not accepted this leader or lacks its commit index.
     pub(crate) needs_heartbeat: AtomicBool,
@@ -74,6 +76,7 @@ impl Replica {
             shared,
             state,
             core: RwLock::new(None),
+            stopping: Mutex::new(None),
             status: watch::Sender::default(),
             needs_heartbeat: AtomicBool::new(false),
             changing_members: tokio::sync::Mutex::new(()),
@@ -83,7 +86,9 @@ impl Replica {
             detached: AtomicBool::new(false),
         });
         if !replica.shared.is_failed() {
-            match Box::pin(Core::start(&replica.shared, &replica.state, &replica.options)).await {
+            match Box::pin(Core::start(&replica.shared, &replica.state, &replica.options, Purpose::Serve))
+                .await
+            {
                 Ok(core) => *replica.core.write() = Some(Arc::new(core)),
                 Err(e) if replica.shared.is_failed() && e.may_retry() => {}
                 Err(e) => {
@@ -163,9 +168,17 @@ impl Replica {
         let proposed = Arc::new(proposed);
         for _ in 0..RESTARTS_MAX {
             let core = self.leading().await?;
+            let raft_term = self.raft_term(term)?;
+            if let Some(direct) = &core.direct {
+                if direct.push(&proposed) {
+                    return Ok(answer);
+                }
+                self.note_end(&core, Error::internal("raft log writer ended unexpectedly"));
+                continue;
+            }
             let refusal = Refusal::new(self.shared.group, Arc::clone(&proposed));
             let write = core.raft.write(Command(Arc::clone(&proposed))).responder(refusal);
-            match write.with_leader(self.raft_term(term)?).await {
+            match write.with_leader(raft_term).await {
                 Ok(()) => return Ok(answer),
                 Err(e) => self.note_end(&core, of_fatal(e)),
             }
@@ -255,7 +268,7 @@ impl Replica {
             return Err(Error::of(Code::ShuttingDown));
         }
         if self.current().is_none() && self.restarts.load(Ordering::Acquire) == seen {
-            self.restart().await?;
+            self.restart(Purpose::Serve).await?;
             tracing::info!(group = self.shared.group, "raft group is writable again");
         }
         self.current().ok_or_else(|| self.shared.failure().unwrap_or_else(|| Error::of(Code::Io)))
@@ -264,22 +277,45 @@ impl Replica {
     /// openraft has no call for this. A restarted core is a follower, because the stored vote is never committed.
     pub(crate) async fn step_down(&self) -> Result<()> {
         let _restarting = self.restarting.lock().await;
-        if self.is_detached() { Ok(()) } else { self.restart().await }
+        if self.is_detached() { Ok(()) } else { self.restart(Purpose::Serve).await }
+    }
+
+    /// The core of a serving leader that can take other members. One that bypasses openraft is replaced.
+    pub(crate) async fn growing(self: &Arc<Self>) -> Result<Arc<Core>> {
+        let core = self.leading().await?;
+        if core.direct.is_none() {
+            return Ok(core);
+        }
+        let replica = Arc::clone(self);
+        let replace = async move {
+            let _restarting = replica.restarting.lock().await;
+            if replica.is_detached() {
+                return Err(Error::of(Code::ShuttingDown));
+            }
+            if replica.current().is_none_or(|core| core.direct.is_some()) {
+                replica.restart(Purpose::Grow).await?;
+            }
+            replica.current().ok_or_else(|| replica.shared.failure().unwrap_or_else(|| Error::of(Code::Io)))
+        };
+        // A cancelled restart could leave the old core writing beside the next one.
+        tokio::spawn(replace).await.map_err(of_join).flatten()
     }
 
     async fn stop_core(&self) {
-        let core = self.core.write().take();
+        let core = self.core.write().take().or_else(|| self.stopping.lock().clone());
+        self.stopping.lock().clone_from(&core);
         self.refresh();
         if let Some(core) = core {
             core.stop().await;
+            *self.stopping.lock() = None;
         }
     }
 
     /// The caller holds `restarting`.
-    async fn restart(&self) -> Result<()> {
+    async fn restart(&self, purpose: Purpose) -> Result<()> {
         self.stop_core().await;
         self.shared.begin_life();
-        let started = Box::pin(self.start_core()).await;
+        let started = Box::pin(self.start_core(purpose)).await;
         self.restarts.fetch_add(1, Ordering::AcqRel);
         *self.core.write() = Some(Arc::new(started.inspect_err(|e| self.shared.fail(e.clone()))?));
         // In one step with the status, so that no proposal meets the new core with the old term.
@@ -292,7 +328,7 @@ impl Replica {
         Ok(())
     }
 
-    async fn start_core(&self) -> Result<Core> {
+    async fn start_core(&self, purpose: Purpose) -> Result<Core> {
         let replayed = Arc::clone(&self.state);
         let must_sync = self.options.sync_before_apply || self.shared.syncer.is_replicated();
         let heal_and_replay = move |shared: &Shared| {
@@ -304,6 +340,6 @@ impl Replica {
         };
         self.shared.blocking(heal_and_replay).await?;
         self.shared.syncer.serve(&self.shared);
-        Core::start(&self.shared, &self.state, &self.options).await
+        Core::start(&self.shared, &self.state, &self.options, purpose).await
     }
 }

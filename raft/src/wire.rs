@@ -1,9 +1,10 @@
-//! Messages between nodes: a postcard header, followed by the bodies and schemas of any entries.
+//! Messages between nodes. A request is the length of its postcard header, that header, and the bodies and schemas of
+//! any entries. An answer is only a header.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use model::{Code, Error, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,8 @@ use crate::types::{LogId, Vote, log_id, next_of};
 
 /// The alignment of received bodies, the same as that of bodies read from the WAL.
 const BODY_ALIGN: usize = 64;
+/// A body of this size is sent as a part of its own instead of being copied. Each part costs a system call.
+const PART_BYTES_MIN: usize = 32 << 10;
 /// Terms and versions stay below this, so that counting on from a received one cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
@@ -120,20 +123,62 @@ pub(crate) fn malformed(what: &str) -> Error {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
-    encode_with(value, &[])
+    let bytes = postcard::to_stdvec(value);
+    bytes.map(Bytes::from).map_err(|e| Error::internal("cannot encode raft message").caused_by(e))
 }
 
-pub(crate) fn encode_with(header: &impl Serialize, payloads: &[&[u8]]) -> Result<Bytes> {
-    let bytes = postcard::to_stdvec(header);
-    let mut bytes = bytes.map_err(|e| Error::internal("cannot encode raft message").caused_by(e))?;
-    bytes.reserve_exact(payloads.iter().map(|payload| payload.len()).sum());
-    payloads.iter().for_each(|payload| bytes.extend_from_slice(payload));
-    Ok(bytes.into())
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    postcard::from_bytes(bytes).map_err(|e| malformed("cannot decode the header").caused_by(e))
 }
 
-/// The header and the payload that follows it.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8])> {
-    postcard::take_from_bytes(bytes).map_err(|e| malformed("cannot decode the header").caused_by(e))
+/// The parts of a request.
+pub(crate) fn encode_request(header: &impl Serialize, payloads: &[&Bytes]) -> Result<Vec<Bytes>> {
+    let header = encode(header)?;
+    let header_len = u32::try_from(header.len()).map_err(Error::internal)?;
+    let (mut parts, mut copied) = (Vec::new(), [&header_len.to_le_bytes()[..], &header[..]].concat());
+    for payload in payloads {
+        if payload.len() < PART_BYTES_MIN {
+            copied.extend_from_slice(payload);
+        } else {
+            parts.extend([Bytes::from(std::mem::take(&mut copied)), Bytes::clone(payload)]);
+        }
+    }
+    parts.push(copied.into());
+    parts.retain(|part| !part.is_empty());
+    Ok(parts)
+}
+
+/// The header of a request, and what follows it. The transport may have cut the parts anywhere.
+pub(crate) fn decode_request<T: DeserializeOwned>(parts: Vec<Bytes>) -> Result<(T, Payload)> {
+    let mut payload = Payload { len: parts.iter().map(Bytes::len).sum(), parts: parts.into() };
+    let header_len = payload.take(size_of::<u32>(), 1)?.get_u32_le();
+    let header = decode(&payload.take(header_len as usize, 1)?)?;
+    Ok((header, payload))
+}
+
+/// The unread bytes of a request.
+pub(crate) struct Payload {
+    parts: VecDeque<Bytes>,
+    len: usize,
+}
+
+impl Payload {
+    /// Copies the next `len` bytes to a multiple of `align`. State machines read Arrow buffers in place, and keep them.
+    fn take(&mut self, len: usize, align: usize) -> Result<Bytes> {
+        let left = self.len.checked_sub(len).filter(|_| len <= wal::BODY_BYTES_MAX);
+        self.len = left.ok_or_else(|| malformed("length is out of range"))?;
+        let mut buffer: Vec<u8> = Vec::with_capacity(len + align);
+        let start = buffer.as_ptr().addr().wrapping_neg() % align;
+        buffer.resize(start, 0);
+        while buffer.len() < start + len
+            && let Some(part) = self.parts.front_mut()
+        {
+            let taken = part.split_to(part.len().min(start + len - buffer.len()));
+            buffer.extend_from_slice(&taken);
+            self.parts.pop_front_if(|part| part.is_empty());
+        }
+        Ok(Bytes::from_owner(buffer).slice(start..))
+    }
 }
 
 pub(crate) fn checked_term(term: u64) -> Result<u64> {
@@ -151,7 +196,7 @@ pub(crate) fn checked_id(position: Option<LogPosition>, term: u64) -> Result<Opt
 }
 
 /// The headers and payloads of entries that have been through a log.
-pub(crate) fn encode_entries(entries: &[Entry]) -> Result<(EntryHeaders, Vec<&[u8]>)> {
+pub(crate) fn encode_entries(entries: &[Entry]) -> Result<(EntryHeaders, Vec<&Bytes>)> {
     let (mut headers, mut payloads) = (Vec::with_capacity(entries.len()), Vec::with_capacity(entries.len()));
     let (mut sent, mut earlier) = (BTreeSet::new(), None);
     for entry in entries {
@@ -161,9 +206,9 @@ pub(crate) fn encode_entries(entries: &[Entry]) -> Result<(EntryHeaders, Vec<&[u
             entry.schemas_after(earlier.replace(entry)).iter().filter(|schema| sent.insert(schema.key))
         {
             schemas.push((schema.key.owner, schema.key.version, schema.bytes.len()));
-            payloads.push(&schema.bytes[..]);
+            payloads.push(&schema.bytes);
         }
-        payloads.push(&record.body[..]);
+        payloads.push(&record.body);
         let (term, time_ns, kind) = (entry.log_id.leader_id.term, record.time_ns, record.kind.number());
         headers.push(EntryHeader {
             term,
@@ -180,14 +225,10 @@ pub(crate) fn encode_entries(entries: &[Entry]) -> Result<(EntryHeaders, Vec<&[u
 /// The entries after `prev` that the leader of `term` sent. Refuses what openraft or the WAL would.
 pub(crate) fn decode_entries(
     headers: EntryHeaders,
-    mut payload: &[u8],
+    mut payload: Payload,
     prev: Option<LogId>,
     term: u64,
 ) -> Result<Vec<Entry>> {
-    let mut take = |len: usize| {
-        let taken = payload.split_off(..len).filter(|_| len <= wal::BODY_BYTES_MAX);
-        taken.ok_or_else(|| malformed("length is out of range"))
-    };
     let (mut entries, mut list, mut last) = (Vec::with_capacity(headers.0.len()), Vec::new(), prev);
     let none: Arc<[SchemaBlock]> = Arc::default();
     for header in headers.0 {
@@ -195,13 +236,10 @@ pub(crate) fn decode_entries(
             return Err(malformed("terms are out of order"));
         }
         for (owner, version, len) in header.schemas {
-            list.push(SchemaBlock {
-                key: SchemaKey { owner, version },
-                bytes: Bytes::copy_from_slice(take(len)?),
-            });
+            list.push(SchemaBlock { key: SchemaKey { owner, version }, bytes: payload.take(len, 1)? });
         }
         let kind = Kind::from_number(header.kind).ok_or_else(|| malformed("unknown record kind"))?;
-        let body = aligned_copy(take(header.body_len)?);
+        let body = payload.take(header.body_len, BODY_ALIGN)?;
         let record = Committed { version: next_of(last), time_ns: header.time_ns, kind, body };
         let schemas = Schemas { list: Arc::clone(&none), len: list.len() };
         let entry = Entry::of_record(header.term, record, header.flags, schemas);
@@ -215,7 +253,7 @@ pub(crate) fn decode_entries(
         last = Some(entry.log_id);
         entries.push(entry);
     }
-    if !payload.is_empty() {
+    if payload.len > 0 {
         return Err(malformed("trailing bytes"));
     }
     let list: Arc<[SchemaBlock]> = list.into();
@@ -225,13 +263,4 @@ pub(crate) fn decode_entries(
         }
     }
     Ok(entries)
-}
-
-/// State machines read Arrow buffers in place, and keep them. A copy also frees the rest of the message.
-fn aligned_copy(body: &[u8]) -> Bytes {
-    let mut buffer: Vec<u8> = Vec::with_capacity(body.len() + BODY_ALIGN);
-    let start = buffer.as_ptr().addr().wrapping_neg() % BODY_ALIGN;
-    buffer.resize(start, 0);
-    buffer.extend_from_slice(body);
-    Bytes::from_owner(buffer).slice(start..)
 }

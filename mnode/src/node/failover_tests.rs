@@ -33,7 +33,7 @@ pub(super) struct Wire(pub(super) DnodeId, pub(super) Arc<Wires>);
 
 #[async_trait]
 impl Transport for Wire {
-    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes> {
+    async fn call(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes> {
         let Self(from, wires) = self;
         let is_cut = [from, &to].iter().any(|dnode| wires.isolated.lock().contains(dnode));
         let network = wires.networks.lock().get(&to).filter(|_| !is_cut).cloned();

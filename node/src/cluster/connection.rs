@@ -20,6 +20,7 @@ use tonic::{ConnectError, Status};
 use tower::ServiceExt as _;
 
 use super::credentials::{Claim, ClusterSecret, HEADER};
+use super::raft_body::{self, Outgoing};
 use super::route::Route;
 use super::wire::{Service, decode};
 
@@ -30,6 +31,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(8);
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+/// Each frame costs the sender a system call.
+const FRAME_BYTES_MAX: u32 = 256 << 10;
 /// The most that HTTP/2 allows, so that stalled streams do not block the others.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 
@@ -59,6 +62,7 @@ impl tower::Service<http::Request<Body>> for PeerChannel {
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         request.headers_mut().insert(HEADER, self.credentials.clone());
+        raft_body::attach(&mut request);
         if let Some(uri) = self.relayed.and_then(|lane| relay_uri(lane, request.uri())) {
             *request.uri_mut() = uri;
         }
@@ -82,6 +86,7 @@ impl Connector {
         let target = (self.dialer)(endpoint)?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
+            .max_frame_size(FRAME_BYTES_MAX)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -116,12 +121,18 @@ impl Connection {
     }
 
     pub async fn call(&self, service: Service, metadata: Version, body: Bytes) -> Result<Bytes> {
-        body_of(self.exchange(service, metadata, body).await?)
+        let request = Request { service: service as u32, metadata_version: metadata.0, body };
+        body_of(self.exchange(tonic::Request::new(request)).await?)
     }
 
-    /// Fails only if the peer's service did not answer.
-    pub async fn exchange(&self, service: Service, metadata: Version, body: Bytes) -> Result<Response> {
-        let request = Request { service: service as u32, metadata_version: metadata.0, body };
+    /// Fails only if the peer did not answer.
+    pub async fn call_raft(&self, message: Vec<Bytes>) -> Result<Response> {
+        let mut request = tonic::Request::new(Request::default());
+        request.extensions_mut().insert(Outgoing(message));
+        self.exchange(request).await
+    }
+
+    async fn exchange(&self, request: tonic::Request<Request>) -> Result<Response> {
         let mut client = self.client();
         let calling: BoxFuture<'_, _> = Box::pin(client.call(request));
         Ok(calling.await.map_err(|status| self.error_of(&status))?.into_inner())

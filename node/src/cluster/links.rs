@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::connection::{Connection, Connector, Lane, body_of};
 use super::credentials::Claim;
 use super::route::Route;
-use super::wire::{Service, malformed};
+use super::wire::malformed;
 use crate::local::identity::Identity;
 
 /// How long the answers of a majority confirm the mnode leader's metadata. No other leader acknowledges a change sooner.
@@ -219,14 +219,14 @@ impl Link {
 
 #[async_trait]
 impl raft::Transport for Links {
-    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes> {
+    async fn call(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes> {
         let (link, sent_at) = (self.link(to)?, Instant::now());
         let mut route = link.route.subscribe();
         let current = *route.borrow_and_update();
         let connection = self.connection_by(current, to, Lane::Raft)?;
         let response = tokio::select! {
             biased;
-            response = connection.exchange(Service::Raft, Version::ZERO, message) => response?,
+            response = connection.call_raft(message) => response?,
             _ = route.changed() => return Err(rerouted(to)),
         };
         let version = Version(response.metadata_version);

@@ -8,7 +8,8 @@
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `peers`: the gRPC services, directory transfer, the age of the
 //!    metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
-//! 6. `links`, `connection`, `route`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
+//! 6. `links`, `connection`, `route`, `credentials`, `raft_body`, `wire`, `rebuild`, `mnode_slot`: connections and the
+//!    types below them.
 
 mod backup;
 mod connection;
@@ -29,6 +30,7 @@ mod options;
 mod peers;
 mod prober;
 mod query;
+mod raft_body;
 mod rebuild;
 mod reconcile;
 mod registrar;

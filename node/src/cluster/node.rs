@@ -38,7 +38,7 @@ use super::prober::find_routes;
 use super::query::QueryPeers;
 use super::reconcile::Reconciler;
 use super::registrar::Registrar;
-use super::server::{Dispatcher, PeerService, RaftService};
+use super::server::{Dispatcher, PeerService};
 use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
 use crate::local::clock_file::ClockKeeper;
@@ -340,7 +340,6 @@ fn dispatcher(
 ) -> Dispatcher {
     let Host { peers, vnodes, .. } = host;
     let handlers: [(Service, Arc<dyn PeerHandler>); _] = [
-        (Service::Raft, Arc::new(RaftService(Arc::clone(peers)))),
         (Service::Join, Arc::<JoinService>::clone(joins)),
         (Service::Host, Arc::new(host.clone())),
         (Service::Control, Arc::new(ControlService(host.clone()))),

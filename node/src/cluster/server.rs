@@ -25,6 +25,7 @@ use super::connection::RELAY_PATH;
 use super::credentials::{Claim, PeerGuard};
 use super::links::Links;
 use super::peers::Peers;
+use super::raft_body::{self, Incoming};
 use super::relay;
 use super::wire::{PeerHandler, Service, encode, malformed};
 
@@ -59,10 +60,11 @@ impl tower::Service<http::Request<Body>> for PeerService {
     }
 
     #[inline(never)]
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         if request.uri().path().starts_with(RELAY_PATH) {
             return Box::pin(relay::forward(Arc::clone(&self.links), request).map(Ok));
         }
+        raft_body::detach(&mut request);
         Box::pin(self.own.call(request).map_ok(|response| response.map(Body::new)))
     }
 }
@@ -88,6 +90,14 @@ impl Dispatcher {
         self.peers.await_metadata(Version(request.metadata_version)).await?;
         Ok((from, &**handler))
     }
+
+    async fn answer_raft(&self, claim: Option<Claim>, message: Incoming) -> Result<Bytes> {
+        let Some(Claim { cluster: Some(_), from: Some(from), to: Some(_) }) = claim else {
+            return Err(malformed("the caller has not joined"));
+        };
+        let answer = self.peers.network.handle(from, message.read().await?).await?;
+        Ok(self.peers.links.with_lease(from, &answer))
+    }
 }
 
 #[async_trait]
@@ -96,8 +106,12 @@ impl Peer for Dispatcher {
 
     async fn call(&self, request: tonic::Request<Request>) -> Result<tonic::Response<Response>, Status> {
         let claim = request.extensions().get().copied();
+        let raft_message = request.extensions().get::<Incoming>().cloned();
         let request = request.into_inner();
         let reply = async {
+            if let Some(message) = raft_message {
+                return self.answer_raft(claim, message).await;
+            }
             let (from, handler) = self.admit(claim, &request).await?;
             handler.call(from, request.body).await
         };
@@ -133,17 +147,6 @@ fn response(reply: Result<Bytes>) -> Result<Response, Status> {
         .map(|body| Response { body, ..Response::default() })
         .or_else(failed)
         .map_err(|error| to_status(&error))
-}
-
-/// Answers Raft's messages.
-pub(super) struct RaftService(pub Arc<Peers>);
-
-#[async_trait]
-impl PeerHandler for RaftService {
-    async fn call(&self, from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let answer = self.0.network.handle(from, body).await?;
-        Ok(self.0.links.with_lease(from, &answer))
-    }
 }
 
 impl fmt::Debug for Dispatcher {

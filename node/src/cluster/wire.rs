@@ -8,13 +8,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Raise it when a message between peers changes. Nodes with different versions refuse each other.
-pub(super) const PROTOCOL_VERSION: u32 = 9;
+pub(super) const PROTOCOL_VERSION: u32 = 10;
 
-/// The receiver of a peer call. The numbers are on the wire.
+/// The receiver of a peer call other than Raft's. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {
     Join = 1,
-    Raft = 2,
     Host = 3,
     Control = 4,
     Vnode = 5,

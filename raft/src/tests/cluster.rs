@@ -35,11 +35,11 @@ struct Port {
 
 #[async_trait]
 impl Transport for Port {
-    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes> {
+    async fn call(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes> {
         let target = {
             let mut links = self.links.lock();
             links.messages += 1;
-            links.message_bytes_max = links.message_bytes_max.max(message.len());
+            links.message_bytes_max = links.message_bytes_max.max(message.iter().map(Bytes::len).sum());
             links.networks.get(&to.0).filter(|_| !links.cut.contains(&(self.from, to.0))).cloned()
         };
         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use model::{Code, Result};
+use model::{Code, DnodeId, Result};
 use wal::Version;
 use wal_sim::Op;
 
-use super::cluster::{Cluster, DIR, ids, pass, until};
+use super::cluster::{Cluster, DIR, GROUP, ids, pass, until};
 use super::support::{Bench, Seen, data};
 use crate::types::Vote;
+use crate::wire::{self, EntryHeaders, GroupRequest, Request};
 use crate::{Fsync, LogPosition, Role, fork, state_files};
 
 #[tokio::test(start_paused = true)]
@@ -33,6 +34,45 @@ async fn a_lone_voter_grows_to_three() -> Result<()> {
     let before = cluster.converge().await.bodies();
     cluster.crash(1, 0);
     assert_eq!(cluster.converge().await.bodies(), before);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn proposals_keep_their_order_while_a_lone_voter_takes_its_first_member() -> Result<()> {
+    for before in [0, 1, 7, 300] {
+        let mut cluster = Cluster::new(2).with_voters(&[1]).await;
+        cluster.rebuild(1, 2).await;
+        let (group, bodies) = (cluster.group(1), Vec::from_iter((0..before + 50).map(|n| format!("{n}"))));
+        let (term, mut pending) = (group.serving_term()?, Vec::new());
+        for body in &bodies[..before] {
+            pending.push(group.enqueue_in(term, data(body.clone())).await?);
+        }
+        let propose = async {
+            for body in &bodies[before..] {
+                pending.push(group.enqueue_in(term, data(body.clone())).await.unwrap());
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::join!(cluster.set_members(&[1, 2], &[]), propose);
+        futures::future::try_join_all(pending).await?;
+        assert_eq!(cluster.converge().await.bodies(), bodies);
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_of_one_neither_votes_for_nor_follows_another_node() -> Result<()> {
+    let cluster = Cluster::new(2).with_voters(&[1]).await;
+    let (last, status) = (Some(LogPosition { version: Version(1), term: 1 }), cluster.status(1));
+    cluster.write(3).await;
+    let append = GroupRequest::Append { term: 9, prev: last, commit: last, entries: EntryHeaders::default() };
+    for request in [GroupRequest::Vote { term: 9, last }, append] {
+        let message = wire::encode_request(&Request::Group(GROUP, request), &[])?;
+        assert!(cluster.nodes[&1].network.handle(DnodeId(2), message).await.is_err());
+    }
+    cluster.set_members(&[1], &[]).await;
+    assert_eq!(cluster.write(1).await, Version(5));
+    assert_eq!(cluster.status(1), status);
     Ok(())
 }
 

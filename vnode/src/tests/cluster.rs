@@ -41,7 +41,7 @@ struct Port {
 
 #[async_trait::async_trait]
 impl Transport for Port {
-    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes> {
+    async fn call(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes> {
         let is_cut = self.switch.isolated.lock().is_some_and(|node| node == to || node == self.node);
         let network = self.switch.networks.lock().get(&to).and_then(Weak::upgrade).filter(|_| !is_cut);
         network.ok_or_else(|| Error::of(Code::Unreachable))?.handle(self.node, message).await
