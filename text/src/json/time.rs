@@ -16,7 +16,9 @@ pub(super) fn write_rfc3339(ticks: i64, precision: Precision, zone: Zone, out: &
         Precision::Us => (ticks.div_euclid(1_000_000), ticks.rem_euclid(1_000_000)),
         Precision::Ns => (ticks.div_euclid(1_000_000_000), ticks.rem_euclid(1_000_000_000)),
     };
-    if zone != Zone::UTC || !FOUR_DIGIT_YEARS.contains(&seconds) {
+    let offset = i64::from(zone.offset_at(seconds));
+    let seconds = seconds + offset;
+    if offset.abs() >= SECONDS_PER_DAY || !FOUR_DIGIT_YEARS.contains(&seconds) {
         return write_unescaped(&format_timestamp(ticks, precision, zone), out);
     }
     let (year, month, day) = date(seconds.div_euclid(SECONDS_PER_DAY));
@@ -32,7 +34,13 @@ pub(super) fn write_rfc3339(ticks: i64, precision: Precision, zone: Zone, out: &
     let digits = &mut [0; 9][..precision.digits()];
     fill(digits, fraction);
     out.extend_from_slice(digits);
-    out.extend_from_slice(b"Z\"");
+    if offset == 0 {
+        return out.extend_from_slice(b"Z\"");
+    }
+    let mut text = if offset < 0 { *b"-00:00\"" } else { *b"+00:00\"" };
+    fill(&mut text[1..3], offset / 3_600);
+    fill(&mut text[4..6], offset / 60 % 60);
+    out.extend_from_slice(&text);
 }
 
 /// The year, month and day that are `days` after 1970-01-01. It counts years from March, so that a leap day comes last.
@@ -67,11 +75,14 @@ mod tests {
         let all_years = (first..next).step_by(30_000_000_007);
         // Every day from 1999 to 2004.
         let days = (10_592..12_784).map(|day| day * 86_400_001);
-        for ticks in edges.into_iter().chain(all_years).chain(days) {
+        let zones =
+            ["UTC", "Europe/London", "America/St_Johns", "+05:45"].map(|zone| Zone::parse(zone).unwrap());
+        let some = all_years.chain(days).zip(zones.into_iter().cycle());
+        for (ticks, zone) in edges.into_iter().flat_map(|ticks| zones.map(|zone| (ticks, zone))).chain(some) {
             for precision in [Precision::Ms, Precision::Us, Precision::Ns] {
                 let mut out = Vec::new();
-                write_rfc3339(ticks, precision, Zone::UTC, &mut out);
-                let expected = format!("\"{}\"", format_timestamp(ticks, precision, Zone::UTC));
+                write_rfc3339(ticks, precision, zone, &mut out);
+                let expected = format!("\"{}\"", format_timestamp(ticks, precision, zone));
                 assert_eq!(String::from_utf8(out).unwrap(), expected);
             }
         }
