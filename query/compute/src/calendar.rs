@@ -1,6 +1,7 @@
 //! Conversion between instants and local time.
 
 pub mod grid;
+pub(crate) mod periodic;
 
 use chrono::{Datelike, NaiveDate, TimeDelta};
 use model::{NamedZone, Precision, Zone};

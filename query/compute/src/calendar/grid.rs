@@ -5,6 +5,7 @@ use model::{Code, DurationLiteral, Error, Precision, Result, TimeUnit, Zone};
 use serde::{Deserialize, Serialize};
 use sql::ast::{Window, WindowDuration};
 
+use crate::calendar::periodic::Periodic;
 use crate::calendar::{Calendar, WallClock, checked_add_months, local, within_time};
 
 /// A length of time.
@@ -247,6 +248,12 @@ impl Grid {
         (self.clock.instant(start), self.clock.instant(self.end_of(start)))
     }
 
+    /// `None` unless all starts are equally far apart.
+    pub(crate) fn periodic(&self) -> Option<Periodic> {
+        let (Step::Ticks(period), WallClock::Fixed(_)) = (self.sliding, self.clock) else { return None };
+        Periodic::new(self.clock.reading(0) - self.last_start(self.clock.reading(0)), period)
+    }
+
     /// Starts of all windows that hold `ticks`, ascending.
     pub fn starts(&self, ticks: i64, into: &mut Vec<i64>) {
         let begin = into.len();
@@ -350,6 +357,28 @@ mod tests {
         assert_eq!(grid("1d", None, None, shanghai).unwrap().holding(row).0, at("2024-03-01T16:00:00Z"));
         assert_eq!(grid("24h", None, None, shanghai).unwrap().holding(row).0, at("2024-03-01T00:00:00Z"));
         assert_eq!(grid("1w", None, None, Zone::UTC).unwrap().holding(at("2024-03-01")).0, at("2024-02-29"));
+    }
+
+    #[test]
+    fn periodic_starts_equal_the_general_ones() {
+        use rand::{Rng as _, SeedableRng as _};
+
+        let mut random = rand::rngs::StdRng::seed_from_u64(55);
+        for (interval, offset) in
+            [("1a", None), ("7s", Some("3s")), ("1h", None), ("1d", Some("2h")), ("900w", None)]
+        {
+            let grid = grid(interval, offset, None, Zone::Fixed(-19_800)).unwrap();
+            let periodic = grid.periodic().unwrap();
+            for shift in (1..64).cycle().take(2_000) {
+                let (start, end) = grid.holding(random.random::<i64>() >> shift);
+                for ticks in [start - 1, start, end - 1, end] {
+                    assert_eq!(periodic.start(ticks), Some(grid.holding(ticks).0), "{interval} {ticks}");
+                }
+            }
+            assert_eq!([i64::MIN, i64::MAX].map(|ticks| periodic.start(ticks)), [None; 2]);
+        }
+        assert!(grid("1n", None, None, Zone::UTC).unwrap().periodic().is_none());
+        assert!(grid("1d", None, None, Zone::parse("Europe/Berlin").unwrap()).unwrap().periodic().is_none());
     }
 
     #[test]

@@ -15,6 +15,10 @@ use super::registry::Registry;
 use crate::calendar::grid::Grid;
 use crate::expr::{Ty, Typed};
 
+/// After a shorter run, the windows of the next rows are computed one by one.
+const SHORT_RUN_ROWS: usize = 16;
+const ROWS_AFTER_SHORT_RUN: usize = 256;
+
 const START: Kernel<Grid> = Kernel::new("window_start", tumbling_starts).monotonic();
 const STARTS: Kernel<Grid> =
     Kernel::new("window_starts", all_starts).returning(|_| Arrow::new_list(Arrow::Int64, true));
@@ -48,12 +52,20 @@ fn tumbling_starts(grid: &Grid, args: &Args<'_>) -> Output {
     let array = arrow::compute::cast(args.array(0)?, &Arrow::Int64)?;
     let array = array.as_primitive::<Int64Type>();
     let (mut starts, mut rest) = (Vec::with_capacity(array.len()), &array.values()[..]);
+    let periodic = grid.periodic();
     // Rows are mostly in time order, so a window is computed once for each run of its rows.
     while let Some((first, later)) = rest.split_first() {
         let (start, end) = grid.holding(*first);
         let rows = 1 + rows_within(later, start, end);
         starts.resize(starts.len() + rows, start);
         rest = &rest[rows..];
+        if let Some(periodic) = periodic.as_ref().filter(|_| rows < SHORT_RUN_ROWS) {
+            let (ticks, later) = rest.split_at(rest.len().min(ROWS_AFTER_SHORT_RUN));
+            starts.extend(
+                ticks.iter().map(|tick| periodic.start(*tick).unwrap_or_else(|| grid.holding(*tick).0)),
+            );
+            rest = later;
+        }
     }
     args.cast_to_result(&Int64Array::new(starts.into(), array.nulls().cloned()))
 }
