@@ -34,7 +34,7 @@ use tokio::runtime::Handle;
 
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
 use crate::plan::{
-    DeletePlan, OutputColumn, Plan, Relations, Session, delete_of_query, finish_standard, plan,
+    DeletePlan, OutputColumn, Plan, Relations, Session, delete_of_query, finish_standard, limit_ranks, plan,
     standard_error, unify_floats,
 };
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
@@ -217,7 +217,7 @@ impl Engine {
             state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
         let optimized = unify_floats(state.optimizer().optimize(analyzed, state, |_, _| {})?)?;
-        if plan.has_standard { finish_standard(optimized) } else { Ok(optimized) }
+        if plan.has_standard { finish_standard(optimized) } else { limit_ranks(optimized) }
     }
 
     async fn optimize(&self, plan: &Plan) -> DfResult<Prepared> {

@@ -26,6 +26,7 @@ use crate::binder::{Binder, Clause};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
+pub(super) use buffer::WindowBuffer;
 use frame::bind_frame;
 use stage::Stage;
 

@@ -43,7 +43,6 @@ mod parameterize;
 mod patterns;
 mod provider;
 mod quotients;
-mod rank_limits;
 mod recursion;
 mod relations;
 mod result;
@@ -173,7 +172,7 @@ pub(crate) fn finish_standard(optimized: LogicalPlan) -> DfResult<LogicalPlan> {
     // Once their keys have aliases, the sets keep their name.
     let plan = guards::guard_operators(grouping_sets::hide_keys(plan)?)?;
     // It needs keys that are still plain columns.
-    let plan = rank_limits::limit_ranks(plan)?;
+    let plan = crate::plan::limit_ranks(plan)?;
     let plan = frames::use_calendar(float_windows::correct_float_windows(plan)?)?;
     windows::use_window_operators(plan)
 }

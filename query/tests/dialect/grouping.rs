@@ -137,7 +137,8 @@ fn standard_sql_agrees_with_datafusion() {
     let filtered = "count(*) FILTER (WHERE w = 'ok'), avg(big) FILTER (WHERE b), stddev(d) FILTER (WHERE i > 0), \
         count(DISTINCT u) FILTER (WHERE p = 'x'), median(i), median(d), percentile_cont(0.3) WITHIN GROUP (ORDER BY d DESC), \
         percentile_cont(0.9) WITHIN GROUP (ORDER BY d) FILTER (WHERE b), last_value(d ORDER BY ts), bool_or(b), \
-        count(DISTINCT w) FILTER (WHERE b), count(DISTINCT p), approx_distinct(CAST(i AS SMALLINT))";
+        count(*) FILTER (WHERE NOT nullif(w, 'OK') < 'f'), count(DISTINCT w) FILTER (WHERE b), \
+        count(DISTINCT p), approx_distinct(CAST(i AS SMALLINT))";
     let mut statements = grouped(&[CALLS[0], CALLS[1], filtered]);
     // The cast fails for entries of the dictionary that the condition excludes.
     statements.push("SELECT sum(CASE WHEN w = '17' AND i > 0 THEN CAST(w AS INT) END) FROM s".to_owned());
@@ -200,5 +201,17 @@ fn many_groups_that_repeat_late_are_merged() {
         &store().standard(),
         &format!("SELECT count(*), sum(n), max(n) FROM ({groups})"),
         json!([[150_000, 200_010, 3]]),
+    );
+}
+
+/// A partial stage emits such groups early, and the last rows repeat keys that it has emitted.
+#[test]
+fn many_text_keys_that_repeat_nearby_are_merged() {
+    let groups = "SELECT CAST(k / 2 % 140000 AS VARCHAR) AS k, count(*) AS n FROM (SELECT k FROM \
+        generate_series(0, 299999) AS a(k) UNION ALL SELECT k FROM generate_series(0, 9) AS b(k)) GROUP BY 1";
+    answer(
+        &store().standard(),
+        &format!("SELECT count(*), sum(n), min(n), max(n) FROM ({groups})"),
+        json!([[140_000, 300_010, 2, 6]]),
     );
 }

@@ -18,7 +18,7 @@ const BY_RUNS: [&str; 10] = [
     "SELECT g, ts, DIFF(v) FROM m PARTITION BY g",
     "SELECT g, _irowts, INTERP(v) FROM m PARTITION BY g RANGE(0, 300) EVERY(25a) FILL(PREV)",
     "SELECT tbname, _irowts, INTERP(v) FROM m PARTITION BY tbname RANGE(0, 300) EVERY(25a) FILL(LINEAR)",
-    "SELECT tbname, ts, v FROM m PARTITION BY tbname SLIMIT 3 SOFFSET 1 LIMIT 2",
+    "SELECT g, ts, v FROM m PARTITION BY g SLIMIT 3 SOFFSET 1 LIMIT 2",
     "SELECT x.g, x.ts, y.ts, y.v FROM m x LEFT ASOF JOIN m y ON x.g = y.g AND x.ts > y.ts",
     "SELECT x.tbname, x.ts, y.ts FROM m x LEFT ASOF JOIN m y ON x.tbname = y.tbname AND x.ts < y.ts",
     "SELECT x.ts, y.ts FROM m x LEFT ASOF JOIN m y ON x.g = y.g AND x.ts >= y.ts JLIMIT 2",
@@ -63,6 +63,58 @@ fn tags_and_names_are_sorted_by_runs() {
             assert_same_rows(&store, &reference, sql);
         }
     }
+}
+
+#[test]
+fn a_limit_for_each_table_sorts_only_its_first_rows() {
+    let (mut store, reference) = (fixture(20), with_full_sorts(fixture(20)));
+    store.set_batch_rows(3);
+    for clauses in ["tbname LIMIT 1", "tbname SLIMIT 3 SOFFSET 1 LIMIT 2 OFFSET 4", "v, tbname LIMIT 2"] {
+        let sql = format!("SELECT tbname, ts, v FROM m PARTITION BY {clauses}");
+        assert!(store.explain(&sql).join("\n").contains("RankLimit"), "{sql}");
+        assert_same_rows(&store, &reference, &sql);
+    }
+}
+
+#[test]
+fn windows_over_whole_partitions_of_tags_are_sorted_by_runs() {
+    let (store, reference) = (fixture(20), with_full_sorts(fixture(20)));
+    let sql = "SELECT ts, s FROM (SELECT ts, SUM(v) OVER (PARTITION BY g) s FROM m) ORDER BY ts";
+    assert!(store.explain(sql).join("\n").contains("SortByRuns"));
+    assert_same_rows(&store, &reference, sql);
+}
+
+#[test]
+fn limited_ranks_agree_with_all_ranks() {
+    for layout in [Layout::Local, Layout::Mixed] {
+        let mut store = fixture(20);
+        store.set_batch_rows(3);
+        store.distribute(layout);
+        for call in [
+            "ROW_NUMBER() OVER (PARTITION BY tbname ORDER BY ts DESC)",
+            "ROW_NUMBER() OVER (PARTITION BY g ORDER BY v / 2 DESC)",
+            "RANK() OVER (PARTITION BY v % 2, g ORDER BY NULLIF(v, 3))",
+            "RANK() OVER (ORDER BY NULLIF(v, 3) DESC)",
+        ] {
+            let sql =
+                |r| format!("SELECT ts, r FROM (SELECT ts, {call} r FROM m) WHERE {r} <= 3 ORDER BY ts");
+            let is_limited = |sql: &str| store.explain(sql).join("\n").contains("RankLimit");
+            let (limited, all) = (sql("r"), sql("ABS(r)"));
+            assert!(is_limited(&limited) && !is_limited(&all), "{limited}");
+            assert_eq!(rows(&store.query(&limited).unwrap()), rows(&store.query(&all).unwrap()), "{limited}");
+        }
+    }
+}
+
+#[test]
+fn a_rank_limit_beyond_query_memory_loses_no_row() {
+    // A fifth of the rows tie for the first rank, and their notes take 7 MB.
+    let mut store = fixture(5_000);
+    store.set_batch_rows(500);
+    let (engine, _dir) = spilling(64 << 20, 1 << 30);
+    store.engine = engine;
+    let ranks = "SELECT note, RANK() OVER (PARTITION BY g ORDER BY v DESC) r FROM m";
+    answer(&store, &format!("SELECT COUNT(note) FROM ({ranks}) WHERE r = 1"), json!([[7_000]]));
 }
 
 #[test]

@@ -24,7 +24,7 @@ use crate::error::to_datafusion;
 
 pub use accumulator::field;
 use accumulator::{SelectorAccumulator, SelectorGroups, value_fields};
-pub(crate) use picker::{RowPicker, leading_rows};
+pub(crate) use picker::RowPicker;
 pub use rank::is_number;
 pub(crate) use rank::{RowOrder, numbers};
 

@@ -12,7 +12,6 @@ pub mod join;
 pub mod node;
 pub mod partition;
 pub mod pushdown;
-pub mod rank_limit;
 mod run_sort;
 pub mod scan;
 pub mod sequence;

@@ -6,6 +6,7 @@ mod concat;
 mod exec;
 mod table_order;
 
+use std::any::Any;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -36,7 +37,7 @@ pub use table_order::ScanInTableOrder;
 pub type Batches = BoxStream<'static, DfResult<RecordBatch>>;
 
 /// A transformation of a sorted stream. The output has the input's columns, then the appended ones, which are nullable.
-pub trait Operator: fmt::Debug + Send + Sync {
+pub trait Operator: Any + fmt::Debug + Send + Sync {
     /// The line in EXPLAIN. It is also the identity of the node, so it must show every parameter.
     fn describe(&self) -> String;
 
@@ -117,6 +118,14 @@ impl OperatorNode {
     ) -> DfResult<LogicalPlan> {
         let schema = output_schema(&input, operator.as_ref())?;
         Ok(LogicalPlan::Extension(Extension { node: Arc::new(Self { input, sort, operator, schema }) }))
+    }
+
+    /// Whether `plan` is a node that runs an operator of type `T`.
+    pub fn runs<T: Operator>(plan: &LogicalPlan) -> bool {
+        let LogicalPlan::Extension(Extension { node }) = plan else { return false };
+        node.as_any()
+            .downcast_ref::<Self>()
+            .is_some_and(|node| (node.operator.as_ref() as &dyn Any).is::<T>())
     }
 
     fn key(&self) -> (&LogicalPlan, &[SortExpr], String) {

@@ -51,7 +51,7 @@ pub(super) fn number(value: &ScalarValue) -> Option<f64> {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct WindowBuffer {
+pub(in crate::plan) struct WindowBuffer {
     /// The columns of PARTITION BY, then those of ORDER BY.
     pub(super) keys: Vec<usize>,
     pub(super) partition_keys: usize,

@@ -175,6 +175,7 @@ fn limited_ranks_agree_with_a_full_sort() {
         "row_number() OVER (ORDER BY v NULLS FIRST, ts DESC)",
         "rank() OVER (PARTITION BY g ORDER BY v)",
         "rank() OVER (PARTITION BY w, g ORDER BY v DESC NULLS LAST)",
+        "rank() OVER (PARTITION BY v % 2, upper(w) ORDER BY abs(v - 2.5::float8) DESC)",
     ];
     for layout in [Layout::Local, Layout::Mixed] {
         let store = fixture(layout);

@@ -1,8 +1,5 @@
 //! Finds the row that a selector would choose among some rows of a batch, so that only that row is evaluated and copied.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-
 use arrow::array::{Array as _, ArrayRef};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, internal_err};
@@ -10,7 +7,7 @@ use datafusion::logical_expr::AggregateUDF;
 
 use super::SelectorUdaf;
 use super::accumulator::heads;
-use super::rank::{Numbers, Ranker, Ranks, RowOrder, numbers};
+use super::rank::{Numbers, Ranker, Ranks, RowOrder};
 
 /// Takes the key, the time and perhaps the composite key of each row. Of equal rows it picks the first.
 pub(crate) struct RowPicker(RowOrder);
@@ -86,37 +83,4 @@ impl RowPicker {
             Ranks::Bytes(_) => internal_err!("numeric ranks expected"),
         }
     }
-}
-
-/// The rows whose numeric `keys` are among the `rows_max` best of their group, with ties. Of a group without any key,
-/// all rows. `groups` has the group of each row, which is below `count`.
-pub(crate) fn leading_rows(
-    keys: &ArrayRef,
-    is_largest_best: bool,
-    rows_max: usize,
-    groups: &[usize],
-    count: usize,
-) -> DfResult<Vec<usize>> {
-    let keys = numbers(keys, is_largest_best)?;
-    let (mut bounds, mut best) = (vec![i64::MIN; count], vec![BinaryHeap::new(); count]);
-    let mut rows = Vec::new();
-    for (row, (key, group)) in keys.values().iter().zip(groups).enumerate() {
-        if *key < bounds[*group] {
-            continue;
-        }
-        rows.push(row);
-        if keys.is_valid(row) {
-            let best = &mut best[*group];
-            best.push(Reverse(*key));
-            if best.len() > rows_max {
-                best.pop();
-            }
-            bounds[*group] = best.peek().filter(|_| best.len() == rows_max).map_or(i64::MIN, |worst| worst.0);
-        }
-    }
-    rows.retain(|row| match groups[*row] {
-        group if keys.is_valid(*row) => keys.value(*row) >= bounds[group],
-        group => best[group].is_empty(),
-    });
-    Ok(rows)
 }

@@ -17,16 +17,19 @@ mod group_table;
 mod grouping_sets;
 mod input;
 mod key_cache;
+mod leaders;
 mod local_groups;
 mod moments;
 mod operands;
 mod over_partitions;
 mod quantiles;
+mod rank_limit;
 mod runs;
 mod selection;
 mod stage;
 #[cfg(test)]
 mod tests;
+mod text_groups;
 
 use std::sync::Arc;
 
@@ -47,10 +50,11 @@ use crate::operator::window::NUMBER_PREFIX;
 pub(crate) use accumulator::groups_accumulator;
 pub(crate) use dictionary_expr::decoded;
 pub(crate) use distinct_counts::is_large_per_group;
-pub(crate) use input::open_encoded;
 pub use over_partitions::PartitionAggregates;
 use quantiles::Quantile;
+pub use rank_limit::RankLimit;
 use stage::{Release, Stage};
+pub(crate) use text_groups::group_values;
 
 /// Aggregates runs of adjacent rows with equal keys.
 pub const RUN_LENGTH: AggregateRule = AggregateRule { name: "RunLengthAggregate", rewrite };

@@ -3,6 +3,7 @@
 //! A vnode can deliver its tables one by one, each in time order, and a table lives in one vnode. Reading the vnodes one
 //! after the other therefore keeps the rows of every table together.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
@@ -23,8 +24,10 @@ use model::ColumnId;
 use super::concat::ConcatExec;
 use super::exec::OperatorExec;
 use crate::float_order::key_operand;
+use crate::operator::aggregate::RankLimit;
 use crate::operator::barrier::Barrier;
 use crate::operator::join::MergeJoinExec;
+use crate::operator::partition::PartitionLimit;
 use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
 use crate::source::ScanColumn;
@@ -46,7 +49,16 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
                 let exec = OperatorExec::new(input, None, Arc::clone(&exec.operator));
                 return Ok(Transformed::yes(Arc::new(exec) as Arc<dyn ExecutionPlan>));
             }
-            if node.is::<OperatorExec>() || node.is::<MergeJoinExec>() || node.is::<BoundedWindowAggExec>() {
+            if let Some(limit) = node.downcast_ref::<OperatorExec>().and_then(limit_of_tables) {
+                return node.rewrite_children(&mut |input| {
+                    let exec = OperatorExec::new(input, None, Arc::new(limit.clone()));
+                    Ok(Transformed::yes(Arc::new(exec) as Arc<dyn ExecutionPlan>))
+                });
+            }
+            if node.is::<OperatorExec>() {
+                return sort_partitions_by_runs(node);
+            }
+            if node.is::<MergeJoinExec>() || node.is::<BoundedWindowAggExec>() {
                 return sort_inputs_by_runs(node);
             }
             if node.is::<WindowAggExec>() {
@@ -67,6 +79,23 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+/// The rows that `exec` needs, if it keeps the first ones of each table. Rows of several tables may tie, and then
+/// their order of arrival decides, which a [`RankLimit`] does not keep.
+fn limit_of_tables(exec: &OperatorExec) -> Option<RankLimit> {
+    let PartitionLimit { keys, limit, .. } =
+        (exec.operator.as_ref() as &dyn Any).downcast_ref::<PartitionLimit>()?;
+    let limit = limit.as_ref()?;
+    let rows = usize::try_from(limit.offset.checked_add(limit.count?)?).ok()?;
+    let (partition, order) = exec.sort.as_ref()?.split_at_checked(keys.len())?;
+    let time = order.first()?;
+    let column = |expr: &Arc<dyn PhysicalExpr>| origin(&exec.input, expr).map(|(_, column)| column);
+    let applies = (1..=RankLimit::ROWS_MAX).contains(&rows)
+        && partition.iter().any(|key| column(&key.expr) == Some(ScanColumn::Tbname))
+        && column(&time.expr) == Some(ScanColumn::Column(ColumnId::TIMESTAMP));
+    let order = time.expr.downcast_ref::<Column>()?.index();
+    applies.then(|| RankLimit { keys: keys.clone(), order, options: time.options, rows })
 }
 
 /// `plan` with its scan delivering table by table.
@@ -99,7 +128,7 @@ fn sort_inputs_by_runs(node: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc
     node.replace_children(inputs, recompute).map(Transformed::yes)
 }
 
-/// As [`sort_inputs_by_runs`] for a `window` over whole partitions, which may need no order within them.
+/// As [`sort_inputs_by_runs`] for a `window` or an operator, which may need no order within its partitions.
 fn sort_partitions_by_runs(window: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<dyn ExecutionPlan>>> {
     let sort =
         window.required_input_ordering().pop().flatten().map(|sort| LexOrdering::from(sort.into_single()));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, BooleanArray, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{cast, take};
-use arrow_schema::DataType;
+use arrow_schema::{DataType, SortOptions};
 use datafusion::common::Result as DfResult;
 use datafusion::common::cast::as_boolean_array;
 use datafusion::logical_expr::EmitTo;
@@ -22,13 +22,13 @@ use super::best_rows::BestRows;
 use super::fold::Fold;
 use super::group_table::Assignment;
 use super::key_cache::KeyCache;
+use super::leaders::{Leaders, Leading, keys_of};
 use super::local_groups::{LocalGroups, Splitter};
 use super::operands::{OperandsBuilder, Rows, Sampled};
 use super::quantiles::Quantile;
-use super::runs::{bit_width, row_number};
+use super::runs::bit_width;
 use super::selection::{Selection, mask_of};
 use crate::function::multi_row::best_rows;
-use crate::function::selector::leading_rows;
 
 /// Batches with fewer rows go to the accumulators as they are.
 const ROWS_MIN: usize = 16;
@@ -66,11 +66,11 @@ enum Reduction {
     },
     /// To the best row of each local group.
     Best(BestRows),
-    /// To the rows of each local group that TOP or BOTTOM can choose.
+    /// To the rows that TOP or BOTTOM can still choose.
     Leading {
         key: usize,
-        is_largest_best: bool,
-        rows_max: usize,
+        order: SortOptions,
+        leaders: Leaders,
     },
     /// To rows that differ in keys, arguments or FILTER.
     Distinct(Splitter, Box<KeyCache>),
@@ -99,6 +99,16 @@ impl Calls {
         let local = local.filter(|local| rows.len() >= ROWS_MIN.max(GROUP_ROWS_MIN * local.len()));
         let (mut selections, row_groups) = (VecDeque::new(), OnceCell::new());
         for call in &mut self.calls {
+            if let Reduction::Leading { key, order, leaders } = &mut call.reduction {
+                let Leading { rows: sample, groups } =
+                    leaders.add(&keys_of(rows.operand(*key), *order)?, assignment);
+                // The first row of a new group is always admitted.
+                if !sample.is_empty() {
+                    let args = call.args.values(rows, Some(&sample))?;
+                    call.accumulator.update(&args, None, || groups, assignment.total)?;
+                }
+                continue;
+            }
             let filter = call.filter.map(|filter| as_boolean_array(rows.operand(filter))).transpose()?;
             if let Some(local) = local
                 && call.update_reduced(rows, filter, assignment, local, &mut selections)?
@@ -119,6 +129,9 @@ impl Calls {
         let mut columns = Vec::new();
         for call in &mut self.calls {
             columns.extend(call.accumulator.emit(emit_to, output)?);
+            if let Reduction::Leading { leaders, .. } = &mut call.reduction {
+                leaders.clear();
+            }
         }
         Ok(columns)
     }
@@ -135,8 +148,11 @@ impl Calls {
     }
 
     pub(super) fn size(&self) -> usize {
-        let cache =
-            |call: &Call| if let Reduction::Distinct(_, seen) = &call.reduction { seen.size() } else { 0 };
+        let cache = |call: &Call| match &call.reduction {
+            Reduction::Distinct(_, seen) => seen.size(),
+            Reduction::Leading { leaders, .. } => leaders.size(),
+            _ => 0,
+        };
         self.calls.iter().map(|call| call.accumulator.size() + cache(call)).sum()
     }
 }
@@ -163,8 +179,9 @@ impl Call {
                             && !is_volatile(key)
                             && bit_width(&operands.data_type(key)?).is_some() =>
                     {
-                        let key = operands.add(key)?;
-                        (Reduction::Leading { key, is_largest_best, rows_max }, operands.deferred(&exprs)?)
+                        let order = SortOptions { descending: is_largest_best, nulls_first: false };
+                        let (key, leaders) = (operands.add(key)?, Leaders::new(rows_max));
+                        (Reduction::Leading { key, order, leaders }, operands.deferred(&exprs)?)
                     }
                     _ => (Reduction::None, operands.eager(&exprs)?),
                 },
@@ -190,7 +207,7 @@ impl Call {
         selections: &mut VecDeque<Selection<'a>>,
     ) -> DfResult<bool> {
         match &mut self.reduction {
-            Reduction::None => return Ok(false),
+            Reduction::None | Reduction::Leading { .. } => return Ok(false),
             Reduction::Fold { fold, values, .. } => {
                 let values = values.map(|values| rows.operand(values).as_ref());
                 let selection = shared_selection(selections, local, mask_of(values, filter));
@@ -200,14 +217,6 @@ impl Call {
             Reduction::Best(best) => {
                 let args = self.args.values(rows, Some(&best.rows(rows, local)?))?;
                 self.accumulator.update(&args, None, || assignment.groups, assignment.total)?;
-            }
-            Reduction::Leading { key, is_largest_best, rows_max } => {
-                let groups = local.spread(&Vec::from_iter(0..local.len()));
-                let leading =
-                    leading_rows(rows.operand(*key), *is_largest_best, *rows_max, &groups, local.len())?;
-                let leading: Vec<u32> = leading.into_iter().map(row_number).collect();
-                let args = self.args.values(rows, Some(&leading))?;
-                self.accumulator.update(&args, None, || assignment.of(&leading), assignment.total)?;
             }
             Reduction::Distinct(splitter, seen) => {
                 let mut columns = assignment.sources.clone();

@@ -4,7 +4,8 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray as _, DictionaryArray, Int32Array};
+use arrow::array::{Array, ArrayRef, AsArray as _, BooleanArray, DictionaryArray, Int32Array};
+use arrow::buffer::BooleanBuffer;
 use arrow::compute::take;
 use arrow::datatypes::Int32Type;
 use arrow::record_batch::RecordBatch;
@@ -16,7 +17,7 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_plan::PhysicalExpr;
 
-use crate::function::Evaluator;
+use crate::function::{Evaluator, pack};
 use crate::operator::aggregate::lineage::depends_only_on;
 use crate::tree::Tree as _;
 
@@ -126,11 +127,23 @@ impl Body {
         let entries: Int32Array = (0..count).map(Some).chain(nulls.map(|_| None)).collect();
         let entries = DictionaryArray::try_new(entries, Arc::clone(column.values())).ok()?;
         let results = self.of_rows(Arc::new(entries)).ok()?;
-        let Some(nulls) = nulls else { return take(&results, column.keys(), None).ok() };
+        let Some(nulls) = nulls else { return spread(&results, column.keys()) };
         let mut keys = column.keys().values().to_vec();
         (!nulls.inner()).set_indices().for_each(|row| keys[row] = count);
-        take(&results, &Int32Array::from(keys), None).ok()
+        spread(&results, &Int32Array::from(keys))
     }
+}
+
+/// The result of each row's entry. No key is NULL.
+fn spread(results: &ArrayRef, keys: &Int32Array) -> Option<ArrayRef> {
+    let Some(results) = results.as_boolean_opt() else { return take(results, keys, None).ok() };
+    // Arrow takes booleans bit by bit.
+    let bits = |of_entries: &BooleanBuffer| {
+        let flags: Vec<bool> = of_entries.iter().collect();
+        pack(keys.values(), |key: i32| flags.get(key.cast_unsigned() as usize).copied().unwrap_or(false))
+    };
+    let nulls = results.nulls().filter(|nulls| nulls.null_count() > 0);
+    Some(Arc::new(BooleanArray::new(bits(results.values()), nulls.map(|nulls| bits(nulls.inner()).into()))))
 }
 
 impl PhysicalExpr for DictionaryExpr {

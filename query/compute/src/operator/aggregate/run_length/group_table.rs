@@ -9,14 +9,23 @@ use arrow_schema::{Field, Schema};
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ExecutionOptions;
 use datafusion::logical_expr::EmitTo;
+use datafusion::physical_plan::PhysicalExpr;
 use datafusion::physical_plan::aggregates::AggregateExec;
-use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
+use datafusion::physical_plan::aggregates::group_values::GroupValues;
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
 
 use super::dictionary_expr::{decoded, value_type};
 use super::key_cache::KeyCache;
 use super::local_groups::{LocalGroups, Splitter};
 use super::operands::{OperandsBuilder, Rows, Sampled};
+use super::text_groups::group_values;
+
+/// A table of this many groups fits the CPU's cache.
+const CACHED_GROUPS: usize = 1 << 15;
+/// A lookup is *distant* if this many groups were added after the one that it finds.
+const RECENT_GROUPS: usize = CACHED_GROUPS / 2;
+/// Keys repeat only nearby if fewer than one in this many lookups are distant.
+const LOOKUPS_PER_DISTANT: usize = 16;
 
 /// The groups of the rows of one batch.
 pub(super) struct Assignment<'a> {
@@ -58,6 +67,9 @@ pub(super) struct GroupTable {
 struct Probe {
     lookups: usize,
     new_groups: usize,
+    distant: usize,
+    /// Set once there are many groups whose keys repeat only nearby. A small table then saves as much as a large one.
+    is_local: bool,
     lookups_min: usize,
     new_share_max: f64,
 }
@@ -73,16 +85,26 @@ struct Passed {
 impl GroupTable {
     pub(super) fn new(aggregate: &AggregateExec, operands: &mut OperandsBuilder) -> DfResult<Self> {
         let schema = aggregate.group_expr().group_schema(&aggregate.input().schema())?;
+        let ordering = GroupOrdering::try_new(aggregate.input_order_mode())?;
+        Self::of_keys(&aggregate.group_expr().input_exprs(), &schema, &ordering, operands)
+    }
+
+    /// `schema` has a field for each of `keys`.
+    pub(super) fn of_keys(
+        keys: &[Arc<dyn PhysicalExpr>],
+        schema: &Schema,
+        ordering: &GroupOrdering,
+        operands: &mut OperandsBuilder,
+    ) -> DfResult<Self> {
         let plain = schema.fields().iter().map(|field| {
             Field::new(field.name(), value_type(field.data_type()).clone(), field.is_nullable())
         });
         let plain = Arc::new(Schema::new(plain.collect::<Vec<_>>()));
-        let ordering = GroupOrdering::try_new(aggregate.input_order_mode())?;
         Ok(Self {
-            keys: operands.keys(&aggregate.group_expr().input_exprs())?,
+            keys: operands.keys(keys)?,
             splitter: Splitter::default(),
             cache: KeyCache::default(),
-            values: (!schema.fields().is_empty()).then(|| new_group_values(plain, &ordering)).transpose()?,
+            values: (!schema.fields().is_empty()).then(|| group_values(plain, ordering)).transpose()?,
             groups: Vec::new(),
             probe: None,
             passed: None,
@@ -94,6 +116,8 @@ impl GroupTable {
         self.probe = Some(Probe {
             lookups: 0,
             new_groups: 0,
+            distant: 0,
+            is_local: false,
             lookups_min: options.skip_partial_aggregation_probe_rows_threshold,
             new_share_max: options.skip_partial_aggregation_probe_ratio_threshold,
         });
@@ -101,6 +125,11 @@ impl GroupTable {
 
     pub(super) fn passes_through(&self) -> bool {
         self.passed.is_some()
+    }
+
+    /// Whether a partial stage should emit its groups now, because few of them will get more rows.
+    pub(super) fn has_stale_groups(&self) -> bool {
+        self.probe.as_ref().is_some_and(|probe| probe.is_local) && self.len() >= CACHED_GROUPS
     }
 
     pub(super) fn has_keys(&self) -> bool {
@@ -148,7 +177,7 @@ impl GroupTable {
             if let Some(cached) = &cached {
                 self.cache.assign(cached, &mut self.groups);
             }
-            if self.probe.as_mut().is_some_and(|probe| probe.fails(self.groups.len(), values.len() - known)) {
+            if self.probe.as_mut().is_some_and(|probe| probe.fails(&self.groups, known, values.len())) {
                 self.passed = Some(Passed::default());
             }
         }
@@ -175,9 +204,14 @@ impl GroupTable {
 }
 
 impl Probe {
-    fn fails(&mut self, lookups: usize, new_groups: usize) -> bool {
-        self.lookups += lookups;
-        self.new_groups += new_groups;
+    /// Takes the groups that a batch has found, and the size of the table before and after it.
+    fn fails(&mut self, groups: &[usize], known: usize, total: usize) -> bool {
+        self.lookups += groups.len();
+        self.new_groups += total - known;
+        if !self.is_local && known > RECENT_GROUPS {
+            self.distant += groups.iter().filter(|group| **group < known - RECENT_GROUPS).count();
+            self.is_local = total >= self.lookups_min && self.distant * LOOKUPS_PER_DISTANT < self.lookups;
+        }
         self.lookups >= self.lookups_min && self.new_groups as f64 > self.new_share_max * self.lookups as f64
     }
 }

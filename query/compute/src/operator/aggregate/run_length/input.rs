@@ -45,15 +45,24 @@ pub(super) fn open(
 }
 
 /// As [`open`] for a `plan` of one partition, which may be a merge of several in no order.
-pub(crate) fn open_encoded(plan: &Arc<dyn ExecutionPlan>, context: &Arc<TaskContext>) -> DfResult<Batches> {
+pub(super) fn open_encoded(plan: &Arc<dyn ExecutionPlan>, context: &Arc<TaskContext>) -> DfResult<Batches> {
+    open_each(plan, context, &|(batches, _)| Ok(batches))
+}
+
+/// As [`open_encoded`], and applies `transform` to each partition before they are merged.
+pub(super) fn open_each(
+    plan: &Arc<dyn ExecutionPlan>,
+    context: &Arc<TaskContext>,
+    transform: &dyn Fn(Input) -> DfResult<Batches>,
+) -> DfResult<Batches> {
     let merge = YieldExec::below(plan).downcast_ref::<CoalescePartitionsExec>();
     let Some(input) = merge.filter(|merge| merge.fetch().is_none()).map(CoalescePartitionsExec::input) else {
-        return Ok(open(plan, 0, context)?.0);
+        return transform(open(plan, 0, context)?);
     };
     let partitions = input.properties().partitioning.partition_count();
     let mut merged = RecordBatchReceiverStreamBuilder::new(plan.schema(), partitions.max(1));
     for partition in 0..partitions {
-        let ((mut batches, _), sender) = (open(input, partition, context)?, merged.tx());
+        let (mut batches, sender) = (transform(open(input, partition, context)?)?, merged.tx());
         merged.spawn(async move {
             while let Some(batch) = batches.try_next().await? {
                 if sender.send(Ok(batch)).await.is_err() {

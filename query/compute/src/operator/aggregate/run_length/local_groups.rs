@@ -8,6 +8,8 @@ use super::{codes, runs};
 
 /// Mean run length from which runs are used without trying anything else.
 const LONG_RUN_ROWS: usize = 32;
+/// The same if all columns have such runs, so that nothing has to be numbered.
+const MEDIUM_RUN_ROWS: usize = 16;
 /// Mean run length below which runs do not pay.
 const SHORT_RUN_ROWS: usize = 3;
 /// Mean size below which scattered groups do not pay.
@@ -89,6 +91,16 @@ impl Splitter {
         if varying.is_empty() {
             return Some(LocalGroups::of_runs(steady, rows));
         }
+        let runs_of = |rows_min: usize| {
+            varying.iter().try_fold(steady.clone(), |mut all, column| {
+                runs::merge(&mut all, runs::starts(column, rows_min)?);
+                Some(all)
+            })
+        };
+        if let Some(starts) = runs_of(MEDIUM_RUN_ROWS).filter(|starts| starts.len() * MEDIUM_RUN_ROWS <= rows)
+        {
+            return Some(LocalGroups::of_runs(starts, rows));
+        }
         let is_tried = self.backoff == 0;
         self.backoff = self.backoff.saturating_sub(1);
         let numbered = is_tried.then(|| codes::number(&steady, &varying, rows, rows / SCATTERED_ROWS_MIN));
@@ -100,11 +112,7 @@ impl Splitter {
         if scattered.is_some() && count * LONG_RUN_ROWS <= rows {
             return scattered;
         }
-        let short = varying.iter().try_fold(steady, |mut all, column| {
-            runs::merge(&mut all, runs::starts(column, SHORT_RUN_ROWS)?);
-            Some(all)
-        });
-        let short = short.filter(|starts| starts.len() <= 2 * count);
+        let short = runs_of(SHORT_RUN_ROWS).filter(|starts| starts.len() <= 2 * count);
         if is_tried && (short.is_some() || scattered.is_none()) {
             self.backoff = BACKOFF_BATCHES;
         }

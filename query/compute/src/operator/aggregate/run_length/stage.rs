@@ -164,7 +164,7 @@ impl Stage {
                 Release::Completed if groups > 1 => return Ok(EmitTo::First(groups - 1)),
                 Release::EachBatch => break,
                 _ if self.table.passes_through() && groups >= self.batch_rows => break,
-                _ if self.should_pass_lists_on() => break,
+                _ if self.table.has_stale_groups() || self.should_pass_lists_on() => break,
                 _ => self.account()?,
             }
         }

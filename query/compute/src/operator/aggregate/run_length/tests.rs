@@ -6,14 +6,22 @@ use std::sync::Arc;
 use arrow::array::{
     ArrayRef, AsArray as _, DictionaryArray, Float64Array, Int32Array, Int64Array, StringArray,
 };
-use arrow::datatypes::Float64Type;
+use arrow::datatypes::{Float64Type, Int32Type};
+use arrow::record_batch::RecordBatch;
+use arrow_schema::SortOptions;
+use datafusion::logical_expr::EmitTo;
+use datafusion::physical_plan::aggregates::order::GroupOrdering;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::dictionary_expr::InputColumns;
 use super::fold::Fold;
 use super::key_cache::KeyCache;
 use super::local_groups::{Layout, LocalGroups, Splitter};
+use super::rank_limit::{Candidates, RankLimit};
 use super::selection::Selection;
+use super::text_groups::group_values;
+use crate::memory::QueryMemory;
 
 const ROWS: i32 = 4_000;
 
@@ -23,10 +31,7 @@ fn integers(value: impl FnMut(i32) -> Option<i32>) -> ArrayRef {
 
 fn dictionary(keys: &ArrayRef, entries: i32) -> ArrayRef {
     let values = StringArray::from_iter_values((0..entries).map(|entry| entry.to_string()));
-    Arc::new(DictionaryArray::new(
-        keys.as_primitive::<arrow::datatypes::Int32Type>().clone(),
-        Arc::new(values),
-    ))
+    Arc::new(DictionaryArray::new(keys.as_primitive::<Int32Type>().clone(), Arc::new(values)))
 }
 
 /// Whether the groups are runs, and their number. Checks that each row equals the first of its group.
@@ -54,6 +59,7 @@ fn batches_are_split_by_the_cheapest_method() {
     assert_eq!(split(&[&tag, &window]), Some((true, 800)));
     assert_eq!(split(&[&tag, &status]), Some((false, 20)));
     assert_eq!(split(&[&status.slice(3, 3_000), &bucket.slice(5, 3_000)]), Some((false, 35)));
+    assert_eq!(split(&[&integers(|row| Some(row / 20 % 5))]), Some((true, 200)));
     assert_eq!(split(&[&limits]), Some((false, 2)));
     assert_eq!(split(&[&integers(Some)]), None);
 }
@@ -89,5 +95,69 @@ fn folds_order_zeros_and_leave_nan_to_the_accumulator() {
     assert_eq!(fold(Fold::Variance, 1e9 + 0.1, 1e9 + 0.1), Some(0));
     for function in [Fold::Min, Fold::Max, Fold::Variance] {
         assert_eq!(fold(function, 1.0, f64::NAN), None);
+    }
+}
+
+#[test]
+fn text_keys_are_numbered_in_the_order_of_their_first_rows() {
+    let mut random = StdRng::seed_from_u64(55);
+    let mut key = || match random.random_range(0..3_000_usize) {
+        0..20 => None,
+        20..40 => Some(String::new()),
+        number => Some(format!("{}{number}", "é".repeat(number % 20))),
+    };
+    let column: ArrayRef = Arc::new(StringArray::new_null(0));
+    let schema = RecordBatch::try_from_iter_with_nullable([("key", column, true)]).unwrap().schema();
+    let mut table = group_values(schema, &GroupOrdering::None).unwrap();
+    let (mut known, mut groups) = (Vec::<Option<String>>::new(), Vec::new());
+    for emit_to in [EmitTo::First(0), EmitTo::First(7), EmitTo::First(900), EmitTo::All, EmitTo::All] {
+        let keys: Vec<Option<String>> = (0..1_001).map(|_| key()).collect();
+        table.intern(&[Arc::new(StringArray::from(keys.clone()).slice(1, 1_000))], &mut groups).unwrap();
+        for (key, group) in keys[1..].iter().zip(&groups) {
+            if *group == known.len() {
+                known.push(key.clone());
+            }
+            assert_eq!(known[*group], *key);
+        }
+        assert_eq!((groups.len(), table.len()), (1_000, known.iter().collect::<BTreeSet<_>>().len()));
+        let emitted = table.emit(emit_to).unwrap();
+        assert_eq!(emitted[0].as_string::<i32>(), &StringArray::from(emit_to.take_needed(&mut known)));
+    }
+}
+
+#[test]
+fn a_rank_limit_keeps_exactly_the_first_rows_of_all_batches() {
+    let mut random = StdRng::seed_from_u64(55);
+    for (rows, run_rows, descending) in [(1, 1, true), (3, 1, false), (3, 50, true), (900, 7, true)] {
+        let group = |row: i32| Some(row / run_rows % 11).filter(|group| *group > 0);
+        // Most values rise, so that later batches beat the held rows.
+        let value = |row: i32| random.random_ratio(99, 100).then(|| row / 2 + random.random_range(0..50));
+        let values: Vec<Option<i32>> = (0..10 * ROWS).map(value).collect();
+        let batch = |first: i32| {
+            let groups = dictionary(&integers(|row| group(first + row)), 11);
+            let values = integers(|row| values[usize::try_from(first + row).unwrap()]);
+            let columns = [groups, values, integers(|row| Some(first + row))];
+            RecordBatch::try_from_iter_with_nullable(columns.map(|column| ("c", column, true))).unwrap()
+        };
+        let columns = InputColumns { planned: batch(0).schema(), actual: batch(0).schema() };
+        let options = SortOptions { descending, nulls_first: !descending };
+        let limit = RankLimit { keys: vec![0], order: 1, options, rows };
+        let mut candidates = Candidates::new(limit, columns, QueryMemory::default().spillable()).unwrap();
+        for number in 0..10 {
+            assert!(candidates.push(batch(number * ROWS)).unwrap().is_empty());
+        }
+        let batches = candidates.finish().unwrap();
+        let kept =
+            batches.iter().flat_map(|batch| batch.column(2).as_primitive::<Int32Type>().values().to_vec());
+        let mut sorted = std::collections::BTreeMap::<_, Vec<_>>::new();
+        for (row, value) in (0..).zip(&values) {
+            sorted.entry(group(row)).or_default().push(*value);
+        }
+        sorted.values_mut().for_each(|values| values.sort_unstable());
+        let expected = (0..).zip(&values).filter(|(row, value)| {
+            let all = &sorted[&group(*row)];
+            if descending { **value >= all[all.len() - rows] } else { **value <= all[rows - 1] }
+        });
+        assert!(kept.eq(expected.map(|(row, _)| row)), "{rows} {run_rows}");
     }
 }
