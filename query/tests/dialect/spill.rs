@@ -309,3 +309,23 @@ fn a_cancelled_query_removes_its_files() {
         assert_eq!((files(&dir), engine.memory_used_bytes()), (Some(0), 0), "{sql}");
     }
 }
+
+#[test]
+fn very_many_groups_are_merged_by_partitions() {
+    let mut store = Store::with("UTC", &[]).standard();
+    // The second gives up because its groups have many states, and the third because memory runs out.
+    for (groups, repeats, memory_bytes) in
+        [(140_000, 2, 1 << 30), (135_000, 6, 1 << 30), (900_000, 1, 80 << 20)]
+    {
+        let dir;
+        (store.engine, dir) = spilling(memory_bytes, 1 << 30);
+        let half = groups * repeats / 2;
+        let rows = format!(
+            "SELECT k FROM generate_series(1, {half}) AS a(k) UNION ALL SELECT k + {half} FROM generate_series(1, {half}) AS b(k)"
+        );
+        let counts = format!("SELECT nullif(k % {groups}, 0) AS k, count(*) AS n FROM ({rows}) GROUP BY 1");
+        let sql = format!("SELECT count(*), count(k), min(n), max(n) FROM ({counts})");
+        answer(&store, &sql, json!([[groups, groups - 1, repeats, repeats]]));
+        assert_eq!(files(&dir), (repeats == 1).then_some(0), "{groups}");
+    }
+}

@@ -12,13 +12,18 @@ use crate::operator::spill::parts::BatchLimit;
 use crate::operator::spill::task::Resources;
 
 const BUCKET_BITS: u32 = 6;
-const BUCKETS: usize = 1 << BUCKET_BITS;
+pub(super) const BUCKETS: usize = 1 << BUCKET_BITS;
 /// Groups that are still together after this many divisions have equal hashes.
 const DEPTH_MAX: u64 = 8;
 /// The most bytes that are divided in one step.
 const STEP_BYTES_MAX: usize = 8 << 20;
 /// An odd number with mixed bits: 2^64 divided by the golden ratio.
 const MIX: u64 = 0x9E37_79B9_7F4A_7C15;
+
+#[inline]
+pub(super) fn bucket_of(hash: u64) -> usize {
+    usize::try_from(hash.wrapping_mul(MIX) >> (u64::BITS - BUCKET_BITS)).unwrap_or_default()
+}
 
 /// The buckets of one division, which share a file.
 pub(super) struct Buckets {
@@ -72,9 +77,7 @@ impl Buckets {
         create_hashes(states.columns().iter().take(key_count), &self.hasher, &mut hashes)?;
         let mut rows: [Vec<u64>; BUCKETS] = std::array::from_fn(|_| Vec::new());
         for (row, hash) in (0..).zip(hashes) {
-            let bucket =
-                usize::try_from(hash.wrapping_mul(MIX) >> (u64::BITS - BUCKET_BITS)).unwrap_or_default();
-            rows[bucket].push(row);
+            rows[bucket_of(hash)].push(row);
         }
         for (bucket, rows) in self.buckets.iter_mut().zip(rows).filter(|(_, rows)| !rows.is_empty()) {
             let part = take_record_batch(states, &UInt64Array::from(rows))?;

@@ -6,11 +6,13 @@
 
 mod buckets;
 mod distinct;
+mod partitions;
 mod segments;
 mod table;
 
 use std::sync::Arc;
 
+use arrow::array::ArrayRef;
 use arrow::record_batch::RecordBatch;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -25,6 +27,7 @@ use crate::memory::{Reservation, Spillable};
 use crate::operator::aggregate::is_large_per_group;
 use buckets::{Bucket, Buckets};
 use distinct::{DistinctCounts, is_distinct_count};
+use partitions::Partitions;
 use segments::Segments;
 use table::{Definition, Table};
 
@@ -80,6 +83,11 @@ pub(crate) fn aggregate(
     let (definition, resources) = (Definition::of(node)?, Resources::new(context, metrics, partition));
     let task: Box<dyn Task> = match segment_keys(node) {
         Some(keys) => Box::new(Segments::new(keys, Aggregation::new(definition.in_order(), resources)?)),
+        None if node.mode().input_mode() == AggregateInputMode::Partial
+            && Partitions::suit(&input.schema()) =>
+        {
+            Box::new(Partitions::new(Aggregation::new(definition, resources)?))
+        }
         None => Box::new(Aggregation::new(definition, resources)?),
     };
     Ok(task::run(task, input, node.schema(), BaselineMetrics::new(metrics, partition)))
@@ -156,10 +164,7 @@ impl Task for Aggregation {
             return self.finish();
         };
         self.add(&batch)?;
-        if self.reserve()? {
-            return Ok(());
-        }
-        if self.definition.mode == AggregateMode::Partial { self.emit() } else { self.spill() }
+        self.make_room()
     }
 }
 
@@ -187,8 +192,25 @@ impl Aggregation {
     fn add(&mut self, batch: &RecordBatch) -> DfResult<()> {
         match self.definition.mode.input_mode() {
             AggregateInputMode::Raw => self.table.add_rows(&self.definition, batch),
-            AggregateInputMode::Partial => self.table.add_partial(&self.definition, batch),
+            AggregateInputMode::Partial => {
+                let columns = self.definition.keys_and_states(batch)?;
+                self.add_states(&columns)
+            }
         }
+    }
+
+    /// Takes keys, followed by states.
+    fn add_states(&mut self, columns: &[ArrayRef]) -> DfResult<()> {
+        let (keys, states) = columns.split_at(self.definition.key_count().min(columns.len()));
+        self.table.add_states(keys, states)
+    }
+
+    /// Empties the table if it has outgrown its memory.
+    fn make_room(&mut self) -> DfResult<()> {
+        if self.reserve()? {
+            return Ok(());
+        }
+        if self.definition.mode == AggregateMode::Partial { self.emit() } else { self.spill() }
     }
 
     /// Returns or spills the next part of what has left the table. `None` if nothing remains.
@@ -214,8 +236,7 @@ impl Aggregation {
 
     fn read(&mut self, bucket: Bucket, index: usize) -> DfResult<()> {
         if let Some(states) = bucket.states.get(index)? {
-            let (keys, states) = states.columns().split_at(self.definition.key_count());
-            self.table.add_states(keys, states)?;
+            self.add_states(states.columns())?;
         }
         let fits = self.reserve()?;
         if index + 1 >= bucket.states.len() {

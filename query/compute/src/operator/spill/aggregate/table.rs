@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
+use datafusion::physical_plan::aggregates::group_values::GroupValues;
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
 use datafusion::physical_plan::aggregates::{
     AggregateExec, AggregateMode, PhysicalGroupBy, evaluate_group_by,
@@ -19,7 +19,7 @@ use datafusion::physical_plan::aggregates::{
 use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode};
 
 use super::distinct::is_distinct_count;
-use crate::operator::aggregate::groups_accumulator;
+use crate::operator::aggregate::{group_values, groups_accumulator};
 
 /// An array holds at most 2 GiB of text.
 const KEY_BYTES_MAX: usize = 3 << 29;
@@ -78,6 +78,12 @@ impl Definition {
         self.key_schema.fields().len()
     }
 
+    /// The columns of a batch from a partial stage.
+    pub(super) fn keys_and_states(&self, batch: &RecordBatch) -> DfResult<Vec<ArrayRef>> {
+        let keys = self.keys.expr().iter().map(|(key, _)| key.evaluate(batch)?.into_array(batch.num_rows()));
+        keys.chain(batch.columns().iter().skip(self.key_count()).cloned().map(Ok)).collect()
+    }
+
     /// The index of each COUNT(DISTINCT), and the column of its state.
     pub(super) fn distinct_counts(&self) -> Vec<(usize, usize)> {
         let (mut found, mut column) = (Vec::new(), self.key_count());
@@ -121,7 +127,7 @@ impl Table {
             Ok((state, call.state_columns))
         });
         let order = GroupOrdering::try_new(&definition.order)?;
-        let keys = has_keys.then(|| new_group_values(Arc::clone(&definition.key_schema), &order));
+        let keys = has_keys.then(|| group_values(Arc::clone(&definition.key_schema), &order));
         Ok(Self { keys: keys.transpose()?, states: states.collect::<DfResult<_>>()?, groups: Vec::new() })
     }
 
@@ -132,6 +138,10 @@ impl Table {
             State::Counted(_) => 0,
         });
         states.sum::<usize>() + self.keys.as_ref().map_or(0, |keys| keys.size())
+    }
+
+    pub(super) fn group_count(&self) -> usize {
+        self.keys.as_ref().map_or(1, |keys| keys.len())
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -182,14 +192,6 @@ impl Table {
             }
         }
         Ok(())
-    }
-
-    /// Adds the output of a partial stage.
-    pub(super) fn add_partial(&mut self, definition: &Definition, batch: &RecordBatch) -> DfResult<()> {
-        let keys =
-            definition.keys.expr().iter().map(|(key, _)| key.evaluate(batch)?.into_array(batch.num_rows()));
-        let states = batch.columns().get(definition.key_count()..).unwrap_or_default();
-        self.add_states(&keys.collect::<DfResult<Vec<_>>>()?, states)
     }
 
     pub(super) fn add_states(&mut self, keys: &[ArrayRef], mut states: &[ArrayRef]) -> DfResult<()> {
