@@ -272,6 +272,12 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
     /// Child tables of a super table that pass `filter`, with tags, in uid order, as they are at this moment.
     fn tables(&self, request: TableListRequest) -> Result<TableChunks>;
 
+    /// As [`tables`](Self::tables) for the relation and the table filter of `request`, but only its columns, which are
+    /// tags and the name. `None` if this source has no faster way for it.
+    fn table_batches(&self, _request: &ScanRequest) -> Result<Option<TableBatches>> {
+        Ok(None)
+    }
+
     /// Roughly how much it holds of a super table or normal table. `None` if that is not known here.
     fn size(&self, _relation: TableUid) -> Option<RelationSize> {
         None
@@ -323,6 +329,9 @@ impl VnodeSource for RemoteVnode {
 
 /// Tables, some at a time: there may be millions.
 pub type TableChunks = Box<dyn Iterator<Item = Result<Vec<SelectedTable>>> + Send>;
+
+/// The same with one row for each table.
+pub type TableBatches = Box<dyn Iterator<Item = Result<RecordBatch>> + Send>;
 
 /// A table with what all of its rows carry beside their columns.
 #[derive(Clone, Debug, PartialEq)]

@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 use datafusion::physical_plan::SendableRecordBatchStream;
 use model::{Error, Result, TableUid};
 use query::source::{
-    RelationSize, ScanRequest, Summary, SummedScan, TableChunks, TableFilter, TableListRequest, VnodeSource,
+    RelationSize, ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableFilter, TableListRequest,
+    VnodeSource,
 };
 
 use super::planner::{ScanPlanner, StableSize};
@@ -120,6 +121,10 @@ impl VnodeSource for Part {
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
         if self.index == 0 { self.planner.tables(request) } else { Ok(Box::new(std::iter::empty())) }
+    }
+
+    fn table_batches(&self, request: &ScanRequest) -> Result<Option<TableBatches>> {
+        if self.index == 0 { self.planner.table_batches(request) } else { Ok(None) }
     }
 }
 

@@ -9,7 +9,8 @@ use futures::TryStreamExt;
 use model::{Code, ColumnId, Error, Result, TableUid};
 use query::memory::QueryMemory;
 use query::source::{
-    ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange,
+    ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableFilter,
+    TableListRequest, TimeRange,
 };
 
 use super::planned_types::planned_schema;
@@ -51,14 +52,20 @@ impl ScanPlanner {
 
     /// Lists the children of a super table that match a filter.
     pub(crate) fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
-        let (stable, filter) = (request.stable, request.filter.as_ref());
+        Ok(Box::new(self.candidates(request.stable, request.filter.as_ref())?.passing(request.filter)))
+    }
+
+    /// As [`Self::tables`], as the columns of `request`. `None` unless the tag index decides its filter.
+    pub(crate) fn table_batches(&self, request: &ScanRequest) -> Result<Option<TableBatches>> {
+        let filter = request.table_filter.as_ref();
+        Ok(self.candidates(request.relation, filter)?.batches(filter, &request.columns, &request.schema))
+    }
+
+    fn candidates(&self, stable: TableUid, filter: Option<&TableFilter>) -> Result<Candidates> {
         Candidates::prepare(&self.replica.state, stable, filter);
-        let candidates = {
-            let state = self.replica.state.read();
-            self.check_not_retired(&state)?;
-            Candidates::of(Directory::new(&self.replica.state, &state, stable), &state, stable, filter)?
-        };
-        Ok(Box::new(candidates.passing(request.filter)))
+        let state = self.replica.state.read();
+        self.check_not_retired(&state)?;
+        Candidates::of(Directory::new(&self.replica.state, &state, stable), &state, stable, filter)
     }
 
     pub(crate) fn size(&self, stable: TableUid) -> StableSize {

@@ -5,10 +5,12 @@
 
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow_array::{ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow_schema::{ArrowError, SchemaRef};
+use arrow_select::filter::filter_record_batch;
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
-use query::source::{ScanColumn, SelectedTable, TableFilter, TagCondition};
+use query::source::{ScanColumn, SelectedTable, TableBatches, TableFilter, TagCondition};
 
 use crate::arrays::{evaluate_predicate, names, value_array};
 use crate::propose::no_stable;
@@ -17,12 +19,15 @@ use crate::store::{FoundTables, TableDirectory};
 
 /// Tables read per acquisition of the state lock.
 const TABLES_PER_LOCK: usize = 4_096;
+/// A lookup of at least this many tables of a zone makes it keep their tags.
+const KEYED_TABLES_MIN: usize = if cfg!(test) { 2 } else { 256 };
 
 /// Looks up tables as of one version.
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
     state: Arc<RwLock<VnodeState>>,
     version: Version,
+    stable: TableUid,
     /// Schema version of the super table.
     schema: SchemaVersion,
 }
@@ -32,18 +37,43 @@ impl Directory {
     pub(crate) fn new(state: &Arc<RwLock<VnodeState>>, current: &VnodeState, stable: TableUid) -> Self {
         let schema =
             current.current_schema(stable).map_or_else(SchemaVersion::default, |schema| schema.version);
-        Self { state: Arc::clone(state), version: current.applied(), schema }
+        Self { state: Arc::clone(state), version: current.applied(), stable, schema }
     }
 
     fn tables(&self, uids: &[TableUid]) -> Vec<SelectedTable> {
         let state = self.state.read();
         uids.iter().filter_map(|uid| state.table_at(*uid, self.version, self.schema)).collect()
     }
+
+    /// Takes the leading `uids` that are in one zone and have no history, or else the first. Adds them to `found` if the
+    /// zone has their tags at `places`, and otherwise returns them.
+    fn push_from_zone<'a>(
+        &self,
+        state: &VnodeState,
+        uids: &mut &'a [Option<TableUid>],
+        places: &[usize],
+        found: &mut FoundTables,
+    ) -> &'a [Option<TableUid>] {
+        let (all, tables) = (*uids, &state.tables);
+        let zone = all.first().and_then(|uid| tables.zone_with(self.stable, (*uid)?));
+        let unchanged = all.iter().map_while(|uid| uid.filter(|uid| !tables.has_history(*uid)));
+        let positions = zone.map(|zone| zone.positions(unchanged)).unwrap_or_default();
+        let taken = uids.split_off(..positions.len().max(1)).unwrap_or_default();
+        let keyed = places.iter().map(|place| {
+            let tags = (positions.len() >= KEYED_TABLES_MIN).then(|| tables.raw_tags());
+            let (keyed, created_at) = zone?.keyed(self.schema, *place, tags)?;
+            (created_at <= self.version && !positions.is_empty()).then_some(keyed)
+        });
+        let Some(keyed) = keyed.collect::<Option<Vec<_>>>() else { return taken };
+        found.push_keyed(&positions, &keyed);
+        &[]
+    }
 }
 
 impl TableDirectory for Directory {
     fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) {
-        for chunk in uids.chunks(TABLES_PER_LOCK) {
+        let places = found.keyed_places();
+        for mut chunk in uids.chunks(TABLES_PER_LOCK) {
             let state = self.state.read();
             let mut tags = state.tables.raw_tags();
             let mut push = |uid: TableUid, found: &mut FoundTables| {
@@ -61,9 +91,15 @@ impl TableDirectory for Directory {
                 }
                 Some(())
             };
-            for uid in chunk {
-                if uid.and_then(|uid| push(uid, found)).is_none() {
-                    found.push_hidden();
+            while !chunk.is_empty() {
+                let one_by_one = match &places {
+                    Some(places) => self.push_from_zone(&state, &mut chunk, places, found),
+                    None => std::mem::take(&mut chunk),
+                };
+                for uid in one_by_one {
+                    if uid.and_then(|uid| push(uid, found)).is_none() {
+                        found.push_hidden();
+                    }
                 }
             }
         }
@@ -152,6 +188,51 @@ impl Candidates {
                 None => Ok(tables),
             }
         })
+    }
+
+    /// Like [`Self::passing`], but decodes only `columns`. `None` if the filter's predicate has to be evaluated.
+    pub(crate) fn batches(
+        self,
+        filter: Option<&TableFilter>,
+        columns: &[ScanColumn],
+        schema: &SchemaRef,
+    ) -> Option<TableBatches> {
+        let Matching { tables, is_exact } = self.matching(filter);
+        if !is_exact {
+            return None;
+        }
+        let (columns, schema) = (columns.to_vec(), Arc::clone(schema));
+        Some(Box::new((0..tables.len()).step_by(TABLES_PER_LOCK).map(move |start| {
+            let uids = tables.iter().skip(start).take(TABLES_PER_LOCK).copied().map(Some);
+            self.batch(&uids.collect::<Vec<_>>(), &columns, &schema)
+        })))
+    }
+
+    fn batch(
+        &self,
+        uids: &[Option<TableUid>],
+        columns: &[ScanColumn],
+        schema: &SchemaRef,
+    ) -> Result<RecordBatch> {
+        let place = |column: &ScanColumn| self.tags.iter().position(|tag| *column == ScanColumn::Tag(*tag));
+        let failed =
+            |e: ArrowError| Error::internal("cannot build the columns of a list of tables").caused_by(e);
+        let places: Vec<usize> = columns.iter().filter_map(place).collect();
+        let mut found = FoundTables::new(&places).with_names(columns.contains(&ScanColumn::Tbname));
+        self.directory.find(uids, &mut found);
+        let mut arrays: Vec<ArrayRef> = Vec::with_capacity(columns.len());
+        for (column, field) in columns.iter().zip(schema.fields()) {
+            arrays.push(match place(column).and_then(|place| found.tag(place)) {
+                Some(tag) => tag.repeated_values(field.data_type()).map_err(failed)?,
+                None if *column == ScanColumn::Tbname => names(found.names(), field.data_type())?,
+                None => new_null_array(field.data_type(), uids.len()),
+            });
+        }
+        let exists = BooleanArray::from(found.widths().iter().map(Option::is_some).collect::<Vec<_>>());
+        let options = RecordBatchOptions::new().with_row_count(Some(uids.len()));
+        RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options)
+            .and_then(|batch| filter_record_batch(&batch, &exists))
+            .map_err(failed)
     }
 
     /// Like [`Self::passing`], but returns only uids.

@@ -52,6 +52,48 @@ fn found(vnode: &Vnode, filter: TableFilter) -> BTreeMap<String, Vec<Value>> {
     tables.iter().map(|table| (table.name.to_string(), table.tags.to_vec())).collect()
 }
 
+/// A request for all tags in reverse order, and then the name if `with_name` is set.
+fn list_request(stable: &StableInfo, filter: Option<TableFilter>, with_name: bool) -> ScanRequest {
+    use arrow_schema::{DataType as Arrow, Field, Schema};
+
+    let tags = &stable.schema.tags;
+    let columns =
+        tags.iter().rev().map(|tag| ScanColumn::Tag(tag.id)).chain(with_name.then_some(ScanColumn::Tbname));
+    let types = tags
+        .iter()
+        .rev()
+        .map(|tag| tag.data_type.arrow(model::Precision::Ms))
+        .chain(with_name.then_some(Arrow::Utf8));
+    ScanRequest {
+        relation: METER,
+        child: None,
+        columns: columns.collect(),
+        schema: Arc::new(Schema::new(types.map(|of| Field::new("c", of, true)).collect::<Vec<_>>())),
+        time: TimeRange::ALL,
+        table_filter: filter,
+        row_filters: Vec::new(),
+        order: ScanOrder::Any,
+        limit: None,
+        top: None,
+        as_of: None,
+        memory: query::memory::QueryMemory::default(),
+    }
+}
+
+/// Checks that listing the tables as columns gives the same names and tags.
+fn compare_batches(vnode: &Vnode, stable: &StableInfo, filter: Option<TableFilter>) {
+    for with_name in [true, false] {
+        let request = list_request(stable, filter.clone(), with_name);
+        let Some(batches) = vnode.table_batches(&request).unwrap() else { return assert!(filter.is_some()) };
+        let ids: Vec<_> = stable.schema.tags.iter().map(|tag| tag.id).collect();
+        let tables = vnode.tables(TableListRequest { stable: METER, filter: filter.clone() }).unwrap();
+        let expected = tables.map(|tables| {
+            query::operator::table_batch(&tables.unwrap(), &ids, &request.columns, &request.schema).unwrap()
+        });
+        assert_eq!(batches.map(Result::unwrap).collect::<Vec<_>>(), expected.collect::<Vec<_>>());
+    }
+}
+
 /// Drops the tag if the super table has it, and adds it otherwise.
 async fn toggle_tag(vnode: &Vnode, name: &str, data_type: DataType) {
     let mut stable = StableInfo::clone(&vnode.stable(METER).unwrap());
@@ -94,7 +136,7 @@ async fn run(seed: u64) {
                         if_not_exists: false,
                         kind,
                         ttl_days: 0,
-                        comment: None,
+                        comment: (zone == 3).then(|| "a comment".to_owned()),
                     }
                 });
                 vnode.create_tables(new.collect()).await.unwrap();
@@ -133,8 +175,10 @@ async fn run(seed: u64) {
         if stable.schema.tag("grid").is_some() {
             conditions.extend(["grid = 3", "grid IS NULL AND zone < 3"]);
         }
+        compare_batches(&vnode, &stable, None);
         for condition in conditions {
             let filter = filter(&stable, condition);
+            compare_batches(&vnode, &stable, Some(filter.clone()));
             let every = TableFilter { tags: vec![], tags_suffice: false, names: None, ..filter.clone() };
             let expected = found(&vnode, every);
             assert_eq!(found(&vnode, filter), expected, "seed {seed} step {step}: {condition}");
@@ -201,6 +245,22 @@ async fn a_scan_sees_the_tags_of_the_moment_it_began() {
     let names: Vec<_> = passing.map(|table| table.name.to_string()).collect();
     assert_eq!(names.len(), 10, "{names:?}");
     assert!(names.starts_with(&["d1".to_owned(), "d5".to_owned()]));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn tags_that_zones_keep_do_not_change_an_earlier_scan() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_children(&vnode).await;
+    let request = list_request(&meter(), None, false);
+    let list = || vnode.table_batches(&request).unwrap().unwrap().map(Result::unwrap);
+    let (before, earlier) = (list().collect::<Vec<_>>(), list());
+    vnode.alter_table("d3", TableChange::SetTags(vec![("zone".into(), Value::Int(9))])).await.unwrap();
+    vnode.drop_tables(vec![DropTable { name: "d12".into(), if_exists: false }]).await.unwrap();
+    compare_batches(&vnode, &meter(), None);
+    assert_ne!(list().collect::<Vec<_>>(), before);
+    assert_eq!(earlier.collect::<Vec<_>>(), before);
     vnode.close().await.unwrap();
 }
 

@@ -26,7 +26,7 @@ use model::{
 use parking_lot::RwLock;
 use query::opaque::Opaque;
 use query::source::{
-    ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange, VnodeSource,
+    ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableListRequest, TimeRange, VnodeSource,
 };
 use raft::{Group, GroupOptions};
 use tokio::sync::watch;
@@ -629,6 +629,10 @@ impl VnodeSource for Vnode {
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
         self.planner.tables(request)
+    }
+
+    fn table_batches(&self, request: &ScanRequest) -> Result<Option<TableBatches>> {
+        self.planner.table_batches(request)
     }
 }
 

@@ -307,14 +307,20 @@ impl VnodeScan {
     }
 
     fn children(&self, vnode: &dyn VnodeSource) -> DfResult<SendableRecordBatchStream> {
-        let ScanRequest { relation, table_filter, columns, schema, .. } = self.request.clone();
-        let request = TableListRequest { stable: relation, filter: table_filter };
-        let (tables, tag_ids) = (vnode.tables(request).map_err(to_datafusion)?, Arc::clone(&self.tag_ids));
+        let batches: Box<dyn Iterator<Item = DfResult<RecordBatch>> + Send> =
+            if let Some(batches) = vnode.table_batches(&self.request).map_err(to_datafusion)? {
+                Box::new(batches.map(|batch| batch.map_err(to_datafusion)))
+            } else {
+                let ScanRequest { relation, table_filter, columns, schema, .. } = self.request.clone();
+                let request = TableListRequest { stable: relation, filter: table_filter };
+                let (tables, tag_ids) =
+                    (vnode.tables(request).map_err(to_datafusion)?, Arc::clone(&self.tag_ids));
+                Box::new(tables.map(move |tables| {
+                    table_batch(&tables.map_err(to_datafusion)?, &tag_ids, &columns, &schema)
+                }))
+            };
         let drop_columns = self.schema().fields().is_empty();
-        let batches = tables.map(move |tables| {
-            let batch = table_batch(&tables.map_err(to_datafusion)?, &tag_ids, &columns, &schema)?;
-            if drop_columns { without_columns(&batch) } else { Ok(batch) }
-        });
+        let batches = batches.map(move |batch| if drop_columns { without_columns(&batch?) } else { batch });
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), futures::stream::iter(batches))))
     }
 }

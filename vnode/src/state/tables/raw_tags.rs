@@ -3,18 +3,13 @@
 use model::{SchemaVersion, TableUid, Version};
 
 use super::packed::{Packed, PackedReader};
-use crate::store::ValueRef;
 
 /// How the bytes of a child begin: uid, name, kind, super table. Read without the rest, which takes memory.
 pub(super) type Head<'a> = (TableUid, &'a str, u32, TableUid);
 
-/// What lies between the tags and the schema version whose order they are in: instant and version of the creation, TTL,
-/// comment.
-type Between<'a> = (i64, Version, u32, Option<&'a str>);
-
 /// What [`RawTags::read`] finds beside the tags.
 pub(crate) struct RawChild<'a> {
-    pub(crate) name: &'a str,
+    pub(crate) name: &'a [u8],
     pub(crate) created_at: Version,
     /// The schema version whose order the tags are in.
     pub(crate) schema: SchemaVersion,
@@ -38,22 +33,73 @@ impl<'a> RawTags<'a> {
     /// Reads the tags of a child.
     pub(crate) fn read(&mut self, uid: TableUid) -> Option<RawChild<'a>> {
         self.values.clear();
-        let bytes = self.children.get(uid)?;
-        let ((_, name, ..), bytes): (Head<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
-        let (count, mut bytes): (u64, _) = postcard::take_from_bytes(bytes).ok()?;
-        for _ in 0..count {
-            let (_, behind): (ValueRef<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
-            self.values.push(bytes.get(..bytes.len() - behind.len())?);
-            bytes = behind;
+        let mut bytes = Cursor(self.children.get(uid)?);
+        // The fields of `Head`.
+        bytes.skip_number()?;
+        let name = bytes.string()?;
+        bytes.skip_number()?;
+        bytes.skip_number()?;
+        for _ in 0..bytes.number()? {
+            self.values.push(bytes.value()?);
         }
-        let (((_, created_at, ..), schema), _): ((Between<'_>, SchemaVersion), _) =
-            postcard::take_from_bytes(bytes).ok()?;
+        // The instant and the version of the creation, the TTL, and the optional comment.
+        bytes.skip_number()?;
+        let created_at = Version(bytes.number()?);
+        bytes.skip_number()?;
+        if bytes.number()? != 0 {
+            bytes.string()?;
+        }
+        let schema = SchemaVersion(bytes.number()?.try_into().ok()?);
         Some(RawChild { name, created_at, schema })
     }
 
     /// The bytes of the tag at `place`.
     pub(crate) fn value(&self, place: usize) -> Option<&'a [u8]> {
         self.values.get(place).copied()
+    }
+}
+
+/// The unread rest of a postcard encoding. Deserializing it takes several times as long.
+struct Cursor<'a>(&'a [u8]);
+
+impl<'a> Cursor<'a> {
+    #[inline]
+    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+        let taken;
+        (taken, self.0) = self.0.split_at_checked(length)?;
+        Some(taken)
+    }
+
+    /// Returns the bytes of a varint.
+    #[inline]
+    fn skip_number(&mut self) -> Option<&'a [u8]> {
+        self.take(self.0.iter().position(|byte| *byte < 0x80)? + 1)
+    }
+
+    #[inline(always)]
+    fn number(&mut self) -> Option<u64> {
+        Some(self.skip_number()?.iter().rev().fold(0, |number, byte| (number << 7) | u64::from(byte & 0x7F)))
+    }
+
+    #[inline]
+    fn string(&mut self) -> Option<&'a [u8]> {
+        let length = self.number()?.try_into().ok()?;
+        self.take(length)
+    }
+
+    /// The whole encoding of a [`model::Value`], which starts with the index of its variant.
+    #[inline]
+    fn value(&mut self) -> Option<&'a [u8]> {
+        let all = self.0;
+        match self.take(1)? {
+            [0] => self.take(0),
+            [1..=3 | 6] => self.skip_number(),
+            [4] => self.take(size_of::<f32>()),
+            [5] => self.take(size_of::<f64>()),
+            [7 | 8] => self.string(),
+            _ => None,
+        }?;
+        all.get(..all.len() - self.0.len())
     }
 }
 
@@ -75,13 +121,15 @@ mod tests {
             Value::Timestamp(1_700_000_000_000),
             Value::Text("née ☃".into()),
             Value::Bytes(vec![0, 255, 7]),
+            Value::Bytes(vec![200; 300]),
         ];
         for value in values {
             let mut bytes = postcard::to_stdvec(&value).unwrap();
             assert_eq!(value == Value::Null, bytes == RawTags::NULL);
             bytes.extend([1, 2, 3]);
-            let (_, rest): (ValueRef<'_>, _) = postcard::take_from_bytes(&bytes).unwrap();
-            assert_eq!(rest, [1, 2, 3], "{value:?}");
+            let mut cursor = Cursor(&bytes);
+            assert_eq!(cursor.value(), Some(&bytes[..bytes.len() - 3]), "{value:?}");
+            assert_eq!(cursor.0, [1, 2, 3], "{value:?}");
         }
     }
 }

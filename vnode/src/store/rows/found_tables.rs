@@ -7,8 +7,9 @@ use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, StringArray};
-use arrow_schema::DataType;
+use arrow_array::{ArrayRef, StringArray, UInt64Array};
+use arrow_schema::{ArrowError, DataType};
+use arrow_select::take::take;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use model::Value;
 
@@ -18,8 +19,11 @@ use crate::arrays::value_array;
 /// The result of a [`TableDirectory`](super::TableDirectory) lookup. Tables are identified by their position.
 #[derive(Debug)]
 pub struct FoundTables {
-    names: String,
+    /// Checked to be UTF-8 only when they are read, which most queries do not.
+    names: Vec<u8>,
     name_ends: Vec<usize>,
+    /// If not, a name may be left empty.
+    needs_names: bool,
     tags: Vec<FoundTag>,
     /// Bytes per row of each table's tags; `None` if the table is hidden.
     widths: Vec<Option<usize>>,
@@ -48,11 +52,48 @@ struct Distinct {
     width: usize,
 }
 
+/// One tag of some tables that share few values.
+#[derive(Debug)]
+pub(crate) struct KeyedTag {
+    /// The postcard encodings of the distinct values.
+    pub(crate) values: Vec<Box<[u8]>>,
+    /// For each table, the index into `values`.
+    pub(crate) keys: Vec<u16>,
+}
+
 impl FoundTables {
     /// Collects the tags at the indexes `places`.
     pub(crate) fn new(places: &[usize]) -> Self {
         let tags = places.iter().map(|&place| FoundTag { place, ..FoundTag::default() }).collect();
-        Self { names: String::new(), name_ends: Vec::new(), tags, widths: Vec::new() }
+        Self { names: Vec::new(), name_ends: Vec::new(), needs_names: true, tags, widths: Vec::new() }
+    }
+
+    /// Says whether names will be read.
+    pub(crate) fn with_names(self, needs_names: bool) -> Self {
+        Self { needs_names, ..self }
+    }
+
+    /// The indexes of the collected tags, if there are some and [`Self::push_keyed`] may be used.
+    pub(crate) fn keyed_places(&self) -> Option<Vec<usize>> {
+        (self.has_tags() && !self.needs_names).then(|| self.tags.iter().map(|tag| tag.place).collect())
+    }
+
+    /// Adds the tables at `positions` of `tags`, which has one entry for each collected tag. Their names are empty.
+    pub(crate) fn push_keyed(&mut self, positions: &[usize], tags: &[Arc<KeyedTag>]) {
+        let start = self.widths.len();
+        self.name_ends.resize(start + positions.len(), self.names.len());
+        self.widths.resize(start + positions.len(), Some(0));
+        for (tag, keyed) in self.tags.iter_mut().zip(tags) {
+            let mut known: Vec<Option<Option<usize>>> = vec![None; keyed.values.len()];
+            tag.keys.reserve(positions.len());
+            for (position, width) in positions.iter().zip(self.widths.iter_mut().skip(start).flatten()) {
+                let key = keyed.keys.get(*position).map(|at| usize::from(*at)).and_then(|at| {
+                    *known.get_mut(at)?.get_or_insert_with(|| tag.key_of(keyed.values.get(at)?))
+                });
+                tag.keys.push(key);
+                *width += tag.width(key);
+            }
+        }
     }
 
     /// Whether any tag is collected.
@@ -69,27 +110,27 @@ impl FoundTables {
 
     /// Adds a table. Tags that are missing at the end of `tags` are NULL.
     pub(crate) fn push(&mut self, name: &str, tags: &[Value]) {
-        self.push_encoded(name, |place| postcard::to_stdvec(tags.get(place)?).ok());
+        self.push_encoded(name.as_bytes(), |place| postcard::to_stdvec(tags.get(place)?).ok());
     }
 
     /// Adds a table. `encoded` returns the postcard encoding of the tag at an index.
-    pub(crate) fn push_encoded<B: AsRef<[u8]>>(&mut self, name: &str, encoded: impl Fn(usize) -> Option<B>) {
-        self.names.push_str(name);
+    pub(crate) fn push_encoded<B: AsRef<[u8]>>(&mut self, name: &[u8], encoded: impl Fn(usize) -> Option<B>) {
+        self.names.extend_from_slice(name);
         self.name_ends.push(self.names.len());
         let mut width = 0;
         for tag in &mut self.tags {
             let key = encoded(tag.place).and_then(|bytes| tag.key_of(bytes.as_ref()));
             tag.keys.push(key);
-            width += key.and_then(|key| tag.distinct.get(key)).map_or(size_of::<i64>(), |value| value.width);
+            width += tag.width(key);
         }
         self.widths.push(Some(width));
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        let mut start = 0;
+        let (names, mut start) = (str::from_utf8(&self.names).unwrap_or_default(), 0);
         self.name_ends
             .iter()
-            .map(move |&end| self.names.get(std::mem::replace(&mut start, end)..end).unwrap_or_default())
+            .map(move |&end| names.get(std::mem::replace(&mut start, end)..end).unwrap_or_default())
     }
 
     /// The tag at index `place`, if it is collected.
@@ -109,6 +150,12 @@ impl FoundTag {
         self.array(self.keys.iter().copied(), data_type)
     }
 
+    /// As [`Self::values`], but decodes each distinct value once.
+    pub(crate) fn repeated_values(&self, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
+        let keys: UInt64Array = self.keys.iter().map(|key| key.map(|key| key as u64)).collect();
+        take(&self.dictionary(data_type), &keys, None)
+    }
+
     /// The distinct values by key, or one NULL if there are none.
     pub(crate) fn dictionary(&self, data_type: &DataType) -> ArrayRef {
         self.array((0..self.distinct.len().max(1)).map(Some), data_type)
@@ -125,6 +172,10 @@ impl FoundTag {
         }
         let values: Vec<Option<Value>> = encoded.map(|bytes| postcard::from_bytes(bytes?).ok()).collect();
         value_array(data_type, values.iter().map(Option::as_ref))
+    }
+
+    fn width(&self, key: Option<usize>) -> usize {
+        key.and_then(|key| self.distinct.get(key)).map_or(size_of::<i64>(), |value| value.width)
     }
 
     fn encoding(&self, key: usize) -> Option<&[u8]> {
