@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use model::{Code, ColumnId, Result, TableUid, Version};
+use model::{ColumnId, Result, TableUid, Version};
 
 use super::picker::{BucketKey, Pick};
 use super::progress::CompactionProgress;
@@ -124,12 +124,7 @@ impl CompactionJob {
                     !progress.is_stopped()
                 })
             },
-        );
-        if written.as_ref().is_err_and(|error| error.code() == Code::Damaged) {
-            // A file became corrupt after it was opened. Once identified, it blocks only its own bucket.
-            files.iter().for_each(|file| file.reverify());
-        }
-        let written = written?;
+        )?;
         let output = match written {
             Written::Stopped => return Ok(None),
             Written::Nothing => None,

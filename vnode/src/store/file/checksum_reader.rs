@@ -1,18 +1,17 @@
-//! Checksummed reads of a data file. Verifying a file records a checksum per piece, and every later read is
-//! checked against them. Queries and compaction thus detect corruption that appears after the file was opened.
+//! Checksummed reads of a data file. Every read is checked against a checksum per piece. Those are stored in the
+//! file, or else recorded while it is verified whole.
 
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use parquet::file::reader::{ChunkReader, Length};
 use wal::disk::DiskFile;
 
-/// Bytes per checksum. Reads are rounded out to whole pieces, and an open file keeps four bytes per piece in
-/// memory.
-const PIECE_BYTES: usize = 16 << 10;
+use crate::store::format::piece_checksums::{self, PIECE_BYTES, TRAILER_BYTES};
+
 /// Pieces per read when verifying a whole file.
 const PIECES_AT_ONCE: usize = 64;
 
@@ -50,6 +49,28 @@ impl ChecksumReader {
         Ok(is_whole.then(|| Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
     }
 
+    /// Uses the checksums that are stored before `footer`, which is the verified end of the file. Returns `None` if
+    /// there are no valid ones. Blocks.
+    pub(crate) fn stored(file: Arc<dyn DiskFile>, len: u64, footer: &[u8]) -> io::Result<Option<Self>> {
+        let Some(end) = len.checked_sub((TRAILER_BYTES + footer.len()) as u64) else { return Ok(None) };
+        let mut trailer = [0; TRAILER_BYTES];
+        file.read_at(&mut trailer, end)?;
+        let Some(covered) = piece_checksums::covered_bytes(&trailer, end) else { return Ok(None) };
+        // The covered bytes end within a piece. Reads need checksums of that whole piece and of those after it.
+        let start = covered - covered % PIECE_BYTES as u64;
+        let mut tail = vec![0; narrow(end - start)?];
+        file.read_at(&mut tail, start)?;
+        let Some((last, encoded)) = tail.split_at_checked(narrow(covered - start)?) else { return Ok(None) };
+        let mut checksums = piece_checksums::decode(encoded);
+        if !last.is_empty() && checksums.pop() != Some(crc32fast::hash(last)) {
+            return Ok(None);
+        }
+        tail.extend_from_slice(&trailer);
+        tail.extend_from_slice(footer);
+        checksums.extend(tail.chunks(PIECE_BYTES).map(crc32fast::hash));
+        Ok(Some(Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
+    }
+
     /// The I/O error behind a failed read through this handle or a clone of it, if any.
     pub(crate) fn take_disk_error(&self) -> Option<io::Error> {
         self.disk_error.lock().take()
@@ -60,13 +81,14 @@ impl ChecksumReader {
     /// # Errors
     /// `UnexpectedEof` past the end of the file; `InvalidData` on a checksum mismatch.
     pub(crate) fn bytes(&self, start: u64, length: usize) -> io::Result<Bytes> {
-        let (from, pieces) = self.pieces(&(start..start.saturating_add(length as u64)))?;
+        let (from, pieces) = self.pieces(&(start..start.saturating_add(length as u64)), BytesMut::new())?;
         let skipped = narrow(start - from)?;
         Ok(pieces.slice(skipped..skipped + length))
     }
 
-    /// Like [`bytes`](Self::bytes), but returns the whole pieces that contain `range`, and their offset.
-    pub(crate) fn pieces(&self, range: &Range<u64>) -> io::Result<(u64, Bytes)> {
+    /// Like [`bytes`](Self::bytes), but returns the whole pieces that contain `range`, and their offset. It
+    /// overwrites `pieces` with them.
+    pub(crate) fn pieces(&self, range: &Range<u64>, mut pieces: BytesMut) -> io::Result<(u64, Bytes)> {
         let Range { start, end } = *range;
         if start > end || end > self.len {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -74,7 +96,7 @@ impl ChecksumReader {
         let piece_bytes = PIECE_BYTES as u64;
         let first = start / piece_bytes;
         let (from, to) = (first * piece_bytes, end.next_multiple_of(piece_bytes).min(self.len));
-        let mut pieces = vec![0; narrow(to - from)?];
+        pieces.resize(narrow(to - from)?, 0);
         self.file.read_at(&mut pieces, from).inspect_err(|error| {
             let copy = error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
             *self.disk_error.lock() = Some(copy);
@@ -85,7 +107,7 @@ impl ChecksumReader {
             let what = format!("checksum mismatch between bytes {from} and {to}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }
-        Ok((from, pieces.into()))
+        Ok((from, pieces.freeze()))
     }
 }
 
@@ -164,6 +186,34 @@ mod tests {
             std::fs::write(&path, &content).unwrap();
             assert_eq!(chunks.bytes(len as u64 - 1, 1).unwrap_err().kind(), io::ErrorKind::InvalidData);
             assert_eq!(chunks.bytes(0, 1).is_ok(), len > PIECE_BYTES, "other pieces are as they were");
+        }
+    }
+
+    #[test]
+    fn stored_checksums_never_pass_changed_bytes() {
+        const FOOTER: [u8; 5_000] = [7; 5_000];
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("f");
+        let open = |content: &[u8]| {
+            std::fs::write(&path, content).unwrap();
+            let file = StdDisk.open(&path, Access::Read).unwrap();
+            ChecksumReader::stored(file, content.len() as u64, &FOOTER).unwrap()
+        };
+        for covered in [64 * PIECE_BYTES, 64 * PIECE_BYTES + 1, 66 * PIECE_BYTES - 1] {
+            let body: Vec<u8> = (0..=250).cycle().take(covered).collect();
+            assert!(open(&[&body[..], &FOOTER[..]].concat()).is_none(), "an older file");
+            let mut checksums = piece_checksums::PieceChecksums::default();
+            body.chunks(5_001).for_each(|bytes| checksums.update(bytes));
+            let content = [body, checksums.finish(), FOOTER.to_vec()].concat();
+            assert!(open(&content).unwrap().bytes(0, content.len()).unwrap() == content);
+            let end = content.len() - FOOTER.len();
+            for at in [0, PIECE_BYTES, covered - 1, covered, end - 17, end - 16, end - 9, end - 1] {
+                let mut changed = content.clone();
+                changed[at] ^= 1;
+                let Some(chunks) = open(&changed) else { continue };
+                assert_eq!(chunks.bytes(0, covered).unwrap_err().kind(), io::ErrorKind::InvalidData, "{at}");
+                assert!(chunks.bytes(5 * PIECE_BYTES as u64, 1).is_ok(), "{at}");
+            }
         }
     }
 }

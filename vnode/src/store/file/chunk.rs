@@ -2,19 +2,21 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use model::{Error, Result};
 use parquet::basic::{Compression, Encoding};
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
 
-use super::data_file::{OpenFile, read_error};
+use super::data_file::OpenFile;
 use super::decode::page::{ChunkFormat, Page};
 use super::error::damaged;
 
 /// Sequential reads grow up to this size beyond the pages that they need.
 const READ_AHEAD_BYTES_MAX: u64 = 64 << 10;
+/// A larger read buffer is freed after its use.
+const REUSED_BYTES_MAX: usize = 256 << 10;
 
 /// The pages of one leaf in one row group. Rows are numbered within the file.
 #[derive(Debug)]
@@ -38,6 +40,12 @@ impl ReadBuffer {
     fn get(&self, range: &Range<u64>) -> Option<Bytes> {
         let at = |offset: u64| usize::try_from(offset.checked_sub(self.start)?).ok();
         Some(self.bytes.slice_ref(self.bytes.get(at(range.start)?..at(range.end)?)?))
+    }
+
+    /// Empties the buffer, and returns its memory unless a page still uses it. That saves clearing new memory.
+    fn take_memory(&mut self) -> BytesMut {
+        let memory = std::mem::take(self).bytes.try_into_mut().ok();
+        memory.filter(|memory| memory.capacity() <= REUSED_BYTES_MAX).unwrap_or_default()
     }
 }
 
@@ -112,7 +120,7 @@ impl<'a> Chunk<'a> {
     /// Reads the dictionary page.
     pub(super) fn dictionary_page(&self) -> Result<Page> {
         let bytes = self.dictionary_bytes();
-        let stored = self.read(&bytes)?.get(&bytes);
+        let stored = self.read(&bytes, BytesMut::new())?.get(&bytes);
         let page = stored.and_then(|stored| Page::open(&stored, self.format()?, None));
         page.ok_or_else(|| self.invalid("dictionary page"))
     }
@@ -132,7 +140,7 @@ impl<'a> Chunk<'a> {
             let is_sequential = (buffer.start..=buffer.start + buffered).contains(&bytes.start);
             let ahead = if is_sequential { buffered.min(READ_AHEAD_BYTES_MAX) } else { 0 };
             let end = end_of(pages.end).saturating_add(ahead).min(end_of(self.pages.len()));
-            *buffer = self.read(&(bytes.start..end))?;
+            *buffer = self.read(&(bytes.start..end), buffer.take_memory())?;
             stored = buffer.get(&bytes);
         }
         let rows = len(&self.rows_of(&(pages.start..pages.start + 1))?);
@@ -140,8 +148,8 @@ impl<'a> Chunk<'a> {
         page.ok_or_else(|| self.invalid("data page"))
     }
 
-    fn read(&self, bytes: &Range<u64>) -> Result<ReadBuffer> {
-        let (start, bytes) = self.file.chunks.pieces(bytes).map_err(|e| read_error(&self.file.path, e))?;
+    fn read(&self, bytes: &Range<u64>, memory: BytesMut) -> Result<ReadBuffer> {
+        let (start, bytes) = self.file.pieces(bytes, memory)?;
         Ok(ReadBuffer { start, bytes })
     }
 

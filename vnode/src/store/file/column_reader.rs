@@ -45,6 +45,16 @@ pub(crate) struct ColumnReader {
     has_filled: bool,
 }
 
+/// The rows that [`ColumnReader::gather`] has found so far.
+#[derive(Default)]
+struct Gathered {
+    arrays: Vec<ArrayRef>,
+    /// Each is an index into `arrays`, and rows of that array.
+    runs: Vec<(usize, Range<usize>)>,
+    /// Rows of the file that follow the runs and are not decoded yet.
+    pending: Vec<Range<u64>>,
+}
+
 impl ColumnReader {
     /// Does no I/O.
     pub(crate) fn new(file: &Arc<OpenFile>, leaf: usize, caching: Caching) -> Result<Self> {
@@ -121,9 +131,9 @@ impl ColumnReader {
         }
     }
 
-    /// Whether all rows that were read so far can be read again without decoding.
-    pub(crate) fn is_cached(&self) -> bool {
-        self.admission.is_some() || self.caching == Caching::Fill
+    /// Whether the reader is known to decode rows without caching them.
+    pub(crate) fn is_uncached(&self) -> bool {
+        self.admission.is_none() && self.caching != Caching::Fill
     }
 
     /// Returns at least the rows of `span` that are in the block of `row`. For columns of fixed width.
@@ -136,52 +146,79 @@ impl ColumnReader {
         Ok(self.held.insert(held).clone())
     }
 
-    /// As [`Self::read_ranges`], but faster for short, sorted ranges of one row group. It holds all their blocks at once.
+    /// As [`Self::read_ranges`], but faster for short, sorted and disjoint ranges of one row group. It holds all their
+    /// cached blocks at once, and decodes only the wanted rows of the others.
     pub(crate) fn gather(&mut self, ranges: &[Range<u64>]) -> Result<ArrayRef> {
         let Some((first, last)) = ranges.first().zip(ranges.last()) else { return self.read_ranges(ranges) };
         if self.file.row_group(first.start)?.1.end < last.end {
             return self.read_ranges(ranges);
         }
-        let (mut blocks, mut block, mut runs) = (Vec::new(), 0..0, Vec::with_capacity(ranges.len()));
+        let (mut gathered, mut block, mut is_decoded) = (Gathered::default(), 0..0, false);
         for mut rows in ranges.iter().cloned() {
             while !rows.is_empty() {
                 if !block.contains(&rows.start) {
-                    let Rows { array, range } = self.load_keys(&rows)?;
-                    blocks.push(array);
-                    block = range;
+                    block = block_of(&self.file, self.leaf, rows.start)?;
+                    let held = self.held.as_ref().filter(|held| held.range.contains(&rows.start)).cloned();
+                    let decoded = if held.is_some() { held } else { self.cached_block(&block)? };
+                    is_decoded = decoded.is_some();
+                    if let Some(Rows { array, range }) = decoded {
+                        self.decode_pending(&mut gathered)?;
+                        gathered.arrays.push(array);
+                        block = range;
+                    }
                 }
-                let within = len(&(block.start..rows.start))..len(&(block.start..rows.end.min(block.end)));
-                runs.push((blocks.len() - 1, within));
+                let part = rows.start..rows.end.min(block.end);
+                if is_decoded {
+                    let within = len(&(block.start..part.start))..len(&(block.start..part.end));
+                    gathered.runs.push((gathered.arrays.len() - 1, within));
+                } else {
+                    gathered.pending.push(part);
+                }
                 rows.start = block.end;
             }
         }
-        match copy_runs(&blocks, &runs)? {
+        self.decode_pending(&mut gathered)?;
+        match copy_runs(&gathered.arrays, &gathered.runs)? {
             Some(array) => self.with_dictionary(array, first.start),
             None => self.read_ranges(ranges),
         }
     }
 
+    fn decode_pending(&mut self, gathered: &mut Gathered) -> Result<()> {
+        if !gathered.pending.is_empty() {
+            let ranges = std::mem::take(&mut gathered.pending);
+            let array = self.decoder.decode_ranges(&self.file, &ranges)?;
+            let array = array.map_or_else(|| self.read_ranges(&ranges), Ok)?;
+            gathered.runs.push((gathered.arrays.len(), 0..array.len()));
+            gathered.arrays.push(array);
+        }
+        Ok(())
+    }
+
     /// Returns rows that include the first of `rows`.
     fn load(&mut self, rows: &Range<u64>) -> Result<Rows> {
-        let Rows { array, range } = self.load_keys(rows)?;
+        let block = block_of(&self.file, self.leaf, rows.start)?;
+        let Rows { array, range } = match self.cached_block(&block)? {
+            Some(cached) => cached,
+            None => self.decoder.decode(&self.file, rows.start..rows.end.min(block.end))?,
+        };
         Ok(Rows { array: self.with_dictionary(array, range.start)?, range })
     }
 
-    /// As [`Self::load`], but dictionary keys may come [`without_dictionary`].
-    fn load_keys(&mut self, rows: &Range<u64>) -> Result<Rows> {
-        let block = block_of(&self.file, self.leaf, rows.start)?;
-        let part = Part::Block { leaf: self.leaf, first_row: block.start };
+    /// The block, if it is cached or may be added to the cache. Dictionary keys may come [`without_dictionary`].
+    fn cached_block(&mut self, block: &Range<u64>) -> Result<Option<Rows>> {
+        let (part, range) = (Part::Block { leaf: self.leaf, first_row: block.start }, block.clone());
         if let Some(array) = self.file.cache.array(self.file.number, part, self.caching) {
-            return Ok(Rows { array, range: block });
+            return Ok(Some(Rows { array, range }));
         }
         self.decide_caching();
         if self.caching != Caching::Fill {
-            return self.decoder.decode(&self.file, rows.start..rows.end.min(block.end));
+            return Ok(None);
         }
-        let array = self.decode_block(&block)?;
+        let array = self.decode_block(block)?;
         self.file.cache.insert_array(self.file.number, part, without_dictionary(&array));
         self.has_filled = true;
-        Ok(Rows { range: block, array })
+        Ok(Some(Rows { array, range }))
     }
 
     /// Decodes a block into buffers that hold nothing else.

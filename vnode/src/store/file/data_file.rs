@@ -4,21 +4,23 @@ use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use arrow_schema::DataType;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use model::{Code, ColumnId, Error, Result};
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::PageIndexPolicy;
 use parquet::file::reader::Length as _;
-use wal::disk::{Access, Disk};
+use wal::disk::{Access, Disk, DiskFile};
 
 use super::checksum_reader::ChecksumReader;
+use super::damage::Damage;
 use super::error::{damaged, io_error};
+use super::read_history::ReadHistory;
 use crate::conversion::are_related;
 use crate::store::cache::{FileNumber, PageCache};
 use crate::store::format::block_sums_reader::BlockSumsReader;
@@ -34,7 +36,7 @@ use crate::store::manifest::FileMeta;
 /// # Errors
 /// `Damaged` with the mismatch, or an I/O error.
 pub fn verify_file(disk: &Arc<dyn Disk>, dir: &Path, meta: &FileMeta) -> Result<()> {
-    DataFile::new(Arc::clone(disk), dir, meta.clone(), &Arc::new(PageCache::new(0))).verify().map(drop)
+    DataFile::new(Arc::clone(disk), dir, meta.clone(), &Arc::new(PageCache::new(0))).verify()
 }
 
 /// A file that is in the manifest, or was until recently.
@@ -45,8 +47,8 @@ pub(crate) struct DataFile {
     disk: Arc<dyn Disk>,
     cache: Arc<PageCache>,
     open: Mutex<Option<Arc<OpenFile>>>,
-    /// Set when corruption is detected. Corruption is permanent, so the file is not opened again.
-    damage: OnceLock<Error>,
+    /// Corruption is permanent, so the file is not opened again.
+    damage: Arc<Damage>,
     obsolete: AtomicBool,
     /// The vnode was dropped, and its directory is deleted regardless of readers.
     discarded: AtomicBool,
@@ -56,19 +58,19 @@ impl DataFile {
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>) -> Self {
         let path = dir.join(&meta.name);
         Self {
+            damage: Arc::new(Damage::new(path.clone(), meta.time())),
             meta,
             path,
             disk,
             cache: Arc::clone(cache),
             open: Mutex::new(None),
-            damage: OnceLock::new(),
             obsolete: AtomicBool::new(false),
             discarded: AtomicBool::new(false),
         }
     }
 
-    /// Checks existence, length and footer checksum without reading the whole file.
-    pub(crate) fn check(&self) -> Result<()> {
+    /// Checks existence, length and footer checksum without reading the whole file. Returns the file and its footer.
+    fn check(&self) -> Result<(Arc<dyn DiskFile>, Vec<u8>)> {
         let file = self.disk.open(&self.path, Access::Read).map_err(|e| match e.kind() {
             io::ErrorKind::NotFound if self.discarded.load(Ordering::Relaxed) => {
                 Error::of(Code::DatabaseDropping)
@@ -91,12 +93,13 @@ impl DataFile {
         if crc32fast::hash(&footer) != self.meta.footer_checksum {
             return Err(damaged(&self.path, "footer checksum mismatch"));
         }
-        Ok(())
+        Ok((file, footer))
     }
 
     /// Like [`check`](Self::check), but only records corruption, so that it affects just this file's time range.
     pub(crate) fn check_at_start(&self) -> Result<()> {
-        self.record_damage(self.check()).or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
+        let outcome = self.damage.record(self.check().map(drop));
+        outcome.or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
     }
 
     /// The corruption detected so far, if any.
@@ -104,41 +107,25 @@ impl DataFile {
         self.damage.get()
     }
 
-    fn record_damage<T>(&self, outcome: Result<T>) -> Result<T> {
-        outcome.map_err(|error| {
-            if error.code() != Code::Damaged {
-                return error;
-            }
-            let (first, last) = (self.meta.first_tick, self.meta.last_tick_inclusive);
-            let error = self.damage.get_or_init(|| {
-                tracing::error!(path = %self.path.display(), first, last, %error, "data file is damaged, its time range cannot be read");
-                Error::text(Code::Damaged, format!("{}; rows with timestamps from {first} to {last} cannot be read", error.message()))
-                    .hint("a replicated vgroup repairs itself; otherwise restore the file from a backup and restart; other time ranges work")
-            });
-            error.clone()
-        })
+    /// Reads the whole file and compares its checksum.
+    pub(crate) fn verify(&self) -> Result<()> {
+        self.verified(self.check()?.0).map(drop)
     }
 
-    /// Reads the whole file and compares its checksum.
-    pub(crate) fn verify(&self) -> Result<ChecksumReader> {
-        self.check()?;
-        let file = self
-            .disk
-            .open(&self.path, Access::Read)
-            .map_err(|e| io_error("open data file", &self.path, e))?;
+    fn verified(&self, file: Arc<dyn DiskFile>) -> Result<ChecksumReader> {
         let verified = ChecksumReader::verified(file, self.meta.bytes, self.meta.checksum);
         let verified = verified.map_err(|e| io_error("read data file", &self.path, e))?;
         verified.ok_or_else(|| damaged(&self.path, "content checksum mismatch"))
     }
 
-    /// Verifies the file again and records any corruption.
-    pub(crate) fn reverify(&self) {
-        // Callers read the result from `damage`.
-        let _ = self.record_damage(self.verify());
+    /// A reader that never returns corrupt bytes. A file without piece checksums is verified whole for it.
+    fn reader(&self) -> Result<ChecksumReader> {
+        let (file, footer) = self.check()?;
+        let stored = ChecksumReader::stored(Arc::clone(&file), self.meta.bytes, &footer);
+        stored.map_err(|e| io_error("read data file", &self.path, e))?.map_or_else(|| self.verified(file), Ok)
     }
 
-    /// Returns the file with its footer, page index and table index loaded. The first call blocks to verify the
-    /// whole file, so that corrupt data is reported and never returned.
+    /// Returns the file with its footer, page index and table index loaded. The first call blocks.
     pub(crate) fn open(&self) -> Result<Arc<OpenFile>> {
         let mut open = self.open.lock();
         if let Some(file) = &*open {
@@ -147,9 +134,8 @@ impl DataFile {
         if let Some(error) = self.damage() {
             return Err(error.clone());
         }
-        let read =
-            self.verify().and_then(|chunks| OpenFile::read(chunks, &self.path, &self.meta, &self.cache));
-        let file = Arc::new(self.record_damage(read)?);
+        let read = self.reader().and_then(|chunks| OpenFile::read(chunks, self));
+        let file = Arc::new(self.damage.record(read)?);
         *open = Some(Arc::clone(&file));
         Ok(file)
     }
@@ -184,14 +170,16 @@ impl Drop for DataFile {
     }
 }
 
-/// A verified data file with its metadata and indexes.
+/// A data file with its metadata and indexes.
 #[derive(Debug)]
 pub(crate) struct OpenFile {
     pub(crate) path: PathBuf,
     /// Caches this file's pages under `number`.
     pub(crate) cache: Arc<PageCache>,
     pub(crate) number: FileNumber,
-    pub(crate) chunks: ChecksumReader,
+    pub(crate) history: ReadHistory,
+    chunks: ChecksumReader,
+    damage: Arc<Damage>,
     pub(crate) metadata: ArrowReaderMetadata,
     pub(crate) tables: TableIndex,
     /// Leaf column of the Parquet schema by column id.
@@ -208,7 +196,8 @@ pub(crate) struct OpenFile {
 }
 
 impl OpenFile {
-    fn read(chunks: ChecksumReader, path: &Path, meta: &FileMeta, cache: &Arc<PageCache>) -> Result<Self> {
+    fn read(chunks: ChecksumReader, data: &DataFile) -> Result<Self> {
+        let (path, meta, cache) = (data.path.as_path(), &data.meta, &data.cache);
         let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Required);
         let metadata = ArrowReaderMetadata::load(&chunks, options).map_err(|e| {
             chunks.take_disk_error().map_or_else(|| parquet_error(path, e), |e| read_error(path, e))
@@ -246,7 +235,9 @@ impl OpenFile {
             path: path.to_owned(),
             cache: Arc::clone(cache),
             number: cache.file(),
+            history: ReadHistory::default(),
             chunks,
+            damage: Arc::clone(&data.damage),
             metadata,
             tables,
             leaves,
@@ -258,6 +249,11 @@ impl OpenFile {
         })
     }
 
+    /// Reads and verifies the whole pieces that contain `bytes`, into `buffer`. Also returns their offset.
+    pub(super) fn pieces(&self, bytes: &Range<u64>, buffer: BytesMut) -> Result<(u64, Bytes)> {
+        self.damage.record(self.chunks.pieces(bytes, buffer).map_err(|e| read_error(&self.path, e)))
+    }
+
     /// Returns the block sums. Blocks on a cache miss. They are not pinned, because they are large for files with
     /// many tables.
     pub(crate) fn blocks(&self) -> Result<Arc<BlockSumsReader>> {
@@ -265,7 +261,8 @@ impl OpenFile {
             return Ok(blocks);
         }
         let (count, columns) = self.block_counts()?;
-        let (bytes, _) = read_section(&self.chunks, &self.path, &self.metadata, block_sums::KEY)?;
+        let (bytes, _) =
+            self.damage.record(read_section(&self.chunks, &self.path, &self.metadata, block_sums::KEY))?;
         let blocks = BlockSumsReader::decode(&bytes, count, columns);
         let blocks = Arc::new(blocks.map_err(|e| damaged(&self.path, "invalid block sums").caused_by(e))?);
         self.cache.insert_blocks(self.number, &blocks);
@@ -413,7 +410,7 @@ pub(crate) fn parquet_error(path: &Path, error: ParquetError) -> Error {
 }
 
 /// A failed read is damage only if the file is short or fails a checksum.
-pub(crate) fn read_error(path: &Path, error: io::Error) -> Error {
+fn read_error(path: &Path, error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => damaged(path, "unexpected end of file").caused_by(error),
         io::ErrorKind::InvalidData => damaged(path, error),

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::{ByteArrayType, Int32Type};
 use arrow_array::{Array, ArrayRef, DictionaryArray, GenericByteArray, Int32Array, downcast_primitive_array};
-use arrow_buffer::OffsetBuffer;
+use arrow_buffer::{BooleanBufferBuilder, MutableBuffer, NullBuffer, OffsetBuffer};
 use arrow_schema::ArrowError;
 use arrow_select::concat::concat;
 use arrow_select::interleave::interleave;
 use arrow_select::take::take;
 use model::{Error, Result};
+
+use super::leaf_decoder::{nulls, primitive};
 
 /// Values up to this size are copied as a whole slot, which takes two instructions instead of a call.
 const SLOT_BYTES: usize = 32;
@@ -91,32 +93,53 @@ pub(super) fn copy_runs(arrays: &[ArrayRef], runs: &[(usize, Range<usize>)]) -> 
         None => values.is_none().then_some(array.as_ref()),
     });
     let Some(sources) = sources.collect::<Option<Vec<_>>>() else { return Ok(None) };
-    prefetch(&sources, runs);
-    let mut rows = Vec::with_capacity(runs.iter().map(|(_, rows)| rows.len()).sum());
-    for (array, run) in runs {
-        rows.extend(run.clone().map(|row| (*array, row)));
-    }
-    let copied = interleave(&sources, &rows).map_err(copy_error)?;
+    let copied = match copy_fixed(&sources, runs) {
+        Some(copied) => copied,
+        None => {
+            let rows = runs.iter().flat_map(|(array, run)| run.clone().map(move |row| (*array, row)));
+            interleave(&sources, &rows.collect::<Vec<_>>()).map_err(copy_error)?
+        }
+    };
     let Some(values) = values else { return Ok(Some(copied)) };
     let keys = copied.as_primitive::<Int32Type>().clone();
     Ok(Some(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values)).map_err(copy_error)?)))
 }
 
-/// Reads the ends of each run of fixed-width values, and its validity. In so short a loop, misses of the CPU cache
-/// overlap, whereas a copy row by row waits for most of them.
-fn prefetch(arrays: &[&dyn Array], runs: &[(usize, Range<usize>)]) {
-    fn buffers(array: &dyn Array) -> (&[u8], &[u8]) {
+/// Copies each run at once; `None` unless the values have a fixed width.
+fn copy_fixed(arrays: &[&dyn Array], runs: &[(usize, Range<usize>)]) -> Option<ArrayRef> {
+    fn buffers(array: &dyn Array) -> (&[u8], Option<&NullBuffer>) {
         let values: &[u8] = downcast_primitive_array!(array => array.values().inner().as_slice(), _ => &[]);
-        (values, array.nulls().map(|nulls| nulls.validity()).unwrap_or_default())
+        (values, array.nulls())
     }
-    let Some(width) = arrays.first().and_then(|array| array.data_type().primitive_width()) else { return };
-    let buffers: Vec<_> = arrays.iter().map(|array| buffers(*array)).collect();
+    let data_type = arrays.first()?.data_type();
+    let (width, rows) = (data_type.primitive_width()?, runs.iter().map(|(_, run)| run.len()).sum::<usize>());
+    let sources: Vec<_> = arrays.iter().map(|array| buffers(*array)).collect();
+    prefetch(&sources, width, runs);
+    let mut values = MutableBuffer::with_capacity(rows * width);
+    let mut validity =
+        sources.iter().any(|(_, nulls)| nulls.is_some()).then(|| BooleanBufferBuilder::new(rows));
+    for (array, run) in runs {
+        let (bytes, valid) = *sources.get(*array)?;
+        values.extend_from_slice(bytes.get(run.start * width..run.end * width)?);
+        match (&mut validity, valid) {
+            (Some(validity), Some(valid)) => validity
+                .append_packed_range(valid.offset() + run.start..valid.offset() + run.end, valid.validity()),
+            (Some(validity), None) => validity.append_n(run.len(), true),
+            (None, _) => {}
+        }
+    }
+    primitive(data_type, rows, values.into(), nulls(validity))
+}
+
+/// Reads the ends of each run of values, and its validity. In so short a loop, misses of the CPU cache overlap, whereas
+/// the copy would wait for most of them.
+fn prefetch(sources: &[(&[u8], Option<&NullBuffer>)], width: usize, runs: &[(usize, Range<usize>)]) {
     let byte = |bytes: &[u8], at: usize| bytes.get(at).copied().unwrap_or_default();
     black_box(runs.iter().fold(0, |all, (array, Range { start, end })| {
-        let Some(&(values, validity)) = buffers.get(*array) else { return all };
+        let Some(&(values, valid)) = sources.get(*array) else { return all };
         all ^ byte(values, start * width)
             ^ byte(values, end.saturating_sub(1) * width)
-            ^ byte(validity, start / 8)
+            ^ byte(valid.map(NullBuffer::validity).unwrap_or_default(), start / 8)
     }));
 }
 

@@ -12,13 +12,14 @@ use parquet::basic::Type;
 
 use super::chunk::{Chunk, ReadBuffer, len};
 use super::data_file::OpenFile;
+use super::decode::booleans;
 use super::decode::header::Encoding;
 use super::decode::nulls::{Validity, spread};
 use super::decode::numbers::{self, Physical};
 use super::decode::page::Page;
 use super::decode::text::TextPage;
-use super::decode::{booleans, hybrid};
 use super::error::damaged;
+use super::extent::Extent;
 use crate::store::cache::{Caching, Part};
 use crate::store::rows::borrow_ticks;
 
@@ -68,34 +69,50 @@ impl LeafDecoder {
         let decoded = match self.data_type {
             DataType::Utf8 | DataType::Binary => self.text(&chunk, pages, &rows)?,
             DataType::Boolean => self.booleans(&chunk, pages)?,
-            _ => self.numbers(&chunk, pages)?,
+            _ => Rows { range: chunk.rows_of(&pages)?, array: self.numbers(&chunk, Extent::Pages(pages))? },
         };
         let is_valid = decoded.range.contains(&rows.start) && decoded.array.len() == len(&decoded.range);
         is_valid.then_some(decoded).ok_or_else(|| chunk.invalid("page index"))
     }
 
+    /// Decodes only `ranges`, which must be sorted, disjoint, not empty and in one row group. `None` if pages of the
+    /// column's kind cannot be decoded in part.
+    pub(super) fn decode_ranges(
+        &mut self,
+        file: &OpenFile,
+        ranges: &[Range<u64>],
+    ) -> Result<Option<ArrayRef>> {
+        let Some(first) = ranges.first() else { return Ok(None) };
+        let (chunk, extent) = (Chunk::at(file, self.leaf, first.start)?, Extent::Ranges { ranges, next: 0 });
+        match file.metadata.parquet_schema().column(self.leaf).physical_type() {
+            Type::INT32 | Type::INT64 | Type::FLOAT | Type::DOUBLE => self.numbers(&chunk, extent).map(Some),
+            Type::BYTE_ARRAY if chunk.has_only_keys() => self.keys(&chunk, extent, None).map(Some),
+            _ => Ok(None),
+        }
+    }
+
     /// Chooses the conversion from the physical type to the logical one.
     #[expect(clippy::cast_possible_truncation, reason = "small integers are stored as INT32")]
-    fn numbers(&mut self, chunk: &Chunk<'_>, pages: Range<usize>) -> Result<Rows> {
+    fn numbers(&mut self, chunk: &Chunk<'_>, extent: Extent<'_>) -> Result<ArrayRef> {
         let column = chunk.file.metadata.parquet_schema().column(self.leaf);
         let is_long = matches!(column.physical_type(), Type::INT64 | Type::DOUBLE);
         if let Some(scaled) = chunk.file.scaled(self.leaf) {
             let scale = scaled.scale;
             return match (scaled.is_double, is_long) {
-                (true, true) => self.fixed(chunk, pages, &via::<i64, _>(|i, v| scale.extend_f64(i, v))),
-                (true, false) => self.fixed(chunk, pages, &via::<i32, _>(|i, v| scale.extend_f64(i, v))),
-                (false, true) => self.fixed(chunk, pages, &via::<i64, _>(|i, v| scale.extend_f32(i, v))),
-                (false, false) => self.fixed(chunk, pages, &via::<i32, _>(|i, v| scale.extend_f32(i, v))),
+                (true, true) => self.fixed(chunk, extent, &via::<i64, _>(|i, v| scale.extend_f64(i, v))),
+                (true, false) => self.fixed(chunk, extent, &via::<i32, _>(|i, v| scale.extend_f64(i, v))),
+                (false, true) => self.fixed(chunk, extent, &via::<i64, _>(|i, v| scale.extend_f32(i, v))),
+                (false, false) => self.fixed(chunk, extent, &via::<i32, _>(|i, v| scale.extend_f32(i, v))),
             };
         }
         match (column.physical_type(), self.data_type.primitive_width()) {
-            (Type::INT32, Some(1)) => self.fixed(chunk, pages, &mapped(|value: i32| value as i8)),
-            (Type::INT32, Some(2)) => self.fixed(chunk, pages, &mapped(|value: i32| value as i16)),
-            (Type::INT32 | Type::FLOAT, Some(4)) => self.fixed(chunk, pages, &direct::<i32>),
-            (Type::INT64 | Type::DOUBLE, Some(8)) => self.fixed(chunk, pages, &direct::<i64>),
-            (Type::INT32, Some(16)) => self.fixed(chunk, pages, &mapped::<i32, _>(i128::from)),
-            (Type::INT64, Some(16)) => self.fixed(chunk, pages, &mapped::<i64, _>(i128::from)),
-            (Type::FIXED_LEN_BYTE_ARRAY, Some(16)) => self.fixed(chunk, pages, &|page, values| {
+            (Type::INT32, Some(1)) => self.fixed(chunk, extent, &mapped(|value: i32| value as i8)),
+            (Type::INT32, Some(2)) => self.fixed(chunk, extent, &mapped(|value: i32| value as i16)),
+            (Type::INT32 | Type::FLOAT, Some(4)) => self.fixed(chunk, extent, &direct::<i32>),
+            (Type::INT64 | Type::DOUBLE, Some(8)) => self.fixed(chunk, extent, &direct::<i64>),
+            (Type::INT32, Some(16)) => self.fixed(chunk, extent, &mapped::<i32, _>(i128::from)),
+            (Type::INT64, Some(16)) => self.fixed(chunk, extent, &mapped::<i64, _>(i128::from)),
+            (Type::FIXED_LEN_BYTE_ARRAY, Some(16)) => self.fixed(chunk, extent, &|page, values| {
                 let width = usize::try_from(column.type_length()).ok()?;
                 numbers::wide_decimals(page.encoding, &page.values, page.count(), width, values)
             }),
@@ -107,14 +124,12 @@ impl LeafDecoder {
     fn fixed<T: ArrowNativeType>(
         &mut self,
         chunk: &Chunk<'_>,
-        pages: Range<usize>,
+        extent: Extent<'_>,
         decode: PageDecoder<'_, T>,
-    ) -> Result<Rows> {
-        let range = chunk.rows_of(&pages)?;
-        let mut values = Vec::with_capacity(len(&range).next_multiple_of(8));
-        let mut validity = Validity::new(len(&range));
-        for number in pages.clone() {
-            let page = chunk.page(number..pages.end, &mut self.buffer)?;
+    ) -> Result<ArrayRef> {
+        let (rows, mut rest) = (extent.rows(chunk)?, extent.clone());
+        let (mut values, mut validity) = (Vec::with_capacity(rows.next_multiple_of(8)), Validity::new(rows));
+        while let Some(page) = rest.next_page(chunk, &mut self.buffer)? {
             validity.push(page.rows, page.nulls.as_ref());
             let outcome = match page.encoding {
                 _ if page.count() == 0 => Some(()),
@@ -125,7 +140,7 @@ impl LeafDecoder {
                         primitive(data_type, values.len(), Buffer::from_vec(values), None)
                     })?;
                     let mut keys = Vec::new();
-                    hybrid::keys(&page.values, page.count(), &mut keys)
+                    page.keys(&mut keys)
                         .and_then(|()| numbers::gather(dictionary.to_data().buffer(0), &keys, &mut values))
                 }
                 _ => decode(&page, &mut values),
@@ -135,46 +150,50 @@ impl LeafDecoder {
         let mut validity = validity.finish();
         if let Some(validity) = &mut validity {
             spread(&mut values, validity);
-            self.add_exceptions(chunk.file, &range, &mut values, validity)?;
+            self.visit_exceptions(chunk, &extent, &mut |start, exceptions| {
+                fill_in(&exceptions.to_data(), start, &mut values, validity);
+            })?;
         }
         let array = primitive(&self.data_type, values.len(), Buffer::from_vec(values), nulls(validity));
-        Ok(Rows { range, array: array.ok_or_else(|| chunk.invalid("values"))? })
+        array.filter(|array| array.len() == rows).ok_or_else(|| chunk.invalid("values"))
     }
 
-    /// Fills in the values of a scaled column that are not stored as integers.
-    fn add_exceptions<T: ArrowNativeType>(
+    /// Visits the values of a scaled column that are not stored as integers, as arrays and their start in `extent`.
+    fn visit_exceptions(
         &mut self,
-        file: &OpenFile,
-        rows: &Range<u64>,
-        values: &mut [T],
-        validity: &mut BooleanBufferBuilder,
+        integers: &Chunk<'_>,
+        extent: &Extent<'_>,
+        visit: &mut dyn FnMut(usize, ArrayRef),
     ) -> Result<()> {
+        let file = integers.file;
         let Some(leaf) = file.scaled(self.leaf).map(|scaled| scaled.exceptions_leaf) else { return Ok(()) };
-        let chunk = Chunk::at(file, leaf, rows.start)?;
-        for page in chunk.pages_of(rows) {
+        let chunk = Chunk::at(file, leaf, integers.rows.start)?;
+        let rows = match extent {
+            Extent::Pages(pages) => integers.rows_of(pages)?,
+            Extent::Ranges { ranges, .. } => {
+                if !ranges.iter().all(|rows| chunk.is_null(rows)) {
+                    visit(0, self.exceptions(file, leaf)?.numbers(&chunk, extent.clone())?);
+                }
+                return Ok(());
+            }
+        };
+        for page in chunk.pages_of(&rows) {
             let page = chunk.rows_of(&(page..page + 1))?;
             let shared = page.start.max(rows.start)..page.end.min(rows.end);
-            if shared.is_empty() || chunk.is_null(&shared) {
-                continue;
-            }
-            let decoder = match &mut self.exceptions {
-                Some(decoder) => decoder,
-                none => none.insert(Box::new(Self::new(file, leaf, self.caching)?)),
-            };
-            let exceptions = decoder.decode(file, shared.clone())?.slice(&shared).to_data();
-            let (stored, start) = (exceptions.buffer::<T>(0), len(&(rows.start..shared.start)));
-            let set = |at: usize| {
-                if let (Some(value), Some(exception)) = (values.get_mut(start + at), stored.get(at)) {
-                    *value = *exception;
-                    validity.set_bit(start + at, true);
-                }
-            };
-            match exceptions.nulls() {
-                Some(nulls) => nulls.valid_indices().for_each(set),
-                None => (0..exceptions.len()).for_each(set),
+            if !shared.is_empty() && !chunk.is_null(&shared) {
+                let decoded = self.exceptions(file, leaf)?.decode(file, shared.clone())?;
+                visit(len(&(rows.start..shared.start)), decoded.slice(&shared));
             }
         }
         Ok(())
+    }
+
+    fn exceptions(&mut self, file: &OpenFile, leaf: usize) -> Result<&mut Self> {
+        let decoder = match self.exceptions.take() {
+            Some(decoder) => decoder,
+            None => Box::new(Self::new(file, leaf, self.caching)?),
+        };
+        Ok(self.exceptions.insert(decoder).as_mut())
     }
 
     fn booleans(&mut self, chunk: &Chunk<'_>, pages: Range<usize>) -> Result<Rows> {
@@ -197,7 +216,9 @@ impl LeafDecoder {
                 let pages = if chunk.has_only_keys() { pages } else { pages.start..pages.start + 1 };
                 let page = chunk.page(pages.clone(), &mut self.buffer)?;
                 if page.encoding == Encoding::Dictionary {
-                    return self.keys(chunk, pages, page);
+                    let range = chunk.rows_of(&pages)?;
+                    let array = self.keys(chunk, Extent::Pages(pages.start + 1..pages.end), Some(page))?;
+                    return Ok(Rows { range, array });
                 }
                 let text = TextPage::new(page, chunk.text_bytes_max());
                 let range = chunk.rows_of(&(pages.start..pages.start + 1))?;
@@ -209,16 +230,21 @@ impl LeafDecoder {
         Ok(Rows { range: rows.start..end, array: array.ok_or_else(|| chunk.invalid("values"))? })
     }
 
-    /// Decodes `pages`, of which `first` is already read, to a dictionary array.
-    fn keys(&mut self, chunk: &Chunk<'_>, pages: Range<usize>, first: Page) -> Result<Rows> {
-        let range = chunk.rows_of(&pages)?;
-        let mut keys = Vec::with_capacity(len(&range).next_multiple_of(8));
-        let (mut validity, mut first) = (Validity::new(len(&range)), Some(first));
-        for number in pages.clone() {
-            let page = first.take().map_or_else(|| chunk.page(number..pages.end, &mut self.buffer), Ok)?;
+    /// Decodes `first`, if any, and then `extent` to a dictionary array.
+    fn keys(
+        &mut self,
+        chunk: &Chunk<'_>,
+        mut extent: Extent<'_>,
+        mut first: Option<Page>,
+    ) -> Result<ArrayRef> {
+        let rows = first.as_ref().map_or(0, |page| page.rows) + extent.rows(chunk)?;
+        let (mut keys, mut validity) = (Vec::with_capacity(rows.next_multiple_of(8)), Validity::new(rows));
+        while let Some(page) =
+            first.take().map_or_else(|| extent.next_page(chunk, &mut self.buffer), |page| Ok(Some(page)))?
+        {
             validity.push(page.rows, page.nulls.as_ref());
             let is_valid = page.encoding == Encoding::Dictionary
-                && (page.count() == 0 || hybrid::keys(&page.values, page.count(), &mut keys).is_some());
+                && (page.count() == 0 || page.keys(&mut keys).is_some());
             if !is_valid {
                 return Err(chunk.invalid("dictionary keys"));
             }
@@ -230,7 +256,7 @@ impl LeafDecoder {
         let keys = Int32Array::try_new(keys.into(), nulls(validity));
         let values = self.text_dictionary(chunk)?;
         let array = keys.and_then(|keys| DictionaryArray::try_new(keys, values));
-        Ok(Rows { range, array: Arc::new(array.map_err(|e| chunk.invalid("dictionary keys").caused_by(e))?) })
+        Ok(Arc::new(array.map_err(|e| chunk.invalid("dictionary keys").caused_by(e))?))
     }
 
     /// The dictionary of a text or binary chunk. Consecutive calls for one chunk return the same `Arc`.
@@ -283,9 +309,32 @@ impl Rows {
     }
 }
 
+/// Overwrites the rows from `start` on in which `exceptions` has a value.
+fn fill_in<T: ArrowNativeType>(
+    exceptions: &ArrayData,
+    start: usize,
+    values: &mut [T],
+    validity: &mut BooleanBufferBuilder,
+) {
+    let stored = exceptions.buffer::<T>(0);
+    let set = |at: usize| {
+        if let (Some(value), Some(exception)) = (values.get_mut(start + at), stored.get(at)) {
+            *value = *exception;
+            validity.set_bit(start + at, true);
+        }
+    };
+    match exceptions.nulls() {
+        Some(nulls) => nulls.valid_indices().for_each(set),
+        None => (0..exceptions.len()).for_each(set),
+    }
+}
+
 /// Decodes values that need no conversion.
 fn direct<P: Physical>(page: &Page, values: &mut Vec<P>) -> Option<()> {
-    numbers::decode(page.encoding, &page.values, page.count(), values)
+    match &page.selection {
+        Some(selection) => numbers::decode_selected(page.encoding, &page.values, selection, values),
+        None => numbers::decode(page.encoding, &page.values, page.count(), values),
+    }
 }
 
 /// Decodes values of the physical type `P`, and has `extend` convert them.
@@ -302,11 +351,11 @@ fn mapped<P: Physical, T>(convert: impl Fn(P) -> T) -> impl Fn(&Page, &mut Vec<T
     via(move |stored: &[P], values: &mut Vec<T>| values.extend(stored.iter().map(|value| convert(*value))))
 }
 
-fn nulls(validity: Option<BooleanBufferBuilder>) -> Option<NullBuffer> {
+pub(super) fn nulls(validity: Option<BooleanBufferBuilder>) -> Option<NullBuffer> {
     validity.map(|bits| NullBuffer::new(bits.build())).filter(|nulls| nulls.null_count() > 0)
 }
 
-fn primitive(
+pub(super) fn primitive(
     data_type: &DataType,
     len: usize,
     values: Buffer,

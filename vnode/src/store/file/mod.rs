@@ -3,13 +3,16 @@
 mod checksum_reader;
 mod chunk;
 mod column_reader;
+mod damage;
 mod data_file;
 mod decode;
 mod dictionary;
 mod error;
+mod extent;
 mod leaf_decoder;
 mod links;
 mod orphans;
+mod read_history;
 mod reader;
 #[cfg(test)]
 mod tests;

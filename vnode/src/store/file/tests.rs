@@ -162,8 +162,9 @@ fn column(rng: &mut ChaCha8Rng, data_type: &DataType, rows: usize) -> ArrayRef {
 
 /// A mask that is never set, always set, or set in stretches of different density.
 fn mask(rng: &mut ChaCha8Rng, rows: usize) -> BooleanArray {
-    let densities =
-        *[&[0.0][..], &[1.0], &[0.05], &[0.0, 1.0], &[0.0, 0.01, 0.5, 0.99, 1.0]].choose(rng).unwrap();
+    let densities = *[&[0.0][..], &[1.0], &[0.01], &[0.05], &[0.0, 1.0], &[0.0, 0.01, 0.5, 0.99, 1.0]]
+        .choose(rng)
+        .unwrap();
     let mut mask = Vec::new();
     while mask.len() < rows {
         let (density, len_max) = (*densities.choose(rng).unwrap(), *[20, 6_000].choose(rng).unwrap());
@@ -203,8 +204,39 @@ fn random_file(rng: &mut ChaCha8Rng, (of, encoding): &(DataType, Option<Encoding
     write(&[values], is_nullable, properties(rng, *encoding))
 }
 
+/// Sorted, disjoint ranges within `rows`, some of them empty or adjacent.
+fn scattered(rng: &mut ChaCha8Rng, rows: usize) -> Vec<Range<u64>> {
+    let (rows, mut next, mut ranges) = (rows as u64, 0, Vec::new());
+    while next < rows {
+        let [len, gap] = [(); 2].map(|()| *[0, 1, 7, 40, 300, 1_500].choose(rng).unwrap());
+        ranges.push(next..rows.min(next + len + u64::from(next == 0)));
+        next += len + gap + u64::from(next == 0);
+    }
+    ranges
+}
+
+/// Gathers rows of each row group, without the cache and then with one block in it.
+fn assert_gathers(rng: &mut ChaCha8Rng, file: &Arc<OpenFile>, expected: &ArrayRef, case: &str) {
+    let rows = expected.len() as u64;
+    for caching in [Caching::Bypass, Caching::Read] {
+        let mut reader = ColumnReader::new(file, 0, caching).unwrap();
+        for (_, group) in [0, rows - 1].map(|row| file.row_group(row).unwrap()) {
+            let ranges = scattered(rng, chunk::len(&group)).into_iter();
+            let ranges: Vec<_> =
+                ranges.map(|rows| group.start + rows.start..group.start + rows.end).collect();
+            let positions = UInt64Array::from_iter_values(ranges.iter().cloned().flatten());
+            let expected = arrow_select::take::take(expected, &positions, None).unwrap();
+            let found = materialize(&reader.gather(&ranges).expect(case)).unwrap();
+            assert!(found.to_data() == expected.to_data(), "{case} {caching:?} {ranges:?}");
+        }
+        let row = rng.random_range(0..rows);
+        ColumnReader::new(file, 0, Caching::Fill).unwrap().read(row..row + 1).unwrap();
+    }
+}
+
 /// Reads the first leaf whole and in random ranges, with each kind of caching.
 fn assert_reads(rng: &mut ChaCha8Rng, file: &Arc<OpenFile>, expected: &ArrayRef, case: &str) {
+    assert_gathers(rng, file, expected, case);
     let rows = expected.len();
     for caching in CACHINGS {
         let mut reader = ColumnReader::new(file, 0, caching).unwrap();
@@ -302,6 +334,11 @@ fn corrupt_pages_are_reported_as_damage() {
             let byte = rng.random();
             bytes[at..end].fill(*[0, 0x7f, 0xff, byte].choose(rng).unwrap());
             let file = open(&bytes, rows);
+            let gathered = ColumnReader::new(&file, 0, Caching::Bypass).unwrap().gather(&[3..9, 250..299]);
+            match gathered.and_then(|array| materialize(&array)) {
+                Ok(array) => assert_eq!(array.len(), 55, "{seed}"),
+                Err(error) => assert_eq!(error.code(), Code::Damaged, "seed={seed} {error}"),
+            }
             let mut reader = ColumnReader::new(&file, 0, Caching::Fill).unwrap();
             match reader.read(0..rows as u64).and_then(|array| materialize(&array)) {
                 Ok(array) => {
@@ -364,7 +401,7 @@ fn admission_is_decided_once_at_the_first_miss() {
         let found = materialize(&reader.gather(&ranges).unwrap()).unwrap();
         let expected = StringArray::from(Vec::from_iter(ranges.into_iter().flatten().map(text)));
         assert_eq!(found.as_string::<i32>(), &expected);
-        (decision.1.load(Ordering::Relaxed), reader.is_cached())
+        (decision.1.load(Ordering::Relaxed), !reader.is_uncached())
     };
     assert_eq!(gather(Caching::Fill, 1), (1, true));
     let bytes = file.cache.bytes();
@@ -373,6 +410,24 @@ fn admission_is_decided_once_at_the_first_miss() {
     assert_eq!(file.cache.bytes(), bytes);
     assert_eq!(gather(Caching::Fill, 3), (1, true));
     assert_eq!(gather(Caching::Read, 3), (0, true));
+}
+
+#[test]
+fn short_values_with_shared_prefixes_are_expanded() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    for longest in [1, 47, 48, 49] {
+        let mut text = String::new();
+        let mut next = |row: usize| {
+            text.truncate(rng.random_range(0..=text.len()));
+            let length = if row.is_multiple_of(9) { longest } else { rng.random_range(text.len()..=longest) };
+            text.extend((text.len()..length).map(|_| rng.random_range('a'..='z')));
+            (!row.is_multiple_of(13)).then(|| text.clone())
+        };
+        let texts: ArrayRef = Arc::new((0..500).map(&mut next).collect::<StringArray>());
+        let properties = WriterProperties::builder().set_dictionary_enabled(false);
+        let bytes = write(&[Arc::clone(&texts)], true, properties.set_encoding(Encoding::DELTA_BYTE_ARRAY));
+        assert_reads(rng, &open(&bytes, 500), &texts, &format!("longest={longest}"));
+    }
 }
 
 #[test]

@@ -18,6 +18,7 @@ use super::error::io_error;
 use crate::store::format::block_sums::{self, BlockSumsWriter};
 use crate::store::format::encode::{Layout, RowGroupEncoder};
 use crate::store::format::nan_free::NanFreeColumns;
+use crate::store::format::piece_checksums::PieceChecksums;
 use crate::store::format::scaling::Scalings;
 use crate::store::format::table_index::{self, TableIndex};
 use crate::store::manifest::FileMeta;
@@ -195,8 +196,9 @@ impl FileWriter {
         let counts = format!(",{},{}", blocks.blocks.len(), blocks.columns.len());
         self.append(block_sums::KEY, &blocks.encode()?, &counts)?;
         self.file.append_key_value_metadata(self.nan_free.footer_entry());
+        self.file.inner_mut().tail = Some(Vec::new());
         self.file.finish().map_err(|e| self.error(e))?;
-        // The sink's checksum is complete only after buffered bytes have reached it.
+        // The sink's tail is complete only after buffered bytes have reached it.
         self.file.flush().map_err(|e| io_error("write data file", &self.temporary.path, e))?;
         let (bytes, checksum, footer) = self
             .file
@@ -230,13 +232,16 @@ impl FileWriter {
     }
 }
 
-/// A buffered writer that tracks the file's length and checksum.
+/// A buffered writer that tracks the file's length and checksums.
 struct Sink {
     file: Arc<dyn DiskFile>,
     buffer: Vec<u8>,
     written: u64,
     synced: u64,
     checksum: crc32fast::Hasher,
+    pieces: PieceChecksums,
+    /// Holds back the page index and the footer, because the piece checksums go between them.
+    tail: Option<Vec<u8>>,
 }
 
 const SINK_BYTES: usize = 1 << 20;
@@ -246,7 +251,8 @@ const UNSYNCED_BYTES: u64 = 32 << 20;
 impl Sink {
     fn new(file: Arc<dyn DiskFile>) -> Self {
         let buffer = Vec::with_capacity(SINK_BYTES);
-        Self { file, buffer, written: 0, synced: 0, checksum: crc32fast::Hasher::new() }
+        let (checksum, pieces) = Default::default();
+        Self { file, buffer, written: 0, synced: 0, checksum, pieces, tail: None }
     }
 
     fn drain(&mut self) -> io::Result<()> {
@@ -267,24 +273,31 @@ impl Sink {
         Ok(())
     }
 
-    /// Syncs, and returns the length and checksum of the file and of its footer.
+    /// Writes the tail and syncs. Returns the length and checksum of the file and of its footer.
     fn complete(&mut self) -> io::Result<(u64, u32, (u32, u32))> {
+        let tail = self.tail.take().unwrap_or_default();
+        let [a, b, c, d, ..] = tail.last_chunk::<TAIL_BYTES>().copied().unwrap_or_default();
+        let footer_bytes = u32::from_le_bytes([a, b, c, d]).saturating_add(8);
+        let footer_start = tail.len().checked_sub(footer_bytes as usize);
+        let (page_index, footer) = tail.split_at(footer_start.ok_or_else(|| io::Error::other("no footer"))?);
+        self.write_all(page_index)?;
+        let checksums = std::mem::take(&mut self.pieces).finish();
+        self.write_all(&checksums)?;
+        self.write_all(footer)?;
         self.drain()?;
         self.file.sync()?;
-        let mut tail = [0; TAIL_BYTES];
-        self.file.read_at(&mut tail, self.written.saturating_sub(TAIL_BYTES as u64))?;
-        let [a, b, c, d, ..] = tail;
-        let footer_bytes = u32::from_le_bytes([a, b, c, d]).saturating_add(8);
-        let mut footer = vec![0; footer_bytes as usize];
-        self.file.read_at(&mut footer, self.written.saturating_sub(u64::from(footer_bytes)))?;
         let checksum = self.checksum.clone().finalize();
-        Ok((self.written, checksum, (footer_bytes, crc32fast::hash(&footer))))
+        Ok((self.written, checksum, (footer_bytes, crc32fast::hash(footer))))
     }
 }
 
 impl Write for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if let Some(tail) = &mut self.tail {
+            return tail.write(bytes);
+        }
         self.checksum.update(bytes);
+        self.pieces.update(bytes);
         self.buffer.extend_from_slice(bytes);
         if self.buffer.len() >= SINK_BYTES {
             self.drain()?;

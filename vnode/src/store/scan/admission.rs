@@ -6,6 +6,10 @@ use query::memory::QueryMemory;
 
 use crate::store::file::{Admission, Caching, OpenFile, RowRange, uncached_bytes};
 
+/// What a query may add to the cache of rows that are read for the first time. Touching new memory costs more than
+/// decoding, and many rows are never read again.
+const FIRST_READ_BYTES_MAX: u64 = 1 << 20;
+
 /// Admits the columns of one scan of `rows`, each on its own.
 #[derive(Debug)]
 pub(super) struct ScanAdmission {
@@ -27,7 +31,11 @@ pub(super) fn caching(
     memory: &QueryMemory,
 ) -> Caching {
     let bytes = leaves.iter().map(|leaf| uncached_bytes(file, *leaf, rows)).fold(0, u64::saturating_add);
-    match bytes == 0 || memory.admit_to_cache(bytes, file.cache.fill_bytes_max()) {
+    if bytes == 0 {
+        return Caching::Fill;
+    }
+    let allowance = if file.history.record(leaves, rows) { u64::MAX } else { FIRST_READ_BYTES_MAX };
+    match memory.admit_to_cache(bytes, allowance.min(file.cache.fill_bytes_max())) {
         true => Caching::Fill,
         false => Caching::Read,
     }

@@ -17,7 +17,7 @@ use super::output::Output;
 use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
 use super::row_filter::RowFilters;
 use super::row_ranges::FileRows;
-use super::row_selection::select_rows;
+use super::row_selection::{select_rows, selected_runs};
 use super::visibility::{Visibility, span};
 use crate::conversion::convert;
 use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
@@ -25,7 +25,9 @@ use crate::store::rows::{MergedBatch, Run};
 
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
 const SPARSE_BLOCKS_MAX: u64 = 32;
-const SPARSE_ROWS_MAX: u64 = BATCH_ROWS as u64 / SPARSE_BLOCKS_MAX;
+const SPARSE_ROWS_MAX: u64 = BATCH_ROWS as u64 / 8;
+/// Decoding a range of a page separately costs about as much as decoding this many more rows.
+const RANGE_COST_ROWS: usize = 48;
 /// The size of a long number as text, with its offset.
 const CONVERTED_BYTES: u64 = 28;
 
@@ -136,7 +138,7 @@ impl DirectScan {
         let mut pieces = self.visible(pieces)?;
         self.put_back_excess(&mut pieces, rows_max as u64);
         let is_sparse = (1..=SPARSE_ROWS_MAX).contains(&count(&pieces));
-        let batch = if rows_max >= BATCH_ROWS && is_sparse && self.can_gather() {
+        let batch = if rows_max >= BATCH_ROWS && is_sparse && self.rows_max == BATCH_ROWS as u64 {
             self.add_sparse_blocks(&mut pieces)?;
             self.gather(&pieces, filters, output)?
         } else {
@@ -151,10 +153,10 @@ impl DirectScan {
         Ok(Some(batch))
     }
 
-    /// Whether rows are narrow, and the cache holds their blocks anyway.
-    fn can_gather(&self) -> bool {
-        self.rows_max == BATCH_ROWS as u64
-            && self.columns.iter().filter_map(|column| column.reader.as_ref()).all(ColumnReader::is_cached)
+    /// Whether one of the `columns` is decoded without being cached.
+    fn is_uncached(&self, columns: Range<usize>) -> bool {
+        let columns = self.columns.get(columns).unwrap_or_default();
+        columns.iter().filter_map(|column| column.reader.as_ref()).any(ColumnReader::is_uncached)
     }
 
     /// Filters `pieces` where they lie in their block.
@@ -171,6 +173,15 @@ impl DirectScan {
         // The rows of a gap count toward the next run, and the mask removes them.
         let runs = pieces.iter().map(|piece| Run { table: piece.table, end: narrow(piece.rows.end - start) });
         let runs = if output.needs_tables() { runs.collect() } else { Vec::new() };
+        if let Some(mask) = mask.as_ref().filter(|_| self.is_uncached(0..output.data_columns()))
+            && let Some(ranges) = few_ranges(mask, start)
+        {
+            let rows = mask.count_set_bits();
+            let columns =
+                (0..output.data_columns()).map(|at| self.column(at)?.read(rows, |r| r.gather(&ranges)));
+            let columns = columns.collect::<Result<_>>()?;
+            return Ok(Some(MergedBatch { columns, runs: selected_runs(&runs, mask), rows }));
+        }
         let read = |at, rows: Range<usize>| self.read(at, start + rows.start as u64..start + rows.end as u64);
         Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
     }
@@ -188,7 +199,15 @@ impl DirectScan {
             runs.pop_if(|last: &mut Run| last.table == piece.table);
             runs.extend(output.needs_tables().then_some(Run { table: piece.table, end: rows }));
         }
-        let mut column = |at: usize| self.column(at)?.read(rows, |reader| reader.gather(&ranges));
+        let mut gathered: Vec<Option<ArrayRef>> = vec![None; self.columns.len()];
+        let mut column = |at: usize| -> Result<ArrayRef> {
+            if let Some(Some(array)) = gathered.get(at) {
+                return Ok(Arc::clone(array));
+            }
+            let array = self.column(at)?.read(rows, |reader| reader.gather(&ranges))?;
+            gathered.get_mut(at).into_iter().for_each(|kept| *kept = Some(Arc::clone(&array)));
+            Ok(array)
+        };
         let mask = filters.mask(rows, None, &mut column)?;
         let read = |at, rows: Range<usize>| column(at).map(|all| all.slice(rows.start, rows.len()));
         Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
@@ -197,18 +216,25 @@ impl DirectScan {
     /// Adds the visible rows of the following blocks of the row group, unless they are many.
     fn add_sparse_blocks(&mut self, pieces: &mut Vec<RowRange>) -> Result<()> {
         let Some(first) = pieces.first() else { return Ok(()) };
-        let ((_, group), mut next, mut blocks) = (self.file.row_group(first.rows.start)?, Vec::new(), 0);
-        while blocks < self.lookahead_blocks
+        let ((_, group), rows) = (self.file.row_group(first.rows.start)?, count(pieces));
+        let room = (BATCH_ROWS as u64).saturating_sub(rows);
+        let (mut next, mut unsearched, mut blocks) = (Vec::new(), Vec::new(), 0);
+        while blocks < self.lookahead_blocks.min(room / rows.max(1))
             && self.ranges.front().is_some_and(|next| next.rows.start < group.end)
         {
-            self.take_block(u64::MAX, &mut next);
+            self.take_block(u64::MAX, &mut unsearched);
             blocks += 1;
+            // Timestamps that were just decoded are searched while they are in the CPU cache, and are then freed.
+            if self.visibility.as_ref().is_some_and(|v| self.is_uncached(v.ticks_at..v.ticks_at + 1)) {
+                next.append(&mut self.visible(std::mem::take(&mut unsearched))?);
+            }
         }
-        let mut next = self.visible(next)?;
+        next.append(&mut self.visible(unsearched)?);
         if count(&next) > blocks * SPARSE_ROWS_MAX {
             self.put_back_excess(&mut next, 0);
             self.lookahead_blocks = 1;
         } else {
+            self.put_back_excess(&mut next, room);
             pieces.append(&mut next);
             self.lookahead_blocks = (self.lookahead_blocks * 4).min(SPARSE_BLOCKS_MAX - 1);
         }
@@ -269,6 +295,14 @@ fn narrow(rows: u64) -> usize {
 
 fn count(pieces: &[RowRange]) -> u64 {
     pieces.iter().map(RowRange::len).sum()
+}
+
+/// The rows that `mask` selects from `start` on, if there are some and decoding only them is cheaper.
+fn few_ranges(mask: &BooleanBuffer, start: u64) -> Option<Vec<Range<u64>>> {
+    let ranges_max = mask.len().checked_sub(2 * mask.count_set_bits())? / RANGE_COST_ROWS;
+    let ranges = mask.set_slices().take(ranges_max + 1);
+    let ranges: Vec<_> = ranges.map(|(first, end)| start + first as u64..start + end as u64).collect();
+    (1..=ranges_max).contains(&ranges.len()).then_some(ranges)
 }
 
 /// The rows of `pieces` among the `rows` from `start` on; `None` if they have no gap.

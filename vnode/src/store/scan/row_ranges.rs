@@ -56,7 +56,9 @@ pub(super) fn table_time(file: &OpenFile, table: TableUid) -> Option<TimeRange> 
 /// Returns the rows of the selected tables that overlap the time range, and whether all of them are within it.
 fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
     let deletions: &OwnerDeletions = &range.deletions;
-    let (mut selected, mut whole) = (Vec::new(), true);
+    let listed = range.selection.listed_from(file.tables.first_table());
+    let tables = listed.map_or(usize::MAX, <[TableUid]>::len).min(file.tables.len());
+    let (mut selected, mut whole) = (Vec::with_capacity(tables), true);
     let mut take = |at: usize| {
         let Some(entry) = file.tables.get(at) else { return };
         let within = range.time.intersect(entry.time);
@@ -66,7 +68,7 @@ fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
         whole &= within == entry.time;
         selected.push(RowRange { table: entry.table, rows: entry.rows });
     };
-    match range.selection.listed_from(file.tables.first_table()) {
+    match listed {
         None => (0..file.tables.len()).for_each(take),
         Some(listed) => {
             let mut at = 0;

@@ -83,7 +83,8 @@ pub(super) fn select_rows(
     Ok(Some(MergedBatch { columns, runs, rows: count }))
 }
 
-fn selected_runs(runs: &[Run], mask: &BooleanBuffer) -> Vec<Run> {
+/// The runs of the rows that `mask` selects.
+pub(super) fn selected_runs(runs: &[Run], mask: &BooleanBuffer) -> Vec<Run> {
     let (mut start, mut end) = (0, 0);
     let selected = runs.iter().filter_map(|run| {
         let count = mask.inner().count_set_bits_offset(mask.offset() + start, run.end - start);

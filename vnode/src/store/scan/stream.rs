@@ -1,7 +1,7 @@
 //! Adapts a scan to a DataFusion stream.
 //!
 //! Most steps of a scan cost less than a thread handoff, so they run on the thread that polls the stream. The others
-//! are the verification of a file and large merges. They run in blocking tasks that prefetch a few batches each. No
+//! are the opening of a file and large merges. They run in blocking tasks that prefetch a few batches each. No
 //! thread is held while the consumer is busy, and a dropped stream leaves at most one task to finish. The next
 //! prefetch overlaps with the consumer unless query memory is short.
 //!

@@ -58,7 +58,7 @@ fn compare(fixture: &Fixture, model: &Model, rng: &mut ChaCha8Rng) {
     plan.order = if rng.random_bool(0.8) { ScanOrder::Any } else { ScanOrder::TableTime };
     if rng.random() {
         let first = rng.random_range(0..DURATION);
-        plan.time = TimeRange { first, last_inclusive: first + [0, 5, 300, 900].choose(rng).unwrap() };
+        plan.time = TimeRange { first, last_inclusive: first + [0, 5, 90, 300, 900].choose(rng).unwrap() };
     }
     let share = *[1.0, 1.0, 0.9, 0.2].choose(rng).unwrap();
     let tables: Vec<TableUid> = (1..=TABLES).map(TableUid).filter(|_| rng.random_bool(share)).collect();
@@ -105,6 +105,21 @@ fn scans_of_many_blocks_equal_the_model() {
             }
             compare(&fixture, &model, rng);
         }
+    }
+}
+
+#[test]
+fn scans_without_a_cache_equal_the_model() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(2);
+    let (mut fixture, mut model) = one_file();
+    let options = StoreOptions { memory: Arc::new(VnodeMemory::new(0)), ..fixture.store.options.clone() };
+    fixture.store = Store::new(options, Arc::new(StdDisk), fixture.store.manifest()).unwrap();
+    for round in 0..40 {
+        if round == 20 {
+            fixture.delete(&[9], 100, 950);
+            model.delete(Some(&[TableUid(9)]), TimeRange { first: 100, last_inclusive: 950 });
+        }
+        compare(&fixture, &model, rng);
     }
 }
 

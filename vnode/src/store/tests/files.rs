@@ -227,14 +227,14 @@ fn damage_that_comes_later_is_named_too() {
     let mut content = fs::read(&path).unwrap();
     content[200] ^= 1;
     fs::write(&path, &content).unwrap();
-    let error = read(&fixture, "f").unwrap_err();
-    assert!(error.code() == Code::Damaged && error.message().contains("checksum mismatch"), "{error}");
     let scope = CompactionScope::All(TimeRange::ALL);
     let job = fixture.store.compaction(Version(fixture.version), scope, None).unwrap();
     let error = job.run(&fixture.catalogue, &CompactionProgress::default(), |_| {}).unwrap_err();
     assert!(error.code() == Code::Damaged && error.message().contains("checksum mismatch"), "{error}");
     let again = fixture.store.compaction(Version(fixture.version), scope, None);
     assert!(again.is_none(), "it would fail each time, and keep other buckets from their turn");
+    let error = read(&fixture, "f").unwrap_err();
+    assert!(error.code() == Code::Damaged && error.message().contains("checksum mismatch"), "{error}");
 }
 
 /// The folder goes while somebody still reads: nothing is damaged then.

@@ -1,11 +1,12 @@
 //! Rows read out of kept pages are those that decoding them anew gives.
 
 use arrow_select::concat::concat;
+use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::store::file::{Caching, Decoded, ReadOptions, RowRange, RowReader};
+use crate::store::file::{Caching, ColumnReader, Decoded, ReadOptions, RowRange, RowReader};
 
 /// So many that their rows need more than one row group.
 const TABLES: u64 = 1_100;
@@ -90,6 +91,8 @@ fn a_file_that_goes_takes_its_pages_along() {
     let column = fixture.catalogue.id("i");
     let all = fixture.all(&[column]);
     let memory = Arc::clone(&fixture.store.options.memory);
+    assert_eq!(memory.page_cache_bytes(), 0, "many rows are cached only at their second read");
+    assert_eq!(fixture.all(&[column]), all);
     let held = memory.page_cache_bytes();
     assert!(held > 0);
     assert_eq!(fixture.all(&[column]), all);
@@ -98,4 +101,28 @@ fn a_file_that_goes_takes_its_pages_along() {
     fixture.store.drop_owner(OWNER, version);
     fixture.flush();
     assert_eq!(memory.page_cache_bytes(), 0);
+}
+
+#[test]
+fn a_large_file_is_verified_only_where_it_is_read() {
+    let mut fixture = fixture();
+    let (path, meta) =
+        (fixture.store.files[0].open().unwrap().path.clone(), fixture.store.files[0].meta.clone());
+    let mut content = std::fs::read(&path).unwrap();
+    let plain = ParquetRecordBatchReaderBuilder::try_new(std::fs::File::open(&path).unwrap()).unwrap();
+    let (start, length) = plain.metadata().row_group(0).column(2).byte_range();
+    assert_eq!(crc32fast::hash(&content), meta.checksum);
+    content[usize::try_from(start + length / 2).unwrap()] ^= 1;
+    std::fs::write(&path, content).unwrap();
+    fixture.reopen();
+    let file = fixture.store.files[0].open().unwrap();
+    let read = |leaf| ColumnReader::new(&file, leaf, Caching::Bypass).unwrap().read(0..meta.rows);
+    assert!(read(3).is_ok() && fixture.store.damage().is_none());
+    let error = read(2).unwrap_err();
+    assert!(
+        error.message().contains("checksum mismatch") && error.message().contains("from 0 to 999"),
+        "{error}"
+    );
+    assert_eq!(fixture.store.damage().map(|error| error.code()), Some(model::Code::Damaged));
+    assert_eq!(fixture.store.snapshot().verify().len(), 1);
 }

@@ -26,8 +26,18 @@ impl<T: Physical> Transform for Sum<T> {
 
 /// Appends exactly `count` values, and returns the bytes that follow them.
 pub(super) fn decode<'a, T: Physical>(
+    bytes: &'a [u8],
+    count: usize,
+    values: &mut Vec<T>,
+) -> Option<&'a [u8]> {
+    decode_first(bytes, count, count, values)
+}
+
+/// Appends the first `wanted` of exactly `count` values, and returns the bytes after their last miniblock.
+pub(super) fn decode_first<'a, T: Physical>(
     mut bytes: &'a [u8],
     count: usize,
+    wanted: usize,
     values: &mut Vec<T>,
 ) -> Option<&'a [u8]> {
     let (block_values, miniblocks) = (varint::size(&mut bytes)?, varint::size(&mut bytes)?);
@@ -37,7 +47,7 @@ pub(super) fn decode<'a, T: Physical>(
     }
     let mut sum = Sum { last: varint::signed(&mut bytes)?, delta_min: 0, value: PhantomData };
     let start = values.len();
-    values.resize(start + count, T::default());
+    values.resize(start + wanted, T::default());
     let Some((first, rest)) = values.get_mut(start..)?.split_first_mut() else { return Some(bytes) };
     *first = T::wrap(sum.last);
     for block in rest.chunks_mut(miniblock_values * miniblocks) {

@@ -1,5 +1,7 @@
 //! The hybrid of run-length encoding and bit packing, which stores dictionary keys, definition levels and booleans.
 
+use std::ops::Range;
+
 use arrow_buffer::{BooleanBuffer, Buffer};
 
 use super::bit_pack::{Transform, mask, unpack, word_at};
@@ -19,7 +21,7 @@ impl Transform for Key {
 }
 
 /// Appends `count` dictionary keys. The caller must check them against the dictionary.
-pub(crate) fn keys(mut bytes: &[u8], count: usize, keys: &mut Vec<i32>) -> Option<()> {
+pub(super) fn keys(mut bytes: &[u8], count: usize, keys: &mut Vec<i32>) -> Option<()> {
     let width = Some(usize::from(*bytes.split_off_first()?)).filter(|width| *width <= 32)?;
     let start = keys.len();
     keys.resize(start + count, 0);
@@ -35,6 +37,33 @@ pub(crate) fn keys(mut bytes: &[u8], count: usize, keys: &mut Vec<i32>) -> Optio
             let key = bytes.split_off(..width.div_ceil(8))?;
             let key = key.iter().rev().fold(0, |key, byte| (key << 8) | i32::from(*byte));
             rest.split_off_mut(..(header >> 1).min(rest.len()))?.fill(key);
+        }
+    }
+    Some(())
+}
+
+/// As [`keys`], for the positions in the ascending `ranges`.
+pub(super) fn selected_keys(mut bytes: &[u8], ranges: &[Range<usize>], keys: &mut Vec<i32>) -> Option<()> {
+    let width = Some(usize::from(*bytes.split_off_first()?)).filter(|width| *width <= 32)?;
+    // The positions and bytes of the current run, and the bits from one of its keys to the next.
+    let (mut run, mut stored, mut step) = (0..0_usize, bytes, 0);
+    for mut wanted in ranges.iter().cloned() {
+        while !wanted.is_empty() {
+            while run.end <= wanted.start {
+                let header = varint::size(&mut bytes)?;
+                let (count, length, bits) = match (header & 1, header >> 1) {
+                    (1, groups) => (groups.checked_mul(8)?, groups.checked_mul(width)?, width),
+                    (_, count) => (count, width.div_ceil(8), 0),
+                };
+                (run, stored, step) = (run.end..run.end.checked_add(count)?, bytes, bits);
+                bytes = bytes.get(length..).unwrap_or_default();
+            }
+            let within = wanted.start - run.start..wanted.end.min(run.end) - run.start;
+            if stored.len() < ((within.end - 1) * step + width).div_ceil(8) {
+                return None;
+            }
+            keys.extend(within.map(|at| Key.apply(word_at(stored, at * step) & ((1 << width) - 1))));
+            wanted.start = run.end;
         }
     }
     Some(())

@@ -7,7 +7,7 @@ mod bit_pack;
 pub(super) mod booleans;
 mod delta;
 pub(super) mod header;
-pub(super) mod hybrid;
+mod hybrid;
 pub(super) mod nulls;
 pub(super) mod numbers;
 pub(super) mod page;

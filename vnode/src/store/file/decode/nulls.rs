@@ -2,6 +2,11 @@
 
 use arrow_buffer::{BooleanBufferBuilder, NullBuffer};
 
+use super::bit_pack::{mask, word_at};
+
+/// With at least this many rows for each NULL, the values between two NULLs are moved at once.
+const ROWS_PER_NULL_MIN: usize = 24;
+
 /// For each byte of a validity bitmap and each of its bits, the number of set bits below that one. The last entry
 /// counts all of them.
 static RANKS: [[u8; 9]; 256] = {
@@ -46,10 +51,13 @@ impl Validity {
     }
 }
 
-/// Moves the values, one for each set bit of `validity`, to the positions of those bits. A NULL slot gets the next
+/// Moves the values, one for each set bit of `validity`, to the positions of those bits. A NULL slot gets another
 /// value or zero. `values` should have room for whole groups of eight rows.
 pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanBufferBuilder) {
     let (bytes, mut next) = (validity.as_slice(), values.len());
+    if validity.len().checked_sub(next).is_some_and(|nulls| nulls <= validity.len() / ROWS_PER_NULL_MIN) {
+        return spread_runs(values, bytes, validity.len());
+    }
     values.resize(bytes.len() * 8, T::default());
     // Going backwards overwrites only values that have already moved. The loop has no branch that depends on the
     // data, because scattered NULLs would make it unpredictable.
@@ -66,4 +74,21 @@ pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanB
         }
     }
     values.truncate(validity.len());
+}
+
+/// As [`spread`], for `rows` rows of which few are NULL.
+fn spread_runs<T: Copy + Default>(values: &mut Vec<T>, validity: &[u8], rows: usize) {
+    // The values before `left` have yet to move to the rows before `end`.
+    let (mut left, mut end) = (values.len(), rows);
+    values.resize(rows, T::default());
+    for start in (0..rows).step_by(64).rev() {
+        let mut nulls = !word_at(validity, start) & mask((rows - start).min(64));
+        while let Some(bit) = nulls.checked_ilog2() {
+            nulls ^= 1 << bit;
+            let null = start + bit as usize;
+            let Some(first) = left.checked_sub(end - null - 1) else { return };
+            values.copy_within(first..left, null + 1);
+            (left, end) = (first, null);
+        }
+    }
 }

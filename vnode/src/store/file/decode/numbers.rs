@@ -4,6 +4,7 @@ use std::array;
 
 use super::delta;
 use super::header::Encoding;
+use super::page::Selection;
 
 /// BYTE_STREAM_SPLIT joins this many values at a time, doubling their width in each stage. Unlike a single pass, each
 /// stage uses whole vector registers.
@@ -72,6 +73,40 @@ pub(crate) fn decode<T: Physical>(
         Encoding::Plain => T::plain(bytes, count, values),
         Encoding::ByteStreamSplit => T::split(bytes, count, values),
         Encoding::Delta => delta::decode(bytes, count, values).map(drop),
+        _ => None,
+    }
+}
+
+/// As [`decode`], for some of the values.
+pub(crate) fn decode_selected<T: Physical>(
+    encoding: Encoding,
+    bytes: &[u8],
+    Selection { stored, ranges }: &Selection,
+    values: &mut Vec<T>,
+) -> Option<()> {
+    let width = size_of::<T>();
+    match encoding {
+        Encoding::Plain => ranges
+            .iter()
+            .try_for_each(|range| T::plain(bytes.get(range.start * width..)?, range.len(), values)),
+        Encoding::ByteStreamSplit if bytes.len() == stored * width => {
+            let count: usize = ranges.iter().map(|range| range.len()).sum();
+            let mut selected = Vec::with_capacity(count * width);
+            for stream in bytes.chunks_exact((*stored).max(1)) {
+                for range in ranges {
+                    selected.extend_from_slice(stream.get(range.clone())?);
+                }
+            }
+            T::split(&selected, count, values)
+        }
+        Encoding::Delta => {
+            let mut first = Vec::new();
+            delta::decode_first(bytes, *stored, ranges.last()?.end, &mut first)?;
+            for range in ranges {
+                values.extend_from_slice(first.get(range.clone())?);
+            }
+            Some(())
+        }
         _ => None,
     }
 }

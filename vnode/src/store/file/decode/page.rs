@@ -1,8 +1,9 @@
 //! Decompresses a page, and separates its definition levels from its values.
 
 use std::cell::RefCell;
+use std::ops::Range;
 
-use arrow_buffer::NullBuffer;
+use arrow_buffer::{BooleanBufferBuilder, NullBuffer};
 use bytes::Bytes;
 use zstd::zstd_safe::DCtx;
 
@@ -32,6 +33,17 @@ pub(crate) struct Page {
     pub(crate) nulls: Option<NullBuffer>,
     /// The encoded values of the rows that are not NULL.
     pub(crate) values: Bytes,
+    /// Set if `rows` and `nulls` describe only some rows of the page.
+    pub(crate) selection: Option<Selection>,
+}
+
+/// Some of the values that a page stores.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    /// The number of stored values.
+    pub(super) stored: usize,
+    /// The positions of the selected ones, ascending.
+    pub(super) ranges: Vec<Range<usize>>,
 }
 
 impl Page {
@@ -64,7 +76,36 @@ impl Page {
             false => None,
         };
         let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
-        Some(Self { encoding: header.encoding, rows: header.rows, nulls, values: body.slice_ref(values) })
+        let values = body.slice_ref(values);
+        Some(Self { encoding: header.encoding, rows: header.rows, nulls, values, selection: None })
+    }
+
+    /// Narrows the page to sorted, disjoint `ranges` of its rows.
+    pub(crate) fn select(mut self, mut ranges: Vec<Range<usize>>) -> Self {
+        let stored = self.count();
+        self.rows = ranges.iter().map(Range::len).sum();
+        if let Some(nulls) = self.nulls.take() {
+            let (bits, offset) = (nulls.buffer(), nulls.offset());
+            let count = |rows: Range<usize>| bits.count_set_bits_offset(offset + rows.start, rows.len());
+            let (mut validity, mut row, mut value) = (BooleanBufferBuilder::new(self.rows), 0, 0);
+            for range in &mut ranges {
+                validity.append_packed_range(offset + range.start..offset + range.end, bits.as_slice());
+                let first = value + count(row..range.start);
+                (row, value) = (range.end, first + count(range.clone()));
+                *range = first..value;
+            }
+            self.nulls = Some(NullBuffer::new(validity.build())).filter(|nulls| nulls.null_count() > 0);
+        }
+        self.selection = Some(Selection { stored, ranges });
+        self
+    }
+
+    /// Appends the dictionary keys of the rows that are not NULL.
+    pub(crate) fn keys(&self, keys: &mut Vec<i32>) -> Option<()> {
+        match &self.selection {
+            Some(selection) => hybrid::selected_keys(&self.values, &selection.ranges, keys),
+            None => hybrid::keys(&self.values, self.count(), keys),
+        }
     }
 
     /// The number of rows that are not NULL.

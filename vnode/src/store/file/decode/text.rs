@@ -17,6 +17,10 @@ use super::{delta, hybrid};
 
 /// PLAIN puts a 32-bit length before each value.
 const LENGTH_BYTES: usize = 4;
+/// A page of prefixed values up to this size is expanded at once, with copies of a fixed size that need no call.
+const SHORT_BYTES: usize = 48;
+/// The bytes from `SHORT_BYTES - n` on are a mask of the first `n` bytes of a value.
+static PREFIX_MASKS: [[u8; SHORT_BYTES]; 2] = [[0xff; SHORT_BYTES], [0; SHORT_BYTES]];
 
 /// An indexed page.
 #[derive(Debug)]
@@ -62,7 +66,11 @@ impl TextPage {
             Encoding::DeltaPrefixes => {
                 let mut prefixes = Vec::new();
                 bytes = delta::decode(delta::decode(bytes, count, &mut prefixes)?, count, &mut offsets)?;
-                check_prefixes(&prefixes, offsets.get(1..)?, bytes_max)?;
+                let (total, longest) = check_prefixes(&prefixes, offsets.get(1..)?, bytes_max)?;
+                if longest <= SHORT_BYTES {
+                    let bytes = expand_short(&prefixes, offsets.get_mut(1..)?, bytes, total)?.into();
+                    return Some(Self { bytes, nulls: page.nulls, offsets, layout: Layout::Contiguous });
+                }
                 accumulate(&mut offsets, bytes.len())?;
                 Layout::Prefixed { prefixes, next: 0, last: Vec::new() }
             }
@@ -150,12 +158,37 @@ fn accumulate(lengths: &mut [i32], bytes: usize) -> Option<()> {
     (size(end) <= bytes).then_some(())
 }
 
-/// Checks that each prefix lies within the previous value, and that the values fit in `bytes_max`.
-fn check_prefixes(prefixes: &[i32], suffixes: &[i32], bytes_max: usize) -> Option<()> {
-    let (mut length, mut total) = (0, 0_usize);
+/// Checks that each prefix lies within the previous value, and that the values fit in `bytes_max`. Returns their
+/// total length and the greatest one.
+fn check_prefixes(prefixes: &[i32], suffixes: &[i32], bytes_max: usize) -> Option<(usize, usize)> {
+    let (mut length, mut longest, mut total) = (0, 0, 0_usize);
     for (prefix, suffix) in prefixes.iter().zip(suffixes) {
         length = prefix.checked_add(*suffix).filter(|_| (0..=length).contains(prefix) && *suffix >= 0)?;
+        longest = length.max(longest);
         total = total.saturating_add(size(length));
     }
-    (total <= bytes_max).then_some(())
+    (total <= bytes_max).then_some((total, size(longest)))
+}
+
+/// Joins checked prefixes and suffixes to values of `total` bytes, and turns the `lengths` of the suffixes into the
+/// end offsets of the values.
+fn expand_short(prefixes: &[i32], lengths: &mut [i32], suffixes: &[u8], total: usize) -> Option<Vec<u8>> {
+    let padded = [&[0; SHORT_BYTES], suffixes, &[0; SHORT_BYTES]].concat();
+    let (mut data, mut read, mut end) = (vec![0; total + SHORT_BYTES], 0, 0);
+    // The value stays in registers. Reading it back from `data` would wait for the writes.
+    let mut value = [0_u8; SHORT_BYTES];
+    for (prefix, length) in prefixes.iter().zip(lengths) {
+        let unshared = SHORT_BYTES.checked_sub(size(*prefix))?;
+        let mask: &[u8; SHORT_BYTES] = PREFIX_MASKS.as_flattened().get(unshared..)?.first_chunk()?;
+        let suffix: &[u8; SHORT_BYTES] = padded.get(read + unshared..)?.first_chunk()?;
+        for ((byte, mask), suffix) in value.iter_mut().zip(mask).zip(suffix) {
+            *byte = (*byte & mask) | (suffix & !mask);
+        }
+        *data.get_mut(end..)?.first_chunk_mut()? = value;
+        read += size(*length);
+        end += size(*prefix) + size(*length);
+        *length = i32::try_from(end).ok()?;
+    }
+    data.truncate(total);
+    (read <= suffixes.len()).then_some(data)
 }

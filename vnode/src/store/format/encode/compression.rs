@@ -16,6 +16,8 @@ const FRAME_BYTES: usize = 16;
 const SAVING_MIN: usize = 12;
 /// The largest block of a zstd frame.
 const BLOCK_BYTES_MAX: usize = 128 << 10;
+/// The magic number, then flags for a single segment whose size has four bytes.
+const FRAME_START: [u8; 5] = [0x28, 0xB5, 0x2F, 0xFD, 0xA0];
 
 /// zstd levels by kind of job. See `docs/decisions/0011-data-file-compression.md` for measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,8 +87,7 @@ fn put_raw_frame(raw: &[u8], out: &mut Vec<u8>) {
     if raw.is_empty() {
         return;
     }
-    // The magic number, then flags for a single segment whose size has four bytes.
-    out.extend_from_slice(&[0x28, 0xB5, 0x2F, 0xFD, 0xA0]);
+    out.extend_from_slice(&FRAME_START);
     put_length(raw.len(), out);
     let mut left = raw.len();
     for block in raw.chunks(BLOCK_BYTES_MAX) {
@@ -94,6 +95,19 @@ fn put_raw_frame(raw: &[u8], out: &mut Vec<u8>) {
         out.extend((block.len() << 3 | usize::from(left == 0)).to_le_bytes().into_iter().take(3));
         out.extend_from_slice(block);
     }
+}
+
+/// A frame of one run-length block, if `raw` repeats one byte, as the high bytes of small numbers do. zstd would write
+/// an overlapping match, which decodes many times slower.
+fn constant_frame(raw: &[u8]) -> Option<Vec<u8>> {
+    let ((byte, rest), (_, before)) = (raw.split_first()?, raw.split_last()?);
+    (raw.len() <= BLOCK_BYTES_MAX && rest == before).then(|| {
+        let mut frame = FRAME_START.to_vec();
+        put_length(raw.len(), &mut frame);
+        // The flags say that the block is a run, and the last.
+        frame.extend((raw.len() << 3 | 0b11).to_le_bytes().into_iter().take(3).chain([*byte]));
+        frame
+    })
 }
 
 /// The zstd contexts of one file.
@@ -131,7 +145,7 @@ fn compress(context: &mut zstd::bulk::Compressor<'static>, raw: Vec<u8>, cuts: &
     for end in cuts.iter().copied().chain([raw.len()]) {
         let part = raw.get(start..end).unwrap_or_default();
         if part.len() > 3 * FRAME_BYTES {
-            let frame = context.compress(part).map_err(failed)?;
+            let frame = constant_frame(part).map_or_else(|| context.compress(part), Ok).map_err(failed)?;
             // Long matches decode much faster than Huffman codes, and are what makes a frame very small.
             let time = (part.len() / SAVING_MIN).min(frame.len() / 2) + FRAME_BYTES;
             if frame.len() + time < part.len() {
@@ -152,4 +166,23 @@ fn compress(context: &mut zstd::bulk::Compressor<'static>, raw: Vec<u8>, cuts: &
 
 fn failed(error: std::io::Error) -> ParquetError {
     ParquetError::General(format!("cannot compress a page: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn constant_parts_are_valid_frames() {
+        for length in [49, 4_096, BLOCK_BYTES_MAX, BLOCK_BYTES_MAX + 1] {
+            let raw = [vec![1, 2, 3], vec![0xff; length], vec![0; length], vec![7]].concat();
+            let body = Compressor::new(1).unwrap().streams(raw.clone(), &[3, 3 + length]).unwrap();
+            let has_run = body
+                .bytes
+                .windows(13)
+                .any(|bytes| Some(bytes) == constant_frame(&raw[3..3 + length]).as_deref());
+            assert_eq!(has_run, length <= BLOCK_BYTES_MAX);
+            assert!(zstd::bulk::decompress(&body.bytes, raw.len()).unwrap() == raw, "{length}");
+        }
+    }
 }

@@ -340,6 +340,8 @@ fn share_decoded(fixture: &Fixture, plan: &ScanPlan, at: usize) -> f64 {
             let file = file.open().unwrap();
             file.cache.evict_file(file.number);
         }
+        // Many rows are cached only at their second read.
+        batches(&fixture.store.snapshot(), plan.clone());
         batches(&fixture.store.snapshot(), plan);
         fixture.store.options.memory.page_cache_bytes() as f64
     };

@@ -1,0 +1,41 @@
+//! Remembers that a data file is corrupt.
+
+use std::path::PathBuf;
+use std::sync::OnceLock;
+
+use model::{Code, Error, Result};
+use query::source::TimeRange;
+
+/// The first corruption that was detected in a file, when it was opened or by any later read.
+#[derive(Debug)]
+pub(super) struct Damage {
+    path: PathBuf,
+    time: TimeRange,
+    error: OnceLock<Error>,
+}
+
+impl Damage {
+    pub(super) fn new(path: PathBuf, time: TimeRange) -> Self {
+        Self { path, time, error: OnceLock::new() }
+    }
+
+    pub(super) fn get(&self) -> Option<&Error> {
+        self.error.get()
+    }
+
+    /// Records a `Damaged` error, and adds the file's time range to it.
+    pub(super) fn record<T>(&self, outcome: Result<T>) -> Result<T> {
+        outcome.map_err(|error| {
+            if error.code() != Code::Damaged {
+                return error;
+            }
+            let TimeRange { first, last_inclusive: last } = self.time;
+            let error = self.error.get_or_init(|| {
+                tracing::error!(path = %self.path.display(), first, last, %error, "data file is damaged, its time range cannot be read");
+                Error::text(Code::Damaged, format!("{}; rows with timestamps from {first} to {last} cannot be read", error.message()))
+                    .hint("a replicated vgroup repairs itself; otherwise restore the file from a backup and restart; other time ranges work")
+            });
+            error.clone()
+        })
+    }
+}
