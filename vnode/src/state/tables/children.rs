@@ -5,22 +5,25 @@
 //! until one of its tables changes. So nothing is paid for tags that nobody asks for, nor by whoever creates tables, and
 //! there is no second idea of what a comparison means.
 
-use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use datafusion::error::Result as DfResult;
-use model::{ColumnId, SchemaVersion, TableUid, Value};
+use hashbrown::HashMap;
+use model::{ColumnId, SchemaVersion, TableUid, Value, Version};
 use parking_lot::Mutex;
 use query::source::TagCondition;
 
 use super::raw_tags::RawTags;
 use crate::arrays::{evaluate_predicate, value_array};
+use crate::store::KeyedTag;
 
 /// Tables of a zone. More make a change dearer, after which a zone is looked at anew; fewer make more zones to ask.
 const ZONE_TABLES: usize = if cfg!(test) { 8 } else { 4_096 };
+/// A zone keeps a tag for scans if it has at least this many tables for each value.
+const TABLES_PER_VALUE_MIN: usize = if cfg!(test) { 1 } else { 8 };
 
 /// Children of one super table.
 #[derive(Debug, Default)]
@@ -45,6 +48,17 @@ pub(crate) struct Zone {
     tables: Vec<TableUid>,
     /// Of the tags that somebody asked for.
     values: Mutex<Vec<(ColumnId, Arc<TagValues>)>>,
+    /// Of the tags that scans have read.
+    scanned: Mutex<Vec<ScannedTag>>,
+}
+
+/// The tag at `place` of a schema, for all tables of a zone.
+struct ScannedTag {
+    schema: SchemaVersion,
+    place: usize,
+    /// With the version at which the last table was created. `None` if the values are many, or a table has another
+    /// schema.
+    keyed: Option<(Arc<KeyedTag>, Version)>,
 }
 
 /// Children that conditions do not rule out.
@@ -73,6 +87,11 @@ impl Children {
 
     pub(super) fn zone(&self, at: usize) -> Option<&Arc<Zone>> {
         self.zones.get(at)
+    }
+
+    /// The zone that has `uid`, if any does.
+    pub(super) fn zone_with(&self, uid: TableUid) -> Option<&Arc<Zone>> {
+        self.zones.get(self.zones.partition_point(|zone| zone.tables.last().is_some_and(|last| *last < uid)))
     }
 
     pub(super) fn uids(&self) -> Vec<TableUid> {
@@ -139,7 +158,13 @@ impl<'a> ChildFinder<'a> {
     pub(crate) fn has(&mut self, uid: TableUid) -> bool {
         let Some(Children { zones, .. }) = self.children else { return false };
         let (at, place) = self.next;
-        if zones.get(at).and_then(|zone| zone.tables.get(place)) != Some(&uid) {
+        let tables = zones.get(at).map(|zone| zone.tables.as_slice()).unwrap_or_default();
+        // Tables that were created together have consecutive uids, so one in any order is found without a search.
+        let distance = tables.first().and_then(|first| usize::try_from(uid.0.checked_sub(first.0)?).ok());
+        if distance.and_then(|place| tables.get(place)) == Some(&uid) {
+            return true;
+        }
+        if tables.get(place) != Some(&uid) {
             let behind = zones.partition_point(|zone| zone.tables.first().is_some_and(|first| *first <= uid));
             let at = behind.saturating_sub(1);
             let place = zones.get(at).and_then(|zone| zone.tables.binary_search(&uid).ok());
@@ -153,14 +178,64 @@ impl<'a> ChildFinder<'a> {
 
 impl Zone {
     fn of(tables: Vec<TableUid>) -> Self {
-        Self { tables, values: Mutex::default() }
+        Self { tables, values: Mutex::default(), scanned: Mutex::default() }
     }
 
     /// Its tables, to be changed. Who holds the zone goes on with it as it was.
     fn change(zone: &mut Arc<Self>) -> &mut Vec<TableUid> {
         let zone = Arc::make_mut(zone);
         zone.values.get_mut().clear();
+        zone.scanned.get_mut().clear();
         &mut zone.tables
+    }
+
+    /// The positions of `uids` in the zone, up to the first that it does not have.
+    pub(crate) fn positions(&self, uids: impl Iterator<Item = TableUid>) -> Vec<usize> {
+        let mut next = 0;
+        let position = |uid: TableUid| {
+            let is_next = self.tables.get(next) == Some(&uid);
+            let at = if is_next { next } else { self.tables.binary_search(&uid).ok()? };
+            next = at + 1;
+            Some(at)
+        };
+        uids.map_while(position).collect()
+    }
+
+    /// The current values of the tag at `place` of `schema`, with the version at which the last table was created. They
+    /// are read from `tags` if they are not known yet. `None` if the tables must be read one by one.
+    pub(crate) fn keyed(
+        &self,
+        schema: SchemaVersion,
+        place: usize,
+        tags: Option<RawTags<'_>>,
+    ) -> Option<(Arc<KeyedTag>, Version)> {
+        let mut scanned = self.scanned.lock();
+        if let Some(known) = scanned.iter().find(|known| (known.schema, known.place) == (schema, place)) {
+            return known.keyed.clone();
+        }
+        let keyed = self.read_keyed(schema, place, tags?);
+        scanned.retain(|known| known.schema == schema);
+        scanned.push(ScannedTag { schema, place, keyed: keyed.clone() });
+        keyed
+    }
+
+    fn read_keyed(
+        &self,
+        schema: SchemaVersion,
+        place: usize,
+        mut tags: RawTags<'_>,
+    ) -> Option<(Arc<KeyedTag>, Version)> {
+        let (mut found, mut created_at) = (Found::default(), Version::default());
+        for uid in &self.tables {
+            created_at = created_at.max(tags.read(*uid).filter(|child| child.schema == schema)?.created_at);
+            found.add(tags.value(place).unwrap_or(RawTags::NULL));
+            if found.values.len() * TABLES_PER_VALUE_MIN > self.tables.len() {
+                return None;
+            }
+        }
+        let keys = found.tables.iter().map(|number| u16::try_from(*number).ok()).collect::<Option<_>>()?;
+        let values = found.values.iter().map(|value| Box::from(*value)).collect();
+        Some((Arc::new(KeyedTag { values, keys }), created_at))
     }
 
     /// Finds out the values of the tags that `conditions` are about, where it has not yet.
@@ -290,5 +365,26 @@ impl TagValues {
             start = *end;
         }
         Ok(passing.finish())
+    }
+}
+
+#[cfg(test)]
+mod finder_tests {
+    use rand::{Rng as _, SeedableRng as _};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn exactly_the_children_are_found_in_any_order() {
+        let mut random = ChaCha8Rng::seed_from_u64(1);
+        for share in [1.0, 0.9, 0.3] {
+            let mut children = Children::default();
+            (5..60).filter(|_| random.random_bool(share)).for_each(|uid| children.insert(TableUid(uid)));
+            let (uids, mut finder) = (children.uids(), ChildFinder::new(Some(&children)));
+            for uid in (0..70).chain((0..500).map(|_| random.random_range(0..70_u64))).map(TableUid) {
+                assert_eq!(finder.has(uid), uids.contains(&uid), "share={share} uid={uid}");
+            }
+        }
     }
 }

@@ -222,6 +222,11 @@ impl Tables {
         Some(Arc::clone(zone))
     }
 
+    /// The zone of a super table's children that has `uid`, if any does.
+    pub(crate) fn zone_with(&self, stable: TableUid, uid: TableUid) -> Option<&Arc<Zone>> {
+        self.children.get(&stable)?.zone_with(uid)
+    }
+
     /// The tables that exist, in uid order, from the first one that is not below `first`.
     pub fn live_from(&self, first: TableUid) -> impl Iterator<Item = Cow<'_, TableEntry>> {
         self.entries.packed.iter_from(first).filter_map(move |(uid, _)| self.get(uid))

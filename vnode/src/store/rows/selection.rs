@@ -43,10 +43,15 @@ impl Selection {
         }
     }
 
-    /// Looks up table names, and the tags at the indexes `tags`.
-    pub(crate) fn lookup<U: Copy + Into<Option<TableUid>>>(&self, uids: &[U], tags: &[usize]) -> FoundTables {
+    /// Looks up the tags at the indexes `tags`, and table names if they are needed.
+    pub(crate) fn lookup<U: Copy + Into<Option<TableUid>>>(
+        &self,
+        uids: &[U],
+        tags: &[usize],
+        needs_names: bool,
+    ) -> FoundTables {
         let (Self::All(directory) | Self::Listed(_, directory)) = self;
-        let mut found = FoundTables::new(tags);
+        let mut found = FoundTables::new(tags).with_names(needs_names);
         match directory {
             Some(directory) => {
                 directory.find(&uids.iter().copied().map(Into::into).collect::<Vec<_>>(), &mut found);

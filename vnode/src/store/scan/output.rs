@@ -124,6 +124,10 @@ impl Output {
         self.needs_tables
     }
 
+    fn needs_names(&self) -> bool {
+        self.origins.contains(&Origin::Tbname)
+    }
+
     /// The output schema with all columns nullable.
     pub(super) fn nullable_schema(&self) -> SchemaRef {
         let fields = self.schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
@@ -154,7 +158,7 @@ impl Output {
             // The stable sort merges two sorted halves in linear time.
             uids.sort();
             uids.dedup();
-            self.loaded = (self.tables(&selection.lookup(&uids, &self.tags)), uids);
+            self.loaded = (self.tables(&selection.lookup(&uids, &self.tags, self.needs_names())), uids);
             runs = self.positions(&rows.runs);
         }
         let (tables, uids) = &self.loaded;
@@ -195,7 +199,7 @@ impl Output {
         if numbers.iter().flatten().count() > TABLES_MAX {
             return None;
         }
-        let found = selection.lookup(numbers, &self.tags);
+        let found = selection.lookup(numbers, &self.tags, self.needs_names());
         let widths =
             found.widths().iter().zip(found.names()).map(|(tags, name)| Some(name.len().max((*tags)?)));
         let is_narrow = |width: usize| width <= BATCH_BYTES / BATCH_ROWS;

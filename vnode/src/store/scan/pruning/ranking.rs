@@ -128,7 +128,7 @@ impl Ranking {
     fn by_table(&mut self, ranges: &[RowRange], selection: &Selection, tag: Option<(usize, &DataType)>) {
         for ranges in ranges.chunks(TABLES_PER_LOOKUP) {
             let uids: Vec<TableUid> = ranges.iter().map(|range| range.table).collect();
-            let tables = selection.lookup(&uids, tag.map(|(at, _)| at).as_slice());
+            let tables = selection.lookup(&uids, tag.map(|(at, _)| at).as_slice(), tag.is_none());
             let tags: Option<ArrayRef> =
                 tag.and_then(|(at, data_type)| Some(tables.tag(at)?.values(data_type)));
             let names = tables.names().zip(tables.widths()).map(|(name, width)| width.map(|_| name));
