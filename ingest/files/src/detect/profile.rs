@@ -48,6 +48,8 @@ pub struct ColumnProfile {
     has_unquoted: bool,
     pub bytes_max: usize,
     pub first: Option<Example>,
+    /// Whether white space was trimmed from `first`. It may be the reason for its quotes.
+    is_first_trimmed: bool,
     pub numbers: NumberStats,
     pub times: TimeStats,
     iso: IsoParser,
@@ -114,6 +116,7 @@ impl ColumnProfile {
             has_unquoted: false,
             bytes_max: 0,
             first: None,
+            is_first_trimmed: false,
             numbers: NumberStats::new(is_tag),
             times: TimeStats::new(args.zone()),
             iso: IsoParser::default(),
@@ -213,6 +216,7 @@ impl ColumnProfile {
     fn is_needlessly_quoted(&self, delimiter: u8) -> bool {
         let is_plain = |c: char| c != char::from(delimiter) && (c.is_alphanumeric() || " +-./:_".contains(c));
         self.count(Kind::Quoted) == self.values
+            && !self.is_first_trimmed
             && self.first.as_ref().is_some_and(|first| first.text.chars().all(is_plain))
     }
 
@@ -225,7 +229,10 @@ impl ColumnProfile {
         self.kinds.iter_mut().zip(other.kinds).for_each(|(own, other)| *own += other);
         self.has_unquoted |= other.has_unquoted;
         self.bytes_max = self.bytes_max.max(other.bytes_max);
-        Example::keep_first(&mut self.first, other.first);
+        let line = |first: &Option<Example>| first.as_ref().map_or(u64::MAX, |first| first.line);
+        if line(&other.first) < line(&self.first) {
+            (self.first, self.is_first_trimmed) = (other.first, other.is_first_trimmed);
+        }
         self.numbers.merge(other.numbers);
         self.times.merge(other.times);
     }
@@ -242,7 +249,10 @@ impl ColumnProfile {
         }
         self.count_value(cell.kind);
         self.booleans += u64::from(boolean_word(text.as_bytes()).is_some());
-        self.first.get_or_insert_with(|| Example::new(line, text));
+        if self.first.is_none() {
+            (self.first, self.is_first_trimmed) =
+                (Some(Example::new(line, text)), text.len() < cell.text.len());
+        }
         let is_formatted =
             args.time_format.as_ref().is_some_and(|format| self.times.add_formatted(format, text, line));
         match plain {

@@ -39,6 +39,12 @@ fn true_and_false_are_booleans_in_any_spelling() {
 }
 
 #[test]
+fn quotes_around_a_line_break_do_not_make_a_bare_word_null() {
+    let rows = says(column(&["\"a\n\"", "NA"]), "", "`v` VARCHAR");
+    assert!(rows[1].ends_with(" NA"), "{rows:?}");
+}
+
+#[test]
 fn a_bare_null_word_is_null_if_text_is_quoted_under_a_bare_header() {
     let rows = says(column(&["\"a\"", "NULL", "\"NA\"", "NA"]), "", "`v` VARCHAR");
     let values: Vec<_> = rows.iter().map(|row| row.rsplit(' ').next().unwrap()).collect();
