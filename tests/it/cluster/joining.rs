@@ -157,6 +157,7 @@ async fn a_single_node_grows_into_a_cluster_under_load() {
 
     cluster.add_node();
     cluster.add_node();
+    cluster.await_healthy().await;
     let connection = cluster.connect_to(2).await;
     query(&connection, "ALTER DATABASE d REPLICA 3").await;
     for vgroup in live_vgroups(&connection, "d").await {

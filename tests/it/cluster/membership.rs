@@ -60,6 +60,7 @@ async fn drop_dnode_drains_the_node_first() {
     assert_eq!(sql_refusal(&connection, "DROP DNODE 1").await, Some(Code::NotEnoughDnodes));
 
     cluster.add_node();
+    cluster.await_healthy().await;
     query(&connection, "DROP DNODE 1").await;
     assert_eq!(column::<u32>(&connection, "SHOW DNODES").await, [2, 3, 4]);
     cluster.kill(1);
@@ -79,6 +80,8 @@ async fn drop_dnode_force_replaces_a_dead_node() {
     wait_for("the cluster is partly up", || async { number(&connection, "SHOW CLUSTER ALIVE").await == 2 })
         .await;
     cluster.add_node();
+    let ready = "SELECT COUNT(*) FROM information_schema.ins_dnodes WHERE status = 'ready'";
+    wait_for("dnode 4 is online", || async { number(&connection, ready).await == 3 }).await;
     assert_eq!(sql_refusal(&connection, "DROP DNODE 1").await, Some(Code::DnodeOffline));
     query(&connection, "DROP DNODE 1 FORCE").await;
     await_settled(&mut cluster).await;
