@@ -127,7 +127,7 @@ def test_from_the_tree_to_a_table_a_chart_and_a_file(page, power, screenshot):
 def test_a_script_asks_first_stops_at_its_error_and_enters_the_history(page, sql, screenshot):
     script = "CREATE DATABASE lab;\nUSE lab; CREATE TABLE t (ts TIMESTAMP, v INT);\nSET sql_dialect = 'standard';"
     page.goto(f"/console/query?sql={requests.utils.quote(script)}")
-    expect(button(page, "Expand information_schema")).to_be_visible()
+    expect(page.get_by_text("internal databases")).to_be_visible()
     assert ["lab"] not in sql("SHOW DATABASES")
     button(page, "Run").click()
     expect(page.get_by_label("Database", exact=True)).to_have_value("lab")
