@@ -5,7 +5,7 @@ use std::fs::File;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -18,6 +18,9 @@ use super::folder;
 use crate::error::{Error, Result};
 use crate::figures::{Cost, now};
 use crate::process::{Process, START};
+
+/// Below the folder of the unpacked packages.
+const POSTGRES_PROGRAMS: &str = "usr/lib/postgresql/15/bin";
 
 /// Which database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -122,12 +125,17 @@ pub(super) async fn listening(name: &'static str, port: u16) -> Result<()> {
 pub(super) async fn postgres(folder: &Path) -> Result<(Process, u16)> {
     let packages = "postgresql-15 postgresql-client-15 libpq5";
     let script = format!("apt-get download {packages} && for p in *.deb; do dpkg -x $p .; done && rm *.deb");
-    let server = fetched("usr/lib/postgresql/15/bin/postgres", &script)?;
-    let libraries = super::debian::folder()?.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
+    fetched(&format!("{POSTGRES_PROGRAMS}/postgres"), &script)?;
+    let libraries = format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH);
     let user = unprivileged(folder)?;
+    let root = match user {
+        // That user may not be able to enter the target directory.
+        Some(_) => copy_unpacked(&["usr/lib/postgresql", "usr/share/postgresql", &libraries], folder)?,
+        None => super::debian::folder()?,
+    };
     let command = |name: &str| {
-        let mut command = Command::new(server.with_file_name(name));
-        command.env("LD_LIBRARY_PATH", &libraries).current_dir(folder).stdout(Stdio::null());
+        let mut command = Command::new(root.join(POSTGRES_PROGRAMS).join(name));
+        command.env("LD_LIBRARY_PATH", root.join(&libraries)).current_dir(folder).stdout(Stdio::null());
         if let Some(user) = user {
             command.uid(user).gid(user);
         }
@@ -149,6 +157,16 @@ pub(super) async fn postgres(folder: &Path) -> Result<(Process, u16)> {
     let process = Process::spawn(command.stderr(log(folder)?))?;
     listening("PostgreSQL", port).await?;
     Ok((process, port))
+}
+
+/// Copies directories of the unpacked packages to the same paths below `folder`, and returns `folder`.
+fn copy_unpacked(paths: &[&str], folder: &Path) -> Result<PathBuf> {
+    let mut command = Command::new("cp");
+    command.args(["-a", "--parents"]).args(paths).arg(folder).current_dir(super::debian::folder()?);
+    match command.status().map_err(Error::io("cannot run cp"))?.success() {
+        true => Ok(folder.to_path_buf()),
+        false => Err(Error::Odd(format!("{command:?} failed"))),
+    }
 }
 
 /// PostgreSQL refuses to run as root: who then runs it, and has been given the folder.
