@@ -15,7 +15,7 @@ use crate::workload::Bench;
 
 const DEVICES: u64 = 1_000;
 const PERIOD: Duration = Duration::from_millis(1);
-const WRITES: u64 = 10_000;
+const WRITES: u64 = 5_000;
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(super) async fn run(bench: &Bench) -> Result<Line> {

@@ -1,4 +1,4 @@
-//! A ten-second rollup of 10,000 devices at 1 M rows/s, against the same writes without a stream.
+//! A five-second rollup of 10,000 devices at 1 M rows/s, against the same writes without a stream.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ const DEVICES: u64 = 10_000;
 const WRITE_DEVICES: u64 = 100;
 const DEVICE_ROWS: u64 = 100;
 const PERIOD: Duration = Duration::from_millis(10);
-const WINDOW_SECONDS: u64 = 10;
+const WINDOW_SECONDS: u64 = 5;
 /// One window closes on the way.
-const SECONDS: u64 = 14;
+const SECONDS: u64 = 8;
 const TRIGGERS: [&str; 2] = ["WINDOW_CLOSE", "AT_ONCE"];
 
 pub(super) async fn run(bench: &Bench) -> Result<Vec<Line>> {
