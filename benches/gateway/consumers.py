@@ -45,8 +45,13 @@ def drain(server: Server, rows: int) -> float:
     return seconds
 
 
-def idle(binary: Path, _rounds: int) -> Iterator[str]:
-    """Consumers in 100 groups, each with its own socket and a poll in progress."""
+def idle(binary: Path, rounds: int) -> Iterator[str]:
+    before, after = map(median, zip(*(idle_memory(binary) for _ in range(rounds)), strict=True))
+    yield f"{IDLE_CONSUMERS:,} idle WebSocket consumers | {after:.0f} MiB resident | Without them: {before:.0f} |"
+
+
+def idle_memory(binary: Path) -> tuple[float, float]:
+    """MiB without and with consumers in 100 groups, each with its own socket and a poll in progress."""
     with tidemark(binary) as server, ExitStack() as sockets:
         server.sql(f"CREATE TOPIC idle AS DATABASE {DATABASE}")
         before = server.memory_mib("VmRSS")
@@ -60,5 +65,4 @@ def idle(binary: Path, _rounds: int) -> Iterator[str]:
         time.sleep(10)
         if len(server.sql("SHOW CONSUMERS")) != IDLE_CONSUMERS:
             raise RuntimeError("consumers have left")
-        after = server.memory_mib("VmRSS")
-    yield f"{IDLE_CONSUMERS:,} idle WebSocket consumers | {after:.0f} MiB resident | Without them: {before:.0f} |"
+        return before, server.memory_mib("VmRSS")

@@ -60,8 +60,15 @@ def core_percent(server: Server, seconds: float) -> float:
     return (server.cpu_seconds() - before) / seconds * 100
 
 
-def idle(binary: Path, _rounds: int) -> Iterator[str]:
+def idle(binary: Path, rounds: int) -> Iterator[str]:
     """Each has the default settings and a group of its own, so it fetches all partitions and sends heartbeats."""
+    without, used, memory = map(median, zip(*(idle_cost(binary) for _ in range(rounds)), strict=True))
+    figures = f"{used:.1f} % of a core, {memory:.0f} MiB resident | Without them: {without:.1f} %"
+    yield f"{IDLE_CONSUMERS:,} idle Kafka consumers | {figures} |"
+
+
+def idle_cost(binary: Path) -> tuple[float, float, float]:
+    """The percentage of a core without and with the consumers, and MiB with them."""
     with tidemark(binary, has_kafka=True) as server:
         for n in range(IDLE_CONSUMERS // GROUPS_PER_TOPIC):
             server.sql(f"CREATE TOPIC idle{n} AS DATABASE {DATABASE}")
@@ -74,8 +81,7 @@ def idle(binary: Path, _rounds: int) -> Iterator[str]:
             used, memory = core_percent(server, IDLE_SECONDS), server.memory_mib("VmRSS")
             if len(server.sql("SHOW CONSUMERS")) < IDLE_CONSUMERS:
                 raise RuntimeError("consumers have left")
-    figures = f"{used:.1f} % of a core, {memory:.0f} MiB resident | Without them: {without:.1f} %"
-    yield f"{IDLE_CONSUMERS:,} idle Kafka consumers | {figures} |"
+    return without, used, memory
 
 
 def native(earlier: Path, binary: Path, rounds: int) -> Iterator[str]:

@@ -16,6 +16,7 @@ import postgres_transfer
 import schemas
 import sinks
 import sources
+import vgroups
 from servers import TARGET
 
 WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
@@ -26,6 +27,7 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "widths": schemas.widths,
     "backlog": consumers.backlog,
     "idle": consumers.idle,
+    "idle-vgroups": vgroups.idle,
     "point-query": point_query.latency,
     "postgres-prepared": postgres_queries.prepared,
     "postgres-idle": postgres_queries.idle,
@@ -50,6 +52,7 @@ COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
 # The ratios of the other workloads are of rates.
 LOWER_IS_BETTER = {"ingest-memory", "schema-changes", "sparse", "widths", "idle", "point-query", "mqtt-sessions"}
 LOWER_IS_BETTER |= {"postgres-prepared", "postgres-idle", "postgres-fetch", "kafka-latency", "kafka-idle"}
+LOWER_IS_BETTER |= {"idle-vgroups"}
 
 
 def main() -> None:

@@ -111,9 +111,9 @@ def fan_out_cost(stream: Stream, in_flight: int, is_lockstep: bool, server: Serv
 def fan_out(binary: Path, rounds: int) -> Iterator[str]:
     """The rate counts deliveries. No subscriber can fall behind by more than Tidemark's `outbound_queue`."""
     for name, messages, in_flight, is_lockstep in [
-        ("20 in flight", 1_000, 20, False),
-        ("1 in flight", 1_000, 1, False),
-        ("each message after all have the last", 200, 1, True),
+        ("20 in flight", 200, 20, False),
+        ("1 in flight", 100, 1, False),
+        ("each message after all have the last", 50, 1, True),
     ]:
         work = partial(fan_out_cost, Stream("bench/all", messages + 1), in_flight, is_lockstep)
         name = f"MQTT, 1 publisher to {SUBSCRIBERS:,} subscribers, {name}"
@@ -174,8 +174,11 @@ def session_growth(start: Start) -> tuple[float, str]:
 
 
 def sessions(binary: Path, rounds: int) -> Iterator[str]:
-    ours, own_text = sorted(session_growth(partial(broker, binary)) for _ in range(rounds))[rounds // 2]
-    theirs, their_text = session_growth(partial(mosquitto, MOSQUITTO_WINDOWS[0], True))
+    def median_growth(start: Start) -> tuple[float, str]:
+        return sorted(session_growth(start) for _ in range(rounds))[rounds // 2]
+
+    ours, own_text = median_growth(partial(broker, binary))
+    theirs, their_text = median_growth(partial(mosquitto, MOSQUITTO_WINDOWS[0], True))
     name = f"MQTT, memory of {OFFLINE_SESSIONS:,} offline sessions"
     yield f"{name} | {own_text} | Mosquitto: {their_text} | {ours / theirs:.1f} of its memory"
 

@@ -51,11 +51,17 @@ def prepared(binary: Path, rounds: int) -> Iterator[str]:
                 [latency_us(server, protocol, query, now_s) for server in (ours, theirs)] for _ in range(rounds + 1)
             ]
             own, reference = (median(times) for times in zip(*pairs[1:], strict=True))
-            yield f"One device: {name} | {own:.0f} µs | PostgreSQL: {reference:.0f} | {own / reference:.2f}"
+            ratio = median(a / b for a, b in pairs[1:])
+            yield f"One device: {name} | {own:.0f} µs | PostgreSQL: {reference:.0f} | {ratio:.2f}"
 
 
-def idle(binary: Path, _rounds: int) -> Iterator[str]:
-    """Each connection has prepared and run a query, as those of a pool have."""
+def idle(binary: Path, rounds: int) -> Iterator[str]:
+    before, after = map(median, zip(*(idle_memory(binary) for _ in range(rounds)), strict=True))
+    yield f"{CONNECTIONS:,} idle PostgreSQL connections | {after:.0f} MiB resident | Without them: {before:.0f} |"
+
+
+def idle_memory(binary: Path) -> tuple[float, float]:
+    """MiB without and with the connections. Each has prepared and run a query, as those of a pool have."""
     with tidemark(binary, has_postgres=True) as server, ExitStack() as connections:
         server.sql(f"CREATE TABLE {DATABASE}.readings (ts TIMESTAMP, v INT)")
         server.sql(f"INSERT INTO {DATABASE}.readings VALUES (NOW, 1)")
@@ -69,8 +75,7 @@ def idle(binary: Path, _rounds: int) -> Iterator[str]:
         for _ in range(CONNECTIONS):
             connect()
         time.sleep(2)
-        after = server.memory_mib("VmRSS")
-    yield f"{CONNECTIONS:,} idle PostgreSQL connections | {after:.0f} MiB resident | Without them: {before:.0f} |"
+        return before, server.memory_mib("VmRSS")
 
 
 def instant(seconds: int) -> str:

@@ -39,7 +39,8 @@ def changes(binary: Path, rounds: int) -> Iterator[str]:
             with influxdb() as server:
                 theirs.append(seconds(server, lines))
         time_ms, peer_ms = median(ours) * 1e3, median(theirs) * 1e3
-        yield f"{name} | {time_ms:.1f} ms | InfluxDB 1.6: {peer_ms:.1f} ms | {time_ms / peer_ms:.2f}"
+        ratio = median(a / b for a, b in zip(ours, theirs, strict=True))
+        yield f"{name} | {time_ms:.1f} ms | InfluxDB 1.6: {peer_ms:.1f} ms | {ratio:.2f}"
 
 
 def cpu_ms(server: Server, work: Callable[[], object]) -> float:

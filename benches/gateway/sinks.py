@@ -113,8 +113,8 @@ def measure(binary: Path, rounds: int, cases: dict[str, Case]) -> Iterator[str]:
 def redis(binary: Path, rounds: int) -> Iterator[str]:
     durable = partial(redis_server, "--appendonly", "yes", "--appendfsync", "always")
     cases = {
-        "Redis sink, stream": Case(redis_server, "stream", "REDIS", "'stream' = 'bench'", 1_000_000),
-        "Redis sink, stream, `appendfsync always`": Case(durable, "stream", "REDIS", "'stream' = 'bench'", 1_000_000),
+        "Redis sink, stream": Case(redis_server, "stream", "REDIS", "'stream' = 'bench'", 500_000),
+        "Redis sink, stream, `appendfsync always`": Case(durable, "stream", "REDIS", "'stream' = 'bench'", 200_000),
         "Redis sink, channel": Case(redis_server, "channel", "REDIS", "'channel' = 'bench'", 1_000_000),
     }
     return measure(binary, rounds, cases)
