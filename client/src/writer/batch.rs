@@ -6,6 +6,7 @@ use arrow_array::ArrayRef;
 use model::{Code, ColumnId, DataType, Error, Result, Value};
 
 use super::column::ColumnBuilder;
+use super::runs::Runs;
 use super::tables::{Table, Tables};
 use super::target::{Target, TargetColumn};
 use crate::decode::Column;
@@ -27,8 +28,7 @@ pub struct Batch {
     tables: Arc<Tables>,
     /// Where the next table is looked for first.
     next_table: u32,
-    /// Whose the rows are: table and row behind its last, in row order.
-    runs: Vec<(Table, usize)>,
+    runs: Runs,
     merges_repeats: bool,
 }
 
@@ -36,7 +36,7 @@ pub struct Batch {
 pub(super) struct Finished {
     pub(super) columns: Vec<(ColumnId, ArrayRef)>,
     pub(super) tables: Arc<Tables>,
-    pub(super) runs: Vec<(Table, usize)>,
+    pub(super) runs: Runs,
     /// Of rows of one key each column has its last value, and NULL only where none has one. Else the last row stands.
     pub(super) merges_repeats: bool,
 }
@@ -47,13 +47,23 @@ impl Batch {
         let key = columns.iter().position(|column| column.is_key);
         let builders = columns.into_iter().map(|column| ColumnBuilder::new(column.column));
         let columns = builders.collect::<Result<_>>()?;
-        Ok(Self { target, ids, key, columns, tables, next_table: 0, runs: Vec::new(), merges_repeats: false })
+        Ok(Self {
+            target,
+            ids,
+            key,
+            columns,
+            tables,
+            next_table: 0,
+            runs: Runs::default(),
+            merges_repeats: false,
+        })
     }
 
     /// Returns a handle to an existing table.
     ///
     /// # Errors
     /// [`Code::TableNotExist`] if the writer targets a normal table with a different name.
+    #[inline]
     pub fn table(&mut self, name: &str) -> Result<Table> {
         let place = self.place_of(name)?;
         match place.and_then(|place| self.tables.without_tags(place)) {
@@ -83,15 +93,25 @@ impl Batch {
         self.name(place, name, Some(tags))
     }
 
-    /// Where a table is among those that are known.
+    /// Where a table is among those that are known. They usually come in the order of the batch before.
+    #[inline]
     fn place_of(&mut self, name: &str) -> Result<Option<u32>> {
+        let guess = self.next_table;
+        if !self.tables.is_at(guess, name) {
+            return self.look_up(name);
+        }
+        self.next_table = guess.wrapping_add(1);
+        Ok(Some(guess))
+    }
+
+    fn look_up(&mut self, name: &str) -> Result<Option<u32>> {
         if !self.target.is_super() && name != self.target.table() {
             return Err(Error::with(
                 Code::TableNotExist,
                 format!("{name} (this writer writes only to {})", self.target.table()),
             ));
         }
-        let place = self.tables.find(name, self.next_table);
+        let place = self.tables.find(name);
         self.next_table = place.map_or(self.next_table, |place| place.wrapping_add(1));
         Ok(place)
     }
@@ -106,7 +126,6 @@ impl Batch {
     /// Moves the rows into a new batch for writing. This batch becomes empty and its [`Table`] handles stay valid.
     #[must_use]
     pub fn take(&mut self) -> Self {
-        let next_runs = Vec::with_capacity(self.runs.len());
         Self {
             target: Arc::clone(&self.target),
             ids: self.ids.clone(),
@@ -114,7 +133,7 @@ impl Batch {
             columns: self.columns.iter_mut().map(ColumnBuilder::take).collect(),
             tables: Arc::clone(&self.tables),
             next_table: self.next_table,
-            runs: std::mem::replace(&mut self.runs, next_runs),
+            runs: self.runs.take(),
             merges_repeats: self.merges_repeats,
         }
     }
@@ -128,7 +147,7 @@ impl Batch {
     #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
-        self.runs.last().map_or(0, |(_, end)| *end)
+        self.runs.rows()
     }
 
     /// Whether the batch has no rows.
@@ -157,12 +176,7 @@ impl Batch {
     /// Assigns the next `rows` rows to `table`.
     #[inline]
     pub fn rows_of(&mut self, table: Table, rows: usize) {
-        let end = self.len() + rows;
-        match self.runs.last_mut() {
-            Some((last, last_end)) if *last == table => *last_end = end,
-            _ if rows > 0 => self.runs.push((table, end)),
-            _ => {}
-        }
+        self.runs.push(table, rows);
     }
 
     /// Appends one row.

@@ -6,6 +6,7 @@ mod driver;
 mod growing;
 mod join;
 mod routes;
+mod runs;
 mod split;
 #[cfg(test)]
 mod split_tests;

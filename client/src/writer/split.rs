@@ -16,6 +16,7 @@ use proto::size::rows_bytes;
 use proto::write::{TableRun, WriteBlock};
 
 use super::batch::Finished;
+use super::runs::Span;
 use super::tables::{Table, Tables};
 use super::target::Target;
 
@@ -35,20 +36,21 @@ pub(super) fn split(target: &Target, batch: &Finished) -> Result<Vec<(VgroupId, 
         .map_err(|_| Error::with(Code::InvalidParameters, "too many rows in a batch"))?;
     let order = Order { ticks: ticks(times)?, keys: keys(target, columns)?, merges_repeats: *merges_repeats };
     let limit = RequestLimit::new(columns);
-    if let [(table, rows)] = runs[..]
-        && limit.fitting(0..u32::try_from(rows).unwrap_or(u32::MAX)) >= rows
+    let spans = runs.spans();
+    if let [Span { first: table, tables: 1, rows_each: end }] = *spans
+        && limit.fitting(0..end) >= end as usize
         && order.ascends_throughout()
     {
         // Rows of one device as they came from it: they go as they are.
-        let (table, end) = (tables.get(table)?, u32::try_from(rows).unwrap_or(u32::MAX));
+        let table = tables.get(table)?;
         let vgroup = target.vgroups.get(table.vgroup_index).ok_or_else(no_vgroup)?;
         let runs = vec![TableRun { table: Arc::clone(&table.name), end }];
         return Ok(vec![(*vgroup, WriteBlock { stable: target.stable, columns: columns.clone(), runs })]);
     }
     let mut writes = Vec::new();
-    let by_vgroup = match dense_places(runs) {
-        Some(places) => counting_sort(target, tables, runs, places, &order)?,
-        None => by_vgroup(target, tables, runs)?.into_iter().map(|pieces| ordered(pieces, &order)).collect(),
+    let by_vgroup = match dense_places(spans) {
+        Some(places) => counting_sort(target, tables, spans, places, &order)?,
+        None => by_vgroup(target, tables, spans)?.into_iter().map(|pieces| ordered(pieces, &order)).collect(),
     };
     for (vgroup, ordered) in target.vgroups.iter().zip(by_vgroup) {
         for part in cut(&ordered, &limit) {
@@ -109,14 +111,16 @@ fn no_vgroup() -> Error {
 }
 
 /// The batch's rows for each vgroup.
-fn by_vgroup(target: &Target, tables: &Tables, runs: &[(Table, usize)]) -> Result<Vec<Vec<Piece>>> {
+fn by_vgroup(target: &Target, tables: &Tables, spans: &[Span]) -> Result<Vec<Vec<Piece>>> {
     let mut slots = vec![Vec::new(); target.vgroups.len()];
     let mut start = 0;
-    for (table, end) in runs {
-        let end = u32::try_from(*end).unwrap_or(u32::MAX);
-        let slot = slots.get_mut(tables.get(*table)?.vgroup_index);
-        slot.ok_or_else(no_vgroup)?.push(Piece { table: *table, start, end });
-        start = end;
+    for span in spans {
+        for table in (0..span.tables).map(|places| span.first.after(places)) {
+            let end = start + span.rows_each;
+            let slot = slots.get_mut(tables.get(table)?.vgroup_index);
+            slot.ok_or_else(no_vgroup)?.push(Piece { table, start, end });
+            start = end;
+        }
     }
     Ok(slots)
 }
@@ -159,13 +163,15 @@ impl Ordered {
     }
 }
 
-/// The places from the first to the last table of `runs`, unless they are many more than the runs.
-fn dense_places(runs: &[(Table, usize)]) -> Option<RangeInclusive<u32>> {
-    let places = runs.iter().map(|(table, _)| table.place);
-    let (first, last) =
-        places.fold((u32::MAX, 0), |(first, last), place| (first.min(place), last.max(place)));
-    ((last.checked_sub(first)? as usize) < runs.len().saturating_mul(PLACES_PER_RUN_MAX))
-        .then_some(first..=last)
+/// The places from the first to the last table of `spans`, unless they are many more than the runs.
+fn dense_places(spans: &[Span]) -> Option<RangeInclusive<u32>> {
+    let (mut first, mut last, mut runs) = (u32::MAX, 0_u32, 0_usize);
+    for span in spans {
+        first = first.min(span.first.place);
+        last = last.max(span.last().place);
+        runs += span.tables as usize;
+    }
+    ((last.checked_sub(first)? as usize) < runs.saturating_mul(PLACES_PER_RUN_MAX)).then_some(first..=last)
 }
 
 /// The state of one table in a counting sort.
@@ -178,11 +184,11 @@ struct Counter {
 }
 
 /// The rows of each vgroup. Rows in time order make a run each, and this moves each only once. `places` has all tables of
-/// `runs`, which cover the rows of `order`.
+/// `spans`, which cover the rows of `order`.
 fn counting_sort(
     target: &Target,
     tables: &Tables,
-    runs: &[(Table, usize)],
+    spans: &[Span],
     places: RangeInclusive<u32>,
     order: &Order<'_>,
 ) -> Result<Vec<Ordered>> {
@@ -190,11 +196,16 @@ fn counting_sort(
     let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     let unused = Counter { next: 0, vgroup_index: 0, last_tick: i64::MIN };
     let mut counters = vec![unused; (places.end() - first) as usize + 1];
-    let mut start = 0_usize;
-    for (table, end) in runs {
-        tables.get(*table)?;
-        counters[(table.place - first) as usize].next += narrow(end - start);
-        start = *end;
+    let counters_of = |span: &Span| {
+        let start = (span.first.place - first) as usize;
+        start..start + span.tables as usize
+    };
+    for span in spans {
+        // Its other tables are of the same batch, and have lower places.
+        tables.get(span.last())?;
+        for counter in &mut counters[counters_of(span)] {
+            counter.next += span.rows_each;
+        }
     }
 
     let mut vgroups = Vec::from_iter(target.vgroups.iter().map(|_| Ordered::default()));
@@ -211,17 +222,19 @@ fn counting_sort(
     }
 
     let (mut row, mut ascends) = (0_usize, true);
-    for (table, end) in runs {
-        let counter = &mut counters[(table.place - first) as usize];
-        let rows = &mut vgroups[counter.vgroup_index as usize].rows;
-        let (mut next, mut last_tick) = (counter.next, counter.last_tick);
-        while row < *end {
-            let tick = order.ticks[row];
-            ascends &= last_tick < tick;
-            rows[next as usize] = narrow(row);
-            (row, next, last_tick) = (row + 1, next + 1, tick);
+    for span in spans {
+        for counter in &mut counters[counters_of(span)] {
+            let rows = &mut vgroups[counter.vgroup_index as usize].rows;
+            let (mut next, mut last_tick) = (counter.next, counter.last_tick);
+            let end = row + span.rows_each as usize;
+            while row < end {
+                let tick = order.ticks[row];
+                ascends &= last_tick < tick;
+                rows[next as usize] = narrow(row);
+                (row, next, last_tick) = (row + 1, next + 1, tick);
+            }
+            (counter.next, counter.last_tick) = (next, last_tick);
         }
-        (counter.next, counter.last_tick) = (next, last_tick);
     }
     Ok(if ascends { vgroups } else { vgroups.iter().map(|vgroup| vgroup.sorted(order)).collect() })
 }

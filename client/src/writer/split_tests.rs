@@ -102,6 +102,52 @@ proptest! {
     }
 }
 
+#[test]
+fn tables_in_a_repeating_order_keep_their_rows() {
+    let target = target(9);
+    // A table after many that get no rows rules out the counting sort.
+    for (rows_each, idle_tables, step_ms) in [(1, 0, 1), (3, 0, 1), (2, 0, 0), (1, 5_000, 1), (3, 5_000, -1)]
+    {
+        let mut batch = batch(&target);
+        let mut expected: BTreeMap<String, BTreeMap<i64, i32>> = BTreeMap::new();
+        let mut value = 0_i32;
+        let mut add = |batch: &mut Batch, name: String| {
+            for _ in 0..rows_each {
+                value += 1;
+                let ts = i64::from(value) * step_ms;
+                batch.column(0).unwrap().append_i64(ts).unwrap();
+                batch.column(1).unwrap().append_i64(value.into()).unwrap();
+                expected.entry(name.clone()).or_default().insert(ts, value);
+            }
+            let table = batch.table(&name).unwrap();
+            batch.rows_of(table, rows_each);
+        };
+        for turn in (0..40).filter(|turn| turn % 11 != 10) {
+            add(&mut batch, format!("d{}", turn % 7));
+        }
+        for idle in 0..idle_tables {
+            batch.table(&format!("idle{idle}")).unwrap();
+        }
+        add(&mut batch, "last".to_owned());
+        let expected: BTreeMap<_, Vec<_>> =
+            expected.into_iter().map(|(name, rows)| (name, rows.into_iter().collect())).collect();
+        assert_eq!(read(&target, batch), expected, "{rows_each} {idle_tables} {step_ms}");
+    }
+}
+
+#[test]
+fn a_table_that_was_named_after_a_take_is_unknown_to_the_taken_batch() {
+    let target = target(9);
+    let mut batch = batch(&target);
+    let d1 = batch.table("d1").unwrap();
+    let mut taken = batch.take();
+    let d2 = batch.table("d2").unwrap();
+    for table in [d1, d2] {
+        taken.push(table, &[Value::Timestamp(1), Value::Int(1)]).unwrap();
+    }
+    assert_eq!(split(&target, &taken.finish().unwrap()).err().unwrap().code(), Code::InvalidParameters);
+}
+
 proptest! {
     #[test]
     fn a_composite_key_tells_rows_of_one_instant_apart(

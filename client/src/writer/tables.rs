@@ -21,6 +21,14 @@ pub struct Table {
     batch: u32,
 }
 
+impl Table {
+    /// The handle that is so many places later, whether or not a table is there.
+    #[inline]
+    pub(super) const fn after(self, places: u32) -> Self {
+        Self { place: self.place.wrapping_add(places), batch: self.batch }
+    }
+}
+
 /// The tables that a batch knows, by place and by name.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tables {
@@ -52,17 +60,24 @@ impl Tables {
     }
 
     /// The table at a place.
+    #[inline]
     pub(super) fn at(&self, place: u32) -> Option<&NamedTable> {
         self.named.get(place as usize)
     }
 
-    /// Where the table called `name` is. That is `guess` as a rule: tables come in the order of the batch before.
-    pub(super) fn find(&self, name: &str, guess: u32) -> Option<u32> {
-        let is_there = self.at(guess).is_some_and(|table| table.name.name == name);
-        if is_there { Some(guess) } else { self.places.get(name).copied() }
+    /// Whether the table at a place is called `name`.
+    #[inline]
+    pub(super) fn is_at(&self, place: u32, name: &str) -> bool {
+        self.at(place).is_some_and(|table| table.name.name == name)
+    }
+
+    /// Where the table called `name` is.
+    pub(super) fn find(&self, name: &str) -> Option<u32> {
+        self.places.get(name).copied()
     }
 
     /// The table at a place, where this batch may call it so without tags: none were said, or this batch said them.
+    #[inline]
     pub(super) fn without_tags(&self, place: u32) -> Option<Table> {
         let known = self.at(place)?;
         let is_it = known.name.create_tags.is_none() || known.batch == self.batch;
@@ -140,13 +155,11 @@ mod tests {
     /// Calls tables so in a new batch, and gives them back; the names as they go up.
     fn call(known: &KnownTables, names: &[&str]) -> Vec<Arc<TableName>> {
         let mut tables = known.lend();
-        let mut next = 0;
         let call = |name: &&str| {
-            let place = tables.find(name, next);
+            let place = tables.find(name);
             let said = place.and_then(|place| tables.without_tags(place));
             let table =
                 said.unwrap_or_else(|| Arc::make_mut(&mut tables).put(place, name, None, &[0, 1]).unwrap());
-            next = table.place + 1;
             Arc::clone(&tables.get(table).unwrap().name)
         };
         let called = names.iter().map(call).collect();
@@ -175,7 +188,7 @@ mod tests {
         known.give_back(tables);
         let mut tables = known.lend();
         assert!(tables.get(made).is_err(), "another batch's");
-        let place = tables.find("a", 9).unwrap();
+        let place = tables.find("a").unwrap();
         assert_eq!(tables.without_tags(place), None, "who writes to a table that is gone is to be told");
         assert_eq!(tables.with_tags(place, &[Value::Int(8)]), None);
         let again = tables.with_tags(place, &tags).unwrap();
