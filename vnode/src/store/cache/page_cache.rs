@@ -4,7 +4,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use arrow_array::{Array as _, ArrayRef};
 use metrics::Gauge;
@@ -43,6 +43,8 @@ pub(crate) struct PageCache {
     bytes: Arc<AtomicUsize>,
     gauge: Gauge,
     next_file: AtomicU64,
+    /// A large read has repeated, so others probably will.
+    expects_repeats: AtomicBool,
 }
 
 /// Uniquely identifies an open file or a memtable in the cache.
@@ -54,10 +56,11 @@ pub(crate) struct FileNumber(u64);
 pub(crate) enum Part {
     Block { leaf: usize, first_row: u64 },
     Dictionary { leaf: usize, group: usize },
+    Tails { leaf: usize, group: usize, rows: u64 },
     Sums,
     ChunkLayout { seqs: (u64, u64) },
     ChunkColumn { seqs: (u64, u64), column: ColumnId, page: usize },
-    ChunkRead { seqs: (u64, u64), column: ColumnId },
+    ChunkRead { seqs: (u64, u64), column: ColumnId, page: usize },
     ChunkSums { seqs: (u64, u64), column: ColumnId, page: usize },
 }
 
@@ -115,6 +118,7 @@ impl PageCache {
             bytes: Arc::default(),
             gauge: metrics::gauge!(MEMORY_BYTES, "holder" => "page_cache"),
             next_file: AtomicU64::new(0),
+            expects_repeats: AtomicBool::new(false),
         }
     }
 
@@ -128,6 +132,18 @@ impl PageCache {
         (self.bytes_max / FILL_DIVISOR) as u64
     }
 
+    /// Records that a large read has repeated.
+    pub(crate) fn expect_repeats(&self) {
+        self.expects_repeats.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether `bytes` that are read for the first time are worth caching. They never evict anything, and leave room for
+    /// what one query may add.
+    pub(crate) fn welcomes_first_read(&self, bytes: u64) -> bool {
+        self.expects_repeats.load(Ordering::Relaxed)
+            && bytes.saturating_add(self.bytes() as u64) <= self.bytes_max as u64 - self.fill_bytes_max()
+    }
+
     pub(crate) fn file(&self) -> FileNumber {
         FileNumber(self.next_file.fetch_add(1, Ordering::Relaxed))
     }
@@ -137,7 +153,7 @@ impl PageCache {
         self.entries.contains_key(&(file, part))
     }
 
-    /// A block or a dictionary, if it is cached and `caching` allows its use.
+    /// A block, a dictionary or tails, if it is cached and `caching` allows its use.
     pub(crate) fn array(&self, file: FileNumber, part: Part, caching: Caching) -> Option<ArrayRef> {
         if caching == Caching::Bypass {
             return None;
@@ -148,7 +164,7 @@ impl PageCache {
         }
     }
 
-    /// Adds a block or a dictionary. Call [`Self::update_gauge`] after the last one.
+    /// Adds a block, a dictionary or tails. Call [`Self::update_gauge`] after the last one.
     pub(crate) fn insert_array(&self, file: FileNumber, part: Part, array: ArrayRef) {
         self.insert((file, part), array.get_array_memory_size(), Value::Array(array));
     }
@@ -233,6 +249,16 @@ mod tests {
         cache.evict_file(gone);
         assert!(!cache.contains(gone, block(499)) && cache.contains(stays, block(499)));
         assert_eq!(cache.bytes(), array(7).get_array_memory_size() + OVERHEAD_BYTES);
+    }
+
+    #[test]
+    fn first_reads_are_welcome_after_a_repeat_and_while_there_is_room() {
+        let cache = PageCache::new(1 << 20);
+        assert!(!cache.welcomes_first_read(1));
+        cache.expect_repeats();
+        assert!(cache.welcomes_first_read(1 << 19));
+        cache.insert_array(cache.file(), block(0), array(1_000));
+        assert!(cache.welcomes_first_read(1 << 18) && !cache.welcomes_first_read(1 << 19));
     }
 
     #[test]

@@ -84,6 +84,10 @@ impl ColumnReader {
         Ok(reader)
     }
 
+    pub(crate) const fn leaf(&self) -> usize {
+        self.leaf
+    }
+
     fn decide_caching(&mut self) {
         if let Some(admission) = self.admission.take() {
             self.caching = admission.caching(&self.file, self.leaf);

@@ -86,7 +86,7 @@ pub(super) fn copy_together(arrays: &[ArrayRef]) -> Result<ArrayRef> {
 
 /// Copies runs of rows, each given by its array and its range there. The keys of all dictionary arrays must refer to the
 /// dictionary of the first. `None` if only some are dictionary arrays.
-pub(super) fn copy_runs(arrays: &[ArrayRef], runs: &[(usize, Range<usize>)]) -> Result<Option<ArrayRef>> {
+pub(crate) fn copy_runs(arrays: &[ArrayRef], runs: &[(usize, Range<usize>)]) -> Result<Option<ArrayRef>> {
     let values = arrays.first().and_then(|array| array.as_dictionary_opt::<Int32Type>()).map(|a| a.values());
     let sources = arrays.iter().map(|array| match array.as_dictionary_opt::<Int32Type>() {
         Some(encoded) => values.is_some().then_some(encoded.keys() as &dyn Array),

@@ -90,6 +90,11 @@ impl TableIndex {
         from + next.unwrap_or_else(|| rest.partition_point(|held| *held < table))
     }
 
+    /// Index of the entry that has `row`, or the number of entries.
+    pub(crate) fn at_row(&self, row: u64) -> usize {
+        self.ends.partition_point(|end| *end <= row)
+    }
+
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         let mut raw = Vec::with_capacity(self.len() * 32);
         let mut column = |values: &mut dyn Iterator<Item = u64>| {
@@ -154,6 +159,7 @@ mod tests {
         assert_eq!(read.get(1).unwrap().rows, 12..13);
         assert_eq!(read.get(2), None);
         assert_eq!(read.seek(0, TableUid(6)), 1);
+        assert_eq!([0, 11, 12, 13].map(|row| read.at_row(row)), [0, 0, 1, 2]);
         assert_eq!(read.time(), TimeRange { first: i64::MIN, last_inclusive: i64::MAX });
     }
 

@@ -11,13 +11,14 @@ use arrow_schema::DataType;
 use model::{ColumnId, Result};
 use query::memory::QueryMemory;
 
-use super::admission::{ScanAdmission, joined};
+use super::admission::{ScanAdmission, is_sparse, joined};
 use super::error::ScanError;
 use super::output::Output;
 use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
 use super::row_filter::RowFilters;
 use super::row_ranges::FileRows;
 use super::row_selection::{select_rows, selected_runs};
+use super::tail::{TailSearch, Tails};
 use super::visibility::{Visibility, span};
 use crate::conversion::convert;
 use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
@@ -46,6 +47,10 @@ pub(super) struct DirectScan {
     held_bytes: usize,
     /// How many blocks are searched together after a sparse one. It grows while they turn out to be sparse too.
     lookahead_blocks: u64,
+    /// Set if only the time range hides rows.
+    tail_search: Option<TailSearch>,
+    /// The rows that come before `ranges`.
+    tails: Option<Tails>,
 }
 
 #[derive(Debug)]
@@ -94,7 +99,11 @@ impl DirectScan {
         };
         let mut columns: Vec<Column> =
             projection.columns.iter().map(|read| column(&read.data_type)).collect();
-        let admission = Arc::new(ScanAdmission { rows: joined(&ranges), memory: memory.clone() });
+        let admission = Arc::new(ScanAdmission {
+            rows: joined(&ranges),
+            is_sparse: is_sparse(range.time, data.meta.time()),
+            memory: memory.clone(),
+        });
         let mut row_bytes = 0u64;
         for (read, column) in projection.columns.iter().zip(&mut columns) {
             let Some(leaf) = file.leaf(read.id) else { continue };
@@ -105,6 +114,8 @@ impl DirectScan {
         }
         let rows_max = (BATCH_BYTES as u64 / row_bytes.max(1)).clamp(1, BATCH_ROWS as u64);
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
+        let may_use_tails =
+            !is_within_time && range.deletions.none_after(version) && rows_max == BATCH_ROWS as u64;
         Ok(Self {
             file,
             ranges: ranges.into(),
@@ -113,11 +124,13 @@ impl DirectScan {
             rows_max,
             held_bytes,
             lookahead_blocks: 1,
+            tail_search: may_use_tails.then(|| TailSearch::new(range.time, memory)),
+            tails: None,
         })
     }
 
     pub(super) fn is_finished(&self) -> bool {
-        self.ranges.is_empty()
+        self.ranges.is_empty() && self.tails.is_none()
     }
 
     /// Estimated size of the decoded rows of one step.
@@ -125,8 +138,42 @@ impl DirectScan {
         self.held_bytes
     }
 
-    /// Reads at most `rows_max` visible rows of the next blocks. Returns those that pass the filters, if any.
+    /// Reads the next visible rows, of which `rows_max` are needed. Returns those that pass the filters, if any.
     pub(super) fn next(
+        &mut self,
+        rows_max: usize,
+        filters: &mut RowFilters,
+        output: &Output,
+    ) -> Result<Option<MergedBatch>, ScanError> {
+        let tails = match (self.tails.take(), &mut self.tail_search) {
+            (None, Some(search)) if rows_max >= BATCH_ROWS => search.take(&self.file, &mut self.ranges)?,
+            (tails, _) => tails,
+        };
+        let batch = match tails {
+            Some(mut tails) => {
+                let rows = tails.next_batch();
+                let batch = self.gather(
+                    &rows.pieces,
+                    &mut |reader| tails.read(reader.leaf(), &rows),
+                    filters,
+                    output,
+                )?;
+                self.tails = (!tails.is_finished()).then_some(tails);
+                batch
+            }
+            None => self.read_blocks(rows_max, filters, output)?,
+        };
+        let Some(mut batch) = batch else { return Ok(None) };
+        for (_, column) in
+            batch.columns.iter_mut().enumerate().filter(|(at, _)| !output.keeps_dictionary(*at))
+        {
+            *column = materialize(column)?;
+        }
+        Ok(Some(batch))
+    }
+
+    /// Reads and filters at most `rows_max` visible rows of the next blocks.
+    fn read_blocks(
         &mut self,
         rows_max: usize,
         filters: &mut RowFilters,
@@ -138,19 +185,13 @@ impl DirectScan {
         let mut pieces = self.visible(pieces)?;
         self.put_back_excess(&mut pieces, rows_max as u64);
         let is_sparse = (1..=SPARSE_ROWS_MAX).contains(&count(&pieces));
-        let batch = if rows_max >= BATCH_ROWS && is_sparse && self.rows_max == BATCH_ROWS as u64 {
+        if rows_max >= BATCH_ROWS && is_sparse && self.rows_max == BATCH_ROWS as u64 {
             self.add_sparse_blocks(&mut pieces)?;
-            self.gather(&pieces, filters, output)?
+            let ranges = joined(&pieces);
+            self.gather(&pieces, &mut |reader| reader.gather(&ranges), filters, output)
         } else {
-            self.read_block(&pieces, filters, output)?
-        };
-        let Some(mut batch) = batch else { return Ok(None) };
-        for (_, column) in
-            batch.columns.iter_mut().enumerate().filter(|(at, _)| !output.keeps_dictionary(*at))
-        {
-            *column = materialize(column)?;
+            self.read_block(&pieces, filters, output)
         }
-        Ok(Some(batch))
     }
 
     /// Whether one of the `columns` is decoded without being cached.
@@ -186,14 +227,15 @@ impl DirectScan {
         Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
     }
 
-    /// Copies `pieces` of several blocks together, and then filters them.
+    /// Has `copy` put together the `pieces` of each column that is needed, and filters them.
     fn gather(
         &mut self,
         pieces: &[RowRange],
+        copy: &mut dyn FnMut(&mut ColumnReader) -> Result<ArrayRef>,
         filters: &mut RowFilters,
         output: &Output,
     ) -> Result<Option<MergedBatch>, ScanError> {
-        let (ranges, mut runs, mut rows) = (joined(pieces), Vec::new(), 0);
+        let (mut runs, mut rows) = (Vec::new(), 0);
         for piece in pieces {
             rows += narrow(piece.len());
             runs.pop_if(|last: &mut Run| last.table == piece.table);
@@ -204,7 +246,7 @@ impl DirectScan {
             if let Some(Some(array)) = gathered.get(at) {
                 return Ok(Arc::clone(array));
             }
-            let array = self.column(at)?.read(rows, |reader| reader.gather(&ranges))?;
+            let array = self.column(at)?.read(rows, &mut *copy)?;
             gathered.get_mut(at).into_iter().for_each(|kept| *kept = Some(Arc::clone(&array)));
             Ok(array)
         };

@@ -9,7 +9,7 @@ use model::{ColumnId, Result, TableUid, Version};
 use proto::keys::RowKeys;
 use query::memory::QueryMemory;
 
-use super::admission::{caching, joined};
+use super::admission::{caching, is_sparse, joined};
 use super::plan::SourceRange;
 use super::row_ranges::FileRows;
 use crate::conversion::convert;
@@ -31,6 +31,7 @@ pub(crate) struct FileSource {
     selected: VecDeque<RowRange>,
     /// The selected pages also contain rows outside the time range.
     needs_time_filter: bool,
+    is_sparse: bool,
     reader: Option<RowReader>,
     current: Option<(Arc<RowSet>, usize)>,
     ready: VecDeque<Segment>,
@@ -68,6 +69,7 @@ impl FileSource {
         let row_bytes = leaves.all.iter().map(|leaf| file.row_bytes(*leaf)).fold(0, u64::saturating_add);
         let fitting = usize::try_from(chunk.bytes as u64 / row_bytes.max(1)).unwrap_or(usize::MAX);
         Ok(Self {
+            is_sparse: is_sparse(range.time, data.meta.time()),
             file,
             version: data.meta.last_version,
             rank: Rank { generation: data.meta.generation, seq: 0 },
@@ -92,7 +94,8 @@ impl FileSource {
 
     /// Reads through the cache, on behalf of a query.
     pub(super) fn use_cache(&mut self, memory: &QueryMemory) {
-        self.read_options.caching = caching(&self.file, &self.leaves.all, &joined(&self.selected), memory);
+        self.read_options.caching =
+            caching(&self.file, &self.leaves.all, &joined(&self.selected), self.is_sparse, memory);
     }
 
     /// The next table that may have rows.

@@ -7,6 +7,7 @@ use model::{Error, Precision, TableUid};
 use parking_lot::Mutex;
 use query::source::{LatestRows, Summary, SummedBlocks, SummedScan, TimeRange};
 
+use super::chunk::has_room_for_layouts;
 use super::merge_groups::Inputs;
 use super::plan::ScanPlan;
 use super::scanner::Scan;
@@ -96,6 +97,13 @@ impl StoreSnapshot {
         times.fold(TimeRange { first: i64::MAX, last_inclusive: i64::MIN }, |all, time| TimeRange {
             first: all.first.min(time.first),
             last_inclusive: all.last_inclusive.max(time.last_inclusive),
+        })
+    }
+
+    /// Whether the page cache is large enough for scans to regroup an owner's memtables by table.
+    pub(crate) fn can_regroup(&self, owner: TableUid) -> bool {
+        self.memtables.iter().all(|memtable| {
+            memtable.summary(owner).is_none_or(|summary| has_room_for_layouts(memtable, &summary))
         })
     }
 

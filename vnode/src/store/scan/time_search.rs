@@ -28,6 +28,11 @@ pub(super) fn predicted_tick<'a>(
     ticks.get(usize::try_from(predict(tick, table, start)).ok()?).or(ticks.last())
 }
 
+/// The likely number of a table's rows from `tick` on.
+pub(super) fn predicted_rows_from(tick: i64, table: &TableRows) -> u64 {
+    table.rows.end - predict(tick, table, 0)
+}
+
 /// The likely position of `tick`, counted from the file's row `start`.
 fn predict(tick: i64, table: &TableRows, start: u64) -> u64 {
     (table.rows.start + interpolate(tick, table.time, table.rows.end - table.rows.start))

@@ -11,6 +11,7 @@ mod pages;
 mod property;
 mod pruning;
 mod row_filter;
+mod tails;
 mod time_order;
 mod wide;
 

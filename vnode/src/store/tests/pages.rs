@@ -104,6 +104,38 @@ fn a_file_that_goes_takes_its_pages_along() {
 }
 
 #[test]
+fn after_one_read_has_repeated_others_are_cached_at_once_unless_they_are_sparse() {
+    let fixture = fixture();
+    let cached_after = |name: &str, time: TimeRange| {
+        batches(&fixture.store.snapshot(), ScanPlan { time, ..fixture.plan(&[fixture.catalogue.id(name)]) });
+        fixture.store.options.memory.page_cache_bytes()
+    };
+    assert_eq!(cached_after("i", TimeRange::ALL), 0);
+    let repeated = cached_after("i", TimeRange::ALL);
+    assert_eq!(cached_after("s", TimeRange { first: 100, last_inclusive: 120 }), repeated);
+    let first = cached_after("f", TimeRange::ALL);
+    assert!(first > repeated + (1 << 20), "{first}");
+    assert_eq!(cached_after("f", TimeRange::ALL), first);
+}
+
+#[test]
+fn the_tails_of_two_row_groups_hold_the_rows_of_their_blocks() {
+    let fixture = fixture();
+    let columns = ["f", "i", "s", "b"].map(|name| fixture.catalogue.id(name));
+    let file = fixture.store.files[0].open().unwrap();
+    let table = file.tables.get(file.tables.at_row(file.row_group(0).unwrap().1.end)).unwrap().table;
+    let time = TimeRange { first: 900, ..TimeRange::ALL };
+    let tables: Vec<TableUid> = (table.0 - 300..=TABLES).map(TableUid).collect();
+    let scan = |tables: &[TableUid]| {
+        fixture.scan(ScanPlan { time, tables: fixture.listed(tables), ..fixture.plan(&columns) })
+    };
+    // So few tables are read from blocks, and more from their tails.
+    let expected: Vec<Row> = tables.chunks(7).flat_map(scan).collect();
+    assert_eq!(expected.len(), tables.len() * 100);
+    assert!(scan(&tables) == expected && scan(&tables) == expected);
+}
+
+#[test]
 fn a_large_file_is_verified_only_where_it_is_read() {
     let mut fixture = fixture();
     let (path, meta) =

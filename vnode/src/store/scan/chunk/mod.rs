@@ -11,5 +11,5 @@ mod reader;
 mod source;
 
 pub(super) use direct::ChunkScan;
-pub(super) use reader::{ChunkRows, chunks_of};
+pub(super) use reader::{ChunkRows, chunks_of, has_room_for_layouts};
 pub(crate) use source::ChunkSource;

@@ -15,7 +15,7 @@ use super::layout::{Layout, PAGE_ROWS, Page, Piece, Span};
 use crate::store::cache::{CachedValue, Caching, Part};
 use crate::store::file::materialize;
 use crate::store::format::block_sums::sum;
-use crate::store::memtable::{Chunk, Memtable};
+use crate::store::memtable::{Chunk, Memtable, OwnerSummary};
 use crate::store::rows::{KeyKind, Rank, ReadColumn, Selection, ticks_of};
 use crate::store::scan::dictionary::{value_type, values_of};
 use crate::store::scan::plan::SourceRange;
@@ -46,8 +46,7 @@ pub(in crate::store::scan) fn chunks_of(
 ) -> Option<Vec<ChunkRows>> {
     let summary = memtable.summary(range.owner)?;
     let is_selective = matches!(&range.selection, Selection::Listed(tables, _) if tables.len() * TABLES_DIVISOR < summary.tables);
-    // No query reserves memory for layouts, so the cache must have room for them.
-    if (summary.slices * size_of::<Piece>()) as u64 > memtable.cache_bytes_max() {
+    if !has_room_for_layouts(memtable, &summary) {
         return None;
     }
     // A chunk knows neither the second part of a key nor the version of a row.
@@ -71,6 +70,11 @@ pub(in crate::store::scan) fn chunks_of(
     };
     (row_bytes <= ROW_BYTES_MAX)
         .then(|| memtable.chunks(range.owner, *seq_end, range.time).into_iter().map(rows).collect())
+}
+
+/// No query reserves memory for layouts, so the cache must have room for them.
+pub(in crate::store::scan) fn has_room_for_layouts(memtable: &Memtable, summary: &OwnerSummary) -> bool {
+    (summary.slices * size_of::<Piece>()) as u64 <= memtable.cache_bytes_max()
 }
 
 impl ChunkRows {
@@ -109,9 +113,9 @@ impl ChunkRows {
         cache.value(number, part)?.downcast().ok()
     }
 
-    /// Records that a scan copies pages of a column, and returns whether an earlier one did.
-    fn record_read(&self, column: ColumnId, memory: &QueryMemory) -> bool {
-        let part = Part::ChunkRead { seqs: self.chunk.seqs(), column };
+    /// Records that a scan copies a page of a column, and returns whether an earlier one did.
+    fn record_read(&self, column: ColumnId, page: usize, memory: &QueryMemory) -> bool {
+        let part = Part::ChunkRead { seqs: self.chunk.seqs(), column, page };
         let is_repeated = self.cached::<()>(part).is_some();
         if !is_repeated {
             self.keep(part, Arc::new(()), 0, memory);
@@ -153,8 +157,6 @@ struct Column {
     blocks: Option<BlockColumns>,
     /// The page that was read last, and its values.
     current: Option<(usize, ArrayRef)>,
-    /// Whether an earlier scan has copied pages of it too; `None` until this one does.
-    is_repeated: Option<bool>,
 }
 
 /// The sums of one column for each span of a page.
@@ -177,12 +179,7 @@ impl ChunkReader {
         let mut projection = rows.range.projection.as_ref().clone();
         let ticks_at =
             projection.add(ColumnId::TIMESTAMP, ticks.ok_or_else(no_timestamps)?.data_type().clone());
-        let columns = projection.columns.into_iter().map(|read| Column {
-            read,
-            blocks: None,
-            current: None,
-            is_repeated: None,
-        });
+        let columns = projection.columns.into_iter().map(|read| Column { read, blocks: None, current: None });
         Ok(Self { rows, layout, memory: memory.clone(), columns: columns.collect(), ticks_at })
     }
 
@@ -223,7 +220,7 @@ impl ChunkReader {
     }
 
     fn read(&mut self, page: usize, at: usize, caching: Caching) -> Result<ArrayRef> {
-        let Column { read, blocks, current, is_repeated } = self.columns.get_mut(at).ok_or_else(outside)?;
+        let Column { read, blocks, current } = self.columns.get_mut(at).ok_or_else(outside)?;
         if let Some((_, array)) = current.as_ref().filter(|(current, _)| *current == page) {
             return Ok(Arc::clone(array));
         }
@@ -237,19 +234,16 @@ impl ChunkReader {
                     Some(blocks) => blocks,
                     None => blocks.insert(BlockColumns::of(&self.rows.chunk, read.id, &read.data_type)?),
                 };
-                let page = self.layout.pages.get(page).ok_or_else(outside)?;
-                let array = blocks.gather(self.layout.pieces(page), page.rows)?;
+                let laid_out = self.layout.pages.get(page).ok_or_else(outside)?;
+                let array = blocks.gather(self.layout.pieces(laid_out), laid_out.rows)?;
+                let bytes = array.get_array_memory_size();
                 // Touching new memory costs more than copying a page again, unless that means encoding it.
                 let is_kept = caching == Caching::Fill
-                    && (*is_repeated.get_or_insert_with(|| self.rows.record_read(read.id, &self.memory))
-                        || values_of(&array).is_some());
+                    && (values_of(&array).is_some()
+                        || self.rows.memtable.cache().0.welcomes_first_read(bytes as u64)
+                        || self.rows.record_read(read.id, page, &self.memory));
                 if is_kept {
-                    self.rows.keep(
-                        part,
-                        Arc::new(Arc::clone(&array)),
-                        array.get_array_memory_size(),
-                        &self.memory,
-                    );
+                    self.rows.keep(part, Arc::new(Arc::clone(&array)), bytes, &self.memory);
                 }
                 array
             }
