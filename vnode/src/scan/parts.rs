@@ -17,7 +17,7 @@ use crate::store::{ScanPlan, Selection, StoreSnapshot};
 const PART_ROWS_MIN: u64 = 500_000;
 /// Each part lists the tables, which must cost little beside reading their rows.
 const TABLE_ROWS_MIN: u64 = 256;
-/// A whole scan reads memtables faster than its parts do, so files must hold this many times their rows.
+/// Without chunks, a whole scan reads memtables faster than its parts do. Files must then hold this many times their rows.
 const FILE_ROWS_PER_MEMTABLE_ROW_MIN: u64 = 4;
 
 impl StableSize {
@@ -29,11 +29,13 @@ impl StableSize {
 
     /// The number of parts that pays off, from 1 to `parts_max`.
     pub(crate) fn parts(self, parts_max: usize) -> usize {
-        let Self { tables, file_rows, memtable_rows } = self;
-        if file_rows / TABLE_ROWS_MIN < tables || file_rows / FILE_ROWS_PER_MEMTABLE_ROW_MIN < memtable_rows {
+        let Self { tables, file_rows, memtable_rows, can_regroup } = self;
+        let rows = file_rows + memtable_rows;
+        let is_divisible = can_regroup || file_rows / FILE_ROWS_PER_MEMTABLE_ROW_MIN >= memtable_rows;
+        if rows / TABLE_ROWS_MIN < tables || !is_divisible {
             return 1;
         }
-        let parts = usize::try_from(tables.min(file_rows / PART_ROWS_MIN)).unwrap_or(usize::MAX);
+        let parts = usize::try_from(tables.min(rows / PART_ROWS_MIN)).unwrap_or(usize::MAX);
         parts.min(parts_max).max(1)
     }
 }
@@ -139,15 +141,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_large_tables_in_files_are_split() {
-        let parts =
-            |tables, file_rows, memtable_rows| StableSize { tables, file_rows, memtable_rows }.parts(8);
+    fn only_large_tables_are_split() {
+        let parts = |tables, file_rows, memtable_rows| {
+            StableSize { tables, file_rows, memtable_rows, can_regroup: true }.parts(8)
+        };
         assert_eq!(parts(2_000, 50_000_000, 0), 8);
         assert_eq!(parts(2_000, 1_600_000, 1_000), 3);
         assert_eq!(parts(2, 50_000_000, 0), 2);
         assert_eq!(parts(2_000, 900_000, 0), 1);
         assert_eq!(parts(1_000_000, 50_000_000, 0), 1);
-        assert_eq!(parts(2_000, 5_000_000, 2_000_000), 1);
+        assert_eq!(parts(2_000, 0, 2_000_000), 4);
         assert_eq!(parts(0, 0, 0), 1);
+        let size = StableSize { tables: 2_000, file_rows: 5_000_000, memtable_rows: 0, can_regroup: false };
+        assert_eq!(
+            [1_000, 2_000_000].map(|memtable_rows| StableSize { memtable_rows, ..size }.parts(8)),
+            [8, 1]
+        );
     }
 }

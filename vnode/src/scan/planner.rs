@@ -27,6 +27,8 @@ pub(crate) struct StableSize {
     pub(super) tables: u64,
     pub(super) file_rows: u64,
     pub(super) memtable_rows: u64,
+    /// Scans can read the memtables in chunks, which are ordered by table.
+    pub(super) can_regroup: bool,
 }
 
 /// Plans the scans of one vnode.
@@ -75,7 +77,12 @@ impl ScanPlanner {
         let files = snapshot.files.iter().filter(|file| file.meta.owner == stable);
         let memtables = snapshot.memtables.iter().filter_map(|memtable| memtable.summary(stable));
         let memtable_rows = memtables.map(|summary| summary.rows as u64).sum();
-        StableSize { tables, file_rows: files.map(|file| file.meta.rows).sum(), memtable_rows }
+        StableSize {
+            tables,
+            file_rows: files.map(|file| file.meta.rows).sum(),
+            memtable_rows,
+            can_regroup: snapshot.can_regroup(stable),
+        }
     }
 
     pub(crate) fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
