@@ -102,7 +102,8 @@ impl Memtable {
         let (columns, complete) = (block.columns, block.complete);
         let mut owners = self.owners.write();
         let owner = owners.entry(block.owner).or_default();
-        let (mut tables, mut ends) = (Vec::with_capacity(block.runs.len()), Vec::new());
+        let mut tables = Vec::with_capacity(block.runs.len());
+        let mut ends = Vec::with_capacity(block.runs.len());
         let mut start = 0;
         for run in block.runs.iter().filter(|run| run.end as usize <= rows) {
             if run.end > start {
