@@ -39,6 +39,16 @@ impl Masked<u8> {
     }
 }
 
+impl Masked<u64> {
+    /// Whether the eight bytes from `at` on match. Those beyond `data` count as 0.
+    #[inline(always)]
+    fn is_at(self, data: &[u8], at: usize) -> bool {
+        let rest = data.get(at..).unwrap_or_default();
+        let bytes = rest.first_chunk().map_or_else(|| padded(rest), |bytes| u64::from_le_bytes(*bytes));
+        bytes & self.mask == self.value
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Part {
     bytes: Vec<Masked<u8>>,
@@ -83,6 +93,16 @@ impl Like {
             return BooleanBuffer::collect_bool(texts.len(), |row| self.is_match(texts.value(row)));
         }
         let (data, offsets) = (texts.value_data(), texts.value_offsets());
+        // A short prefix needs no dispatch on the parts for each row.
+        if let [prefix, last] = self.parts.as_slice()
+            && let (&[word], 0) = (prefix.words.as_slice(), last.len())
+        {
+            let len = prefix.len();
+            return pack_pairs(offsets, offsets.get(1..).unwrap_or_default(), move |start, end| {
+                let (start, end) = (start.cast_unsigned() as usize, end.cast_unsigned() as usize);
+                (start + len <= end) & word.is_at(data, start)
+            });
+        }
         let start = |row: usize| offsets[row].cast_unsigned() as usize;
         let inner = self.parts.get(1..self.parts.len() - 1).unwrap_or_default();
         let longest = inner.iter().max_by_key(|part| part.len());
@@ -160,15 +180,10 @@ impl Part {
     /// Whether the bytes from `at` on match. The caller checks that they end within its text.
     #[inline(always)]
     fn is_at(&self, data: &[u8], at: usize) -> bool {
-        let matches = |word: &Masked<u64>, at: usize| {
-            let rest = data.get(at..).unwrap_or_default();
-            let bytes = rest.first_chunk().map_or_else(|| padded(rest), |bytes| u64::from_le_bytes(*bytes));
-            bytes & word.mask == word.value
-        };
         match self.words.as_slice() {
             [] => true,
-            [word] => matches(word, at),
-            words => words.iter().enumerate().all(|(index, word)| matches(word, at + 8 * index)),
+            [word] => word.is_at(data, at),
+            words => words.iter().enumerate().all(|(index, word)| word.is_at(data, at + 8 * index)),
         }
     }
 
