@@ -78,4 +78,4 @@ pub use evaluator::Compiled;
 pub use evaluator::Evaluator;
 pub use registry::{Category, Function, Kind};
 pub use standard::standard_function_names;
-pub(crate) use vector::bits::pack;
+pub(crate) use vector::bits::{pack, pack_flags};

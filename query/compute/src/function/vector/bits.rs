@@ -8,6 +8,11 @@ pub(crate) fn pack<T: Copy>(values: &[T], test: impl Fn(T) -> bool) -> BooleanBu
     pack_pairs(values, values, move |value, _| test(value))
 }
 
+/// One bit for each flag.
+pub(crate) fn pack_flags(flags: &[bool]) -> BooleanBuffer {
+    pack(flags, |flag| flag)
+}
+
 /// One bit for each pair of values.
 pub(crate) fn pack_pairs<T: Copy>(left: &[T], right: &[T], test: impl Fn(T, T) -> bool) -> BooleanBuffer {
     let rows = left.len().min(right.len());

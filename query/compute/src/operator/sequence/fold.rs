@@ -12,6 +12,7 @@ use model::{Code, Error};
 use super::steps::{Rows, Step, step};
 use super::{Partitions, append, column};
 use crate::error::to_datafusion;
+use crate::function::pack_flags;
 use crate::function::sequence::Fold;
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
@@ -163,9 +164,7 @@ impl Run {
         let mut keep = BooleanBuffer::new_unset(starts.len());
         for (call, result) in self.operator.calls.iter().zip(results) {
             let of_call = match (call.fold, result.nulls()) {
-                (Fold::Diff { drops_null: false, .. }, _) => {
-                    BooleanBuffer::collect_bool(starts.len(), |row| starts.get(row) == Some(&false))
-                }
+                (Fold::Diff { drops_null: false, .. }, _) => !&pack_flags(starts),
                 (Fold::StateCount | Fold::StateDuration { .. } | Fold::FillForward, _) | (_, None) => {
                     return BooleanBuffer::new_set(starts.len());
                 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayAccessor, ArrayRef, AsArray, PrimitiveArray, new_null_array};
-use arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::buffer::NullBuffer;
 use arrow::compute::interleave;
 use arrow::datatypes::{ArrowNativeTypeOp, ArrowPrimitiveType, Float64Type, Int64Type, UInt64Type};
 use arrow_schema::DataType;
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
 
+use crate::function::pack_flags;
 use crate::function::sequence::Fold;
 
 /// The position of each row of a batch in its sequence.
@@ -124,16 +125,23 @@ fn scan<A: ArrayAccessor, O: ArrowPrimitiveType, S: Default>(
 ) -> ArrayRef {
     let nulls = values.logical_nulls();
     let mut results = vec![O::Native::default(); values.len()];
-    let mut rows = results.iter_mut().zip(rows.times.iter().zip(rows.starts));
-    let has_result = BooleanBuffer::collect_bool(values.len(), |row| {
-        let Some((result, (&time, &starts))) = rows.next() else { return false };
+    let mut has_result = vec![true; values.len()];
+    // A local state can stay in registers.
+    let mut current = std::mem::take(state);
+    let rows = results.iter_mut().zip(&mut has_result).zip(rows.times.iter().zip(rows.starts));
+    for (row, ((result, has_result), (&time, &starts))) in rows.enumerate() {
         if starts {
-            *state = S::default();
+            current = S::default();
         }
         let is_valid = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
-        is_valid && next(state, values.value(row), time).map(|value| *result = value).is_some()
-    });
-    let nulls = Some(NullBuffer::new(has_result)).filter(|nulls| nulls.null_count() > 0);
+        if is_valid && let Some(value) = next(&mut current, values.value(row), time) {
+            *result = value;
+        } else {
+            *has_result = false;
+        }
+    }
+    *state = current;
+    let nulls = Some(NullBuffer::new(pack_flags(&has_result))).filter(|nulls| nulls.null_count() > 0);
     Arc::new(PrimitiveArray::<O>::new(results.into(), nulls))
 }
 
