@@ -65,7 +65,7 @@ impl Codes {
             }
             (Some(16), _) => Self::hashed(natives::<u16>(plain).iter().map(|v| u64::from(*v)), groups_max)?,
             (Some(32), _) => Self::of_integers(&natives(plain), groups_max)?,
-            (Some(64), _) => Self::hashed(natives::<u64>(plain).iter().copied(), groups_max)?,
+            (Some(64), _) => Self::of_words(&natives(plain), groups_max)?,
             _ => Self { codes: plain.as_boolean_opt()?.values().iter().map(u16::from).collect(), bound: 2 },
         };
         if let Some(nulls) = plain.nulls().filter(|nulls| nulls.null_count() > 0) {
@@ -74,6 +74,17 @@ impl Codes {
             all.bound += 1;
         }
         Some(all)
+    }
+
+    /// Values near the first are narrowed, because only 32-bit comparisons vectorize on every CPU.
+    #[expect(clippy::cast_possible_truncation, reason = "all distances are below 2^31")]
+    fn of_words(values: &[u64], groups_max: usize) -> Option<Self> {
+        let base = values.first().map_or(0, |first| first.wrapping_sub(1 << 30));
+        let are_near = |values: &[u64]| values.iter().fold(0, |all, v| all | v.wrapping_sub(base)) < 1 << 31;
+        if !values.chunks(256).all(are_near) {
+            return Self::hashed(values.iter().copied(), groups_max);
+        }
+        Self::of_integers(&Vec::from_iter(values.iter().map(|v| v.wrapping_sub(base) as i32)), groups_max)
     }
 
     fn of_integers(values: &[i32], groups_max: usize) -> Option<Self> {
@@ -136,5 +147,31 @@ impl Codes {
             *code = *group;
         }
         Some(Numbered { groups: self.codes, firsts })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::Int64Array;
+
+    use super::*;
+
+    #[test]
+    fn wide_integers_share_a_group_only_if_they_are_equal() {
+        for [a, b, c] in [
+            [-1, 0, 900],
+            [i64::MAX, i64::MIN, i64::MAX - 1],
+            [5, 5 + (1 << 32), 6],
+            [0, -(1 << 30), 1 << 30],
+        ] {
+            // The second value comes late, after a whole chunk of near ones.
+            let values = [a, c].repeat(200).into_iter().chain([b, a, b]);
+            let column: ArrayRef = Arc::new(Int64Array::from_iter_values(values));
+            let numbered = number(&[0], &[&column], 403, 1_000).unwrap();
+            assert_eq!(numbered.firsts, [0, 1, 400]);
+            assert_eq!(numbered.groups[398..], [0, 1, 2, 0, 2]);
+        }
     }
 }
