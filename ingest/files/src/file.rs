@@ -128,8 +128,10 @@ impl Import<'_> {
         }
         self.reporter.loading(self.detected.profile.rows);
         let destination = writer.as_mut().map(|writer| &mut **writer as &mut dyn Destination);
-        // A stream on an existing table would ignore the rows of tables that lag behind the others.
-        job.may_delay_tables = is_new_table;
+        // A stream would ignore the rows of tables that lag behind the others.
+        let may_have_many_tables =
+            !job.plan.tags.is_empty() && self.detected.profile.rows > load::PARTITION_TABLES;
+        job.may_delay_tables = is_new_table || (may_have_many_tables && !self.target.may_have_stream());
         let mut outcome = load::run(&job, destination, self.reporter);
         // A new table holds only this file's rows, so its size gives the exact number of repeats.
         if outcome.repeats.is_lower_bound

@@ -1,7 +1,6 @@
 //! The statements that look up and create the target of an import.
 
-use std::collections::HashMap;
-
+use hashbrown::HashMap;
 use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
 
 use crate::load::Destination;
@@ -92,11 +91,28 @@ impl<'a> Target<'a> {
         if let Some(max) = tables_max.filter(|max| rows.len() > *max) {
             return Ok(Err(format!("there are more than {max}")));
         }
-        let child = |row: Vec<Value>| {
-            let mut cells = row.into_iter();
-            Some((cells.next()?.to_string(), cells.collect()))
-        };
-        Ok(Ok(rows.into_iter().filter_map(child).collect()))
+        let mut children = Children::with_capacity(rows.len());
+        for mut row in rows.into_iter().filter(|row| !row.is_empty()) {
+            if let Value::Text(name) = row.remove(0) {
+                children.insert(name, row);
+            }
+        }
+        Ok(Ok(children))
+    }
+
+    /// False only if it is certain that no stream reads the table. That takes a super user, who sees all streams.
+    pub fn may_have_stream(&self) -> bool {
+        // Other users see only their own row.
+        let supers = self.server.query("SELECT name FROM information_schema.ins_users WHERE `super` = 1");
+        if !supers.is_ok_and(|supers| !supers.is_empty()) {
+            return true;
+        }
+        let sql = format!(
+            "SELECT stream_name FROM information_schema.ins_streams WHERE source_db = {} AND source_table = {}",
+            quote_text(&self.into.database),
+            quote_text(&self.into.table)
+        );
+        !self.server.query(&sql).is_ok_and(|streams| streams.is_empty())
     }
 
     /// The number of rows; `None` if the user may write but not read.
@@ -136,6 +152,47 @@ impl<'a> Target<'a> {
         match self.server.query(sql) {
             Err(error) if error.code().kind() == ErrorKind::Denied => Ok(None),
             rows => rows.map(Some),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of rows in each answer; `None` if the query fails.
+    struct Answers {
+        supers: Option<usize>,
+        streams: Option<usize>,
+    }
+
+    impl Server for Answers {
+        fn zone(&self) -> Result<Option<String>> {
+            Ok(None)
+        }
+
+        fn execute(&self, _: &str) -> Result<()> {
+            Ok(())
+        }
+
+        fn query(&self, sql: &str) -> Result<Vec<Vec<Value>>> {
+            let rows = if sql.contains("ins_users") { self.supers } else { self.streams };
+            rows.map(|rows| vec![vec![Value::Null]; rows]).ok_or_else(|| Error::of(Code::TableNotExist))
+        }
+
+        fn writer(&self, _: &TableName) -> Result<Box<dyn Writer + '_>> {
+            Err(Error::of(Code::TableNotExist))
+        }
+    }
+
+    #[test]
+    fn a_stream_is_ruled_out_only_if_a_super_user_sees_none() {
+        let args = Options::parse(TableName { database: "d".into(), table: "t".into() }, &[]).unwrap();
+        for supers in [None, Some(0), Some(1)] {
+            for streams in [None, Some(0), Some(1)] {
+                let may_have = Target::new(&Answers { supers, streams }, &args).may_have_stream();
+                assert_eq!(may_have, (supers, streams) != (Some(1), Some(0)), "{supers:?} {streams:?}");
+            }
         }
     }
 }

@@ -1,6 +1,9 @@
 //! Where rows go: repeated keys, child tables, topics and dry runs.
 
+use std::time::Instant;
+
 use super::{Fixture, values};
+use crate::support::PATIENCE;
 
 #[test]
 fn i02_overwritten_lines_are_counted_in_an_existing_table() {
@@ -48,6 +51,31 @@ fn i17_a_topic_delivers_every_line_of_a_repeated_time_in_order() {
     f.load_into("d.b", file, &["--tags", "id", "--allow-repeats"]).has("v", &["897", "898", "899"]);
     let delivered = f.subscribe("SELECT v FROM d.b WHERE id = 0", 300, &[]);
     assert!(delivered.lines().skip(1).eq((0..900).step_by(3).map(|n| n.to_string())), "{delivered}");
+}
+
+#[test]
+fn a_stream_ignores_no_row_of_many_children_in_time_order() {
+    let f = Fixture::new();
+    f.server.sql("CREATE STABLE d.many (ts TIMESTAMP, v INT) TAGS (id INT)");
+    let load = |hour: u32| {
+        let line = |row: u32| format!("2026-01-25 {hour}:0{}:00,{},1\n", row / 9_000, row % 9_000);
+        let file = format!("ts,id,v\n{}", String::from_iter((0..18_000).map(line)));
+        f.load_into("d.many", file, &["--tags", "id"])
+    };
+    load(10).has("COUNT(*)", &["18000"]);
+    f.server
+        .sql("CREATE STREAM s INTO d.counts AS SELECT _wstart AS ts, COUNT(*) AS n FROM d.many INTERVAL(1m)");
+    load(11).has("COUNT(*)", &["36000"]);
+
+    let stream = |column: &str| {
+        let csv = f.server.sql(&format!("SELECT `{column}` FROM information_schema.ins_streams"));
+        String::from_iter(csv.lines().skip(1))
+    };
+    let started = Instant::now();
+    while stream("lag") != "0" {
+        assert!(started.elapsed() < PATIENCE, "{}", stream("message"));
+    }
+    assert_eq!(stream("ignored_rows"), "0");
 }
 
 #[test]

@@ -5,7 +5,6 @@
 
 use std::ops::Range;
 
-use hashbrown::HashMap;
 use model::limits::{NAME_BYTES_MAX, check_table_name};
 use model::{Error, Result, Value, quote_text};
 
@@ -17,6 +16,8 @@ use crate::read::block::Block;
 
 /// A cache starts again at this size, because bad lines can have any number of spellings.
 const CACHE_BYTES_MAX: usize = 32 << 20;
+/// Each table raises that size by this much. Without its spelling, every row of a table is converted singly.
+const CACHE_BYTES_PER_TABLE: usize = 128;
 
 /// A table that gets rows.
 pub struct Child {
@@ -69,8 +70,9 @@ impl ChildCache {
         Self { thread, columns, known, has_null_words, keys, key_ends }
     }
 
-    pub fn start_block(&mut self) -> ChildRefs {
-        if self.known.memory_bytes() > CACHE_BYTES_MAX {
+    /// `tables` is the number of tables that have got rows so far.
+    pub fn start_block(&mut self, tables: usize) -> ChildRefs {
+        if self.known.memory_bytes() > CACHE_BYTES_MAX + tables * CACHE_BYTES_PER_TABLE {
             (self.known, self.has_null_words) = Default::default();
         }
         ChildRefs {
@@ -128,7 +130,8 @@ impl ChildCache {
 pub struct Children<'a> {
     job: &'a Job<'a>,
     pub all: Vec<Child>,
-    by_name: HashMap<String, usize>,
+    /// The names of `all`, with the same numbers.
+    names: Spellings,
     /// For each thread, what its spellings stand for.
     spellings: Vec<Vec<Spelling>>,
 }
@@ -141,7 +144,7 @@ enum Spelling {
 
 impl<'a> Children<'a> {
     pub fn new(job: &'a Job<'a>) -> Self {
-        Self { job, all: Vec::new(), by_name: HashMap::new(), spellings: Vec::new() }
+        Self { job, all: Vec::new(), names: Spellings::default(), spellings: Vec::new() }
     }
 
     /// Takes the new spellings of the next block.
@@ -169,13 +172,13 @@ impl<'a> Children<'a> {
         let spelling =
             spelling.and_then(|(spellings, number)| spellings.get_mut(*number)).ok_or_else(missing)?;
         let Spelling::Unchecked(child) = &*spelling else { return Err(missing()) };
-        let known = self.by_name.get(&child.name).copied();
+        let known = self.names.find(child.name.as_bytes());
         check_child(self.job, child, known.and_then(|number| self.all.get(number)), line)?;
         let number = known.unwrap_or(self.all.len());
         if let (Spelling::Unchecked(child), None) =
             (std::mem::replace(spelling, Spelling::Table(number)), known)
         {
-            self.by_name.insert(child.name.clone(), number);
+            self.names.add(child.name.as_bytes());
             self.all.push(*child);
         }
         Ok(number)
@@ -217,4 +220,18 @@ fn are_same(tags: &[Value], others: &[Value]) -> bool {
         (a, b) => a == b,
     };
     tags.len() == others.len() && tags.iter().zip(others).all(is_same)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cache_may_grow_with_the_number_of_tables() {
+        let (columns, known, has_null_words, keys, key_ends) = Default::default();
+        let mut cache = ChildCache { thread: 0, columns, known, has_null_words, keys, key_ends };
+        cache.known.add(&vec![0; CACHE_BYTES_MAX]);
+        assert_eq!(cache.start_block(1).first_new, 1);
+        assert_eq!(cache.start_block(0).first_new, 0);
+    }
 }

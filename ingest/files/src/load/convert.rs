@@ -48,12 +48,14 @@ struct Rules<'a> {
     bad_rows: BTreeMap<usize, Error>,
     moved_rows: Vec<usize>,
     null_words: Vec<(usize, String)>,
+    /// The name of a table is built here, so that its copy is allocated only once.
+    name: String,
 }
 
 impl<'a> Converter<'a> {
     pub fn new(job: &'a Job<'a>, thread: usize) -> Self {
-        let (bad_rows, moved_rows, null_words) = Default::default();
-        let rules = Rules { job, cells: Cells::new(job.args), bad_rows, moved_rows, null_words };
+        let (bad_rows, moved_rows, null_words, name) = Default::default();
+        let rules = Rules { job, cells: Cells::new(job.args), bad_rows, moved_rows, null_words, name };
         Self { rules, children: ChildCache::new(&job.plan, thread), zone: job.args.zone() }
     }
 
@@ -68,13 +70,14 @@ impl<'a> Converter<'a> {
         Ok(values)
     }
 
-    pub fn convert(&mut self, block: &mut Block) -> Result<Converted> {
+    /// `tables` is the number of tables that have got rows so far. No result depends on it.
+    pub fn convert(&mut self, block: &mut Block, tables: usize) -> Result<Converted> {
         let Self { rules, children: cache, zone } = self;
         let (job, rows) = (rules.job, block.rows());
         let (plan, column) = (&job.plan, |field| Column::new(field, rows, &job.args.null, *zone));
         let mut time = column(&plan.time).primary(plan.times.clone());
         let mut values: Vec<_> = plan.values.iter().map(column).collect();
-        let mut children = cache.start_block();
+        let mut children = cache.start_block(tables);
         // The order of the columns decides which error a row with several bad cells reports.
         for tile in block.tiles() {
             time.add(block, tile.clone(), &mut |row| {
@@ -162,9 +165,13 @@ impl Rules<'_> {
     }
 
     fn child(&mut self, row: Row<'_>) -> Result<Child> {
-        let (plan, mut name) = (&self.job.plan, String::new());
-        plan.name.fill(row, &mut name);
-        Ok(Child { name, tags: plan.tags.iter().map(|field| self.tag(row, field)).collect::<Result<_>>()? })
+        let plan = &self.job.plan;
+        let mut tags = Vec::with_capacity(plan.tags.len());
+        for field in &plan.tags {
+            tags.push(self.tag(row, field)?);
+        }
+        plan.name.fill(row, &mut self.name);
+        Ok(Child { name: self.name.clone(), tags })
     }
 
     fn tag(&mut self, row: Row<'_>, field: &Field) -> Result<Value> {

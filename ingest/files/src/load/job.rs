@@ -1,7 +1,6 @@
 //! Everything that is settled before the first row is written.
 
-use std::collections::HashMap;
-
+use hashbrown::HashMap;
 use model::{Error, Result, Value};
 
 use super::cells::{Cells, Misfit, pick};

@@ -18,6 +18,7 @@ mod tests;
 mod usual_times;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use model::{Code, Error, Result, Value};
 
@@ -29,6 +30,7 @@ pub use children::Child;
 use children::Children;
 use convert::{Converted, Converter};
 pub(super) use job::Job;
+pub(super) use partitions::PARTITION_TABLES;
 use partitions::Partitions;
 use repeats::{Repeats, RowKey};
 
@@ -72,7 +74,8 @@ pub(super) fn check_first_row(job: &Job<'_>) -> Result<()> {
             return Err(error.clone());
         }
         if block.rows() > 0 {
-            let (mut first, mut children) = (Converter::new(job, 0).convert(&mut block)?, Children::new(job));
+            let (mut first, mut children) =
+                (Converter::new(job, 0).convert(&mut block, 0)?, Children::new(job));
             children.start_block(&mut first.children);
             return first
                 .bad_rows
@@ -108,11 +111,17 @@ pub(super) fn run(
         error: None,
     });
     let mut load = Load { job, observer, children: Children::new(job), output, outcome: Outcome::default() };
-    let converter = |thread| Converter::new(job, thread);
-    let error = for_each_block(job.input, converter, Converter::convert, |block| load.add(block?)).err();
+    let tables = AtomicUsize::new(0);
+    let error = for_each_block(
+        job.input,
+        |thread| Converter::new(job, thread),
+        |converter, block| converter.convert(block, tables.load(Ordering::Relaxed)),
+        |block| load.add(block?).map(|()| tables.store(load.children.all.len(), Ordering::Relaxed)),
+    )
+    .err();
     let Load { output, children, mut outcome, .. } = load;
     outcome.error = error;
-    match output.map(|output| output.finish(&children)) {
+    match output.map(|output| output.finish(children)) {
         Some(Ok(written)) => outcome.written = written,
         Some(Err(error)) => (outcome.error, outcome.may_have_written) = (Some(error), true),
         None => {}
@@ -225,9 +234,11 @@ impl Output<'_> {
     }
 
     /// Sends the rest and returns the number of rows, once all of them are acknowledged.
-    fn finish(mut self, children: &Children<'_>) -> Result<u64> {
+    fn finish(mut self, children: Children<'_>) -> Result<u64> {
         self.batches.finish();
-        let sent = self.error.take().map_or_else(|| self.send(children), Err);
+        let sent = self.error.take().map_or_else(|| self.send(&children), Err);
+        // Freeing many tables takes a while, which the server can use.
+        drop(children);
         // If an earlier write failed, only `flush` knows why.
         self.destination.flush()?;
         sent.map(|()| self.rows)

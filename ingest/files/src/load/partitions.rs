@@ -11,8 +11,9 @@ use super::children::Child;
 use super::job::Job;
 use super::repeats::RowKey;
 
-/// A partition has `1 << TABLE_BITS` consecutive tables.
 const TABLE_BITS: u32 = 13;
+/// A partition has this many consecutive tables.
+pub const PARTITION_TABLES: u64 = 1 << TABLE_BITS;
 /// More partitions have more tables than a write stream remembers, so each batch sends its names and tags again.
 const REMEMBERED_MAX: usize = 8;
 const PENDING_BYTES_MAX: usize = 192 << 20;
