@@ -223,6 +223,12 @@ impl Writer {
         Ok(())
     }
 
+    /// Waits until the values of the unacknowledged writes take at most about `bytes_max`. This bounds their memory
+    /// without leaving the server idle, as [`Self::flush`] would. It reports no outcome.
+    pub async fn wait_for_backlog(&self, bytes_max: usize) {
+        self.shared.wait_until(|window| (window.bytes() <= bytes_max).then_some(())).await;
+    }
+
     /// Waits until all queued batches are acknowledged. Returns the number of rows written since the last flush.
     ///
     /// # Errors

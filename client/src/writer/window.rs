@@ -208,6 +208,11 @@ impl Window {
         self.entries.is_empty()
     }
 
+    /// About the size of the values of all writes.
+    pub(super) fn bytes(&self) -> usize {
+        self.entries.iter().map(|entry| entry.bytes).fold(0, usize::saturating_add)
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         self.outcomes.has_failed()
     }
@@ -426,6 +431,18 @@ mod tests {
 
     fn refused() -> Result<u64> {
         Err(Error::of(Code::TimestampOutOfRange))
+    }
+
+    #[test]
+    fn the_bytes_of_a_write_count_until_it_and_all_earlier_ones_are_answered() {
+        let (mut window, each) = (window(9), bytes(&write(LARGE)));
+        push(&mut window, LARGE, &[0, 0, 0]);
+        let requests = sent(&mut window, NOW);
+        assert_eq!(window.bytes(), 3 * each);
+        for (request, left) in [(0, 2), (2, 2), (1, 0)] {
+            window.answered(requests[request].0, Ok(1), NOW);
+            assert_eq!(window.bytes(), left * each);
+        }
     }
 
     #[test]

@@ -14,13 +14,12 @@ pub(super) struct Sender {
     /// Empty between writes. Keeping it keeps `tables` valid.
     batch: client::Batch,
     tables: Vec<Table>,
-    unacknowledged_bytes: usize,
 }
 
 impl Sender {
     pub fn new(writer: Writer) -> Result<Self> {
         let batch = writer.batch()?;
-        Ok(Self { writer, runtime: Handle::current(), batch, tables: Vec::new(), unacknowledged_bytes: 0 })
+        Ok(Self { writer, runtime: Handle::current(), batch, tables: Vec::new() })
     }
 }
 
@@ -43,9 +42,7 @@ impl import::Writer for Sender {
 
 impl Destination for Sender {
     fn write(&mut self, batch: Batch, children: &[Child]) -> Result<()> {
-        if self.unacknowledged_bytes >= UNACKNOWLEDGED_BYTES_MAX {
-            self.flush()?;
-        }
+        self.runtime.block_on(self.writer.wait_for_backlog(UNACKNOWLEDGED_BYTES_MAX));
         // Later tables are named when they get rows, while the server is busy with these.
         let needed = batch.tables.iter().max().map_or(0, |last| last + 1);
         for Child { name, tags } in children.iter().take(needed).skip(self.tables.len()) {
@@ -57,7 +54,6 @@ impl Destination for Sender {
         }
         for part in batch.parts {
             for (column, array) in self.batch.columns().iter_mut().zip(part) {
-                self.unacknowledged_bytes += array.get_buffer_memory_size();
                 column.append_array(array)?;
             }
         }
@@ -69,7 +65,6 @@ impl Destination for Sender {
     }
 
     fn flush(&mut self) -> Result<()> {
-        self.unacknowledged_bytes = 0;
         self.runtime.block_on(self.writer.flush()).map(drop)
     }
 }
