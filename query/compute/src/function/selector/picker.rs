@@ -10,6 +10,7 @@ use super::accumulator::heads;
 use super::rank::{Numbers, Ranker, Ranks, RowOrder};
 
 /// Takes the key, the time and perhaps the composite key of each row. Of equal rows it picks the first.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RowPicker(RowOrder);
 
 /// The best row of a group so far.

@@ -17,6 +17,7 @@ mod group_table;
 mod grouping_sets;
 mod input;
 mod key_cache;
+mod key_memo;
 mod leaders;
 mod local_groups;
 mod moments;

@@ -4,9 +4,10 @@ use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanArray, UInt32Array};
+use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Decimal128Array, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{cast, take};
+use arrow::datatypes::Int64Type;
 use arrow_schema::{DataType, SortOptions};
 use datafusion::common::Result as DfResult;
 use datafusion::common::cast::as_boolean_array;
@@ -18,11 +19,11 @@ use datafusion::physical_plan::PhysicalExpr;
 use datafusion::physical_plan::aggregates::AggregateExec;
 
 use super::accumulator::{Accumulator, Output};
-use super::best_rows::BestRows;
+use super::best_rows::{BestRows, Pick};
 use super::fold::Fold;
 use super::group_table::Assignment;
 use super::key_cache::KeyCache;
-use super::leaders::{Leaders, Leading, keys_of};
+use super::leaders::{Leaders, Leading};
 use super::local_groups::{LocalGroups, Splitter};
 use super::operands::{OperandsBuilder, Rows, Sampled};
 use super::quantiles::Quantile;
@@ -97,11 +98,11 @@ impl Calls {
     pub(super) fn update(&mut self, rows: &Rows<'_>, assignment: &Assignment<'_>) -> DfResult<()> {
         let local = assignment.local.as_ref();
         let local = local.filter(|local| rows.len() >= ROWS_MIN.max(GROUP_ROWS_MIN * local.len()));
-        let (mut selections, row_groups) = (VecDeque::new(), OnceCell::new());
+        let (mut selections, mut picks, row_groups) = (VecDeque::new(), VecDeque::new(), OnceCell::new());
         for call in &mut self.calls {
             if let Reduction::Leading { key, order, leaders } = &mut call.reduction {
-                let Leading { rows: sample, groups } =
-                    leaders.add(&keys_of(rows.operand(*key), *order)?, assignment);
+                let Leading { rows: sample, groups, .. } =
+                    leaders.add(rows.operand(*key), *order, assignment)?;
                 // The first row of a new group is always admitted.
                 if !sample.is_empty() {
                     let args = call.args.values(rows, Some(&sample))?;
@@ -111,13 +112,13 @@ impl Calls {
             }
             let filter = call.filter.map(|filter| as_boolean_array(rows.operand(filter))).transpose()?;
             if let Some(local) = local
-                && call.update_reduced(rows, filter, assignment, local, &mut selections)?
+                && call.update_reduced(rows, filter, assignment, local, &mut selections, &mut picks)?
             {
                 continue;
             }
             let mut args = call.args.values(rows, None)?;
             if let Reduction::Fold { widened: Some(wide), .. } = &call.reduction {
-                args = args.iter().map(|arg| cast(arg, wide)).collect::<Result<_, _>>()?;
+                args = args.iter().map(|arg| widen(arg, wide)).collect::<DfResult<_>>()?;
             }
             let groups = || row_groups.get_or_init(|| assignment.of_rows());
             call.accumulator.update(&args, filter, groups, assignment.total)?;
@@ -205,6 +206,7 @@ impl Call {
         assignment: &Assignment<'_>,
         local: &'a LocalGroups,
         selections: &mut VecDeque<Selection<'a>>,
+        picks: &mut VecDeque<Pick>,
     ) -> DfResult<bool> {
         match &mut self.reduction {
             Reduction::None | Reduction::Leading { .. } => return Ok(false),
@@ -215,7 +217,7 @@ impl Call {
                 self.accumulator.merge(&states, assignment.groups, assignment.total)?;
             }
             Reduction::Best(best) => {
-                let args = self.args.values(rows, Some(&best.rows(rows, local)?))?;
+                let args = best.args(&self.args, rows, local, picks)?;
                 self.accumulator.update(&args, None, || assignment.groups, assignment.total)?;
             }
             Reduction::Distinct(splitter, seen) => {
@@ -262,6 +264,16 @@ impl Reduction {
         let widened = widening.map(|cast| cast.cast_type().clone());
         Ok((Self::Fold { fold, values: Some(values), widened }, Sampled::operand(values)))
     }
+}
+
+/// Casts 64-bit integers to `wide`, a decimal type that holds them all. Arrow would check the range of each.
+fn widen(integers: &ArrayRef, wide: &DataType) -> DfResult<ArrayRef> {
+    let (Some(signed), DataType::Decimal128(precision, 0)) = (integers.as_primitive_opt::<Int64Type>(), wide)
+    else {
+        return Ok(cast(integers, wide)?);
+    };
+    let decimals: Decimal128Array = signed.unary(i128::from);
+    Ok(Arc::new(decimals.with_precision_and_scale(*precision, 0)?))
 }
 
 fn ignores_duplicates(call: &AggregateFunctionExpr) -> bool {

@@ -16,6 +16,7 @@ use datafusion::physical_plan::aggregates::order::GroupOrdering;
 
 use super::dictionary_expr::{decoded, value_type};
 use super::key_cache::KeyCache;
+use super::key_memo::KeyMemo;
 use super::local_groups::{LocalGroups, Splitter};
 use super::operands::{OperandsBuilder, Rows, Sampled};
 use super::text_groups::group_values;
@@ -55,6 +56,7 @@ pub(super) struct GroupTable {
     keys: Sampled,
     splitter: Splitter,
     cache: KeyCache,
+    memo: KeyMemo,
     /// `None` without keys, when there is always one group. Holds dictionary keys as plain values, which hash faster.
     values: Option<Box<dyn GroupValues>>,
     groups: Vec<usize>,
@@ -104,6 +106,7 @@ impl GroupTable {
             keys: operands.keys(keys)?,
             splitter: Splitter::default(),
             cache: KeyCache::default(),
+            memo: KeyMemo::default(),
             values: (!schema.fields().is_empty()).then(|| group_values(plain, ordering)).transpose()?,
             groups: Vec::new(),
             probe: None,
@@ -142,7 +145,7 @@ impl GroupTable {
     }
 
     pub(super) fn size(&self) -> usize {
-        self.values.as_ref().map_or(0, |values| values.size() + self.cache.size())
+        self.values.as_ref().map_or(0, |values| values.size() + self.cache.size() + self.memo.size())
             + self.passed.as_ref().map_or(0, |passed| passed.bytes)
     }
 
@@ -170,12 +173,15 @@ impl GroupTable {
             passed.chunks.push(keys);
         } else {
             let cached = if local.is_none() { self.cache.look_up(&sources, rows.len())? } else { None };
-            let sample = cached.as_ref().map(|cached| cached.new_rows.as_slice()).or(firsts);
-            if sample.is_none_or(|sample| !sample.is_empty()) {
-                values.intern(&keys(sample)?, &mut self.groups)?;
-            }
+            let mut intern =
+                |rows: &[u32], groups: &mut Vec<usize>| values.intern(&keys(Some(rows))?, groups);
             if let Some(cached) = &cached {
+                if !cached.new_rows.is_empty() {
+                    intern(&cached.new_rows, &mut self.groups)?;
+                }
                 self.cache.assign(cached, &mut self.groups);
+            } else if !self.memo.assign(&sources, firsts, &mut self.groups, &mut intern)? {
+                values.intern(&keys(firsts)?, &mut self.groups)?;
             }
             if self.probe.as_mut().is_some_and(|probe| probe.fails(&self.groups, known, values.len())) {
                 self.passed = Some(Passed::default());
@@ -189,6 +195,7 @@ impl GroupTable {
         let Some(values) = &mut self.values else { return Ok(Vec::new()) };
         let mut chunks = Vec::new();
         self.cache = KeyCache::default();
+        self.memo.clear();
         if !values.is_empty() {
             chunks.push(values.emit(emit_to)?);
             if emit_to == EmitTo::All {

@@ -154,7 +154,17 @@ impl Sampled {
     /// The values in the rows of `sample`, or in all.
     pub(super) fn values(&self, rows: &Rows<'_>, sample: Option<&[u32]>) -> DfResult<Vec<ArrayRef>> {
         let sample = sample.map(|sample| UInt32Array::from(sample.to_vec()));
-        let value = |value: &Value| match (value, &sample) {
+        self.values_after(0, rows, sample.as_ref())
+    }
+
+    /// As [`Self::values`], without the first `skipped` expressions.
+    pub(super) fn values_after(
+        &self,
+        skipped: usize,
+        rows: &Rows<'_>,
+        sample: Option<&UInt32Array>,
+    ) -> DfResult<Vec<ArrayRef>> {
+        let value = |value: &Value| match (value, sample) {
             (Value::Operand(index), None) => Ok(Arc::clone(rows.operand(*index))),
             (Value::Operand(index), Some(sample)) => Ok(take(rows.operand(*index), sample, None)?),
             (Value::Deferred { columns, evaluator }, None) => {
@@ -167,6 +177,6 @@ impl Sampled {
                 evaluator.evaluate_one(&RecordBatch::try_new_with_options(schema, columns, &options)?)
             }
         };
-        self.values.iter().map(value).collect()
+        self.values.iter().skip(skipped).map(value).collect()
     }
 }

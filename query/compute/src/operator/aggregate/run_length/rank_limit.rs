@@ -16,7 +16,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::dictionary_expr::{InputColumns, decoded};
 use super::group_table::GroupTable;
 use super::input::open_each;
-use super::leaders::{Leaders, Leading, keys_of};
+use super::leaders::{Leaders, Leading};
 use super::operands::{Operands, OperandsBuilder};
 use super::runs::row_number;
 use crate::memory::{QueryMemory, Reservation, Spillable};
@@ -126,12 +126,12 @@ impl Candidates {
         if self.passes_through {
             return Ok(vec![batch]);
         }
-        let keys = keys_of(&decoded(batch.column(self.limit.order))?, self.limit.options)?;
+        let column = decoded(batch.column(self.limit.order))?;
         let operands = self.operands.evaluate(&batch)?;
-        let Leading { rows, groups } = self.leaders.add(&keys, &self.table.assign(&operands)?);
+        let Leading { rows, groups, keys } =
+            self.leaders.add(&column, self.limit.options, &self.table.assign(&operands)?)?;
         self.read_rows += batch.num_rows();
         if !rows.is_empty() {
-            let keys = rows.iter().map(|row| keys[*row as usize]).collect();
             let columns = take_arrays(batch.columns(), &UInt32Array::from(rows), None)?;
             self.hold(Held {
                 columns: columns.into_iter().map(plain).collect::<DfResult<_>>()?,

@@ -16,7 +16,10 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::dictionary_expr::InputColumns;
 use super::fold::Fold;
+use super::group_table::Assignment;
 use super::key_cache::KeyCache;
+use super::key_memo::KeyMemo;
+use super::leaders::Leaders;
 use super::local_groups::{Layout, LocalGroups, Splitter};
 use super::rank_limit::{Candidates, RankLimit};
 use super::selection::Selection;
@@ -82,6 +85,57 @@ fn the_key_cache_looks_up_each_value_once() {
 }
 
 #[test]
+fn the_key_memo_looks_up_each_combination_once_for_each_dictionary() {
+    let mut random = StdRng::seed_from_u64(55);
+    let (mut memo, mut known, mut groups, mut interned) = (KeyMemo::default(), Vec::new(), Vec::new(), 0);
+    let firsts: Vec<u32> = (0..4_000).step_by(3).collect();
+    // The same key means another tag in the second dictionary.
+    for tags in [[1, 2, 3, 4], [4, 3, 9, 1]] {
+        let entries: ArrayRef = Arc::new(Int32Array::from(tags.to_vec()));
+        for sample in [None, Some(firsts.as_slice()), None] {
+            let keys = integers(|_| Some(random.random_range(-1..4)).filter(|key| *key >= 0));
+            let keys = keys.as_primitive::<Int32Type>();
+            let times = [None, Some(-1), Some(0), Some(i64::MIN), Some(i64::MAX)];
+            let times: Vec<Option<i64>> = (0..ROWS).map(|_| times[random.random_range(0..5)]).collect();
+            let tag = |key: Option<i32>| key.map(|key| tags[usize::try_from(key).unwrap()]);
+            let rows: Vec<_> = keys.iter().map(tag).zip(times.clone()).collect();
+            let mut intern = |new: &[u32], groups: &mut Vec<usize>| {
+                interned += new.len();
+                groups.clear();
+                for key in new.iter().map(|row| rows[*row as usize]) {
+                    if !known.contains(&key) {
+                        known.push(key);
+                    }
+                    groups.extend(known.iter().position(|other| *other == key));
+                }
+                Ok(())
+            };
+            let tag: ArrayRef = Arc::new(DictionaryArray::new(keys.clone(), Arc::clone(&entries)));
+            let time: ArrayRef = Arc::new(Int64Array::from(times));
+            assert!(memo.assign(&[&tag, &time], sample, &mut groups, &mut intern).unwrap());
+            let expected = rows.iter().step_by(if sample.is_some() { 3 } else { 1 });
+            assert!(groups.iter().map(|group| &known[*group]).eq(expected));
+            // Two 64-bit numbers and their NULLs do not fit.
+            let mut other = KeyMemo::default();
+            assert!(!other.assign(&[&time, &time], None, &mut groups, &mut |_, _| Ok(())).unwrap());
+        }
+    }
+    assert_eq!((known.len(), interned), (30, 50));
+}
+
+#[test]
+fn the_key_memo_pauses_while_combinations_do_not_repeat() {
+    let (mut memo, keys) = (KeyMemo::default(), integers(Some).slice(0, 10));
+    let mut intern = |new: &[u32], groups: &mut Vec<usize>| {
+        *groups = vec![0; new.len()];
+        Ok(())
+    };
+    let is_used =
+        |_: &usize| memo.assign(&[&dictionary(&keys, 10)], None, &mut Vec::new(), &mut intern).unwrap();
+    assert_eq!((0..20).filter(is_used).collect::<Vec<_>>(), [0, 2, 6, 14]);
+}
+
+#[test]
 fn folds_order_zeros_and_leave_nan_to_the_accumulator() {
     let groups = LocalGroups::whole(40);
     let fold = |fold: Fold, usual: f64, odd: f64| {
@@ -122,6 +176,36 @@ fn text_keys_are_numbered_in_the_order_of_their_first_rows() {
         assert_eq!((groups.len(), table.len()), (1_000, known.iter().collect::<BTreeSet<_>>().len()));
         let emitted = table.emit(emit_to).unwrap();
         assert_eq!(emitted[0].as_string::<i32>(), &StringArray::from(emit_to.take_needed(&mut known)));
+    }
+}
+
+#[test]
+fn runs_of_floats_have_the_same_leaders_as_single_rows() {
+    let mut random = StdRng::seed_from_u64(55);
+    let special = [f64::NAN, -f64::NAN, f64::INFINITY, f64::NEG_INFINITY, 0.0, -0.0];
+    let runs: Vec<usize> = (0..1_003).map(|row| row / 401).collect();
+    let keys = integers(|row| Some(row / 401)).slice(0, runs.len());
+    for case in 0..60 {
+        let order = SortOptions { descending: case % 2 == 0, nulls_first: case % 4 < 2 };
+        let [mut by_run, mut by_row] = [(); 2].map(|()| Leaders::new([1, 3, 40][case % 3]));
+        let least = [-300, -150, 0, 1, -299][case % 5];
+        for batch in 0..4 {
+            let value = |_| match random.random_range(0..2_000_usize) {
+                0..6 if batch == 2 => None,
+                at @ 0..6 => Some(special[at]),
+                _ => Some(f64::from(least + random.random_range(0..300_i32))),
+            };
+            let column: ArrayRef = Arc::new((0..runs.len()).map(value).collect::<Float64Array>());
+            let local = Splitter::default().split(&[&keys], runs.len());
+            let of_runs = Assignment { sources: Vec::new(), local, groups: &[0, 1, 2], total: 3 };
+            let of_rows = Assignment { sources: Vec::new(), local: None, groups: &runs, total: 3 };
+            let found = by_run.add(&column, order, &of_runs).unwrap();
+            let expected = by_row.add(&column, order, &of_rows).unwrap();
+            assert_eq!(
+                (found.rows, found.groups, found.keys),
+                (expected.rows, expected.groups, expected.keys)
+            );
+        }
     }
 }
 
