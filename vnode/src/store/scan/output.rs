@@ -1,5 +1,6 @@
 //! Turns the data columns of a scan into its output batches, by adding the names and tags of their tables.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray as _;
@@ -17,7 +18,7 @@ use crate::store::rows::{FoundTables, MergedBatch, Projection, Run, Selection};
 const TABLES_MAX: usize = 2 * BATCH_ROWS;
 /// The most bytes that their tags may have, by their declared types.
 const TAGS_BYTES_MAX: usize = 4 * BATCH_BYTES;
-/// All tables of a file are loaded once 1/n of them were needed, so that a scan that ends early does not pay for it.
+/// Tables are loaded ahead once 1/n as many were needed, so that a scan that ends early does not pay for it.
 const PRELOAD_DIVISOR: usize = 8;
 
 /// Where an output column comes from.
@@ -40,13 +41,19 @@ pub(super) struct Output {
     dictionaries: Vec<bool>,
     /// Indexes of the tags that are read.
     tags: Vec<usize>,
-    /// The most tables to load ahead.
-    tables_max: usize,
     needs_tables: bool,
     /// The tables that were loaded last, and their uids in ascending order.
     loaded: (Arc<Tables>, Vec<TableUid>),
-    /// The tables of the current file, if they are few enough to load at once.
-    expected: Vec<TableUid>,
+    expected: Expected,
+}
+
+/// The tables of the current file that were not loaded ahead yet.
+#[derive(Debug)]
+struct Expected {
+    /// In ascending order.
+    tables: VecDeque<TableUid>,
+    /// The most tables to load ahead.
+    tables_max: usize,
     lookups: usize,
 }
 
@@ -96,16 +103,15 @@ impl Output {
         let declared: usize = declared.map(|tag| tag.data_type.row_bytes() as usize).sum();
         let declared = declared.min(model::limits::TAG_BYTES_MAX);
         let reads_tables = !tags.is_empty() || origins.contains(&Origin::Tbname);
+        let tables_max = TABLES_MAX.min(TAGS_BYTES_MAX / declared.max(1));
         Self {
             schema: Arc::clone(&plan.output),
             origins,
             dictionaries,
             tags,
-            tables_max: TABLES_MAX.min(TAGS_BYTES_MAX / declared.max(1)),
             needs_tables: reads_tables || matches!(plan.tables, Selection::All(Some(_))),
             loaded: Default::default(),
-            expected: Vec::new(),
-            lookups: 0,
+            expected: Expected { tables: VecDeque::new(), tables_max, lookups: 0 },
         }
     }
 
@@ -134,12 +140,12 @@ impl Output {
         Arc::new(Schema::new(fields.collect::<Vec<_>>()))
     }
 
-    /// Announces the tables of the next rows. Loading them at once serves later files too, and lets their batches
-    /// share the dictionaries of the tags.
+    /// Announces the tables of the next rows. Loading many at once lets their batches share the dictionaries of the
+    /// tags, and may serve later files too.
     pub(super) fn expect(&mut self, tables: impl ExactSizeIterator<Item = TableUid>) {
-        self.expected.clear();
-        if self.needs_tables && tables.len() <= self.tables_max {
-            self.expected.extend(tables);
+        self.expected.tables.clear();
+        if self.needs_tables {
+            self.expected.tables.extend(tables);
         }
     }
 
@@ -151,10 +157,7 @@ impl Output {
         let mut runs = self.positions(&rows.runs);
         if runs.is_none() {
             let mut uids: Vec<TableUid> = rows.runs.iter().map(|run| run.table).collect();
-            self.lookups += uids.len();
-            if self.lookups.saturating_mul(PRELOAD_DIVISOR) >= self.expected.len() {
-                uids.append(&mut self.expected);
-            }
+            self.expected.add_to(&mut uids);
             // The stable sort merges two sorted halves in linear time.
             uids.sort();
             uids.dedup();
@@ -240,6 +243,22 @@ impl Output {
     }
 }
 
+impl Expected {
+    /// Adds the tables that are worth loading ahead to `uids`, which are those of a batch.
+    fn add_to(&mut self, uids: &mut Vec<TableUid>) {
+        self.lookups += uids.len();
+        let (all, count) = (self.tables.len(), self.tables.len().min(self.tables_max));
+        let [first, last] =
+            [uids.first(), uids.last()].map(|uid| self.tables.partition_point(|table| Some(table) < uid));
+        // After a selective filter, one batch may span more tables than can be loaded.
+        let is_sparse = count < all && last.saturating_sub(first) > uids.len() * PRELOAD_DIVISOR;
+        if !is_sparse && self.lookups.saturating_mul(PRELOAD_DIVISOR) >= count {
+            let start = first.min(all - count);
+            uids.extend(self.tables.drain(..start + count).skip(start));
+        }
+    }
+}
+
 impl Tables {
     fn width(&self, at: usize) -> Option<usize> {
         self.widths.get(at).copied().flatten()
@@ -286,6 +305,23 @@ mod tests {
     use arrow_array::types::Int64Type;
 
     use super::*;
+
+    #[test]
+    fn the_tables_of_a_large_file_are_loaded_ahead_in_parts() {
+        let mut expected = Expected { tables: (0..250).map(TableUid).collect(), tables_max: 80, lookups: 0 };
+        let mut ahead = |batch: &[u64]| {
+            let mut uids: Vec<TableUid> = batch.iter().copied().map(TableUid).collect();
+            expected.add_to(&mut uids);
+            let added = &uids[batch.len()..];
+            added.first().map(|first| (first.0, added.len()))
+        };
+        assert_eq!(ahead(&[0, 1, 2, 3, 4]), None);
+        assert_eq!(ahead(&[5, 6, 7, 8, 9]), Some((5, 80)));
+        assert_eq!(ahead(&[84, 85]), Some((85, 80)));
+        assert_eq!(ahead(&[170, 200]), None);
+        assert_eq!(ahead(&[240, 241]), Some((170, 80)));
+        assert_eq!(ahead(&[3]), None);
+    }
 
     #[test]
     fn wide_tags_split_a_batch() {
