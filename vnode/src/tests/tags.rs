@@ -80,10 +80,18 @@ fn list_request(stable: &StableInfo, filter: Option<TableFilter>, with_name: boo
     }
 }
 
-/// Checks that listing the tables as columns gives the same names and tags.
+/// Checks that listing the tables as plain columns or dictionaries gives the same names and tags.
 fn compare_batches(vnode: &Vnode, stable: &StableInfo, filter: Option<TableFilter>) {
-    for with_name in [true, false] {
-        let request = list_request(stable, filter.clone(), with_name);
+    use arrow_schema::{DataType as Arrow, Field, FieldRef, Schema};
+
+    for (with_name, is_encoded) in [(true, false), (false, false), (false, true)] {
+        let mut request = list_request(stable, filter.clone(), with_name);
+        if is_encoded {
+            let encoded =
+                |of: &FieldRef| Field::new_dictionary("c", Arrow::Int32, of.data_type().clone(), true);
+            let fields: Vec<Field> = request.schema.fields().iter().map(encoded).collect();
+            request.schema = Arc::new(Schema::new(fields));
+        }
         let Some(batches) = vnode.table_batches(&request).unwrap() else { return assert!(filter.is_some()) };
         let ids: Vec<_> = stable.schema.tags.iter().map(|tag| tag.id).collect();
         let tables = vnode.tables(TableListRequest { stable: METER, filter: filter.clone() }).unwrap();

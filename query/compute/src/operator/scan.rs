@@ -213,13 +213,13 @@ impl VnodeScan {
         })
     }
 
-    /// The same scan with its tags, text and binary columns as dictionaries. It shares the metrics of this one. `None`
-    /// if it has no such column.
+    /// The same scan with its tags, and the text and binary columns of rows, as dictionaries. It shares the metrics of
+    /// this one. `None` if it has no such column.
     pub(crate) fn with_dictionaries(&self) -> Option<Self> {
         let output = self.schema();
         let is_wanted = |(column, field): (&ScanColumn, &FieldRef)| match column {
             ScanColumn::Tag(_) => !has_zone(field),
-            _ => matches!(field.data_type(), DataType::Utf8 | DataType::Binary),
+            _ => self.gives_rows() && matches!(field.data_type(), DataType::Utf8 | DataType::Binary),
         };
         let wanted: Vec<bool> = self.columns().iter().zip(output.fields()).map(is_wanted).collect();
         let encoded = |schema: &Schema| {
@@ -234,7 +234,7 @@ impl VnodeScan {
             });
             Arc::new(Schema::new(fields.collect::<Vec<_>>()))
         };
-        (self.gives_rows() && wanted.contains(&true)).then(|| {
+        wanted.contains(&true).then(|| {
             let equivalence = EquivalenceProperties::new(encoded(&output));
             let properties = Arc::new(self.properties.as_ref().clone().with_eq_properties(equivalence));
             let request = ScanRequest { schema: encoded(&self.request.schema), ..self.request.clone() };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, StringArray};
+use arrow::array::{Array as _, ArrayRef, DictionaryArray, Int32Array, StringArray};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use model::Value;
@@ -22,8 +22,15 @@ pub(crate) fn scalar(value: &Value, to: &Arrow) -> DfResult<ScalarValue> {
     plain.cast_to(to)
 }
 
-/// Values as an array of `to`.
+/// Values as an array of `to`. A dictionary has an entry for each value.
 pub(crate) fn array<'v>(values: impl Iterator<Item = &'v Value> + Clone, to: &Arrow) -> DfResult<ArrayRef> {
+    if let Arrow::Dictionary(key, plain) = to
+        && **key == Arrow::Int32
+    {
+        let entries = array(values, plain)?;
+        let keys = Int32Array::new((0..i32::MAX).take(entries.len()).collect(), entries.logical_nulls());
+        return Ok(Arc::new(DictionaryArray::try_new(keys, entries)?));
+    }
     // A scalar would allocate for each text.
     if *to == Arrow::Utf8 && values.clone().all(|value| matches!(value, Value::Text(_) | Value::Null)) {
         let texts = values.map(|value| if let Value::Text(text) = value { Some(text) } else { None });

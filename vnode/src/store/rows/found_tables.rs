@@ -7,7 +7,7 @@ use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, StringArray, UInt64Array};
+use arrow_array::{Array as _, ArrayRef, DictionaryArray, Int32Array, StringArray};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -150,10 +150,18 @@ impl FoundTag {
         self.array(self.keys.iter().copied(), data_type)
     }
 
-    /// As [`Self::values`], but decodes each distinct value once.
+    /// As [`Self::values`], but decodes each distinct value once. `data_type` may be a dictionary.
     pub(crate) fn repeated_values(&self, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
-        let keys: UInt64Array = self.keys.iter().map(|key| key.map(|key| key as u64)).collect();
-        take(&self.dictionary(data_type), &keys, None)
+        let plain: &DataType = if let DataType::Dictionary(_, plain) = data_type { plain } else { data_type };
+        let values = self.dictionary(plain);
+        let nulls = values.nulls();
+        let key =
+            |key: usize| i32::try_from(key).ok().filter(|_| nulls.is_none_or(|nulls| nulls.is_valid(key)));
+        let keys: Int32Array = self.keys.iter().map(|found| found.and_then(key)).collect();
+        if plain == data_type {
+            return take(&values, &keys, None);
+        }
+        Ok(Arc::new(DictionaryArray::try_new(keys, values)?))
     }
 
     /// The distinct values by key, or one NULL if there are none.
