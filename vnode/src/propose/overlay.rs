@@ -1,7 +1,8 @@
 //! Child tables that writes in flight will create. Later writes can use them and must not create them again.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
+use hashbrown::HashMap;
 use model::TableUid;
 
 use crate::state::VnodeState;

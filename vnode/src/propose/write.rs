@@ -1,9 +1,9 @@
 //! Validates a write in two steps: its values without the proposer's lock, and then its tables under the lock.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
+use hashbrown::HashMap;
 use model::{Code, ColumnId, Error, Result, TableSchema, TableUid};
 use parking_lot::RwLock;
 use proto::size::rows_bytes;
