@@ -62,7 +62,7 @@ pub(super) async fn show(
     let tag = selection.tag.as_deref().zip(selection.value.as_deref());
     let (period, adds_keys) = (Some(period).filter(|_| !panel.ignore_range), kind != Some(Kind::Table));
     let shape = Filter { tables: &tables, period, tag, adds_keys }.apply(&mut query);
-    let timed = shape.timed_table.and_then(|index| tables.get(index)).zip(period);
+    let timed = shape.range.limited.first().and_then(|index| tables.get(*index)).zip(period);
 
     let statement = Statement::Query(Box::new(query));
     let Outcome::Rows(mut result) =
@@ -119,12 +119,19 @@ async fn read(result: &mut ResultStream, display: &mut dyn Display) -> Result<Op
     Ok(None)
 }
 
-/// Says which controls of the dashboard do not apply to a panel.
+/// Says which controls of the dashboard do not apply to a panel, or only to a part of its query.
 fn unfollowed(shape: &Shape, tag: Option<&str>) -> Markup {
-    let range = shape.timed_table.is_none().then(|| "the time range".to_owned());
-    let tag = tag.filter(|_| !shape.follows_tag).map(str::to_owned);
-    let controls = Vec::from_iter(range.into_iter().chain(tag));
-    html! { @if !controls.is_empty() { p.panel-note { "Not filtered by " (controls.join(" or ")) } } }
+    let controls = [("the time range", &shape.range)].into_iter().chain(tag.map(|tag| (tag, &shape.tag)));
+    let (ignored, followed): (Vec<_>, Vec<_>) = controls.partition(|(_, reach)| reach.limited.is_empty());
+    let ignored = Vec::from_iter(ignored.into_iter().map(|(control, _)| control));
+    html! {
+        @if !ignored.is_empty() { p.panel-note { "Not filtered by " (ignored.join(" or ")) } }
+        @for (control, reach) in followed {
+            @if !reach.missed.is_empty() {
+                p.panel-note { "Part of the query is not filtered by " (control) ". It reads " (reach.missed.join(", ")) "." }
+            }
+        }
+    }
 }
 
 /// The time of the table's newest row. It is only a hint, so a failure is no error.
@@ -146,4 +153,23 @@ fn empty_period(period: Period, newest_ms: Option<i64>, zone: Zone) -> Markup {
         None => html! { "Choose a longer range, or another tag value." },
     };
     ui::empty("No data in this time range", next_step)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::filter::Reach;
+    use super::*;
+
+    #[test]
+    fn a_panel_says_what_its_controls_do_not_filter() {
+        let note = |missed: &[&str], tag| {
+            let range =
+                Reach { limited: vec![0], missed: missed.iter().map(|&name| name.to_owned()).collect() };
+            unfollowed(&Shape { range, ..Shape::default() }, tag).into_string()
+        };
+        assert_eq!(note(&[], None), "");
+        let both = note(&["s", "rooms"], Some("room"));
+        assert!(both.contains("Not filtered by room<"), "{both}");
+        assert!(both.contains("not filtered by the time range. It reads s, rooms."), "{both}");
+    }
 }

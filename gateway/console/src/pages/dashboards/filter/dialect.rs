@@ -1,9 +1,11 @@
 //! The filter for queries in TDengine's dialect.
 
-use query::ast::{At, BinaryOp, Expr, JoinKind, Query, Select, SelectItem, SetExpr, TableRef, any, walk};
+use query::ast::{
+    At, BinaryOp, Expr, JoinKind, Query, Rewriter, Select, SelectItem, SetExpr, TableRef, any, walk,
+};
 use query::function::is_non_scalar;
 
-use super::{Filter, Shape, Source};
+use super::{ColumnName, Filter, Shape, Source, TIME_ALIASES, outer_joined};
 use crate::pages::dashboards::tables::{TBNAME, Table};
 
 pub(super) fn apply(filter: Filter<'_>, query: &mut Query, shape: &mut Shape) {
@@ -13,6 +15,25 @@ pub(super) fn apply(filter: Filter<'_>, query: &mut Query, shape: &mut Shape) {
         walker.outermost(select);
     }
     walker.set(&mut query.body);
+    query.rewrite(&mut Subqueries(walker));
+}
+
+/// Filters the subqueries in expressions that read one table.
+struct Subqueries<'a, 's>(Walker<'a, 's>);
+
+impl Rewriter for Subqueries<'_, '_> {
+    fn expr(&mut self, expr: &mut Expr) {
+        let Expr::Subquery { query, .. } = expr else { return };
+        let SetExpr::Select(select) = &mut query.body else { return };
+        let from = select.from.as_ref().filter(|_| select.interp.is_none());
+        let Some(source) = from.and_then(|from| self.0.source(from)) else { return };
+        let filter = self.0.filter.for_subquery(&source, &restricted_columns(select), self.0.shape);
+        let mut shape = Shape::default();
+        Walker { filter, shape: &mut shape }.select(select);
+        self.0.shape.add_subquery(shape);
+    }
+
+    fn select(&mut self, _: &mut Select) {}
 }
 
 struct Walker<'a, 's> {
@@ -36,6 +57,7 @@ impl<'a> Walker<'a, '_> {
     fn select(&mut self, select: &mut Select) {
         self.shape.has_fill |= select.fill.is_some();
         let Some(from) = &mut select.from else { return };
+        self.shape.has_from = true;
         let is_join = matches!(from, TableRef::Join { .. });
         let sources = self.sources(from);
         let column_of = |source: &Source<'_>, name: &str| Expr::Column {
@@ -44,7 +66,8 @@ impl<'a> Walker<'a, '_> {
             quoted: !source.table.is_pseudo(name),
             at: At::default(),
         };
-        let timed = self.filter.timed(&sources, is_join.then(|| qualified_columns(select)).as_deref());
+        let (joined, restricted) = (is_join.then(|| used_columns(select)), restricted_columns(select));
+        let timed = self.filter.timed(&sources, joined.as_deref(), &restricted);
         self.shape.timed_selects += usize::from(!timed.is_empty());
         for source in timed {
             let Some((period, time)) = self.filter.period.zip(source.table.time()) else { continue };
@@ -59,29 +82,26 @@ impl<'a> Walker<'a, '_> {
                 None if select.tags_only => continue,
                 None => {
                     select.filter = select.filter.take().and_then(|own| self.without_bounds(own, source));
-                    require(select, binary(column_of(source, time), BinaryOp::GtEq, first));
-                    require(select, binary(column_of(source, time), BinaryOp::Lt, end));
+                    require(select, source, binary(column_of(source, time), BinaryOp::GtEq, first));
+                    require(select, source, binary(column_of(source, time), BinaryOp::Lt, end));
                 }
             }
-            self.shape.timed_table.get_or_insert(source.index);
+            self.shape.range.limited.push(source.index);
         }
         let Some((name, text)) = self.filter.tag else { return };
         for source in sources.iter().flatten() {
-            let Some(tag) = source.table.selectable_tag(name) else { continue };
-            require(select, binary(column_of(source, name), BinaryOp::Eq, Expr::Literal(tag.value(text))));
-            self.shape.follows_tag = true;
+            let Some(tag) = source.tag(name, &restricted) else { continue };
+            let value = Expr::Literal(tag.value(text));
+            require(select, source, binary(column_of(source, name), BinaryOp::Eq, value));
+            self.shape.tag.limited.push(source.index);
         }
     }
 
-    /// Filters the subqueries of `from`, and returns its items that are never padded with NULL.
+    /// Filters the subqueries of `from`, and returns its items that a condition can limit.
     fn sources(&mut self, from: &mut TableRef) -> Vec<Option<Source<'a>>> {
         use JoinKind as Kind;
         match from {
-            TableRef::Table { name, alias } => {
-                let found = self.filter.tables.iter().enumerate().find(|(_, table)| table.name == *name);
-                let name = alias.clone().unwrap_or_else(|| name.name.clone());
-                vec![found.map(|(index, table)| Source { index, table, name })]
-            }
+            TableRef::Table { .. } => vec![self.source(from)],
             TableRef::Subquery { query, .. } => {
                 self.set(&mut query.body);
                 vec![None]
@@ -90,18 +110,21 @@ impl<'a> Walker<'a, '_> {
                 let (left, right) = (self.sources(left), self.sources(right));
                 match kind {
                     Kind::Inner => left.into_iter().chain(right).collect(),
-                    Kind::LeftOuter | Kind::LeftSemi | Kind::LeftAnti | Kind::LeftAsof | Kind::LeftWindow => {
-                        left
-                    }
-                    Kind::RightOuter
-                    | Kind::RightSemi
-                    | Kind::RightAnti
-                    | Kind::RightAsof
-                    | Kind::RightWindow => right,
+                    Kind::LeftOuter => outer_joined(left, right, 0),
+                    Kind::RightOuter => outer_joined(right, left, 0),
+                    Kind::LeftSemi | Kind::LeftAnti | Kind::LeftAsof | Kind::LeftWindow => left,
+                    Kind::RightSemi | Kind::RightAnti | Kind::RightAsof | Kind::RightWindow => right,
                     Kind::FullOuter => Vec::new(),
                 }
             }
         }
+    }
+
+    fn source(&self, from: &TableRef) -> Option<Source<'a>> {
+        let TableRef::Table { name, alias } = from else { return None };
+        let (index, table) = self.filter.tables.iter().enumerate().find(|(_, table)| table.name == *name)?;
+        let name = alias.clone().unwrap_or_else(|| name.name.clone());
+        Some(Source { index, table, name, outer_join: None })
     }
 
     /// Removes the conjuncts that compare the time of `source` with constants.
@@ -123,10 +146,7 @@ impl<'a> Walker<'a, '_> {
 
     /// Finds the keys of the series, and selects those that are missing.
     fn outermost(&mut self, select: &mut Select) {
-        let table = match &select.from {
-            Some(TableRef::Table { name, .. }) => self.filter.tables.iter().find(|table| table.name == *name),
-            _ => None,
-        };
+        let table = select.from.as_ref().and_then(|from| self.source(from)).map(|source| source.table);
         let has_wildcard = select.items.iter().any(|item| !matches!(item, SelectItem::Expr { .. }));
         self.shape.has_wildcard = has_wildcard && table.is_some();
         if self.filter.adds_keys && !select.distinct {
@@ -202,14 +222,27 @@ fn column_name(expr: &Expr) -> Option<&str> {
     if let Expr::Column { name, .. } = expr { Some(name) } else { None }
 }
 
-fn qualified_columns(select: &Select) -> Vec<(String, String)> {
+fn used_columns(select: &Select) -> Vec<ColumnName> {
+    columns_of(select.expressions(), |_| false)
+}
+
+/// The columns in WHERE and ON, except in equalities such as `a.ts = b.ts`.
+fn restricted_columns(select: &Select) -> Vec<ColumnName> {
+    let on = if let Some(TableRef::Join { on, .. }) = &select.from { on.as_ref() } else { None };
+    columns_of(select.filter.iter().chain(on).collect(), |part| {
+        matches!(part, Expr::Binary { left, op: BinaryOp::Eq, right }
+            if column_name(left).is_some_and(|name| column_name(right) == Some(name)))
+    })
+}
+
+fn columns_of(exprs: Vec<&Expr>, is_skipped: fn(&Expr) -> bool) -> Vec<ColumnName> {
     let mut found = Vec::new();
-    for expr in select.expressions() {
+    for expr in exprs {
         walk(expr, &mut |part| {
-            if let Expr::Column { qualifier: Some(table), name, .. } = part {
-                found.push((table.clone(), name.clone()));
+            if let Expr::Column { qualifier, name, .. } = part {
+                found.push((qualifier.clone(), name.clone()));
             }
-            true
+            !is_skipped(part)
         });
     }
     found
@@ -217,7 +250,9 @@ fn qualified_columns(select: &Select) -> Vec<(String, String)> {
 
 fn is_bound(condition: &Expr, source: &Source<'_>) -> bool {
     let is_time = |expr: &Expr| match expr {
-        Expr::Column { qualifier: None, name, quoted: false, .. } if name == "_rowts" || name == "_c0" => {
+        Expr::Column { qualifier: None, name, quoted: false, .. }
+            if TIME_ALIASES.contains(&name.as_str()) =>
+        {
             true
         }
         Expr::Column { qualifier, name, .. } => source.is_time(qualifier.as_deref(), name),
@@ -236,8 +271,13 @@ fn is_bound(condition: &Expr, source: &Source<'_>) -> bool {
     }
 }
 
-fn require(select: &mut Select, condition: Expr) {
-    select.filter = Some(match select.filter.take() {
+/// The dialect does not nest outer joins, so an optional side belongs to the outermost join.
+fn require(select: &mut Select, source: &Source<'_>, condition: Expr) {
+    let clause = match &mut select.from {
+        Some(TableRef::Join { on, .. }) if source.outer_join.is_some() => on,
+        _ => &mut select.filter,
+    };
+    *clause = Some(match clause.take() {
         Some(own) => binary(own, BinaryOp::And, condition),
         None => condition,
     });

@@ -1,7 +1,8 @@
 //! Makes a panel's query follow the dashboard, by changing its syntax tree.
 //!
-//! Each SELECT that reads a table gets conditions on that table's time and tag. Subqueries in expressions stay as they
-//! are, and so do the sides of an outer join that may be NULL.
+//! Each SELECT that reads a table gets conditions on that table's time and tag. They go into ON for the optional side
+//! of an outer join. That side and subqueries in expressions often look up other rows on purpose, so they are limited only
+//! if nothing suggests this. [`Reach::missed`] names every table that is left out.
 
 mod dialect;
 mod standard;
@@ -14,9 +15,11 @@ use query::lexer::Lexer;
 use query::parser::{ParseOptions, StandardLexer, is_insert, parse_with, split_statements_in};
 
 use super::range::Period;
-use super::tables::Table;
+use super::tables::{Column, TBNAME, Table};
 
 const INTERVAL: &str = "$interval";
+/// The dialect's names for the primary timestamp.
+const TIME_ALIASES: [&str; 2] = ["_rowts", "_c0"];
 
 #[derive(Clone, Copy)]
 pub(super) struct Filter<'a> {
@@ -32,12 +35,13 @@ pub(super) struct Filter<'a> {
 /// What is known about a filtered query.
 #[derive(Debug, Default)]
 pub(super) struct Shape {
-    /// The index of the first table that the period limits.
-    pub timed_table: Option<usize>,
+    pub range: Reach,
+    pub tag: Reach,
+    /// Whether a SELECT outside expressions has FROM.
+    pub has_from: bool,
     /// The number of SELECTs that have a table to limit.
     pub timed_selects: usize,
     pub replaces_bounds: bool,
-    pub follows_tag: bool,
     /// The names of the result columns that tell series apart.
     pub keys: Vec<String>,
     /// Whether `tbname` was added as the last column, because the other keys may not tell the tables apart.
@@ -47,6 +51,22 @@ pub(super) struct Shape {
     pub is_ordered: bool,
     /// Whether NULL marks a window without rows.
     pub has_fill: bool,
+}
+
+/// Where the range or the tag applies.
+#[derive(Debug, Default)]
+pub(super) struct Reach {
+    /// For each read of a table that it limits, the position in [`Filter::tables`].
+    pub limited: Vec<usize>,
+    /// The tables with a read that it does not limit.
+    pub missed: Vec<String>,
+}
+
+impl Shape {
+    fn add_subquery(&mut self, subquery: Self) {
+        self.range.limited.extend(subquery.range.limited);
+        self.tag.limited.extend(subquery.tag.limited);
+    }
 }
 
 /// Parses the text of a panel, and refuses all but one query.
@@ -117,33 +137,65 @@ impl Filter<'_> {
             }
             None => dialect::apply(self, query, &mut shape),
         }
+        // Counts the reads that authorization finds, so that no kind of subquery is overlooked.
+        let reads = query.tables();
+        for reach in [&mut shape.range, &mut shape.tag] {
+            for (index, table) in self.tables.iter().enumerate() {
+                let limited = reach.limited.iter().filter(|limited| **limited == index).count();
+                if limited < reads.iter().filter(|name| ***name == table.name).count() {
+                    reach.missed.push(table.name.to_string());
+                }
+            }
+        }
         shape
     }
 
-    /// The tables of a FROM that the period limits. `None` stands for a subquery, and `qualified` has the table and the
-    /// name of each column of a join.
+    /// The filter for a subquery in an expression that reads only `source`. Its WHERE restricts the columns `restricted`.
+    ///
+    /// It follows the `outer` query if that reads the same table, or none. Another table may hold thresholds, and bounds
+    /// in only one of the two may compare periods.
+    fn for_subquery(self, source: &Source<'_>, restricted: &[ColumnName], outer: &Shape) -> Self {
+        let follows = |reach: &Reach| !outer.has_from || reach.limited.contains(&source.index);
+        let has_bounds = outer.replaces_bounds || source.has_time_in(restricted);
+        Self {
+            period: self.period.filter(|_| follows(&outer.range) && !has_bounds),
+            tag: self.tag.filter(|_| follows(&outer.tag) && !source.has_tag_in(restricted)),
+            ..self
+        }
+    }
+
+    /// The tables of a FROM that the period limits. `None` stands for a subquery, and `joined` has the columns that a join
+    /// uses.
     ///
     /// A join is limited at the tables whose time it uses, or else at its first super table. So a table of names and
     /// places keeps its old rows.
     fn timed<'s, 't>(
         self,
         sources: &'s [Option<Source<'t>>],
-        qualified: Option<&[(String, String)]>,
+        joined: Option<&[ColumnName]>,
+        restricted: &[ColumnName],
     ) -> Vec<&'s Source<'t>> {
         let all = sources.iter().flatten().filter(|source| source.table.time().is_some());
-        let Some(qualified) = qualified else { return all.collect() };
-        if qualified
-            .iter()
-            .any(|(_, column)| self.tables.iter().any(|table| table.time() == Some(column.as_str())))
-        {
-            let is_used = |source: &&Source<'_>| {
-                qualified.iter().any(|(table, column)| source.is_time(Some(table), column))
-            };
-            return all.filter(is_used).collect();
-        }
-        sources.iter().map_while(Option::as_ref).filter(|source| source.table.has_tbname()).take(1).collect()
+        let Some(joined) = joined else { return all.collect() };
+        let qualified = || joined.iter().filter(|(table, _)| table.is_some());
+        let is_time = |column: &str| self.tables.iter().any(|table| table.time() == Some(column));
+        let mut timed = if qualified().any(|(_, column)| is_time(column)) {
+            Vec::from_iter(
+                all.filter(|source| {
+                    qualified().any(|(table, column)| source.is_time(table.as_deref(), column))
+                }),
+            )
+        } else {
+            let stables = sources.iter().map_while(Option::as_ref).filter(|source| source.table.has_tbname());
+            Vec::from_iter(stables.min_by_key(|source| source.outer_join.is_some()))
+        };
+        timed.retain(|source| source.outer_join.is_none() || !source.has_time_in(restricted));
+        timed
     }
 }
+
+/// A column's table, if the query names it, and its name.
+type ColumnName = (Option<String>, String);
 
 /// A table in FROM.
 struct Source<'a> {
@@ -152,9 +204,44 @@ struct Source<'a> {
     table: &'a Table,
     /// Its alias, or else its name.
     name: String,
+    /// If it is on the optional side of an outer join, which of the SELECT's outer joins that is.
+    outer_join: Option<usize>,
+}
+
+/// The items of an outer join: those that it keeps, and then the tables of its optional side.
+fn outer_joined<'a>(
+    mut kept: Vec<Option<Source<'a>>>,
+    optional: Vec<Option<Source<'a>>>,
+    position: usize,
+) -> Vec<Option<Source<'a>>> {
+    for mut source in optional.into_iter().flatten() {
+        source.outer_join.get_or_insert(position);
+        kept.push(Some(source));
+    }
+    kept
 }
 
 impl Source<'_> {
+    /// The tag `name`, if it may limit this table. An optional side usually has other child tables.
+    fn tag(&self, name: &str, restricted: &[ColumnName]) -> Option<&Column> {
+        let is_left_out = self.outer_join.is_some() && (name == TBNAME || self.has_tag_in(restricted));
+        self.table.selectable_tag(name).filter(|_| !is_left_out)
+    }
+
+    fn has_time_in(&self, columns: &[ColumnName]) -> bool {
+        self.own(columns).any(|name| self.table.time() == Some(name) || TIME_ALIASES.contains(&name))
+    }
+
+    fn has_tag_in(&self, columns: &[ColumnName]) -> bool {
+        self.own(columns).any(|name| self.table.tags().any(|tag| tag.name == name))
+    }
+
+    /// The names of those `columns` that may be of this table.
+    fn own<'c>(&self, columns: &'c [ColumnName]) -> impl Iterator<Item = &'c str> {
+        let own = columns.iter().filter(|(table, _)| table.as_ref().is_none_or(|table| *table == self.name));
+        own.map(|(_, name)| name.as_str())
+    }
+
     fn is_time(&self, qualifier: Option<&str>, column: &str) -> bool {
         self.table.time() == Some(column) && qualifier.is_none_or(|qualifier| qualifier == self.name)
     }

@@ -6,11 +6,11 @@ use model::Error;
 use query::ast::{ObjectName, StandardQuery, span_place};
 use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{
-    BinaryOperator as Op, CastKind, DataType, Expr, GroupByExpr, Ident, JoinOperator, Query, Select,
-    SelectItem, SetExpr, TableFactor, TableWithJoins, TimezoneInfo, Value,
+    BinaryOperator as Op, CastKind, DataType, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, Query,
+    Select, SelectItem, SetExpr, TableFactor, TableWithJoins, TimezoneInfo, Value,
 };
 
-use super::{Filter, Shape, Source};
+use super::{ColumnName, Filter, Shape, Source, outer_joined};
 use crate::pages::dashboards::tables::{TBNAME, Table};
 
 pub(super) fn apply(filter: Filter<'_>, query: &mut StandardQuery, shape: &mut Shape) {
@@ -21,6 +21,28 @@ pub(super) fn apply(filter: Filter<'_>, query: &mut StandardQuery, shape: &mut S
         walker.outermost(select);
     }
     walker.query(&mut query.query);
+    // The hook never fails.
+    let _ = visit_mut(NodeMut::Query(&mut query.query), &mut Subqueries(walker));
+}
+
+/// Filters the subqueries in expressions that read one table.
+struct Subqueries<'a, 's>(Walker<'a, 's>);
+
+impl VisitorMut for Subqueries<'_, '_> {
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        if let Expr::Subquery(subquery) | Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } =
+            expr
+            && let SetExpr::Select(select) = &mut *subquery.body
+            && let Some(source) = sole_factor(select).and_then(|factor| self.0.source(factor))
+        {
+            let restricted = select.selection.as_mut().map(restricted_columns).unwrap_or_default();
+            let filter = self.0.filter.for_subquery(&source, &restricted, self.0.shape);
+            let mut shape = Shape::default();
+            Walker { filter, written: self.0.written, shape: &mut shape }.select(select);
+            self.0.shape.add_subquery(shape);
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 struct Walker<'a, 's> {
@@ -48,55 +70,75 @@ impl<'a> Walker<'a, '_> {
 
     fn select(&mut self, select: &mut Select) {
         let is_join = sole_factor(select).is_none();
-        let sources = Vec::from_iter(select.from.iter_mut().flat_map(|from| self.joined(from)));
+        let joined = is_join.then(|| Uses::of(NodeMut::Select(select)).columns);
+        self.shape.has_from |= !select.from.is_empty();
+        let mut ons = Vec::new();
+        let sources = Vec::from_iter(select.from.iter_mut().flat_map(|from| self.joined(from, &mut ons)));
+        let mut clauses = Clauses { selection: &mut select.selection, ons };
+        let restricted = clauses.restricted_columns();
         let column_of = |source: &Source<'_>, name: &str| match is_join {
             true => Expr::CompoundIdentifier(vec![quoted(&source.name), quoted(name)]),
             false => Expr::Identifier(quoted(name)),
         };
-        let qualified = is_join.then(|| Uses::of(NodeMut::Select(select)).qualified);
-        let timed = self.filter.timed(&sources, qualified.as_deref());
+        let timed = self.filter.timed(&sources, joined.as_deref(), &restricted);
         self.shape.timed_selects += usize::from(!timed.is_empty());
         for source in timed {
             let Some((period, time)) = self.filter.period.zip(source.table.time()) else { continue };
             let [first, end] = period.bounds().map(timestamp);
-            select.selection = select.selection.take().and_then(|own| self.without_bounds(own, source));
-            require(select, binary(column_of(source, time), Op::GtEq, first));
-            require(select, binary(column_of(source, time), Op::Lt, end));
-            self.shape.timed_table.get_or_insert(source.index);
+            *clauses.selection = clauses.selection.take().and_then(|own| self.without_bounds(own, source));
+            clauses.require(source, binary(column_of(source, time), Op::GtEq, first));
+            clauses.require(source, binary(column_of(source, time), Op::Lt, end));
+            self.shape.range.limited.push(source.index);
         }
         let Some((name, text)) = self.filter.tag else { return };
         for source in sources.iter().flatten() {
-            let Some(tag) = source.table.selectable_tag(name) else { continue };
-            require(select, binary(column_of(source, name), Op::Eq, literal(tag.value(text))));
-            self.shape.follows_tag = true;
+            let Some(tag) = source.tag(name, &restricted) else { continue };
+            clauses.require(source, binary(column_of(source, name), Op::Eq, literal(tag.value(text))));
+            self.shape.tag.limited.push(source.index);
         }
     }
 
-    /// Filters the subqueries of `from`, and returns its items that are never padded with NULL.
-    fn joined(&mut self, from: &mut TableWithJoins) -> Vec<Option<Source<'a>>> {
-        let mut sources = self.factor(&mut from.relation);
+    /// Filters the subqueries of `from`, and returns its items that a condition can limit. Adds the ON of each outer
+    /// join to `ons`.
+    fn joined<'q>(
+        &mut self,
+        from: &'q mut TableWithJoins,
+        ons: &mut Vec<&'q mut Expr>,
+    ) -> Vec<Option<Source<'a>>> {
+        use JoinOperator as Kind;
+        let mut sources = self.factor(&mut from.relation, ons);
         for join in &mut from.joins {
-            let right = self.factor(&mut join.relation);
-            match join.join_operator {
-                JoinOperator::Join(_) | JoinOperator::Inner(_) | JoinOperator::CrossJoin(_) => {
-                    sources.extend(right)
+            let right = self.factor(&mut join.relation, ons);
+            match &mut join.join_operator {
+                Kind::Join(_) | Kind::Inner(_) | Kind::CrossJoin(_) => sources.extend(right),
+                Kind::Left(JoinConstraint::On(on)) | Kind::LeftOuter(JoinConstraint::On(on)) => {
+                    sources = outer_joined(sources, right, ons.len());
+                    ons.push(on);
                 }
-                JoinOperator::Right(_) | JoinOperator::RightOuter(_) => sources = right,
-                JoinOperator::FullOuter(_) => sources = vec![None],
+                Kind::Right(JoinConstraint::On(on)) | Kind::RightOuter(JoinConstraint::On(on)) => {
+                    sources = outer_joined(right, sources, ons.len());
+                    ons.push(on);
+                }
+                Kind::Right(_) | Kind::RightOuter(_) => sources = right,
+                Kind::FullOuter(_) => sources = vec![None],
                 _ => {}
             }
         }
         sources
     }
 
-    fn factor(&mut self, factor: &mut TableFactor) -> Vec<Option<Source<'a>>> {
+    fn factor<'q>(
+        &mut self,
+        factor: &'q mut TableFactor,
+        ons: &mut Vec<&'q mut Expr>,
+    ) -> Vec<Option<Source<'a>>> {
         match factor {
             TableFactor::Derived { subquery, .. } => {
                 self.query(subquery);
                 vec![None]
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
-                let sources = self.joined(table_with_joins);
+                let sources = self.joined(table_with_joins, ons);
                 // An alias hides the names of the tables.
                 if alias.is_some() { vec![None] } else { sources }
             }
@@ -114,7 +156,7 @@ impl<'a> Walker<'a, '_> {
         let (index, table) =
             self.filter.tables.iter().enumerate().find(|(_, table)| table.name == *written)?;
         let name = alias.as_ref().map_or_else(|| written.name.clone(), |alias| folded(&alias.name));
-        Some(Source { index, table, name })
+        Some(Source { index, table, name, outer_join: None })
     }
 
     /// Removes the conjuncts that compare the time of `source` with constants.
@@ -165,11 +207,51 @@ impl<'a> Walker<'a, '_> {
     }
 }
 
+/// The conditions of a SELECT that can limit its tables.
+struct Clauses<'q> {
+    selection: &'q mut Option<Expr>,
+    /// Those of its outer joins.
+    ons: Vec<&'q mut Expr>,
+}
+
+impl Clauses<'_> {
+    fn restricted_columns(&mut self) -> Vec<ColumnName> {
+        let ons = self.ons.iter_mut().map(|on| &mut **on);
+        self.selection.iter_mut().chain(ons).flat_map(restricted_columns).collect()
+    }
+
+    fn require(&mut self, source: &Source<'_>, condition: Expr) {
+        if let Some(on) = source.outer_join.and_then(|position| self.ons.get_mut(position)) {
+            **on = and(Expr::clone(on), condition);
+            return;
+        }
+        *self.selection = Some(match self.selection.take() {
+            Some(own) => and(own, condition),
+            None => condition,
+        });
+    }
+}
+
+/// The columns in `condition`, except in equalities such as `a.ts = b.ts`.
+fn restricted_columns(condition: &mut Expr) -> Vec<ColumnName> {
+    match condition {
+        Expr::Nested(inner) => restricted_columns(inner),
+        Expr::BinaryOp { left, op: Op::And, right } => {
+            [restricted_columns(left), restricted_columns(right)].concat()
+        }
+        Expr::BinaryOp { left, op: Op::Eq, right }
+            if column_name(left).is_some_and(|name| column_name(right) == Some(name)) =>
+        {
+            Vec::new()
+        }
+        other => Uses::of(NodeMut::Expr(other)).columns,
+    }
+}
+
 /// What a part of the tree refers to.
 #[derive(Default)]
 struct Uses {
-    /// The table and the name of each column that has both.
-    qualified: Vec<(String, String)>,
+    columns: Vec<ColumnName>,
     reads_rows: bool,
     has_window: bool,
 }
@@ -191,9 +273,9 @@ impl VisitorMut for Uses {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
         self.has_window |= matches!(expr, Expr::Function(function) if function.over.is_some());
-        if let Some((table, name)) = column(expr) {
+        if let Some(column) = column(expr) {
             self.reads_rows = true;
-            self.qualified.extend(table.map(|table| (table, name)));
+            self.columns.push(column);
         }
         ControlFlow::Continue(())
     }
@@ -242,8 +324,7 @@ fn named(item: &SelectItem) -> Option<(&Expr, Option<String>)> {
     }
 }
 
-/// The table and the name of a column.
-fn column(expr: &Expr) -> Option<(Option<String>, String)> {
+fn column(expr: &Expr) -> Option<ColumnName> {
     match expr {
         Expr::Identifier(name) => Some((None, folded(name))),
         Expr::CompoundIdentifier(parts) => {
@@ -285,14 +366,11 @@ fn timestamp(text: String) -> Expr {
     }
 }
 
-fn require(select: &mut Select, condition: Expr) {
-    select.selection = Some(match select.selection.take() {
-        Some(own @ Expr::BinaryOp { op: Op::Or, .. }) => {
-            binary(Expr::Nested(Box::new(own)), Op::And, condition)
-        }
-        Some(own) => binary(own, Op::And, condition),
-        None => condition,
-    });
+fn and(own: Expr, condition: Expr) -> Expr {
+    match own {
+        Expr::BinaryOp { op: Op::Or, .. } => binary(Expr::Nested(Box::new(own)), Op::And, condition),
+        _ => binary(own, Op::And, condition),
+    }
 }
 
 fn binary(left: Expr, op: Op, right: Expr) -> Expr {

@@ -29,14 +29,15 @@ fn filtered(sql: &str, dialect: SqlDialect, tag: Option<(&str, &str)>) -> (Query
     (query, shape)
 }
 
-/// In `expected`, `RANGE` and `s.RANGE` stand for the conditions on time.
+/// In `expected`, `RANGE`, `s.RANGE` and `r.RANGE` stand for the conditions on time.
 #[track_caller]
 fn assert_dialect(sql: &str, tag: Option<(&str, &str)>, expected: &str) {
     let [first, end] = PERIOD.bounds();
     let range = |table| format!("{table}`ts` >= TIMESTAMP '{first}' AND {table}`ts` < TIMESTAMP '{end}'");
     let expected =
         expected.replace("s.RANGE", &range("s.")).replace("WHERE RANGE", &format!("WHERE {}", range("")));
-    let expected = expected.replace("AND RANGE", &format!("AND {}", range("")));
+    let expected =
+        expected.replace("r.RANGE", &range("r.")).replace("AND RANGE", &format!("AND {}", range("")));
     assert_eq!(filtered(sql, Tdengine, tag).0, query::parser::parse_query(&expected).unwrap());
 }
 
@@ -45,7 +46,18 @@ fn assert_standard(sql: &str, tag: Option<(&str, &str)>, expected: &str) {
     let [first, end] = PERIOD.bounds().map(|time| format!("CAST('{time}' AS TIMESTAMP WITH TIME ZONE)"));
     let range = |table| format!(r#"{table}"ts" >= {first} AND {table}"ts" < {end}"#);
     let text = filtered(sql, Standard, tag).0.standard().unwrap().query.to_string();
-    assert_eq!(text.replace(&range(r#""s"."#), "s.RANGE").replace(&range(""), "RANGE"), expected);
+    let text = text.replace(&range(r#""s"."#), "s.RANGE").replace(&range(r#""r"."#), "r.RANGE");
+    assert_eq!(text.replace(&range(""), "RANGE"), expected);
+}
+
+/// Asserts the tables that the range and the tag leave out, in both modes.
+#[track_caller]
+fn assert_missed(sql: &str, tag: &str, by_range: &[&str], by_tag: &[&str]) {
+    for dialect in [Tdengine, Standard] {
+        let shape = filtered(sql, dialect, Some((tag, "a"))).1;
+        assert_eq!(shape.range.missed, by_range, "{dialect:?}");
+        assert_eq!(shape.tag.missed, by_tag, "{dialect:?}");
+    }
 }
 
 #[test]
@@ -102,7 +114,7 @@ fn subqueries_unions_and_joins_are_filtered_at_their_tables() {
         "SELECT max(t) FROM (SELECT t FROM s UNION ALL SELECT s.t FROM s LEFT JOIN rooms r ON s.ts = r.ts)",
         None,
         "SELECT max(t) FROM (SELECT t FROM s WHERE RANGE UNION ALL \
-         SELECT s.t FROM s LEFT JOIN rooms r ON s.ts = r.ts WHERE s.RANGE)",
+         SELECT s.t FROM s LEFT JOIN rooms r ON s.ts = r.ts AND r.RANGE WHERE s.RANGE)",
     );
     assert_standard(
         "WITH s AS (SELECT t FROM s) SELECT t FROM s UNION ALL SELECT 1",
@@ -116,18 +128,79 @@ fn subqueries_unions_and_joins_are_filtered_at_their_tables() {
     );
     let (_, shape) =
         filtered("SELECT 1 FROM s FULL JOIN rooms r ON s.ts = r.ts", Standard, Some(("room", "a")));
-    assert!(shape.timed_table.is_none() && !shape.follows_tag);
+    assert!(shape.range.limited.is_empty() && shape.tag.limited.is_empty());
+}
+
+#[test]
+fn the_optional_side_of_an_outer_join_is_filtered_in_on() {
+    let tag = Some(("room", "a"));
+    assert_standard(
+        "SELECT r.name, max(s.ts) FROM rooms AS r LEFT JOIN s ON r.name = s.room OR s.t > 1 GROUP BY 1",
+        None,
+        "SELECT r.name, max(s.ts) FROM rooms AS r LEFT JOIN s ON (r.name = s.room OR s.t > 1) AND s.RANGE GROUP BY 1",
+    );
+    let right = "SELECT count(*) FROM s AS r RIGHT JOIN s ON r.ts = s.ts";
+    assert_dialect(
+        right,
+        tag,
+        "SELECT count(*) FROM s AS r RIGHT JOIN s ON (r.ts = s.ts AND r.RANGE) AND r.`room` = 'a' \
+         WHERE s.RANGE AND s.`room` = 'a'",
+    );
+    assert_standard(
+        right,
+        tag,
+        &format!(r#"{right} AND r.RANGE AND "r"."room" = 'a' WHERE s.RANGE AND "s"."room" = 'a'"#),
+    );
+    assert_missed(right, "room", &[], &[]);
+    assert_standard(
+        "SELECT 1 FROM s LEFT JOIN rooms AS r ON s.ts = r.ts RIGHT JOIN (SELECT 1) AS one ON true",
+        None,
+        "SELECT 1 FROM s LEFT JOIN rooms AS r ON s.ts = r.ts AND r.RANGE RIGHT JOIN (SELECT 1) AS one ON true AND s.RANGE",
+    );
+}
+
+#[test]
+fn subqueries_in_expressions_follow_the_outer_query() {
+    let above = "SELECT count(*) FROM s WHERE t > (SELECT avg(t) FROM s)";
+    let expected = "SELECT count(*) FROM s WHERE t > (SELECT avg(t) FROM s WHERE RANGE) AND RANGE";
+    assert_dialect(above, None, expected);
+    assert_standard(above, None, expected);
+    assert_missed(above, "room", &[], &[]);
+    assert_standard(
+        "SELECT (SELECT count(*) FROM s), 1 IN (SELECT t FROM s)",
+        Some(("room", "a")),
+        r#"SELECT (SELECT count(*) FROM s WHERE RANGE AND "room" = 'a'), 1 IN (SELECT t FROM s WHERE RANGE AND "room" = 'a')"#,
+    );
+}
+
+#[test]
+fn reads_that_may_mean_other_rows_are_left_out_and_named() {
+    let (s, rooms, none): (&[&str], &[&str], &[&str]) = (&["s"], &["rooms"], &[]);
+    for (rest, by_range, by_tag) in [
+        ("WHERE room IN (SELECT name FROM rooms)", rooms, rooms),
+        ("WHERE t > (SELECT avg(t) FROM s WHERE ts < '2026-01-02')", s, none),
+        ("WHERE ts > '2026-01-02' AND t > (SELECT avg(t) FROM s)", s, none),
+        ("WHERE t > (SELECT avg(t) FROM s WHERE floor = 0)", none, s),
+        ("WHERE t > (SELECT avg(t) FROM (SELECT t FROM s) AS r)", s, s),
+        ("LEFT JOIN s AS r ON s.ts = r.ts AND r.room = 'outside'", none, s),
+        ("LEFT JOIN s AS r ON s.room = r.room AND r.ts < s.ts", s, none),
+    ] {
+        assert_missed(&format!("SELECT count(*) FROM s {rest}"), "room", by_range, by_tag);
+    }
+    assert_missed("SELECT count(*) FROM s LEFT JOIN s AS r ON s.ts = r.ts", "tbname", none, s);
+    for (sql, dialect) in [
+        ("SELECT s.t FROM s LEFT ASOF JOIN rooms r ON s.ts >= r.ts", Tdengine),
+        ("SELECT s.t FROM s LEFT JOIN rooms r USING (ts)", Standard),
+    ] {
+        assert_eq!(filtered(sql, dialect, None).1.range.missed, rooms, "{sql}");
+    }
 }
 
 #[test]
 fn the_range_is_left_out_where_it_would_change_the_meaning() {
     let compared = "SELECT avg(t) FROM s WHERE ts >= '2026-01-02' UNION ALL SELECT avg(t) FROM s WHERE ts < '2026-01-02'";
     assert_dialect(compared, None, compared);
-    for sql in
-        [compared, "SELECT r.name, max(s.ts) FROM rooms AS r LEFT JOIN s ON r.name = s.room GROUP BY 1"]
-    {
-        assert_standard(sql, None, sql);
-    }
+    assert_standard(compared, None, compared);
 }
 
 #[test]
