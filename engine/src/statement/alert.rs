@@ -5,7 +5,7 @@ use mnode::{TopicKind, TopicMeta, TopicSpec};
 use model::alert::{Alert, TOPIC_PREFIX, is_internal_topic};
 use model::{Code, Error, Place, Result};
 use query::ast::{CreateAlert, ObjectName, Statement};
-use query::parser::parse_with;
+use query::parser::{ParseOptions, parse_with};
 use query::source::RelationKind;
 use query::topic::CompiledTopic;
 
@@ -45,11 +45,10 @@ impl Engine {
             let quote = |name: &str| cx.dialect.quote_name(name);
             let filter = alert.condition.as_ref().map(|text| format!("{WHERE}{text})")).unwrap_or_default();
             let sql = format!("SELECT 1 FROM {}.{}{filter}", quote(&database), quote(&alert.table));
-            let compiled =
-                self.compile_condition(session, cx, &sql).await.and_then(|topic| topic.for_alert(alert));
-            let compiled = compiled.map_err(|error| {
-                let start = Place::of(&sql, sql.len() - filter.len().saturating_sub(WHERE.len()));
-                let within = error.place().and_then(|at| relative_to(start, at));
+            let start = sql.len() - filter.len().saturating_sub(WHERE.len());
+            let compiled = self.compile_condition(session, cx, &sql, start).await;
+            let compiled = compiled.and_then(|topic| topic.for_alert(alert)).map_err(|error| {
+                let within = error.place().and_then(|at| relative_to(Place::of(&sql, start), at));
                 let place = condition_at.0.map(|whole| within.map_or(whole, |at| at.in_whole(whole)));
                 condition_error(error).with_place(place)
             })?;
@@ -72,13 +71,33 @@ impl Engine {
         session: &Session,
         cx: &StatementContext,
         sql: &str,
+        start: usize,
     ) -> Result<CompiledTopic> {
-        let Statement::Query(query) = parse_with(sql, &self.parse_options(cx))? else {
+        let Statement::Query(query) = parse(sql, start, &self.parse_options(cx))? else {
             return Err(Error::of(Code::InvalidTopicQuery));
         };
         let relations = self.relations(session, cx, &query, Purpose::Topic).await?;
         CompiledTopic::create(&query, sql, &relations, &self.plan_session(session, cx))
     }
+}
+
+/// Parses the query of an alert, whose condition begins at the byte `start`.
+///
+/// A syntax error quotes the rest of the query. So it is taken from a text without the added parentheses.
+fn parse(sql: &str, start: usize, options: &ParseOptions) -> Result<Statement> {
+    let as_written = || {
+        let unclosed = sql.strip_suffix(')')?;
+        let (select, condition) = unclosed.split_at_checked(start)?;
+        let bare = format!("{} {condition}", select.strip_suffix('(')?);
+        // A clause such as LIMIT is an error only after the opening parenthesis.
+        parse_with(&bare, options)
+            .err()
+            .or_else(|| Some(parse_with(unclosed, options).err()?.hint("write one expression after WHEN")))
+    };
+    parse_with(sql, options).map_err(|error| match error.code() {
+        Code::Syntax => as_written().unwrap_or(error),
+        _ => error,
+    })
 }
 
 /// Keeps users from creating or changing the topics of alerts.
@@ -110,4 +129,30 @@ fn condition_error(error: Error) -> Error {
     Error::text(Code::InvalidTopicQuery, "the condition of an alert must depend on one row only").hint(
         "use columns, tags and scalar functions; for an aggregate, put the alert on the target of a stream",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use model::SqlDialect;
+
+    use super::*;
+
+    #[test]
+    fn a_syntax_error_quotes_only_what_the_user_wrote() {
+        let select = format!("SELECT 1 FROM d.t{WHERE}");
+        for dialect in [SqlDialect::Tdengine, SqlDialect::Standard] {
+            let options = ParseOptions { dialect, ..ParseOptions::default() };
+            let parsed = |condition: &str| parse(&format!("{select}{condition})"), select.len(), &options);
+            assert!(parsed("v > 1").is_ok());
+            for (condition, near) in [("v > 1 2", "2"), ("(v 2) > 1", "2) > 1"), ("v > 1 limit 2", "limit 2")]
+            {
+                let error = parsed(condition).unwrap_err();
+                assert_eq!(error.message(), format!("syntax error near \"{near}\""), "{dialect:?}");
+                let column = select.len() + condition.len() - near.len() + 1;
+                assert_eq!(error.place(), Some(Place { line: 1, column: column.try_into().unwrap() }));
+            }
+            let error = parsed("v >").unwrap_err();
+            assert!(error.code() == Code::IncompleteSql && !error.message().contains(')'), "{error}");
+        }
+    }
 }
