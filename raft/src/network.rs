@@ -62,6 +62,8 @@ struct State {
     now: u64,
     peers: BTreeSet<DnodeId>,
     answered_at: BTreeMap<DnodeId, u64>,
+    /// When the first and the last heartbeat of each node arrived.
+    heard_at: BTreeMap<DnodeId, (u64, u64)>,
     /// The terms of the groups in each node's last heartbeat.
     leads: BTreeMap<DnodeId, BTreeMap<u32, u64>>,
     /// The peers with a heartbeat in flight.
@@ -90,6 +92,7 @@ impl Network {
             now: 0,
             peers: BTreeSet::new(),
             answered_at: BTreeMap::new(),
+            heard_at: BTreeMap::new(),
             leads: BTreeMap::new(),
             sending: BTreeSet::new(),
             offsets: Offsets::default(),
@@ -179,6 +182,18 @@ impl Network {
         peer == self.node || self.state.lock().is_reachable(peer)
     }
 
+    /// Whether every reachable peer has taken in an answer from this node, and so finds it
+    /// [reachable](Self::is_reachable) too.
+    ///
+    /// A node has one heartbeat in flight to each peer, so its second shows this, unless the first answer was lost. Those
+    /// of one tick count as one: heartbeats that timed out while this node started arrive together.
+    #[must_use]
+    pub fn is_seen_by_peers(&self) -> bool {
+        let state = self.state.lock();
+        let mut reachable = state.peers.iter().filter(|peer| state.is_reachable(**peer));
+        reachable.all(|peer| state.heard_at.get(peer).is_some_and(|(first, last)| first < last))
+    }
+
     /// The reachable node that leads `group` in the highest term, as far as the heartbeats tell.
     #[must_use]
     pub fn leader_of(&self, group: u32) -> Option<DnodeId> {
@@ -239,6 +254,8 @@ impl Network {
     fn answer_heartbeat(&self, from: DnodeId, claims: &[Claim]) -> Vec<Answer> {
         let leads: BTreeMap<_, _> = claims.iter().map(|claim| (claim.group, claim.term)).collect();
         let mut state = self.state.lock();
+        let now = state.now;
+        state.heard_at.entry(from).or_insert((now, now)).1 = now;
         let mut lost = state.leads.remove(&from).unwrap_or_default();
         lost.retain(|group, _| !leads.contains_key(group));
         state.leads.insert(from, leads);

@@ -13,7 +13,7 @@ use raft::{Network, Replication};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::relay::MqttRelay;
-use routing::{Components, SystemClock};
+use routing::{Components, MNODE_GROUP, SystemClock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -54,6 +54,9 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const JOIN_PAUSE: Duration = Duration::from_millis(200);
 /// How long the ready line waits for a quorum and for the replicas to open.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it then waits for the peers to count this node as online, which takes two of their heartbeats.
+const ONLINE_TIMEOUT: Duration = Duration::from_secs(2);
+const ONLINE_PAUSE: Duration = Duration::from_millis(10);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How a node finds and trusts its peers.
@@ -261,8 +264,8 @@ impl ClusterNode {
         self.host.vnodes.get(vgroup)
     }
 
-    /// Waits for a short while until this node has current metadata and has opened its replicas. Peers must be able to
-    /// call it by now. The first node of a stopped cluster does not wait.
+    /// Waits for a short while until this node has current metadata, has opened its replicas, and is online for its
+    /// peers. They must be able to call it by now. The first node of a stopped cluster does not wait.
     #[inline(never)]
     pub fn settle(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
@@ -270,6 +273,17 @@ impl ClusterNode {
             let settled = async { drop(opened.wait_for(|opened| *opened).await) };
             if !self.expects_quorum || timeout(SETTLE_TIMEOUT, settled).await.is_err() {
                 tracing::warn!("this node serves its vgroups once a majority of the mnodes is running");
+                return;
+            }
+            // The mnode's leader places replicas only on the nodes that have answered its heartbeats.
+            let network = &self.host.peers.network;
+            let online = async {
+                while network.leader_of(MNODE_GROUP).is_none() || !network.is_seen_by_peers() {
+                    sleep(ONLINE_PAUSE).await;
+                }
+            };
+            if timeout(ONLINE_TIMEOUT, online).await.is_err() {
+                tracing::info!("some peers may not count this node as online yet");
             }
         })
     }

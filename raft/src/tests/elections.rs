@@ -51,6 +51,22 @@ async fn an_isolated_leader_is_replaced_serves_no_read_and_releases_its_proposal
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_node_learns_when_the_running_peers_find_it_reachable() {
+    let cluster = Cluster::new(3);
+    let (old, new) = (&cluster.nodes[&1].network, &cluster.nodes[&3].network);
+    // Node 2 is down, and node 1 answers node 3 but does not know it yet.
+    cluster.isolate(2);
+    old.set_peers([DnodeId(2)].into());
+    pass(1).await;
+    assert!(new.is_reachable(DnodeId(1)) && !new.is_seen_by_peers());
+    assert!(old.is_seen_by_peers(), "a node does not wait for peers that are down");
+
+    old.set_peers([DnodeId(2), DnodeId(3)].into());
+    until("node 3 is seen", || new.is_seen_by_peers().then_some(())).await;
+    assert!(old.is_reachable(DnodeId(3)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_cannot_hear_the_leader_does_not_depose_it() {
     let cluster = Cluster::of_three().await;
     cluster.links.lock().cut.insert((1, 3));

@@ -116,8 +116,7 @@ async fn leaders_and_replicas_are_balanced() {
     }
 
     cluster.add_node();
-    // A dnode takes replicas only once it has answered a heartbeat.
-    cluster.await_healthy().await;
+    // A dnode takes replicas as soon as it is ready.
     query(&connection, "BALANCE VGROUP").await;
     assert_eq!(column::<u32>(&connection, "SELECT vnodes FROM information_schema.ins_dnodes").await, [3; 4]);
     query(&connection, "ALTER DATABASE d REPLICA 1").await;
