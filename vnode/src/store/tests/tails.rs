@@ -96,7 +96,7 @@ fn a_tail_may_cross_the_start_of_a_row_group() {
     let rows = || (1..=1_100_u32).flat_map(|table| times(table).map(move |ts: u32| (table, ts)));
     let number = |table: u32, ts: u32| (table * 1_000 + ts).cast_signed();
     // The two row groups have different dictionaries.
-    let text = |table: u32, ts: u32| (ts % 7 > 0).then(|| format!("t{}", table / 100 + ts % 3));
+    let text = |table: u32, ts: u32| (!ts.is_multiple_of(7)).then(|| format!("t{}", table / 100 + ts % 3));
     let mut fixture = Fixture::new();
     let ids = ["i", "s", "f"].map(|name| fixture.catalogue.id(name));
     let ticks = TimestampMillisecondArray::from_iter_values(rows().map(|(_, ts)| i64::from(ts)));
