@@ -3,11 +3,11 @@
 //! Who writes rows of many tables names each with every batch. What a name stands for is worked out once: a writer hands the
 //! tables of a batch that it has taken on to the next one.
 
-use std::collections::HashMap;
-use std::hash::{BuildHasher as _, BuildHasherDefault, Hasher, RandomState};
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use hashbrown::HashTable;
 use model::{Code, Error, Result, Value, vgroup_slot};
 use parking_lot::Mutex;
 use proto::names::NUMBERS_MAX;
@@ -36,28 +36,9 @@ pub(super) struct Tables {
     /// Number of the batch, which no other one of this process has.
     batch: u32,
     named: Vec<NamedTable>,
-    /// By the hash of the name, so that growing and dropping the map reads no name. If another name has that key, the
-    /// next free number is the key.
-    places: HashMap<u64, u32, BuildHasherDefault<Unhashed>>,
+    /// Each place with the hash of its name, so that growing and dropping the table reads no name.
+    places: HashTable<(u64, u32)>,
     hasher: RandomState,
-}
-
-/// For keys that are hashes already.
-#[derive(Default)]
-struct Unhashed(u64);
-
-impl Hasher for Unhashed {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 = bytes.iter().fold(self.0, |hash, byte| hash.rotate_left(8) ^ u64::from(*byte));
-    }
-
-    fn write_u64(&mut self, hash: u64) {
-        self.0 = hash;
-    }
 }
 
 #[derive(Clone, Debug)]
@@ -95,19 +76,8 @@ impl Tables {
 
     /// Where the table called `name` is.
     pub(super) fn find(&self, name: &str) -> Option<u32> {
-        self.search(name).ok()
-    }
-
-    /// The place of the table called `name`, or else the key that it would get in `places`.
-    fn search(&self, name: &str) -> Result<u32, u64> {
-        let mut key = self.hasher.hash_one(name);
-        while let Some(&place) = self.places.get(&key) {
-            if self.is_at(place, name) {
-                return Ok(place);
-            }
-            key = key.wrapping_add(1);
-        }
-        Err(key)
+        let found = self.places.find(self.hasher.hash_one(name), |(_, place)| self.is_at(*place, name));
+        found.map(|(_, place)| *place)
     }
 
     /// The table at a place, where this batch may call it so without tags: none were said, or this batch said them.
@@ -149,9 +119,8 @@ impl Tables {
         }
         let place = u32::try_from(self.named.len())
             .map_err(|_| Error::with(Code::InvalidParameters, "too many tables in one batch"))?;
-        if let Err(key) = self.search(name) {
-            self.places.insert(key, place);
-        }
+        let hash = self.hasher.hash_one(name);
+        self.places.insert_unique(hash, (hash, place), |(hash, _)| *hash);
         self.named.push(table);
         Ok(Table { place, batch })
     }
@@ -219,7 +188,8 @@ mod tests {
     fn names_with_the_same_hash_are_told_apart() {
         let mut tables = Tables::default();
         let a = tables.put(None, "a", None, &[0]).unwrap();
-        tables.places.insert(tables.hasher.hash_one("b"), a.place);
+        let hash = tables.hasher.hash_one("b");
+        tables.places.insert_unique(hash, (hash, a.place), |(hash, _)| *hash);
         assert_eq!(tables.find("b"), None);
         let b = tables.put(None, "b", None, &[0]).unwrap();
         assert_eq!(["a", "b", "c"].map(|name| tables.find(name)), [Some(a.place), Some(b.place), None]);
