@@ -12,6 +12,7 @@ mod codes;
 mod correlation;
 mod dictionary_expr;
 mod distinct_counts;
+mod distinct_rows;
 mod fold;
 mod group_table;
 mod grouping_sets;

@@ -20,11 +20,11 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 
 use super::accumulator::{Accumulator, Output};
 use super::best_rows::{BestRows, Pick};
+use super::distinct_rows::DistinctRows;
 use super::fold::Fold;
 use super::group_table::Assignment;
-use super::key_cache::KeyCache;
 use super::leaders::{Leaders, Leading};
-use super::local_groups::{LocalGroups, Splitter};
+use super::local_groups::LocalGroups;
 use super::operands::{OperandsBuilder, Rows, Sampled};
 use super::quantiles::Quantile;
 use super::runs::bit_width;
@@ -74,7 +74,7 @@ enum Reduction {
         leaders: Leaders,
     },
     /// To rows that differ in keys, arguments or FILTER.
-    Distinct(Splitter, Box<KeyCache>),
+    Distinct(Box<DistinctRows>),
 }
 
 impl Calls {
@@ -141,8 +141,8 @@ impl Calls {
     pub(super) fn reset(&mut self) -> DfResult<()> {
         for call in &mut self.calls {
             call.accumulator = Accumulator::new(&call.function, self.has_keys)?;
-            if let Reduction::Distinct(_, seen) = &mut call.reduction {
-                **seen = KeyCache::default();
+            if let Reduction::Distinct(distinct) = &mut call.reduction {
+                **distinct = DistinctRows::default();
             }
         }
         Ok(())
@@ -150,7 +150,7 @@ impl Calls {
 
     pub(super) fn size(&self) -> usize {
         let cache = |call: &Call| match &call.reduction {
-            Reduction::Distinct(_, seen) => seen.size(),
+            Reduction::Distinct(distinct) => distinct.size(),
             Reduction::Leading { leaders, .. } => leaders.size(),
             _ => 0,
         };
@@ -170,7 +170,7 @@ impl Call {
         let (reduction, args) = match (Fold::of(function), exprs.as_slice()) {
             (Some(fold), [arg]) => Reduction::of_fold(fold, arg, operands)?,
             _ if ignores_duplicates(function) => {
-                (Reduction::Distinct(Splitter::default(), Box::default()), operands.keys(&exprs)?)
+                (Reduction::Distinct(Box::default()), operands.keys(&exprs)?)
             }
             _ => match filter.is_none().then(|| BestRows::of(function, operands)).transpose()?.flatten() {
                 Some(best) => (Reduction::Best(best), operands.deferred(&exprs)?),
@@ -220,23 +220,18 @@ impl Call {
                 let args = best.args(&self.args, rows, local, picks)?;
                 self.accumulator.update(&args, None, || assignment.groups, assignment.total)?;
             }
-            Reduction::Distinct(splitter, seen) => {
+            Reduction::Distinct(distinct) => {
                 let mut columns = assignment.sources.clone();
                 columns.extend(self.args.sources(rows));
                 columns.extend(self.filter.map(|filter| rows.operand(filter)));
-                let distinct = match splitter.split(&columns, rows.len()) {
-                    Some(groups) => Some(groups.firsts().to_vec()),
-                    None => seen.look_up(&columns, rows.len())?.map(|lookup| lookup.new_rows),
+                let Some(distinct) = distinct.of(&columns, rows.len(), local.len())? else {
+                    return Ok(false);
                 };
-                let Some(distinct) = distinct else { return Ok(false) };
-                if !distinct.is_empty() {
-                    let args = self.args.values(rows, Some(&distinct))?;
-                    let filter = filter
-                        .map(|all| take(all, &UInt32Array::from(distinct.clone()), None))
-                        .transpose()?;
-                    let filter = filter.as_ref().map(|filter| as_boolean_array(filter)).transpose()?;
-                    self.accumulator.update(&args, filter, || assignment.of(&distinct), assignment.total)?;
-                }
+                let args = self.args.values(rows, Some(&distinct))?;
+                let filter =
+                    filter.map(|all| take(all, &UInt32Array::from(distinct.clone()), None)).transpose()?;
+                let filter = filter.as_ref().map(|filter| as_boolean_array(filter)).transpose()?;
+                self.accumulator.update(&args, filter, || assignment.of(&distinct), assignment.total)?;
             }
         }
         Ok(true)

@@ -76,11 +76,13 @@ impl Codes {
         Some(all)
     }
 
-    /// Values near the first are narrowed, because only 32-bit comparisons vectorize on every CPU.
-    #[expect(clippy::cast_possible_truncation, reason = "all distances are below 2^31")]
+    /// Values are narrowed if their range may be small enough for offsets, because only 32-bit comparisons vectorize
+    /// on every CPU.
+    #[expect(clippy::cast_possible_truncation, reason = "all distances are below 2^HASH_BITS")]
     fn of_words(values: &[u64], groups_max: usize) -> Option<Self> {
-        let base = values.first().map_or(0, |first| first.wrapping_sub(1 << 30));
-        let are_near = |values: &[u64]| values.iter().fold(0, |all, v| all | v.wrapping_sub(base)) < 1 << 31;
+        let base = values.first().map_or(0, |first| first.wrapping_sub(1 << (HASH_BITS - 1)));
+        let are_near =
+            |values: &[u64]| values.iter().fold(0, |all, v| all | v.wrapping_sub(base)) < 1 << HASH_BITS;
         if !values.chunks(256).all(are_near) {
             return Self::hashed(values.iter().copied(), groups_max);
         }
@@ -164,7 +166,8 @@ mod tests {
             [-1, 0, 900],
             [i64::MAX, i64::MIN, i64::MAX - 1],
             [5, 5 + (1 << 32), 6],
-            [0, -(1 << 30), 1 << 30],
+            [0, -(1 << 12), (1 << 12) - 1],
+            [0, 1 << 12, -(1 << 12)],
         ] {
             // The second value comes late, after a whole chunk of near ones.
             let values = [a, c].repeat(200).into_iter().chain([b, a, b]);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray as _, Int32Array, UInt32Array};
 use arrow::compute::{cast, take};
-use arrow::datatypes::Int32Type;
+use arrow::datatypes::{Int32Type, Int64Type};
 use arrow::row::{OwnedRow, Row, RowConverter, SortField};
 use arrow_schema::DataType;
 use datafusion::common::Result as DfResult;
@@ -115,11 +115,10 @@ impl KeyCache {
             self.values = 0..i64::try_from(dictionary.values().len()).ok()?;
             return Some(dictionary.keys().clone());
         }
-        let values = column.data_type().is_integer().then(|| cast(column, &DataType::Int32))?.ok()?;
-        let values = values.as_primitive::<Int32Type>();
+        let values = narrowed(column)?;
         self.is_off = values.null_count() != column.null_count();
         let (min, max) =
-            arrow::compute::min(values).zip(arrow::compute::max(values)).filter(|_| !self.is_off)?;
+            arrow::compute::min(&values).zip(arrow::compute::max(&values)).filter(|_| !self.is_off)?;
         let (first, end) = (i64::from(min), i64::from(max) + 1);
         let known = if self.values.is_empty() { first..end } else { self.values.clone() };
         self.values = known.start.min(first)..known.end.max(end);
@@ -130,7 +129,7 @@ impl KeyCache {
                 table.splice(1..1, std::iter::repeat_n(UNKNOWN, added));
             }
         }
-        Some(values.clone())
+        Some(values)
     }
 
     /// The table of each run.
@@ -164,4 +163,17 @@ impl KeyCache {
         }
         entries
     }
+}
+
+/// The values of an integer column, with NULL for those that do not fit.
+#[expect(clippy::cast_possible_truncation, reason = "all values fit")]
+fn narrowed(column: &ArrayRef) -> Option<Int32Array> {
+    // Unlike Arrow's cast, this vectorizes.
+    if let Some(wide) = column.as_primitive_opt::<Int64Type>()
+        && wide.values().iter().fold(0, |all, value| all | value.wrapping_add(1 << 31)) >> 32 == 0
+    {
+        return Some(wide.unary(|value| value as i32));
+    }
+    let values = column.data_type().is_integer().then(|| cast(column, &DataType::Int32))?.ok()?;
+    values.as_primitive_opt().cloned()
 }

@@ -24,8 +24,9 @@ pub(super) type Intern<'a> = dyn FnMut(&[u32], &mut Vec<usize>) -> DfResult<()> 
 pub(super) struct KeyMemo {
     /// The dictionaries that the combinations refer to.
     dictionaries: Vec<ArrayRef>,
-    /// The index into `groups` of each combination.
+    /// The index of each combination in `combinations` and `groups`.
     entries: HashMap<u128, u32>,
+    combinations: Vec<u128>,
     groups: Vec<usize>,
     lookups: usize,
     /// The length of the latest pause, and the batches that remain of it.
@@ -68,18 +69,25 @@ impl KeyMemo {
         self.dictionaries = dictionaries().cloned().collect();
         self.lookups += rows.len();
         let (mut new_rows, mut entries) = (Vec::new(), Vec::with_capacity(rows.len()));
+        let mut next = 0;
         for (combination, row) in combinations(columns, &widths, rows).into_iter().zip(rows) {
-            entries.push(*self.entries.entry(combination).or_insert_with(|| {
-                new_rows.push(*row);
-                row_number(self.groups.len() + new_rows.len() - 1)
-            }));
+            // The windows of one table follow each other as those of an earlier table did.
+            if self.combinations.get(next) != Some(&combination) {
+                next = *self.entries.entry(combination).or_insert_with(|| {
+                    new_rows.push(*row);
+                    self.combinations.push(combination);
+                    row_number(self.combinations.len() - 1)
+                }) as usize;
+            }
+            entries.push(next);
+            next += 1;
         }
         if !new_rows.is_empty() {
             intern(&new_rows, groups)?;
             self.groups.append(groups);
         }
         groups.clear();
-        groups.extend(entries.iter().map(|entry| self.groups[*entry as usize]));
+        groups.extend(entries.iter().map(|entry| self.groups[*entry]));
         Ok(true)
     }
 
@@ -93,7 +101,9 @@ impl KeyMemo {
     }
 
     pub(super) fn size(&self) -> usize {
-        self.entries.allocation_size() + self.groups.capacity() * size_of::<usize>()
+        self.entries.allocation_size()
+            + self.combinations.capacity() * size_of::<u128>()
+            + self.groups.capacity() * size_of::<usize>()
     }
 }
 

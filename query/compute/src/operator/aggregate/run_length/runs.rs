@@ -1,6 +1,5 @@
 //! Finds the runs of equal values in a column.
 
-use std::ops::{BitOr, BitXor};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray as _};
@@ -12,7 +11,7 @@ use arrow_schema::DataType;
 /// Runs that are always accepted, so that a few short ones do not end the search.
 const SPARE_RUNS: usize = 8;
 /// Values that are compared at once.
-const CHUNK: usize = 32;
+const CHUNK: usize = 64;
 /// Rows from which the run length of a column without a fixed width is estimated.
 const PROBE_ROWS: usize = 128;
 
@@ -84,19 +83,15 @@ fn are_short(runs: usize, rows: usize, rows_min: usize) -> bool {
     runs.saturating_sub(SPARE_RUNS) * rows_min > rows
 }
 
-fn of_values<N>(values: &[N], rows_min: usize) -> Option<Vec<u32>>
-where
-    N: ArrowNativeType + BitOr<Output = N> + BitXor<Output = N>,
-{
+fn of_values<N: ArrowNativeType>(values: &[N], rows_min: usize) -> Option<Vec<u32>> {
     let mut starts = vec![0];
-    let (rest, previous) = (values.get(1..)?, values);
-    for (number, (chunk, previous)) in rest.chunks(CHUNK).zip(previous.chunks(CHUNK)).enumerate() {
-        let pairs = || chunk.iter().zip(previous);
-        if pairs().fold(N::default(), |changed, (a, b)| changed | (*a ^ *b)) == N::default() {
+    let (chunks, rest) = values.get(1..)?.as_chunks::<CHUNK>();
+    for (number, (chunk, previous)) in chunks.iter().zip(values.as_chunks::<CHUNK>().0).enumerate() {
+        // This calls `memcmp`, which uses the widest vectors that the CPU has.
+        if chunk.as_slice() == previous.as_slice() {
             continue;
         }
-        let first = row_number(number * CHUNK + 1);
-        let mut changes = pairs().rev().fold(0_u32, |bits, (a, b)| bits << 1 | u32::from(a != b));
+        let (first, mut changes) = (row_number(number * CHUNK + 1), differences(chunk, previous));
         while changes != 0 {
             starts.push(first + changes.trailing_zeros());
             changes &= changes - 1;
@@ -105,7 +100,22 @@ where
             return None;
         }
     }
-    Some(starts)
+    let rest = values.len() - rest.len()..values.len();
+    starts.extend(rest.filter(|row| values[*row] != values[row - 1]).map(row_number));
+    (!are_short(starts.len(), values.len(), rows_min)).then_some(starts)
+}
+
+/// One bit for each pair of values that differ.
+#[inline]
+fn differences<N: PartialEq>(one: &[N; CHUNK], other: &[N; CHUNK]) -> u64 {
+    /// Moves the lowest bits of eight bytes into the highest byte.
+    const GATHER: u64 = 0x0102_0408_1020_4080;
+    let mut flags = [0_u8; CHUNK];
+    for (flag, (a, b)) in flags.iter_mut().zip(one.iter().zip(other)) {
+        *flag = u8::from(a != b);
+    }
+    let bytes = flags.as_chunks().0.iter().map(|flags| u64::from_le_bytes(*flags).wrapping_mul(GATHER) >> 56);
+    bytes.rev().fold(0, |bits, byte| bits << 8 | byte)
 }
 
 /// `None` also for a type that Arrow cannot compare.

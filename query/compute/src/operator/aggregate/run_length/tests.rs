@@ -15,6 +15,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::dictionary_expr::InputColumns;
+use super::distinct_rows::DistinctRows;
 use super::fold::Fold;
 use super::group_table::Assignment;
 use super::key_cache::KeyCache;
@@ -22,6 +23,7 @@ use super::key_memo::KeyMemo;
 use super::leaders::Leaders;
 use super::local_groups::{Layout, LocalGroups, Splitter};
 use super::rank_limit::{Candidates, RankLimit};
+use super::runs;
 use super::selection::Selection;
 use super::text_groups::group_values;
 use crate::memory::QueryMemory;
@@ -65,6 +67,57 @@ fn batches_are_split_by_the_cheapest_method() {
     assert_eq!(split(&[&integers(|row| Some(row / 20 % 5))]), Some((true, 200)));
     assert_eq!(split(&[&limits]), Some((false, 2)));
     assert_eq!(split(&[&integers(Some)]), None);
+}
+
+#[test]
+fn runs_start_wherever_a_value_changes() {
+    let mut random = StdRng::seed_from_u64(55);
+    for (rows, odds) in
+        [1, 2, 64, 65, 66, 128, 129, 1_000].into_iter().flat_map(|rows| [(rows, 2), (rows, 90)])
+    {
+        let mut value = 0;
+        let values = Vec::from_iter((0..rows).map(|_| {
+            value ^= i32::from(random.random_ratio(1, odds));
+            value
+        }));
+        let is_start = |row: &usize| *row == 0 || values[*row] != values[row - 1];
+        let expected = Vec::from_iter((0..rows).filter(is_start).map(runs::row_number));
+        let wide: ArrayRef =
+            Arc::new(Int64Array::from_iter_values(values.iter().map(|v| i64::from(*v) << 40)));
+        let narrow: ArrayRef = Arc::new(Int32Array::from(values));
+        for column in [narrow, wide] {
+            assert_eq!(runs::starts(&column, 1).as_ref(), Some(&expected), "{rows} {odds}");
+        }
+    }
+}
+
+#[test]
+fn many_distinct_values_are_remembered_across_batches() {
+    let mut random = StdRng::seed_from_u64(55);
+    // The last two ranges do not fit 32 bits.
+    for (least, is_remembered) in [
+        (-100, true),
+        (i64::from(i32::MIN), true),
+        (i64::from(i32::MAX) - 199, true),
+        (i64::from(i32::MAX) - 100, false),
+        (i64::from(i32::MIN) - 100, false),
+    ] {
+        let (mut distinct, mut last) = (DistinctRows::default(), 0);
+        let (mut all, mut kept) = (BTreeSet::new(), BTreeSet::new());
+        for batch in 0..12 {
+            let tag = |row: i32| Some((batch + row / 2_500) % 3);
+            let value = |_| random.random_ratio(9, 10).then(|| least + random.random_range(0..200_i64));
+            let values: Vec<Option<i64>> = (0..ROWS).map(value).collect();
+            let pairs = Vec::from_iter((0..ROWS).map(tag).zip(values.clone()));
+            let values: ArrayRef = Arc::new(Int64Array::from(values));
+            let rows = distinct.of(&[&dictionary(&integers(tag), 3), &values], 4_000, 2).unwrap().unwrap();
+            kept.extend(rows.iter().map(|row| pairs[*row as usize]));
+            all.extend(pairs);
+            assert_eq!(kept, all, "{least} {batch}");
+            last = rows.len();
+        }
+        assert_eq!(last == 1, is_remembered, "{least}");
+    }
 }
 
 #[test]
