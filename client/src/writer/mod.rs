@@ -237,6 +237,13 @@ impl Writer {
         self.shared.wait_until(|window| window.is_empty().then(|| window.take_result())).await
     }
 
+    /// The rows that the server has acknowledged since the writer was created. Unlike the result of [`Self::flush`],
+    /// this is known after a failure too. They need not be the first rows, and others may be stored as well.
+    #[must_use]
+    pub fn acknowledged_rows(&self) -> u64 {
+        self.shared.window.lock().acknowledged_rows()
+    }
+
     fn start_driver(&self) {
         let mut driver = self.driver.lock();
         if driver.as_ref().is_none_or(JoinHandle::is_finished) {

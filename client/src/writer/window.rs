@@ -108,6 +108,8 @@ pub(super) struct Window {
     in_flight: BTreeMap<u32, InFlight>,
     pub(super) routes: Routes,
     outcomes: VgroupOutcomes,
+    /// Rows written before the last [`Self::take_result`].
+    earlier_rows: u64,
 }
 
 impl Entry {
@@ -192,6 +194,7 @@ impl Window {
             in_flight: BTreeMap::new(),
             routes: Routes::default(),
             outcomes: VgroupOutcomes::default(),
+            earlier_rows: 0,
         }
     }
 
@@ -369,7 +372,13 @@ impl Window {
 
     /// Rows written, or the first error, since the last call.
     pub(super) fn take_result(&mut self) -> Result<u64> {
+        self.earlier_rows = self.acknowledged_rows();
         std::mem::take(&mut self.outcomes).finish(Retry::Rows)
+    }
+
+    /// Rows written since the start, whatever has failed.
+    pub(super) fn acknowledged_rows(&self) -> u64 {
+        self.earlier_rows.saturating_add(self.outcomes.rows())
     }
 }
 
@@ -443,6 +452,18 @@ mod tests {
             window.answered(requests[request].0, Ok(1), NOW);
             assert_eq!(window.bytes(), left * each);
         }
+    }
+
+    #[test]
+    fn acknowledged_rows_are_counted_despite_a_failure() {
+        let mut window = window(9);
+        push(&mut window, LARGE, &[0, 0, 0]);
+        for (request, answer) in sent(&mut window, NOW).into_iter().zip([Ok(5), refused(), Ok(7)]) {
+            window.answered(request.0, answer, NOW);
+        }
+        assert_eq!(window.acknowledged_rows(), 12);
+        assert!(window.take_result().is_err());
+        assert_eq!(window.acknowledged_rows(), 12);
     }
 
     #[test]

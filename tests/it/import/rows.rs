@@ -33,6 +33,20 @@ fn i05_a_child_with_other_tags_is_not_written_to() {
 }
 
 #[test]
+fn a_failed_write_leaves_the_acknowledged_rows_in_the_summary() {
+    let f = Fixture::new();
+    f.server.sql("CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (id INT)");
+    // The server refuses the last line, because the name of its child is taken.
+    f.server.sql("CREATE TABLE d.s_2 (ts TIMESTAMP, v INT)");
+    let line = |row: u64| format!("{},{},1\n", 1_769_299_200_000 + row, 1 + row / 100_000);
+    let file = format!("ts,id,v\n{}", String::from_iter((0..=100_000).map(line)));
+    let imported = f.load_into("d.s", file, &["--tags", "id"]);
+    let stored = String::from_iter(f.server.sql("SELECT COUNT(*) FROM d.s").lines().skip(1));
+    assert!(stored.parse::<u64>().unwrap() > 0);
+    imported.fails(&["a write failed", &format!("rows=100001 written={stored} skipped=0")]);
+}
+
+#[test]
 fn a_user_who_may_only_write_can_import() {
     let f = Fixture::new();
     f.server.sql("CREATE USER w PASS 'Writer_123'; GRANT WRITE ON d.* TO w");

@@ -40,6 +40,8 @@ pub trait Destination {
     fn write(&mut self, batch: Batch, children: &[Child]) -> Result<()>;
     /// Waits until all rows are acknowledged.
     fn flush(&mut self) -> Result<()>;
+    /// The rows that are acknowledged so far, also after a failure.
+    fn acknowledged_rows(&self) -> u64;
 }
 
 /// Follows a load while it runs.
@@ -104,12 +106,8 @@ pub(super) fn run(
     destination: Option<&mut dyn Destination>,
     observer: &dyn Observer,
 ) -> Outcome {
-    let output = destination.map(|destination| Output {
-        destination,
-        batches: Partitions::of(job),
-        rows: 0,
-        error: None,
-    });
+    let output =
+        destination.map(|destination| Output { destination, batches: Partitions::of(job), error: None });
     let mut load = Load { job, observer, children: Children::new(job), output, outcome: Outcome::default() };
     let tables = AtomicUsize::new(0);
     let error = for_each_block(
@@ -121,10 +119,11 @@ pub(super) fn run(
     .err();
     let Load { output, children, mut outcome, .. } = load;
     outcome.error = error;
-    match output.map(|output| output.finish(children)) {
-        Some(Ok(written)) => outcome.written = written,
-        Some(Err(error)) => (outcome.error, outcome.may_have_written) = (Some(error), true),
-        None => {}
+    if let Some(mut output) = output {
+        if let Err(error) = output.finish(children) {
+            (outcome.error, outcome.may_have_written) = (Some(error), true);
+        }
+        outcome.written = output.destination.acknowledged_rows();
     }
     outcome
 }
@@ -216,8 +215,6 @@ impl Load<'_, '_> {
 struct Output<'a> {
     destination: &'a mut dyn Destination,
     batches: Partitions,
-    /// Rows that were sent.
-    rows: u64,
     /// Why a write failed. Nothing is sent after it.
     error: Option<Error>,
 }
@@ -225,7 +222,6 @@ struct Output<'a> {
 impl Output<'_> {
     fn send(&mut self, children: &Children<'_>) -> Result<()> {
         for batch in self.batches.drain() {
-            self.rows += batch.tables.len() as u64;
             self.destination
                 .write(batch, &children.all)
                 .inspect_err(|error| self.error = Some(error.clone()))?;
@@ -233,14 +229,14 @@ impl Output<'_> {
         Ok(())
     }
 
-    /// Sends the rest and returns the number of rows, once all of them are acknowledged.
-    fn finish(mut self, children: Children<'_>) -> Result<u64> {
+    /// Sends the rest, and waits until all rows are acknowledged.
+    fn finish(&mut self, children: Children<'_>) -> Result<()> {
         self.batches.finish();
         let sent = self.error.take().map_or_else(|| self.send(&children), Err);
         // Freeing many tables takes a while, which the server can use.
         drop(children);
         // If an earlier write failed, only `flush` knows why.
         self.destination.flush()?;
-        sent.map(|()| self.rows)
+        sent
     }
 }

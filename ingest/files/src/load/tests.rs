@@ -57,6 +57,10 @@ impl Destination for BTreeMap<(String, String), Vec<String>> {
     fn flush(&mut self) -> Result<()> {
         Ok(())
     }
+
+    fn acknowledged_rows(&self) -> u64 {
+        self.values().map(|rows| rows.len() as u64).sum()
+    }
 }
 
 /// Imports `content`. With `data_type`, the column `v` has that type and not the detected one.

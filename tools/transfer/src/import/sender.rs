@@ -67,4 +67,8 @@ impl Destination for Sender {
     fn flush(&mut self) -> Result<()> {
         self.runtime.block_on(self.writer.flush()).map(drop)
     }
+
+    fn acknowledged_rows(&self) -> u64 {
+        self.writer.acknowledged_rows()
+    }
 }

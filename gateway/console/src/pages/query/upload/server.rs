@@ -37,7 +37,13 @@ impl Server for Local<'_> {
     fn writer(&self, name: &TableName) -> Result<Box<dyn Writer + '_>> {
         let Operator { engine, session, .. } = self.0;
         let target = Handle::current().block_on(engine.write_target(session, &name.database, &name.table))?;
-        Ok(Box::new(LocalWriter { operator: self.0, target, columns: Vec::new(), tables: Vec::new() }))
+        Ok(Box::new(LocalWriter {
+            operator: self.0,
+            target,
+            columns: Vec::new(),
+            tables: Vec::new(),
+            written: 0,
+        }))
     }
 }
 
@@ -60,6 +66,8 @@ struct LocalWriter<'a> {
     columns: Vec<ColumnId>,
     /// By the importer's numbers.
     tables: Vec<Arc<write::TableName>>,
+    /// The rows of the writes that succeeded.
+    written: u64,
 }
 
 impl Writer for LocalWriter<'_> {
@@ -97,12 +105,17 @@ impl Destination for LocalWriter<'_> {
         session.check_open()?;
         let started =
             Handle::current().block_on(engine.start_write(session, &database.name, blocks.collect()))?;
-        Handle::current().block_on(started.finish()).map(drop)
+        self.written += Handle::current().block_on(started.finish())?;
+        Ok(())
     }
 
     /// Each write has waited for its own acknowledgement.
     fn flush(&mut self) -> Result<()> {
         Ok(())
+    }
+
+    fn acknowledged_rows(&self) -> u64 {
+        self.written
     }
 }
 
