@@ -29,8 +29,10 @@ pub struct Repeats {
 #[derive(Default)]
 struct Edges {
     newest: Ascending,
-    /// Holds `!ticks`, which reverses the order.
-    oldest: Ascending,
+    /// The time of the first row.
+    first: i64,
+    /// Holds `!ticks`, which reverses the order. `None` until a time is before `first`.
+    oldest: Option<Box<Ascending>>,
 }
 
 /// Ascending times as runs of equal steps, so that a regular series takes one entry.
@@ -68,16 +70,19 @@ impl Repeats {
         if self.tables.len() <= key.table {
             self.tables.resize_with(key.table + 1, Edges::default);
         }
-        let Some(Edges { newest, oldest }) = self.tables.get_mut(key.table) else { return false };
+        let Some(Edges { newest, first, oldest }) = self.tables.get_mut(key.table) else { return false };
         let RowKey { ticks, composite, .. } = key;
-        oldest.max.get_or_insert(!ticks);
+        if newest.max.is_none() {
+            *first = ticks;
+        }
         if newest.push(ticks, composite, &mut self.entries_left)
-            || oldest.push(!ticks, composite, &mut self.entries_left)
+            || (ticks < *first
+                && oldest.get_or_insert_default().push(!ticks, composite, &mut self.entries_left))
         {
             return true;
         }
         if newest.contains(ticks, composite)
-            || oldest.contains(!ticks, composite)
+            || oldest.as_ref().is_some_and(|oldest| oldest.contains(!ticks, composite))
             || self.unordered.contains(&key)
         {
             self.count += 1;
