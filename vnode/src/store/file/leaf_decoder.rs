@@ -351,11 +351,11 @@ fn mapped<P: Physical, T>(convert: impl Fn(P) -> T) -> impl Fn(&Page, &mut Vec<T
     via(move |stored: &[P], values: &mut Vec<T>| values.extend(stored.iter().map(|value| convert(*value))))
 }
 
-pub(super) fn nulls(validity: Option<BooleanBufferBuilder>) -> Option<NullBuffer> {
+pub(crate) fn nulls(validity: Option<BooleanBufferBuilder>) -> Option<NullBuffer> {
     validity.map(|bits| NullBuffer::new(bits.build())).filter(|nulls| nulls.null_count() > 0)
 }
 
-pub(super) fn primitive(
+pub(crate) fn primitive(
     data_type: &DataType,
     len: usize,
     values: Buffer,

@@ -24,7 +24,7 @@ pub use data_file::verify_file;
 pub(crate) use data_file::{DataFile, OpenFile};
 pub(crate) use dictionary::{copy_runs, materialize};
 pub(crate) use error::{damaged, io_error};
-pub(crate) use leaf_decoder::Rows;
+pub(crate) use leaf_decoder::{Rows, nulls, primitive};
 pub(crate) use links::Links;
 pub(crate) use orphans::{check_manifest_is_current, data_files};
 pub(crate) use reader::{Decoded, ReadOptions, RowRange, RowReader, trim_to_time};

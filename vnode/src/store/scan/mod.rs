@@ -13,6 +13,7 @@ mod bitmask;
 mod block_scan;
 mod chunk;
 mod coalesce;
+mod compress;
 mod dictionary;
 mod dictionary_filter;
 mod direct_scan;

@@ -1,5 +1,6 @@
 //! The rows of a batch that a mask selects. The selection is computed once and applied to every column.
 
+use std::cell::OnceCell;
 use std::ops::Range;
 
 use arrow_array::{ArrayRef, UInt32Array};
@@ -7,11 +8,14 @@ use arrow_buffer::BooleanBuffer;
 use arrow_select::take::take;
 use model::{Error, Result};
 
+use super::compress::compress;
 use super::dictionary::concatenate;
 use crate::store::rows::{MergedBatch, Run};
 
 /// Ranges of at least this many rows on average are copied whole instead of row by row.
 const SLICE_ROWS_MIN: usize = 128;
+/// If at least 1/n of the span is selected, passing over all its rows is faster than listing them.
+const DENSE_DIVISOR: usize = 4;
 
 /// Selected rows in ascending order.
 #[derive(Debug)]
@@ -26,7 +30,13 @@ pub(super) struct RowSelection {
 #[derive(Debug)]
 enum Rows {
     Slices(Vec<Range<usize>>),
-    Indices(UInt32Array),
+    Scattered {
+        mask: BooleanBuffer,
+        /// The same bits, if enough of them are set.
+        dense: Option<Vec<u64>>,
+        /// Listed when the first column needs them.
+        indices: OnceCell<UInt32Array>,
+    },
 }
 
 impl RowSelection {
@@ -39,16 +49,28 @@ impl RowSelection {
             let slices = slices.into_iter().map(|(first, end)| first - start..end - start);
             return Self { span, count, rows: Rows::Slices(slices.collect()) };
         }
-        let mut indices = Vec::with_capacity(count);
-        indices.extend(mask.slice(start, mask.len() - start).set_indices_u32());
-        let end = start + indices.last().map_or(0, |last| *last as usize + 1);
-        Self { span: start..end, count, rows: Rows::Indices(indices.into()) }
+        let mut words: Vec<u64> = mask.slice(start, mask.len() - start).bit_chunks().iter_padded().collect();
+        while words.pop_if(|last| *last == 0).is_some() {}
+        let len = 64 * words.len() - words.last().map_or(0, |last| last.leading_zeros() as usize);
+        let dense = (count >= len / DENSE_DIVISOR).then_some(words);
+        let rows = Rows::Scattered { mask: mask.slice(start, len), dense, indices: OnceCell::new() };
+        Self { span: start..start + len, count, rows }
     }
 
     /// The selected rows of `column`, which holds the rows of the span. At least one row must be selected.
     pub(super) fn apply(&self, column: &ArrayRef) -> Result<ArrayRef> {
         let selected = match &self.rows {
-            Rows::Indices(indices) => take(column, indices, None),
+            Rows::Scattered { mask, dense, indices } => {
+                if let Some(selected) = dense.as_ref().and_then(|words| compress(column, words, self.count)) {
+                    return Ok(selected);
+                }
+                let indices = indices.get_or_init(|| {
+                    let mut indices = Vec::with_capacity(self.count);
+                    indices.extend(mask.set_indices_u32());
+                    indices.into()
+                });
+                take(column, indices, None)
+            }
             Rows::Slices(slices) => concatenate(
                 &slices.iter().map(|rows| column.slice(rows.start, rows.len())).collect::<Vec<_>>(),
             ),
@@ -100,6 +122,8 @@ mod tests {
 
     use arrow_array::cast::AsArray as _;
     use arrow_array::types::UInt32Type;
+    use arrow_array::{BooleanArray, Int32Array};
+    use arrow_schema::{DataType, TimeUnit};
     use model::TableUid;
     use rand::prelude::*;
     use rand_chacha::ChaCha8Rng;
@@ -132,5 +156,32 @@ mod tests {
             assert!(tables.into_iter().eq(expected.iter().map(|row| u64::from(row / 100))));
         }
         assert!((20..80).contains(&by_slices), "{by_slices}");
+    }
+
+    #[test]
+    fn selects_values_and_nulls_like_a_filter() {
+        let mut rng = ChaCha8Rng::seed_from_u64(2);
+        let time = DataType::Timestamp(TimeUnit::Millisecond, None);
+        for round in 0..300 {
+            let (rows, null_share) = ([3, 64, 128, 191, 700][round % 5], [0.0, 0.05, 0.9][round % 3]);
+            let numbers: Int32Array =
+                (0..720).map(|number| (!rng.random_bool(null_share)).then_some(number)).collect();
+            let mut bits = Vec::new();
+            while bits.len() < rows + 5 {
+                let share = *[0.0, 0.1, 0.5, 0.95, 1.0].choose(&mut rng).unwrap();
+                bits.extend((0..150).map(|_| rng.random_bool(share)));
+            }
+            bits[5 + rng.random_range(0..rows)] = true;
+            let mask = BooleanBuffer::from(bits).slice(5, rows);
+            let (selection, keep) = (RowSelection::new(&mask), BooleanArray::new(mask, None));
+            for data_type in
+                [&DataType::Int16, &DataType::Float32, &DataType::Float64, &time, &DataType::Utf8]
+            {
+                let column = arrow::compute::cast(&numbers, data_type).unwrap().slice(11, rows);
+                let found = selection.apply(&column.slice(selection.span.start, selection.span.len()));
+                let expected = arrow_select::filter::filter(&column, &keep).unwrap();
+                assert_eq!(&found.unwrap(), &expected, "round {round}");
+            }
+        }
     }
 }
