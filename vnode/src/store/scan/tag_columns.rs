@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use arrow_array::builder::PrimitiveDictionaryBuilder;
 use arrow_array::cast::AsArray as _;
+use arrow_array::types::Int32Type;
 use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType};
@@ -14,6 +16,8 @@ use crate::store::rows::{FoundTables, FoundTag};
 
 /// The key of a NULL tag.
 const NULL: i32 = -1;
+/// A builder's lookup of an entry or a run costs about as much as checking this many keys.
+const LOOKUP_COST_ROWS: usize = 64;
 
 /// The name or one tag of some tables, which are identified by their position.
 #[derive(Debug)]
@@ -60,6 +64,11 @@ impl TableValues {
                 {
                     return Ok(Arc::new(text));
                 }
+                if let (RowTables::Runs(runs), DataType::Dictionary(..)) = (rows, data_type)
+                    && let Some(column) = dictionary_of_long_runs(values, runs, key)
+                {
+                    return Ok(column);
+                }
                 let keys = match rows {
                     RowTables::Runs(runs) => {
                         keys_of_runs(runs.iter().map(|(table, end)| (key(*table), *end)))
@@ -83,6 +92,33 @@ fn names_of_runs(names: &ArrayRef, runs: &[(usize, usize)]) -> Result<ArrayRef, 
     let tables =
         Int32Array::from_iter_values(runs.iter().map(|(table, _)| i32::try_from(*table).unwrap_or(0)));
     dictionary(keys_of_runs((0..).zip(runs.iter().map(|(_, end)| *end))), &take(names, &tables, None)?)
+}
+
+/// A dictionary array whose keys need no check row by row, because a builder made them. `None` if that saves nothing.
+fn dictionary_of_long_runs(
+    values: &ArrayRef,
+    runs: &[(usize, usize)],
+    key: impl Fn(usize) -> i32,
+) -> Option<ArrayRef> {
+    let rows = runs.last()?.1;
+    if values.len() + runs.len() > rows / LOOKUP_COST_ROWS {
+        return None;
+    }
+    let mut builder = PrimitiveDictionaryBuilder::<Int32Type, Int32Type>::with_capacity(rows, values.len());
+    // The builder numbers its entries as they appear, so each of these is its own key.
+    for entry in (0..).take(values.len()) {
+        builder.append_n(entry, 0).ok()?;
+    }
+    let mut start = 0;
+    for (table, end) in runs {
+        match key(*table) {
+            NULL => builder.append_nulls(end - start),
+            key => _ = builder.append_n(key, end - start).ok()?,
+        }
+        start = *end;
+    }
+    let built = builder.finish();
+    (built.values().len() == values.len()).then(|| Arc::new(built.with_values(Arc::clone(values))) as _)
 }
 
 /// Repeats the key of each run up to its end row.
@@ -174,5 +210,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn long_runs_share_the_dictionary_of_their_tag() {
+        let values: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));
+        let (keys, runs) = ([2, NULL, 0, 2], [(0, 700), (1, 701), (2, 1_500), (3, 2_000)]);
+        let column = dictionary_of_long_runs(&values, &runs, |table| keys[table]).unwrap();
+        let expected = keys_of_runs(runs.iter().map(|(table, end)| (keys[*table], *end)));
+        assert_eq!(column.as_dictionary::<Int32Type>().keys(), &expected);
+        assert!(Arc::ptr_eq(values_of(&column).unwrap(), &values));
+        assert!(dictionary_of_long_runs(&values, &runs, |_| 4).is_none());
     }
 }
