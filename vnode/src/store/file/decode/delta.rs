@@ -50,14 +50,19 @@ pub(super) fn decode_first<'a, T: Physical>(
     values.resize(start + wanted, T::default());
     let Some((first, rest)) = values.get_mut(start..)?.split_first_mut() else { return Some(bytes) };
     *first = T::wrap(sum.last);
-    for block in rest.chunks_mut(miniblock_values * miniblocks) {
+    for mut block in rest.chunks_mut(miniblock_values * miniblocks) {
         sum.delta_min = varint::signed(&mut bytes)?;
-        let widths = bytes.split_off(..miniblocks)?;
-        for (miniblock, width) in block.chunks_mut(miniblock_values).zip(widths) {
+        let mut widths = bytes.split_off(..miniblocks)?.iter().peekable();
+        while !block.is_empty() {
+            // Miniblocks of equal width are unpacked at once.
+            let (width, mut len) = (widths.next()?, miniblock_values);
+            while len < block.len() && widths.next_if_eq(&width).is_some() {
+                len += miniblock_values;
+            }
             let width = usize::from(*width);
-            sum = unpack(bytes, width, miniblock, sum)?;
+            sum = unpack(bytes, width, block.split_off_mut(..len.min(block.len()))?, sum)?;
             // The last miniblock is padded to its full size.
-            bytes = bytes.get((miniblock_values / 8).checked_mul(width)?..)?;
+            bytes = bytes.get((len / 8).checked_mul(width)?..)?;
         }
     }
     Some(bytes)
