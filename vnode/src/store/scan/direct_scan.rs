@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, new_null_array};
-use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer};
 use arrow_schema::DataType;
 use model::{ColumnId, Result};
 use query::memory::QueryMemory;
@@ -14,19 +14,18 @@ use query::memory::QueryMemory;
 use super::admission::{ScanAdmission, is_sparse, joined};
 use super::error::ScanError;
 use super::output::Output;
-use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
+use super::plan::{BATCH_BYTES, BATCH_ROWS, SPARSE_ROWS_MAX, SourceRange};
 use super::row_filter::RowFilters;
 use super::row_ranges::FileRows;
 use super::row_selection::{select_rows, selected_runs};
 use super::tail::{TailSearch, Tails};
 use super::visibility::{Visibility, span};
 use crate::conversion::convert;
-use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
+use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize, primitive};
 use crate::store::rows::{MergedBatch, Run};
 
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
 const SPARSE_BLOCKS_MAX: u64 = 32;
-const SPARSE_ROWS_MAX: u64 = BATCH_ROWS as u64 / 8;
 /// Decoding a range of a page separately costs about as much as decoding this many more rows.
 const RANGE_COST_ROWS: usize = 48;
 /// The size of a long number as text, with its offset.
@@ -182,16 +181,30 @@ impl DirectScan {
         // Only visible rows count, or a small limit would pass over deleted rows one at a time.
         let mut pieces = Vec::new();
         self.take_block(if self.visibility.is_some() { u64::MAX } else { rows_max as u64 }, &mut pieces);
-        let mut pieces = self.visible(pieces)?;
+        // If the timestamps that the search finds are output, keeping them saves reading their blocks again.
+        let mut ticks =
+            self.visibility.as_ref().filter(|v| v.ticks_at < output.data_columns()).map(|_| Vec::new());
+        let mut pieces = self.visible(pieces, &mut ticks)?;
         self.put_back_excess(&mut pieces, rows_max as u64);
         let is_sparse = (1..=SPARSE_ROWS_MAX).contains(&count(&pieces));
         if rows_max >= BATCH_ROWS && is_sparse && self.rows_max == BATCH_ROWS as u64 {
-            self.add_sparse_blocks(&mut pieces)?;
-            let ranges = joined(&pieces);
-            self.gather(&pieces, &mut |reader| reader.gather(&ranges), filters, output)
+            self.add_sparse_blocks(&mut pieces, &mut ticks)?;
+            let (ranges, found) = (joined(&pieces), ticks.and_then(|ticks| self.timestamps(ticks, &pieces)));
+            let mut copy = |reader: &mut ColumnReader| match &found {
+                Some((leaf, array)) if *leaf == reader.leaf() => Ok(Arc::clone(array)),
+                _ => reader.gather(&ranges),
+            };
+            self.gather(&pieces, &mut copy, filters, output)
         } else {
             self.read_block(&pieces, filters, output)
         }
+    }
+
+    /// The timestamp's leaf and its values in `pieces`. `ticks` begins with those, and may go on with rows that were put back.
+    fn timestamps(&self, mut ticks: Vec<i64>, pieces: &[RowRange]) -> Option<(usize, ArrayRef)> {
+        let (leaf, rows) = (self.file.leaf(ColumnId::TIMESTAMP)?, narrow(count(pieces)));
+        ticks.truncate(rows);
+        Some((leaf, primitive(self.file.data_type(leaf)?, rows, Buffer::from_vec(ticks), None)?))
     }
 
     /// Whether one of the `columns` is decoded without being cached.
@@ -256,7 +269,7 @@ impl DirectScan {
     }
 
     /// Adds the visible rows of the following blocks of the row group, unless they are many.
-    fn add_sparse_blocks(&mut self, pieces: &mut Vec<RowRange>) -> Result<()> {
+    fn add_sparse_blocks(&mut self, pieces: &mut Vec<RowRange>, ticks: &mut Option<Vec<i64>>) -> Result<()> {
         let Some(first) = pieces.first() else { return Ok(()) };
         let ((_, group), rows) = (self.file.row_group(first.rows.start)?, count(pieces));
         let room = (BATCH_ROWS as u64).saturating_sub(rows);
@@ -268,10 +281,10 @@ impl DirectScan {
             blocks += 1;
             // Timestamps that were just decoded are searched while they are in the CPU cache, and are then freed.
             if self.visibility.as_ref().is_some_and(|v| self.is_uncached(v.ticks_at..v.ticks_at + 1)) {
-                next.append(&mut self.visible(std::mem::take(&mut unsearched))?);
+                next.append(&mut self.visible(std::mem::take(&mut unsearched), ticks)?);
             }
         }
-        next.append(&mut self.visible(unsearched)?);
+        next.append(&mut self.visible(unsearched, ticks)?);
         if count(&next) > blocks * SPARSE_ROWS_MAX {
             self.put_back_excess(&mut next, 0);
             self.lookahead_blocks = 1;
@@ -312,12 +325,12 @@ impl DirectScan {
     }
 
     /// The parts of `pieces` that are in the time range and not deleted.
-    fn visible(&mut self, pieces: Vec<RowRange>) -> Result<Vec<RowRange>> {
+    fn visible(&mut self, pieces: Vec<RowRange>, ticks: &mut Option<Vec<i64>>) -> Result<Vec<RowRange>> {
         let Some(visibility) = &self.visibility else { return Ok(pieces) };
         let timestamps = self.columns.get_mut(visibility.ticks_at).and_then(|column| column.reader.as_mut());
         let timestamps =
             timestamps.ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
-        visibility.filter(&self.file, timestamps, &pieces)
+        visibility.filter(&self.file, timestamps, &pieces, ticks)
     }
 
     fn read(&mut self, at: usize, rows: Range<u64>) -> Result<ArrayRef> {

@@ -12,6 +12,8 @@ use crate::store::rows::{Projection, Selection};
 
 /// Rows of an output batch.
 pub(crate) const BATCH_ROWS: usize = 8_192;
+/// A block with at most this many visible rows is read together with the following ones.
+pub(super) const SPARSE_ROWS_MAX: u64 = BATCH_ROWS as u64 / 8;
 
 /// Bytes of an output batch: 128 per row, plus at most as much again for tags. Wider rows get smaller batches.
 /// 8,192 of the widest rows would take half a gigabyte, and a query buffers several batches even while its client

@@ -9,6 +9,7 @@ use query::source::TimeRange;
 
 use super::admission::joined;
 use super::plan::SourceRange;
+use super::time_search::predicted_rows_within;
 use crate::store::deletions::OwnerDeletions;
 use crate::store::file::{DataFile, OpenFile, RowRange};
 use crate::store::format::page_statistics::Key;
@@ -40,6 +41,19 @@ impl FileRows {
             ranges = intersect(&ranges, &pages);
         }
         Ok((!ranges.is_empty()).then(|| Self { data: Arc::clone(data), file, ranges, is_within_time }))
+    }
+
+    /// The likely number of these rows that are within `time`, the time range of the scan.
+    pub(super) fn predicted_rows(&self, time: TimeRange) -> u64 {
+        if self.is_within_time {
+            return self.ranges.iter().map(RowRange::len).sum();
+        }
+        let (tables, mut at) = (&self.file.tables, 0);
+        let predicted = |range: &RowRange| {
+            at = tables.seek(at, range.table);
+            tables.get(at).map_or(0, |table| predicted_rows_within(time, &table)).min(range.len())
+        };
+        self.ranges.iter().map(predicted).sum()
     }
 
     /// A part of these rows.

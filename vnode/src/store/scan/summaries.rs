@@ -19,9 +19,11 @@ use crate::store::format::block_sums::converted;
 use crate::store::format::block_sums_reader::BlockSumsReader;
 use crate::store::rows::{MergedBatch, Projection, Run};
 
-/// A file's block sums are decoded all at once. With fewer selected rows per block than this, reading the rows is
+/// A file's block sums are decoded all at once. With fewer visible rows per block than this, reading the rows is
 /// cheaper.
 const ROWS_PER_BLOCK_MIN: u64 = 16;
+/// Matching a selected range against the blocks costs about as much as reading this many rows.
+const RANGE_COST_ROWS: u64 = 4;
 
 /// The request and output for blocks that are returned as sums instead of rows.
 #[derive(Debug)]
@@ -64,8 +66,7 @@ impl Summing {
         held: &Reservation,
     ) -> Result<()> {
         let (blocks, columns) = rows.file.block_counts()?;
-        let selected: u64 = rows.ranges.iter().map(RowRange::len).sum();
-        let is_worth_it = selected / ROWS_PER_BLOCK_MIN >= blocks as u64 && blocks > 0;
+        let is_worth_it = blocks > 0 && rows.predicted_rows(range.time) / ROWS_PER_BLOCK_MIN >= blocks as u64;
         if !is_worth_it || !range.deletions.none_after(rows.data.meta.last_version) {
             return Ok(());
         }
@@ -122,6 +123,9 @@ impl Summing {
         };
         let changes: Vec<_> = summands.iter().map(change).collect();
         let blocks = file.blocks()?;
+        if !covers(&blocks, selected.len() as u64 * RANGE_COST_ROWS) {
+            return Ok(AggregatedBlocks::default());
+        }
         // A column that the file does not have is NULL throughout.
         let places: Vec<Option<Option<usize>>> = summands
             .iter()
@@ -184,6 +188,14 @@ impl Summing {
         *selected = rest;
         Ok(taken)
     }
+}
+
+/// Whether the blocks have at least `rows` rows. Those of a file of many short tables have few.
+fn covers(blocks: &BlockSumsReader, mut rows: u64) -> bool {
+    (0..blocks.len()).map(|block| blocks.rows(block)).any(|block| {
+        rows = rows.saturating_sub(block.end - block.start);
+        rows == 0
+    })
 }
 
 /// Blocks that are answered from block sums instead of being read.

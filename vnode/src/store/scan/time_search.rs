@@ -33,6 +33,11 @@ pub(super) fn predicted_rows_from(tick: i64, table: &TableRows) -> u64 {
     table.rows.end - predict(tick, table, 0)
 }
 
+/// The likely number of a table's rows within `time`.
+pub(super) fn predicted_rows_within(time: TimeRange, table: &TableRows) -> u64 {
+    predict(time.last_inclusive.saturating_add(1), table, 0).saturating_sub(predict(time.first, table, 0))
+}
+
 /// The likely position of `tick`, counted from the file's row `start`.
 fn predict(tick: i64, table: &TableRows, start: u64) -> u64 {
     (table.rows.start + interpolate(tick, table.time, table.rows.end - table.rows.start))
@@ -76,6 +81,15 @@ mod tests {
     use model::TableUid;
 
     use super::*;
+
+    #[test]
+    fn predicts_the_rows_of_a_time_range() {
+        let time = |first, last_inclusive| TimeRange { first, last_inclusive };
+        let table = TableRows { table: TableUid(1), rows: 50..178, time: time(0, 1_024) };
+        let ranges = [time(256, 511), time(512, i64::MAX), time(-9, -1), TimeRange::ALL];
+        assert_eq!(ranges.map(|time| predicted_rows_within(time, &table)), [32, 64, 0, 128]);
+        assert_eq!(predicted_rows_within(time(7, 7), &TableRows { time: time(7, 7), ..table }), 128);
+    }
 
     #[test]
     fn finds_the_rows_that_a_filter_finds() {

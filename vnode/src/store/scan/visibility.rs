@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::{Error, Result, Version};
 use query::source::TimeRange;
 
+use super::plan::{BATCH_ROWS, SPARSE_ROWS_MAX};
 use super::time_search::{predicted_tick, rows_within};
 use crate::store::deletions::OwnerDeletions;
 use crate::store::file::{ColumnReader, OpenFile, RowRange, Rows, damaged};
@@ -33,11 +34,14 @@ struct Search {
 
 impl Visibility {
     /// The visible parts of the sorted `pieces`. Each piece lies within one block of `timestamps`.
+    ///
+    /// Their timestamps are appended to `kept`. It becomes `None` if they are many, or if some were not read.
     pub(super) fn filter(
         &self,
         file: &OpenFile,
         timestamps: &mut ColumnReader,
         pieces: &[RowRange],
+        kept: &mut Option<Vec<i64>>,
     ) -> Result<Vec<RowRange>> {
         let (searches, blocks) = self.searches(file, timestamps, pieces)?;
         let ticks = searches.iter().map(|search| match search.block {
@@ -55,8 +59,11 @@ impl Visibility {
 
         let mut visible = Vec::with_capacity(searches.len());
         for (Search { table, rows, time, block }, ticks) in searches.into_iter().zip(ticks) {
-            let rows = if block.is_some() { rows_within(time, &table, rows.start, ticks) } else { rows };
+            let start = rows.start;
+            let rows = if block.is_some() { rows_within(time, &table, start, ticks) } else { rows };
             if !rows.is_empty() {
+                *kept =
+                    kept.take().and_then(|kept| extended(kept, ticks, rows.start - start..rows.end - start));
                 visible.push(RowRange { table: table.table, rows });
             }
         }
@@ -92,6 +99,15 @@ impl Visibility {
         }
         Ok((searches, blocks))
     }
+}
+
+/// `kept` with some `rows` of `ticks` appended, if they are there and are few.
+fn extended(mut kept: Vec<i64>, ticks: &[i64], rows: Range<u64>) -> Option<Vec<i64>> {
+    let found = ticks.get(usize::try_from(rows.start).ok()?..usize::try_from(rows.end).ok()?)?;
+    (found.len() as u64 <= SPARSE_ROWS_MAX && kept.len() + found.len() <= BATCH_ROWS).then(|| {
+        kept.extend_from_slice(found);
+        kept
+    })
 }
 
 /// From the first to the last row of sorted pieces.

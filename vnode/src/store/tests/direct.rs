@@ -183,6 +183,44 @@ fn sparse_and_dense_blocks_can_alternate() {
 }
 
 #[test]
+fn timestamps_that_a_search_found_belong_to_their_rows() {
+    let (mut fixture, mut model) = (Fixture::new(), Model::default());
+    // The timestamps of table 50 need no search, and the dense blocks are put back.
+    write(&mut fixture, &mut model, |table| match table {
+        30..45 => 0..DURATION,
+        50 => 702..705,
+        _ => 0..701 + table,
+    });
+    fixture.flush();
+    for (first, last_inclusive) in [(700, 710), (700, 990), (695, 703), (690, 720)] {
+        if first == 690 {
+            fixture.delete(&[9], 701, 704);
+            model.delete(Some(&[TableUid(9)]), TimeRange { first: 701, last_inclusive: 704 });
+        }
+        let (time, f) = (TimeRange { first, last_inclusive }, fixture.catalogue.id("f"));
+        let rows = model.rows.iter().filter(|((_, ts, _), _)| time.contains(*ts));
+        let expected: Vec<Row> =
+            rows.map(|((table, ts, _), row)| (name_of(*table), *ts, vec![row[&f].clone()])).collect();
+        assert!(fixture.scan(ScanPlan { time, ..fixture.plan(&[f]) }) == expected, "{time:?}");
+    }
+}
+
+#[test]
+fn block_sums_are_not_decoded_for_a_short_time_range() {
+    let (fixture, _) = one_file();
+    let (f, file) = (fixture.catalogue.id("f"), fixture.store.files[0].open().unwrap());
+    for (last_inclusive, decodes_sums) in [(504, false), (900, true)] {
+        let time = TimeRange { first: 500, last_inclusive };
+        let plan = ScanPlan { time, order: ScanOrder::Any, ..fixture.plan(&[f]) };
+        let inputs = fixture.store.snapshot().inputs(&plan);
+        let mut scan = Scan::new(plan, inputs);
+        scan.use_block_sums(&[Summand { column: f, in_every_row: false }], false, Arc::default());
+        while scan.next_batch().unwrap().is_some() {}
+        assert_eq!(file.cache.blocks(file.number).is_some(), decodes_sums);
+    }
+}
+
+#[test]
 fn other_columns_are_read_only_for_blocks_with_matches() {
     let (fixture, _) = one_file();
     let (f, s) = (fixture.catalogue.id("f"), fixture.catalogue.id("s"));
