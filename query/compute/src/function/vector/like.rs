@@ -43,8 +43,10 @@ impl Masked<u64> {
     /// Whether the eight bytes from `at` on match. Those beyond `data` count as 0.
     #[inline(always)]
     fn is_at(self, data: &[u8], at: usize) -> bool {
-        let rest = data.get(at..).unwrap_or_default();
-        let bytes = rest.first_chunk().map_or_else(|| padded(rest), |bytes| u64::from_le_bytes(*bytes));
+        let bytes = match data.get(at..at + 8).and_then(<[u8]>::first_chunk) {
+            Some(bytes) => u64::from_le_bytes(*bytes),
+            None => padded(data.get(at..).unwrap_or_default()),
+        };
         bytes & self.mask == self.value
     }
 }
