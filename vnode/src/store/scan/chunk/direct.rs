@@ -44,8 +44,10 @@ impl ChunkScan {
         let reader = ChunkReader::open(rows, memory)?;
         let spans = reader.needed_spans();
         if output.needs_tables() {
-            let tables = spans.iter().map(|index| Ok(reader.span(*index)?.table));
-            let mut tables: Vec<TableUid> = tables.collect::<Result<_>>()?;
+            let mut tables = Vec::with_capacity(spans.len());
+            for index in &spans {
+                tables.push(reader.span(*index)?.table);
+            }
             tables.dedup();
             output.expect(tables.into_iter());
         }
@@ -59,6 +61,9 @@ impl ChunkScan {
         output: &mut Output,
         held: &Reservation,
     ) -> Result<()> {
+        if !(0..self.reader.layout.pages.len()).any(|page| self.has_long_spans(page)) {
+            return Ok(());
+        }
         let range = self.reader.rows.range.clone();
         let positions = summing.summands.iter().map(|summand| self.summed_position(summand.column));
         let positions: Option<Vec<usize>> = positions.collect();
