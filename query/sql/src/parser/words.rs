@@ -121,10 +121,33 @@ pub(crate) fn is_name(word: &str) -> bool {
     !is_reserved(word) || NAMES_TOO.binary_search(&word.to_ascii_uppercase().as_str()).is_ok()
 }
 
+/// The [`prefix`] of each of [`RESERVED`]. Numbers are searched faster than text.
+static RESERVED_PREFIXES: [u64; RESERVED.len()] = {
+    let (mut prefixes, mut at) = ([0; RESERVED.len()], 0);
+    while at < RESERVED.len() {
+        prefixes[at] = prefix(RESERVED[at]);
+        at += 1;
+    }
+    prefixes
+};
+
+/// The first eight bytes of `word` in upper case, as a number that sorts like them.
+const fn prefix(word: &str) -> u64 {
+    let (mut bytes, mut at) = ([0; 8], 0);
+    while at < word.len() && at < bytes.len() {
+        bytes[at] = word.as_bytes()[at].to_ascii_uppercase();
+        at += 1;
+    }
+    u64::from_be_bytes(bytes)
+}
+
 /// Whether `word` (any case) cannot be a name where something else may stand too.
 pub(crate) fn is_reserved(word: &str) -> bool {
-    let upper = || word.bytes().map(|byte| byte.to_ascii_uppercase());
-    RESERVED.binary_search_by(|known| known.bytes().cmp(upper())).is_ok() || is_pseudo(word)
+    let wanted = prefix(word);
+    let first = RESERVED_PREFIXES.partition_point(|known| *known < wanted);
+    let mut alike =
+        RESERVED_PREFIXES.iter().zip(RESERVED).skip(first).take_while(|(known, _)| **known == wanted);
+    alike.any(|(_, known)| known.eq_ignore_ascii_case(word)) || is_pseudo(word)
 }
 
 /// Whether `word` (any case) begins a clause of SELECT.
@@ -170,6 +193,16 @@ mod tests {
     fn lists_are_sorted_for_the_search() {
         for list in [RESERVED, AGGREGATES, NAMES_TOO] {
             assert!(list.is_sorted(), "{list:?}");
+        }
+    }
+
+    #[test]
+    fn only_whole_words_are_reserved() {
+        for word in RESERVED {
+            assert!(is_reserved(&word.to_lowercase()), "{word}");
+            for other in [&word[..word.len() - 1], &format!("{word}S"), &format!("{word}ü")] {
+                assert_eq!(is_reserved(other), RESERVED.contains(&other), "{other}");
+            }
         }
     }
 
