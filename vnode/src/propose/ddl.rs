@@ -1,8 +1,8 @@
 //! Validates DDL statements on child and normal tables.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use model::{
     Code, ColumnDef, ColumnId, ColumnStorage, DataType, Error, Result, SchemaVersion, TableKind, TableSchema,
     TableUid, limits,
@@ -54,8 +54,8 @@ fn create_tables(
     overlay: &mut Overlay,
     tables: Vec<CreateTable>,
 ) -> Result<Vec<Checked>> {
-    let mut names = HashSet::new();
-    let mut created = Vec::new();
+    let mut names = HashSet::with_capacity(tables.len());
+    let mut created = Vec::with_capacity(tables.len());
     for table in tables {
         let known = state.tables.find(&table.name);
         if known.is_some() || !names.insert(table.name.clone()) {
