@@ -144,7 +144,10 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
         notes.push("the file has too many unsorted rows to count all lines that overwrite another".into());
     }
     if may_have_written {
-        notes.push("a write failed and some unacknowledged rows may be stored; importing the file again is safe".into());
+        notes.push(
+            "a write failed and some unacknowledged rows may be stored; importing the file again is safe"
+                .into(),
+        );
     } else if is_new_table && written == 0 && !args.dry_run {
         notes.push(format!("{} was created and is empty", args.into));
     }
