@@ -103,16 +103,25 @@ impl Fixture {
     }
 
     async fn column(&self, session: &Session, sql: &str, index: usize) -> Result<Vec<String>> {
+        Ok(self.rows(session, sql, [index]).await?.into_flattened())
+    }
+
+    /// Some columns of one run. Another run may return the rows in another order.
+    async fn rows<const N: usize>(
+        &self,
+        session: &Session,
+        sql: &str,
+        columns: [usize; N],
+    ) -> Result<Vec<[String; N]>> {
         let cx = self.engine.context(Some("d".into()), Zone::UTC);
-        let mut values = Vec::new();
+        let mut all = Vec::new();
         if let Outcome::Rows(rows) = self.engine.execute(session, &cx, sql).await? {
             for batch in rows.query.collect().await? {
-                values.extend(
-                    (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(index), row).unwrap()),
-                );
+                let cell = |index, row| array_value_to_string(batch.column(index), row).unwrap();
+                all.extend((0..batch.num_rows()).map(|row| columns.map(|index| cell(index, row))));
             }
         }
-        Ok(values)
+        Ok(all)
     }
 }
 

@@ -53,9 +53,8 @@ impl<'a> Connection<'a> {
 
 /// Two columns of a result, as `first=second` in sorted order.
 async fn pairs(db: &Fixture, sql: &str, columns: [usize; 2]) -> Vec<String> {
-    let column = async |index| db.column(&db.root, sql, index).await.unwrap();
-    let both = column(columns[0]).await.into_iter().zip(column(columns[1]).await);
-    let mut all = Vec::from_iter(both.map(|(first, second)| format!("{first}={second}")));
+    let rows = db.rows(&db.root, sql, columns).await.unwrap();
+    let mut all = Vec::from_iter(rows.iter().map(|row| row.join("=")));
     all.sort();
     all
 }

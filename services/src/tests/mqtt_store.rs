@@ -44,10 +44,8 @@ impl Device {
 
     /// Each as `key=value`, with the start of the value, in sorted order.
     async fn rejected(&self) -> Vec<String> {
-        let column =
-            async |index| self.db.column(&self.db.root, "SHOW REJECTED VALUES", index).await.unwrap();
-        let both = column(8).await.into_iter().zip(column(9).await);
-        let mut all = Vec::from_iter(both.map(|(key, value)| format!("{key}={value:.12}")));
+        let rows = self.db.rows(&self.db.root, "SHOW REJECTED VALUES", [8, 9]).await.unwrap();
+        let mut all = Vec::from_iter(rows.iter().map(|[key, value]| format!("{key}={value:.12}")));
         all.sort();
         all
     }
