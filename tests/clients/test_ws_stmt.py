@@ -111,7 +111,7 @@ def test_decimals_and_json_tags(connect):
     large = [Decimal("12345678901234567890123.0001"), Decimal("12345678901234567890123.0002")]
     columns = [times([MS, MS + 1]), taosws.decimal64_to_column(small), taosws.decimal_to_column(large)]
     client.insert("INSERT INTO ? USING st TAGS (?) VALUES (?,?,?)", ("a", [taosws.json_to_tag('{"k": 1}')], columns))
-    assert client.rows("SELECT d, e, j FROM st") == list(zip(small, large, ['{"k":1}'] * 2, strict=True))
+    assert client.rows("SELECT d, e, j FROM st ORDER BY ts") == list(zip(small, large, ['{"k":1}'] * 2, strict=True))
     assert client.select("SELECT count(*) FROM st WHERE e = ?", taosws.decimal_to_column(large[:1])) == [(1,)]
 
 

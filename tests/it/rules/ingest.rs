@@ -72,7 +72,8 @@ async fn the_chain_decides_what_is_saved() {
     let events =
         session.column::<String>("SELECT `event` FROM d.pump WHERE `event` IS NOT NULL", "event").await;
     assert_eq!(events, ["CONNECT_EVENT pump pumps", "DISCONNECT_EVENT pump pumps"]);
-    let saved = "SELECT CAST(ts AS BIGINT) AS ms FROM d.pumps WHERE t IS NOT NULL AND site = 'north' AND firmware = 'v2'";
+    let saved = "SELECT CAST(ts AS BIGINT) AS ms FROM d.pumps \
+                 WHERE t IS NOT NULL AND site = 'north' AND firmware = 'v2' ORDER BY ts";
     assert_eq!(session.column::<i64>(saved, "ms").await, [1_700_000_000_001, 1_700_000_000_003]);
 }
 
