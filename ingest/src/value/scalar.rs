@@ -48,6 +48,17 @@ impl<'a> Scalar<'a> {
         Self { data_type, data: Data::Bits(bits, &[]) }
     }
 
+    /// Makes it a fixed-width value that was read from `token`.
+    #[inline]
+    pub(crate) fn set_bits(&mut self, data_type: DataType, bits: u64, token: &'a [u8]) {
+        self.data_type = data_type;
+        match &mut self.data {
+            // Needs no drop, and so no copy through the stack.
+            Data::Bits(old_bits, spelling) => (*old_bits, *spelling) = (bits, token),
+            data => *data = Data::Bits(bits, token),
+        }
+    }
+
     /// Adds the token of a number or bool, with its type suffix.
     #[inline]
     pub(crate) fn spelled(mut self, token: &'a [u8]) -> Self {

@@ -108,7 +108,8 @@ impl<'a> LineParser<'a> {
                 if !take_same_key(reader, field) {
                     field.name = reader.name(Name::Key)?;
                 }
-                (field.value, field.offset) = (reader.value()?, offset);
+                reader.value_into(&mut field.value)?;
+                field.offset = offset;
             } else {
                 self.fields.push(Field { name: reader.name(Name::Key)?, value: reader.value()?, offset });
             }

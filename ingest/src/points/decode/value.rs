@@ -25,14 +25,23 @@ const SUFFIXES: [(&str, DataType); 13] = [
 ];
 
 impl<'a> Reader<'a> {
-    #[inline(always)]
     pub fn value(&mut self) -> PointResult<Scalar<'a>> {
+        let mut value = Scalar::NULL_DOUBLE;
+        self.value_into(&mut value)?;
+        Ok(value)
+    }
+
+    /// Replaces `value`. Moving a returned one takes longer than reading a short number.
+    #[inline(always)]
+    pub fn value_into(&mut self, value: &mut Scalar<'a>) -> PointResult<()> {
         let rest = self.rest();
-        if let Some((value, length)) = common_number(rest) {
+        if let Some((data_type, bits, length)) = common_number(rest) {
             self.at += length;
-            return Ok(value.spelled(&rest[..length]));
+            value.set_bits(data_type, bits, &rest[..length]);
+        } else {
+            *value = self.other_value()?;
         }
-        self.other_value()
+        Ok(())
     }
 
     #[inline(never)]
@@ -113,21 +122,21 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Reads `12i` or `1.5` in one pass, and returns it with its length.
-#[inline]
-fn common_number(text: &[u8]) -> Option<(Scalar<'static>, usize)> {
+/// Reads `12i` or `1.5` in one pass, and returns its type, bits and length.
+#[inline(always)]
+fn common_number(text: &[u8]) -> Option<(DataType, u64, usize)> {
     let (integer, length) = leading_integer(text)?;
-    let (value, length) = if text.get(length) == Some(&b'i') {
-        (Scalar::bits(DataType::BigInt, integer.cast_unsigned()), length + 1)
+    let (data_type, bits, length) = if text.get(length) == Some(&b'i') {
+        (DataType::BigInt, integer.cast_unsigned(), length + 1)
     } else {
         let (value, length) = lexical_core::parse_partial::<f64>(text).ok()?;
-        (float(DataType::Double, value)?, length)
+        (DataType::Double, value.is_finite().then_some(value.to_bits())?, length)
     };
-    ends_value(text.get(length)).then_some((value, length))
+    ends_value(text.get(length)).then_some((data_type, bits, length))
 }
 
 /// The value and length of an optional minus and up to 19 digits, which cannot overflow a `u64`.
-#[inline]
+#[inline(always)]
 pub(super) fn leading_integer(text: &[u8]) -> Option<(i64, usize)> {
     let sign = usize::from(text.first() == Some(&b'-'));
     let digits = text[sign..].iter().take(19).take_while(|byte| byte.is_ascii_digit());
