@@ -14,7 +14,7 @@ use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
 use crate::state::{
     ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Producers, RowNumbers, SplitState, Stables,
-    Tables, Topics, TypeGuards,
+    Tables, TablesLoader, Topics, TypeGuards,
 };
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
@@ -88,14 +88,13 @@ impl Reader {
     }
 
     pub(super) fn contents(self) -> Result<Contents> {
-        let (mut stables, mut tables, mut topics, mut groups): (Stables, Tables, Topics, Groups) =
-            Default::default();
+        let (mut stables, mut topics, mut groups): (Stables, Topics, Groups) = Default::default();
         self.each(STABLES, |uid, entry| stables.restore(TableUid(uid), entry))?;
         self.each(SCHEMAS, |(uid, _), schema: TableSchema| {
             stables.schemas.put(TableUid(uid), schema.into());
         })?;
         let count = self.transaction.open_table(TABLES).map_err(of_redb)?.len().map_err(of_redb)?;
-        tables.reserve(usize::try_from(count).unwrap_or_default());
+        let mut tables = TablesLoader::new(usize::try_from(count).unwrap_or_default());
         self.each(TABLES, |_, entry| tables.put(entry))?;
         self.each(TOPICS, |_, topic| topics.restore(topic))?;
         self.each(GROUPS, |(topic, group), state| groups.restore((TopicId(topic), group.to_owned()), state))?;
@@ -113,7 +112,7 @@ impl Reader {
             fences: self.header_entry(FENCES_KEY)?.unwrap_or_default(),
             type_guards: self.header_entry(TYPE_GUARDS_KEY)?.unwrap_or_default(),
             stables,
-            tables,
+            tables: tables.finish(),
             topics,
             groups,
         })

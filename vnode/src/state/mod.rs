@@ -58,7 +58,7 @@ pub(crate) use snapshots::HOLD_IDLE_NS;
 pub use snapshots::SnapshotState;
 pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
-pub(crate) use tables::{Matching, Packed, Zone};
+pub(crate) use tables::{Matching, Packed, TablesLoader, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
 pub use topics::Topics;
 pub(crate) use type_guards::{TypeGuards, TypeWatch};

@@ -5,6 +5,7 @@
 
 mod children;
 mod entry;
+mod loader;
 mod packed;
 mod raw_tags;
 
@@ -22,6 +23,7 @@ use self::raw_tags::{Head, RawTags};
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
 pub use self::entry::{OlderTags, TableAt, TableEntry, TagsAt};
+pub(crate) use self::loader::TablesLoader;
 pub(crate) use self::packed::Packed;
 
 /// Which table, and of which super table.
@@ -332,13 +334,14 @@ impl Tables {
         all
     }
 
-    /// Sizes the name index for `count` more tables, if the memory is available.
-    pub(crate) fn reserve(&mut self, count: usize) {
-        let _ = self.by_name.try_reserve(count, |named| named.hash);
+    /// Takes in a new table.
+    pub(crate) fn put(&mut self, entry: TableEntry) {
+        let named = self.put_unnamed(entry);
+        self.index_names(named);
     }
 
-    /// Takes in a new table, or one from a checkpoint.
-    pub(crate) fn put(&mut self, entry: TableEntry) {
+    /// Returns what the name index still needs, unless the table was dropped.
+    fn put_unnamed(&mut self, entry: TableEntry) -> Option<Named> {
         let uid = entry.info.uid;
         if !entry.is_live() || !entry.older.is_empty() {
             self.aging.insert(uid);
@@ -346,11 +349,17 @@ impl Tables {
         let named = entry.is_live().then(|| self.hasher.hash_one(&entry.info.name));
         let stable = entry.stable();
         self.entries.put(entry);
-        let Some(hash) = named else { return };
-        self.by_name.insert_unique(hash, Named { hash, uid }, |named| named.hash);
+        let hash = named?;
         match stable {
             Some(stable) => self.children.entry(stable).or_default().insert(uid),
             None => self.normal += 1,
+        }
+        Some(Named { hash, uid })
+    }
+
+    fn index_names(&mut self, names: impl IntoIterator<Item = Named>) {
+        for named in names {
+            self.by_name.insert_unique(named.hash, named, |named| named.hash);
         }
     }
 

@@ -66,6 +66,24 @@ fn a_dropped_table_stays_known_until_the_log_has_gone_past_it() {
     assert_eq!((tables.len(), tables.child_count(TableUid(1))), (1, 1));
 }
 
+#[test]
+fn loaded_tables_are_found_by_name_unless_they_were_dropped() {
+    let is_dropped = |uid: u64| uid.is_multiple_of(3);
+    for end in 10..25 {
+        let mut loader = TablesLoader::new(0);
+        for uid in 10..end {
+            let dropped_at = is_dropped(uid).then_some(Version(9));
+            loader.put(TableEntry { dropped_at, ..child(uid, &format!("t{uid}"), 5) });
+        }
+        let tables = loader.finish();
+        for uid in 10..end {
+            let found = tables.find(&format!("t{uid}")).map(|key| key.uid.0);
+            assert_eq!(found, (!is_dropped(uid)).then_some(uid), "{uid} of {end}");
+            assert!(tables.entry(TableUid(uid)).is_some());
+        }
+    }
+}
+
 /// What is read without the whole entry is what the entry says.
 #[test]
 fn names_and_super_tables_are_read_from_the_front() {
