@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use arrow::array::{Int32Array, StringArray};
+use futures::StreamExt as _;
 use futures::future::{BoxFuture, join_all};
+use futures::stream;
 use model::{Clock as _, Code, DataType, DatabaseInfo, Error, Result, VgroupId};
 use query::ast::{self, TimeText};
 use query::literal::{LiteralContext, Raw};
@@ -14,6 +16,9 @@ use crate::compactions::Run;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
+
+/// How many vgroups one statement flushes or trims at once. More would take the cores from writes and queries.
+const MAINTAINED_AT_ONCE: usize = 2;
 
 impl Engine {
     /// Runs `task` on every vgroup of a database. One that fails does not stop the others, and is named in the error.
@@ -32,14 +37,13 @@ impl Engine {
             let info = Arc::clone(&self.cache.catalog().database(name)?.info);
             // A retired vgroup has no rows to flush, but its WAL expires like any other.
             let vgroups = if task == Maintenance::Flush { info.vgroups.clone() } else { info.log_vgroups() };
-            // The tasks run one at a time, but the waits for missing leaders must not add up.
+            // Few tasks run at once, but the waits for missing leaders must not add up.
             let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
+            let tasks = vnodes.into_iter().map(|vnode| async move { vnode?.maintain(task).await });
+            let results: Vec<_> =
+                stream::iter(Vec::from_iter(tasks)).buffered(MAINTAINED_AT_ONCE).collect().await;
             let mut failed = Vec::new();
-            for (&vgroup, vnode) in vgroups.iter().zip(vnodes) {
-                let done = match vnode {
-                    Ok(vnode) => vnode.maintain(task).await,
-                    Err(error) => Err(error),
-                };
+            for (&vgroup, done) in vgroups.iter().zip(results) {
                 let is_forgotten =
                     || self.cache.layout(info.id).is_ok_and(|now| !now.log_vgroups().contains(&vgroup));
                 failed.extend(done.err().filter(|_| !is_forgotten()).map(|error| (vgroup, error)));
