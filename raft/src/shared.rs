@@ -166,9 +166,12 @@ impl Shared {
     pub(crate) fn trusted(&self, retention: Retention) -> (i64, Retention) {
         // In this order, so that a jump in the first reading has been noticed by the second.
         let now_ns = self.clock.now_ns();
+        if retention.period_s <= 0 {
+            return (now_ns, retention);
+        }
         let retention = match self.clock.expiry_now_ns() {
             None => retention.without_age(),
-            Some(expiry_ns) if expiry_ns < now_ns && retention.period_s > 0 => {
+            Some(expiry_ns) if expiry_ns < now_ns => {
                 let delay_s = now_ns.saturating_sub(expiry_ns) / 1_000_000_000 + 1;
                 Retention { period_s: retention.period_s.saturating_add(delay_s), ..retention }
             }

@@ -63,6 +63,12 @@ impl<S: StateMachine> Group<S> {
         self.shared.wal.needs_upkeep(now_ns, self.retained_below(), retention)
     }
 
+    /// Whether the log has more than its open segment, which no retention deletes. Reads no clock.
+    #[must_use]
+    pub fn has_closed_segment(&self) -> bool {
+        self.shared.wal.size().segments > 1
+    }
+
     /// Whether [`retain`](Self::retain) has a segment to delete. For a timer: it does not wait for the disk.
     #[must_use]
     pub fn has_expired(&self, retention: Retention) -> bool {
@@ -84,7 +90,7 @@ impl<S: StateMachine> Group<S> {
     /// a record that holds back retention.
     #[must_use]
     pub fn is_caught_up(&self) -> bool {
-        if self.shared.is_lone_voter() || self.serving_term().is_ok() {
+        if self.serving_term().is_ok() || self.shared.is_lone_voter() {
             return true;
         }
         let applied = self.shared.progress.lock().applied;

@@ -26,6 +26,7 @@ async fn options_of_the_log_are_altered_while_it_is_open() -> Result<()> {
         group.propose(data(vec![0; 900])).await?;
     }
     assert_eq!(segments(&disk), 1, "the default size holds them all");
+    assert!(!group.has_closed_segment());
     assert!(group.positions().durable < Some(group.positions().appended), "level 1 syncs nothing");
 
     let level_2 = WalOptions { level: 2, fsync_period_ms: 0, segment_size_kib: 3, ..level_1 };
@@ -35,6 +36,7 @@ async fn options_of_the_log_are_altered_while_it_is_open() -> Result<()> {
         assert!(group.log().durable_next() > version, "level 2 with period 0 answers after the fsync");
     }
     assert_eq!(segments(&disk), 3, "the old one and two of 3 KiB");
+    assert!(group.has_closed_segment());
 
     group.alter(&WalOptions { roll_period_s: 60, ..level_2 });
     bench.clock.advance_ns(59_000_000_000);

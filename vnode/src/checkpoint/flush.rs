@@ -113,7 +113,8 @@ impl Checkpoints {
         let needs_migration = self.last().is_some() && self.base().is_none();
         needs_migration
             || self.is_behind_floor(replica)
-            || replica.group.awaits_checkpoint(self.wal_retention(replica))
+            || (replica.group.has_closed_segment()
+                && replica.group.awaits_checkpoint(self.wal_retention(replica)))
     }
 
     /// Deletes the data files that expiry or a drop has removed from the store.

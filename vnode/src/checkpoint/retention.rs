@@ -27,8 +27,10 @@ impl Checkpoints {
 
     /// Whether [`expire_log`](Self::expire_log) has a segment to delete.
     pub(crate) fn has_expired_log(&self, replica: &Replica) -> bool {
-        let by_age = Retention { size_kb: 0, ..self.wal_retention(replica) };
-        replica.group.has_expired(by_age) && !self.is_behind_floor(replica)
+        let by_age = || Retention { size_kb: 0, ..self.wal_retention(replica) };
+        replica.group.has_closed_segment()
+            && replica.group.has_expired(by_age())
+            && !self.is_behind_floor(replica)
     }
 
     /// Deletes the segments that are past the retention period, if that is still the confirmed one.
