@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use model::mqtt::{Message, Properties};
 use model::{Code, ErrorKind, Result};
 use rand::Rng as _;
 use routing::relay::Relayed;
@@ -215,9 +214,9 @@ fn accept(
         will.message.client_id = Arc::clone(client_id);
         will.message.properties.client_cert_cn.clone_from(&client_cert_cn);
     }
-    let properties = Properties { client_cert_cn, ..Properties::default() };
     let terms = Terms {
-        blank: Message { client_id: Arc::clone(client_id), properties, ..Message::default() },
+        client_id: Arc::clone(client_id),
+        client_cert_cn,
         keep_alive_sec: keep_alive_sec.unwrap_or(connect.keep_alive_sec),
         window,
         is_bridge: connect.is_bridge,

@@ -79,18 +79,23 @@ impl fmt::Debug for MqttServer {
     }
 }
 
-async fn connection(state: Arc<State>, accepted: Accepted) {
-    // Boxed, so that its memory is freed once the client is connected.
-    let handshake = Box::pin(async {
-        let greeting = greeting::greet(&state, accepted).await?;
-        handshake(Arc::clone(&state), greeting).await
+fn connection(state: Arc<State>, accepted: Accepted) -> impl Future<Output = ()> {
+    // Boxed with the arguments, so that their memory is freed once the client is connected.
+    let connecting = Box::pin(async move {
+        let handshake = async {
+            let greeting = greeting::greet(&state, accepted).await?;
+            handshake(Arc::clone(&state), greeting).await
+        };
+        tokio::select! {
+            connection = handshake => connection,
+            () = state.engine.shutting_down() => None,
+        }
     });
-    let connection = tokio::select! {
-        connection = handshake => connection,
-        () = state.engine.shutting_down() => None,
-    };
-    if let Some(connection) = connection {
-        connection.run().await;
+    async {
+        let connection = connecting.await;
+        if let Some(connection) = connection {
+            connection.run().await;
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::mqtt::Message;
+use model::mqtt::{Message, Properties};
 use model::{Code, Error, Result};
 use tokio::time::Instant;
 
@@ -46,8 +46,9 @@ pub(super) struct Now {
 /// What CONNECT and CONNACK agreed on.
 #[derive(Debug)]
 pub(super) struct Terms {
-    /// The fields that all messages of this client share.
-    pub blank: Message,
+    pub client_id: Arc<str>,
+    /// The common name in the client's certificate.
+    pub client_cert_cn: Option<String>,
     /// 0 means none.
     pub keep_alive_sec: u16,
     /// The most unacknowledged deliveries.
@@ -146,7 +147,8 @@ impl Step {
 pub(super) struct Session {
     pub output: Output,
     settings: Arc<MqttSettings>,
-    blank: Message,
+    client_id: Arc<str>,
+    client_cert_cn: Option<String>,
     reader: Reader,
     /// Each with the length of its packet.
     steps: VecDeque<(Step, usize)>,
@@ -193,7 +195,8 @@ impl Session {
             output,
             rate: Rate::parse(&settings.client_rate).unwrap_or_default(),
             settings,
-            blank: terms.blank,
+            client_id: terms.client_id,
+            client_cert_cn: terms.client_cert_cn,
             steps: VecDeque::new(),
             unanswered_bytes: 0,
             results: VecDeque::new(),
@@ -235,7 +238,13 @@ impl Session {
         may_publish: impl Fn(&str) -> Result<()>,
         effects: &mut Effects,
     ) -> usize {
-        self.blank.received_ns = now.ns;
+        // Not kept, because it would be a fifth of an idle connection.
+        let blank = Message {
+            client_id: Arc::clone(&self.client_id),
+            received_ns: now.ns,
+            properties: Properties { client_cert_cn: self.client_cert_cn.clone(), ..Properties::default() },
+            ..Message::default()
+        };
         let mut rest = input;
         while self.wants_input(now.instant) {
             if self.changes > 0 && matches!(rest.first(), Some(0x30..=0x3F)) {
@@ -243,7 +252,7 @@ impl Session {
                 break;
             }
             let bytes_before = rest.len();
-            let Some(packet) = self.reader.next(&mut rest, &self.blank).transpose() else {
+            let Some(packet) = self.reader.next(&mut rest, &blank).transpose() else {
                 // On a slow link, one packet can take longer than the keep alive.
                 if self.reader.has_progressed(rest) {
                     self.active_at = now.instant;

@@ -10,7 +10,8 @@ pub struct Fixture {
 
 pub fn terms() -> Terms {
     Terms {
-        blank: Message::default(),
+        client_id: Arc::default(),
+        client_cert_cn: None,
         keep_alive_sec: 10,
         window: 2,
         is_bridge: false,
