@@ -19,7 +19,7 @@ use tool_shell::{SqlArgs, SubscribeArgs};
 use tool_transfer::{ExportArgs, ImportArgs, ReplicateArgs};
 
 use self::logging::log_to_stderr;
-use crate::server::{ServeArgs, allocator, descriptors, serve};
+use crate::server::{ServeArgs, descriptors, serve};
 
 /// A time-series database whose write-ahead log is also its message queue.
 #[derive(Debug, Parser)]
@@ -179,10 +179,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
         Command::Sql(args) => block_on(tool_shell::sql(args)),
         Command::Subscribe(args) => block_on(tool_shell::subscribe(args)),
         Command::Replicate(args) => block_on(tool_transfer::replicate(args)),
-        Command::Import(args) => {
-            allocator::keep_freed_longer();
-            block_on(tool_transfer::import(args))
-        }
+        Command::Import(args) => block_on(tool_transfer::import(args)),
         Command::Export(args) => block_on(tool_transfer::export(args)),
         Command::Backup(args) => block_on(tool_admin::backup(args)),
         Command::Restore(args) => block_on(tool_offline::restore(args)),

@@ -1,8 +1,8 @@
-//! Controls when the allocator returns freed memory to the system.
+//! Makes the allocator return freed memory to the system.
 
 #![expect(unsafe_code, reason = "the mimalloc crate does not wrap these calls")]
 
-use std::ffi::{c_int, c_long};
+use std::ffi::c_int;
 use std::time::Duration;
 
 /// mimalloc keeps freed pages for a while in each thread, about 50 MiB during a large sort. With a query budget up to
@@ -10,7 +10,6 @@ use std::time::Duration;
 const SMALL_BUDGET_BYTES: usize = 128 << 20;
 /// `mi_option_purge_delay` in mimalloc.h. The Rust bindings do not name it.
 const PURGE_DELAY: c_int = 15;
-const BULK_PURGE_DELAY_MS: c_long = 1_000;
 const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// With a small budget, returns freed memory to the system at once, which costs page faults. It must be called before
@@ -18,20 +17,10 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) fn configure(query_memory_bytes: usize) {
     node::set_memory_release(release_freed);
     if query_memory_bytes <= SMALL_BUDGET_BYTES {
-        set_purge_delay(0);
+        // SAFETY: the call only stores a number, and there is no other thread that could read it.
+        // As a default, it leaves `MIMALLOC_PURGE_DELAY` in force.
+        unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, 0) };
     }
-}
-
-/// Keeps freed memory longer, for a command that allocates large buffers until it exits. That halves its page faults.
-/// It must be called before the process starts a second thread.
-pub(crate) fn keep_freed_longer() {
-    set_purge_delay(BULK_PURGE_DELAY_MS);
-}
-
-fn set_purge_delay(ms: c_long) {
-    // SAFETY: the call only stores a number, and there is no other thread that could read it.
-    // As a default, it leaves `MIMALLOC_PURGE_DELAY` in force.
-    unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, ms) };
 }
 
 /// Returns large freed buffers now, and all that this thread has freed. mimalloc does that only during later allocations,

@@ -9,7 +9,7 @@
 //! 5. `allocator`, `descriptors`, `machine`: the resources of the process.
 
 mod accept;
-pub(crate) mod allocator;
+mod allocator;
 mod args;
 mod cluster;
 mod config;
