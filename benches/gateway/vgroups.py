@@ -9,7 +9,7 @@ from statistics import median
 from servers import tidemark
 
 VGROUPS = 1_000
-# Until then, the threads that created the files still hold memory.
+# Until then, the threads that hashed the first password or created the files still hold memory.
 SETTLE_SECONDS = 30
 MEASURED_SECONDS = 10
 
@@ -18,6 +18,7 @@ def idle(binary: Path, rounds: int) -> Iterator[str]:
     """Each round has its own server. They wait at the same time."""
     with ExitStack() as stack:
         servers = [stack.enter_context(tidemark(binary)) for _ in range(rounds)]
+        time.sleep(SETTLE_SECONDS)
         before = median(server.memory_mib("RssAnon") for server in servers)
         for server in servers:
             server.sql(f"CREATE DATABASE idle VGROUPS {VGROUPS}")
