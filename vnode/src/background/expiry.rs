@@ -151,6 +151,9 @@ impl Expiry {
     /// The time and the cut-off by this node's copy of KEEP, if that would remove a file.
     pub(crate) fn due_cut_off(&self) -> Option<(i64, i64)> {
         let replica = &self.replica;
+        if !removes_files(&replica.state.read(), i64::MAX) {
+            return None;
+        }
         let now_ns = replica.clock.expiry_now_ns()?;
         let first_kept = cut_off(&replica.database().options, now_ns);
         let is_due = removes_files(&replica.state.read(), first_kept) && !*replica.closing.borrow();

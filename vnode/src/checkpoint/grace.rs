@@ -49,6 +49,11 @@ impl Grace {
         Self { marker, phase: Mutex::new(phase) }
     }
 
+    /// Whether the period has yet to start or end, which only [`apply`](Self::apply) notices.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(*self.phase.lock(), Phase::NotStarted | Phase::Running { .. })
+    }
+
     /// The retention that is in force at `now_ns`. The size limit always applies.
     pub(super) fn apply(&self, retention: Retention, now_ns: i64) -> Retention {
         let mut phase = self.phase.lock();

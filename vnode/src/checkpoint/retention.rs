@@ -9,9 +9,18 @@ use wal::{RetainOutcome, Retention};
 use super::Checkpoints;
 use crate::replica::Replica;
 
+const KEEP_ALL: Retention = Retention { period_s: -1, size_kb: 0 };
+
 impl Checkpoints {
     /// Rolls the open segment if it is due, and applies the size limit.
     pub(super) async fn tick_log(&self, replica: &Replica) -> Result<()> {
+        // Retention cannot delete the open segment, so an idle log without another one needs none of its checks.
+        if !replica.group.has_closed_segment()
+            && !self.grace.is_pending()
+            && !replica.group.needs_upkeep(KEEP_ALL)
+        {
+            return Ok(());
+        }
         let by_size = Retention { period_s: -1, ..self.wal_retention(replica) };
         // Afterwards, so that it has every record that the retention rests on.
         update_keep_version(replica);
@@ -62,7 +71,7 @@ impl Checkpoints {
     /// The WAL retention that is in force now, by this node's copy of the options.
     pub(super) fn wal_retention(&self, replica: &Replica) -> Retention {
         if may_lack_keep_version(replica) {
-            return Retention { period_s: -1, size_kb: 0 };
+            return KEEP_ALL;
         }
         self.configured_retention(replica)
     }

@@ -2,6 +2,7 @@
 
 use model::{Version, WalOptions};
 
+use super::cluster::eventually;
 use super::*;
 
 const NS_PER_S: i64 = 1_000_000_000;
@@ -87,6 +88,22 @@ impl Timed {
         };
         self.vnode.commit(commit).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn the_grace_period_of_a_restore_ends_also_without_a_closed_segment() {
+    let log = Timed::new(WalOptions { retention_period_s: 100, ..WalOptions::default() }).await;
+    let marker = log.dir.path().join("restored");
+    std::fs::write(&marker, "").unwrap();
+    let mut log = log.restart(false).await;
+    for s in [0, 50, 49] {
+        log.pass(s).await;
+        assert!(marker.exists());
+    }
+    log.pass(1).await;
+    assert_eq!(log.segments().len(), 1);
+    // The timer may have got there first.
+    eventually("the marker to be removed", || (!marker.exists()).then_some(())).await;
 }
 
 #[tokio::test]
