@@ -79,7 +79,10 @@ impl<'a> Reader<'a> {
         value.ok_or_else(|| {
             let error = Error::text(Code::InsertSyntax, format!("{text} is out of range for {data_type}"));
             PointError::new(
-                error.hint(format!("{}; use the suffix of a wider type", range_of(data_type))),
+                error.hint(format!(
+                    "{}; use the suffix of a type that holds it, or none for a DOUBLE",
+                    range_of(data_type)
+                )),
                 start,
             )
         })
