@@ -1,7 +1,6 @@
 //! Cases from the field: what people who run databases and message logs have met. Each test carries the case's id.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -11,7 +10,9 @@ use client::{Code, Connection, Consumer, Message, Skipped, Value};
 use parking_lot::Mutex;
 
 use crate::support::one_table::{START_MS, reading, values, write};
-use crate::support::{PATIENCE, Server, connect, query, read_to_the_end, refusal, tidemark, wait_for};
+use crate::support::{
+    PATIENCE, ReservedPort, Server, connect, query, read_to_the_end, refusal, tidemark, wait_for,
+};
 
 /// One vgroup, a table, a topic; `options` of the database.
 async fn start(options: &str) -> (Server, Connection) {
@@ -362,8 +363,8 @@ async fn application(consumer: Arc<Consumer>, progress: Arc<Progress>, stop: Arc
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn c085_applications_only_retry_their_poll() {
     // A port of its own, so that clients find the server again.
-    let free = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its number");
-    let mut server = Server::start_with(&["--grpc", &free.to_string()]);
+    let port = ReservedPort::new();
+    let mut server = Server::start_with(&["--grpc", &port.address.to_string()]);
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 3").await;
     query(&connection, "CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (n INT)").await;

@@ -165,7 +165,8 @@ async fn a_single_node_deletes_nothing_after_a_jump_until_the_clock_is_confirmed
     try_to_trim(&connect(&server).await).await;
     clock.set_offset_hours(0);
     assert_nothing_is_lost(&server).await;
-    assert!(server.log().lines().any(|line| line.contains("WARN") && line.contains("CONFIRM CLOCK")));
+    let log = server.await_log("CONFIRM CLOCK");
+    assert!(log.lines().any(|line| line.contains("WARN") && line.contains("CONFIRM CLOCK")));
     server.sql("CONFIRM CLOCK");
 
     // While it is down. A second restart does not end the wait.

@@ -130,12 +130,11 @@ async fn an_mnode_that_reads_a_damaged_record_is_rebuilt_while_it_runs() {
     cluster.pause(victim);
     cluster.restart(behind);
     cluster.resume(victim);
-    let has_logged = |cluster: &Cluster, text| cluster.node(victim).log().contains(text);
-    wait_for("the damage is found", || async { has_logged(&cluster, "damaged") }).await;
+    wait_for("the damage is found", || async { cluster.node(victim).log().contains("damaged") }).await;
     cluster.restart(leader);
     wait_for("the damaged replica is replaced", || async { is_intact() }).await;
     cluster.await_healthy().await;
-    assert!(has_logged(&cluster, "the metadata replica is damaged"));
+    cluster.node(victim).await_log("the metadata replica is damaged");
 
     // The rebuilt replica is needed for the majority.
     cluster.terminate(leader);

@@ -5,11 +5,11 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 
 use client::Code;
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
+use rustix::process::{Pid, Signal};
 
 use super::receiver::{Answer, OK, Receiver};
 use super::{Fixture, RETRY_FOR_EVER, Session, config_file, create_statement, sink_keys};
-use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, tidemark, wait_for};
+use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, send_signal, tidemark, wait_for};
 
 const SHORT_SESSION: &str = "heartbeat_interval_ms = 200\nsession_timeout_ms = 2000";
 
@@ -45,7 +45,7 @@ impl Executor {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
+        send_signal(Pid::from_child(&self.0), signal);
     }
 }
 
@@ -116,6 +116,12 @@ async fn a_frozen_executor_is_replaced_and_does_not_rewind_the_offsets() {
     // It comes back, and then leaves in good order.
     frozen.signal(Signal::CONT);
     await_executors(&fixture, &["a", "b"]).await;
+    // Until it has stopped, it may go on with the pack that it had begun.
+    wait_for("it stops its old run", || async {
+        let sql = "SELECT `server` FROM _executor.events WHERE `event` = 'STOPPED'";
+        fixture.column::<String>(sql, "server").await.iter().any(|server| server == "a")
+    })
+    .await;
     let before = receiver.values().len();
     fixture.write(400..500).await;
     receiver.await_values(0..500).await;
@@ -136,8 +142,7 @@ async fn the_commit_of_a_replaced_executor_is_refused() {
     let mut unfrozen = Some(Pid::from_child(&frozen.0));
     receiver.answer(move |_| match unfrozen.take() {
         Some(pid) => {
-            kill_process(pid, Signal::STOP).unwrap();
-            waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
+            send_signal(pid, Signal::STOP);
             OK
         }
         None => Answer::Status(503),

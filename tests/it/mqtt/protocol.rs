@@ -201,7 +201,7 @@ fn an_oversized_message_is_acknowledged_logged_and_dropped() {
         assert_eq!(subscriber.receive().text(), "next");
     }
     assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="limit"}"#), 3.0);
-    assert!(server.log().contains("max_packet_bytes=1048576"), "{}", server.log());
+    server.await_log("max_packet_bytes=1048576");
     let rejected = server.sql("SHOW REJECTED VALUES WHERE topic = 'a' AND client = 'large'");
     assert_eq!(rejected.matches("bytes=31457").count(), 3, "{rejected}");
     assert_eq!(stored_messages(&server), 3);
@@ -256,7 +256,7 @@ fn bad_input_gets_its_code_and_affects_nobody_else() {
     bystander.subscribe("+/devices/#", 1);
     bystander.ping();
     assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="topic"}"#), 12.0);
-    let log = server.log();
+    let log = server.await_log("device:d1");
     assert_eq!(log.matches("device:d1").count(), 1, "one line a minute for each client\n{log}");
     assert!(!log.contains("token-of-d1") && !log.contains("wrong-token"), "{log}");
 }

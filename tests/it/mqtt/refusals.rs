@@ -70,12 +70,14 @@ fn the_timeout_covers_each_step() {
         ("mqtt-wss", b"\x16", "the TLS handshake"),
         ("mqtt-ws", b"GET / HTTP/1.1\r\n", "the WebSocket upgrade"),
     ];
-    std::thread::scope(|scope| {
-        for (listener, bytes, _) in stalled {
-            let socket = dial(secured.address(listener));
-            scope.spawn(move || exchange(socket, bytes));
-        }
+    let sockets = stalled.map(|(listener, bytes, _)| {
+        let mut socket = dial(secured.address(listener));
+        socket.write_all(bytes).unwrap();
+        socket
     });
+    for socket in sockets {
+        exchange(socket, b"");
+    }
     for (_, _, step) in stalled {
         await_line(&secured.server, &format!("timed out waiting for {step}: connect_timeout_ms=1000"));
     }

@@ -113,7 +113,7 @@ async fn a_session_moves_between_nodes_and_survives_the_loss_of_its_owner() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clean_start_drop_and_expiry_discard_the_session_and_its_table() {
     let mut server = Server::start_with(&["--held-clock", LISTEN[0], LISTEN[1]]);
-    let logins = [("clean", 3_600), ("dropped", 3_600), ("expired", 5), ("kept", 3_600)];
+    let logins = [("clean", 3_600), ("dropped", 3_600), ("expired", 120), ("kept", 3_600)];
     let [clean, dropped, expired, kept] = logins.map(|(id, seconds)| with_expiry(id, seconds));
     for login in [&clean, &dropped, &expired, &kept] {
         leave_subscribed(&server, V5, login, &["a"], 1);
@@ -128,7 +128,7 @@ async fn clean_start_drop_and_expiry_discard_the_session_and_its_table() {
     server.sql("DROP MQTT SESSION 'dropped'");
     assert_eq!(client.next(), Reply::Disconnect(0x98));
     await_tables(&server, 2).await;
-    server.advance(Duration::from_secs(6));
+    server.advance(Duration::from_secs(121));
     await_tables(&server, 1).await;
     for login in [&clean, &dropped, &expired] {
         let mut client = connect(&server, V5, login, false);
@@ -157,7 +157,7 @@ fn a_full_queue_drops_its_oldest_messages_and_accepts_the_publisher() {
     leave_subscribed(&server, V311, &login, &["a"], 1);
     publish(&server, 0..250);
     assert_eq!(metric(&server, "mqtt_dropped_total{reason=\"session_queue_full\"}"), 150.0);
-    assert!(server.log().contains("session_queue_max"));
+    server.await_log("session_queue_max");
 
     let mut client = connect(&server, V311, &login, true);
     receive(&mut client, 150..250);

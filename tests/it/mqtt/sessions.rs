@@ -229,7 +229,7 @@ fn queued_messages_need_their_grant_when_they_are_delivered() {
     let mut client = connect(&server, V5, &login, true);
     assert_eq!(client.receive().topic, "kept");
     assert_eq!(metric(&server, "mqtt_dropped_total{reason=\"denied\"}"), 2.0);
-    assert!(server.log().contains("MQTT session lost a subscription"));
+    server.await_log("MQTT session lost a subscription");
 
     // A connected client is closed, and may come back.
     server.sql("REVOKE MQTT SUBSCRIBE 'kept' FROM DEVICE d");
@@ -257,7 +257,7 @@ fn the_expiry_interval_is_lowered_changed_by_disconnect_and_needs_a_login() {
             Client::try_connect(server.mqtt_address(), version, &persistent(Login::root(), "other"));
         assert_eq!(refused.err(), Some(code));
     }
-    assert!(server.log().contains("sessions_max=1"));
+    server.await_log("sessions_max=1");
 
     // Without an interval, a session is resumed for the last time.
     connect(&server, V5, &for_this_connection, true).disconnect();
@@ -267,7 +267,7 @@ fn the_expiry_interval_is_lowered_changed_by_disconnect_and_needs_a_login() {
         let anonymous = connect(&server, V5, &persistent(Login::default(), "c"), false);
         assert!(anonymous.granted.contains(&expiry(0)));
     }
-    assert!(server.log().contains("anonymous_sessions"));
+    server.await_log("anonymous_sessions");
 
     let mut client = connect(&server, V5, &login, false);
     server.sql("DROP MQTT SESSION 'c'");

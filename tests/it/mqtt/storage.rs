@@ -119,7 +119,7 @@ fn a_client_without_reason_codes_is_not_blocked_at_a_limit() {
     assert_eq!(rejected(&server), [r#"b,"",m"#, r#"d,"",m"#]);
     assert_eq!(metric(&server, r#"mqtt_refused_messages_total{reason="limit"}"#), 2.0);
     for limit in ["retained_max=1", "topics_max=4"] {
-        wait_until(limit, || server.log().contains(limit));
+        server.await_log(limit);
     }
 
     let mut client = root(&server);

@@ -88,5 +88,5 @@ fn connections_leave_descriptors_for_the_storage() {
     refused.send(BARE_CONNECT);
     assert!(matches!(refused.next(), Reply::Closed | Reply::Connack { code: 3, .. }));
     assert_eq!(clients[0].publish("a", "is stored"), Some(0));
-    assert!(server.log().contains("lowers executor.mqtt.max_connections"));
+    server.await_log("lowers executor.mqtt.max_connections");
 }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use super::Version::{V5, V311};
 use super::frames::{BINARY, CLOSE, PING, PONG, TEXT, WebSocket};
-use super::limits::wait_until;
 use super::scripted::dial;
 use super::secured::{Secured, dial_tls, issue};
 use super::{Client, Login, Publish, Reply};
@@ -68,7 +67,7 @@ fn only_disconnect_discards_the_will() {
         assert_eq!(socket.receive().unwrap(), (CLOSE, code.to_be_bytes().into()));
         assert_eq!(watcher.receive().text(), "gone");
     }
-    wait_until("the text frame is logged", || server.log().contains("a WebSocket text frame"));
+    server.await_log("a WebSocket text frame");
 
     // Pings of the WebSocket are answered, but do not count for the keep alive.
     let (mut silent, started) = (open_with_will(&server, 1), Instant::now());
@@ -103,5 +102,5 @@ fn a_foreign_page_needs_a_password_or_a_token() {
         assert_eq!(stored, refusal.map_or(Ok(Some(0)), Err), "{origin}");
     }
     let logged = r#"foreign_origin="https://other.example""#;
-    wait_until("the origin is logged", || secured.server.log().contains(logged));
+    secured.server.await_log(logged);
 }

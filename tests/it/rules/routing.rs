@@ -67,8 +67,8 @@ async fn a_root_chain_saves_raises_alarms_and_handles_a_broken_script() {
     await_rows(&fixture, "SELECT error FROM _executor.debug WHERE relation = 'Failure'", 3).await;
     fixture.drain("Main").await;
     assert_eq!(fixture.of_queue("Main", "failed").await, Some(0_i64));
-    let log = fixture.server.log();
-    assert!(log.contains("script error: ") && log.contains("other type: CONNECT_EVENT"), "{log}");
+    fixture.server.await_log("script error: ");
+    fixture.server.await_log("other type: CONNECT_EVENT");
 }
 
 #[tokio::test]

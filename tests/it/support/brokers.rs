@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tempfile::TempDir;
 
-use super::proxy::ReservedPort;
+use super::ReservedPort;
 use super::{PATIENCE, fetch, repository};
 
 static REDIS: LazyLock<PathBuf> = LazyLock::new(|| fetch(&["debian", "redis-server"]));

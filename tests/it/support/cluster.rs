@@ -9,7 +9,8 @@ use parking_lot::{Condvar, Mutex};
 use rcgen::{CertificateParams, KeyPair};
 use rustix::process::Signal;
 
-use super::proxy::{Proxy, ReservedPort};
+use super::ReservedPort;
+use super::proxy::Proxy;
 use super::{FakeClock, PATIENCE, Server, Variable};
 
 /// The secret of every test cluster.

@@ -10,11 +10,13 @@ mod cluster;
 mod data;
 #[cfg(target_os = "linux")]
 mod fake_clock;
+mod log;
 #[cfg(target_os = "linux")]
 pub mod mosquitto;
 pub mod one_table;
 pub mod oracle;
 mod polling;
+mod port;
 #[cfg(target_os = "linux")]
 pub mod postgres;
 #[cfg(target_os = "linux")]
@@ -31,7 +33,6 @@ pub use data::{Csv, Dataset};
 #[cfg(target_os = "linux")]
 pub use fake_clock::FakeClock;
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
-#[cfg(target_os = "linux")]
-pub use proxy::ReservedPort;
+pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
-pub use server::{PATIENCE, Server, Variable, tidemark};
+pub use server::{PATIENCE, Server, Variable, send_signal, tidemark};

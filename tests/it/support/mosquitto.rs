@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::proxy::ReservedPort;
+use super::ReservedPort;
 use super::{PATIENCE, fetch};
 
 static ROOT: LazyLock<PathBuf> = LazyLock::new(|| fetch(&["debian", "mosquitto", "mosquitto-clients"]));

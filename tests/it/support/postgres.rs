@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
 use tokio_postgres::{Client, NoTls};
 
-use super::proxy::ReservedPort;
+use super::ReservedPort;
 use super::{PATIENCE, fetch};
 
 /// PostgreSQL refuses to run as root.

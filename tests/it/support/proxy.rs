@@ -1,34 +1,21 @@
 //! A loopback TCP proxy in front of one node, which can stall the connections of chosen processes.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{OnceCell, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
+use super::ReservedPort;
+
 /// Proxies have their own thread, so that they keep forwarding while a test blocks.
 static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime"));
-
-/// A port that the system gives to nobody else, also while nothing listens on it.
-pub struct ReservedPort {
-    _socket: TcpSocket,
-    pub address: SocketAddr,
-}
-
-impl ReservedPort {
-    pub fn new() -> Self {
-        let socket = TcpSocket::new_v4().expect("a socket");
-        socket.set_reuseaddr(true).expect("SO_REUSEADDR");
-        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a free port");
-        Self { address: socket.local_addr().expect("an address"), _socket: socket }
-    }
-}
 
 /// The processes on whose connections the bytes of one direction are stalled.
 type Blocked = watch::Receiver<BTreeSet<u32>>;

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
-use super::tidemark_path;
+use super::log::Log;
+use super::{ReservedPort, tidemark_path};
 
 /// How long anything may take that should be done in a second: a bound on a hang, not a measurement.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -42,8 +43,6 @@ pub struct Server {
     log: Log,
 }
 
-type Log = Arc<Mutex<String>>;
-
 /// An environment variable of a server.
 pub type Variable = (&'static str, OsString);
 
@@ -71,7 +70,7 @@ impl Server {
     ) -> Result<Self, String> {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
-        let log = Log::default();
+        let log = Log::new();
         let Spawned { child, grpc, http, listeners, said } =
             spawn(&dir.path().join("data"), &args, None, secret, &variables, &log)?;
         let secret = secret.map(str::to_owned);
@@ -98,7 +97,21 @@ impl Server {
 
     /// Its log so far, over all starts.
     pub fn log(&self) -> String {
-        self.log.lock().clone()
+        self.log.text()
+    }
+
+    /// Its log, once that contains `text`. A server may answer first and log afterwards.
+    #[track_caller]
+    pub fn await_log(&self, text: &str) -> String {
+        let started = Instant::now();
+        loop {
+            let log = self.log();
+            if log.contains(text) {
+                return log;
+            }
+            assert!(started.elapsed() < PATIENCE, "{text:?} is not in the log:\n{log}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
     }
 
     /// Whether the process has ended.
@@ -108,7 +121,7 @@ impl Server {
 
     /// Sends a signal, such as SIGSTOP or SIGCONT.
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("the server can be signalled");
+        send_signal(Pid::from_child(&self.child), signal);
     }
 
     /// Starts one that tries the default HTTP address.
@@ -233,6 +246,8 @@ impl Server {
     /// SIGKILL and a new start where the clients expect it, so that they find it again by themselves.
     pub fn kill_and_restart_on_the_same_port(&mut self) {
         self.kill();
+        let _ports =
+            [&self.grpc, &self.http].map(|address| ReservedPort::at(address.parse().expect("an address")));
         let mut args = self.args.clone();
         args.extend(["--grpc".to_owned(), self.grpc.clone(), "--http".to_owned(), self.http.clone()]);
         self.spawn_again(&args).expect("the server starts again");
@@ -280,6 +295,15 @@ impl Drop for Server {
     }
 }
 
+/// Signals a child process. After SIGSTOP, it returns once all its threads have stopped.
+pub fn send_signal(pid: Pid, signal: Signal) {
+    kill_process(pid, signal).expect("the process can be signalled");
+    if signal == Signal::STOP {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(pid), options).expect("the process can be waited for");
+    }
+}
+
 /// The binary under test.
 pub fn tidemark() -> Command {
     Command::new(tidemark_path())
@@ -321,6 +345,7 @@ fn spawn(
         }
     };
     command.env_remove(SECRET_VARIABLE).envs(secret.map(|secret| (SECRET_VARIABLE, secret)));
+    let start = log.text().len();
     let mut child = command
         .envs(variables.iter().cloned())
         .args(["serve", "--data-dir"])
@@ -330,28 +355,16 @@ fn spawn(
         .args(args.iter().filter(|a| *a != DEFAULT_HTTP))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
+        .stderr(log.stderr())
         .spawn()
         .map_err(|e| e.to_string())?;
     let stdout = child.stdout.take().ok_or("no stdout")?;
-    let stderr = child.stderr.take().ok_or("no stderr")?;
     let (says, said) = sync_channel(16);
     std::thread::spawn(move || {
         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
             // What nobody waits for is dropped.
             let _ = says.try_send(line);
         }
-    });
-    let (log, start) = (Arc::clone(log), log.lock().len());
-    let log = std::thread::spawn(move || {
-        for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
-            log.lock().extend([&String::from_utf8_lossy(&line), "\n"]);
-        }
-        let text = log.lock()[start..].to_owned();
-        if std::env::var_os("TIDEMARK_TEST_LOG").is_some() {
-            eprintln!("{text}");
-        }
-        text
     });
     let line = said.recv_timeout(PATIENCE).ok();
     let address = line.as_deref().and_then(|line| {
@@ -365,7 +378,7 @@ fn spawn(
         None => {
             let _ = child.kill();
             let _ = child.wait();
-            Err(log.join().unwrap_or_default())
+            Err(log.text().split_off(start))
         }
     }
 }

@@ -40,7 +40,7 @@ fn a_client_logs_in_with_a_password_or_its_own_token() {
     let mut anonymous = Raw::connect(address(&server));
     anonymous.send(METADATA, 1, Out::new().i32(-1));
     assert!(anonymous.is_closed());
-    eventually(|| server.log().contains("without logging in"));
+    server.await_log("without logging in");
 }
 
 #[test]
