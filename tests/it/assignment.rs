@@ -69,7 +69,8 @@ async fn consumers_share_vgroups_evenly_and_few_move() {
     first.close().await.expect("close");
     let left = settled(&connection, &[1, 1, 1, 1]).await;
     assert_eq!(moved(&five, &left).len(), 1);
-    assert_eq!(fifth.assignment("t").await.expect("assignment").len(), 1);
+    wait_for("the fifth is told", || async { fifth.assignment("t").await.expect("assignment").len() == 1 })
+        .await;
     for consumer in [second, third, fourth, fifth] {
         consumer.close().await.expect("close");
     }

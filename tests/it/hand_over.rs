@@ -92,7 +92,8 @@ async fn all_seen(seen: &Seen, rounds: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_handled_is_not_delivered_again_when_a_member_joins() {
     for commits in ["true", "false"] {
-        let (_server, connection) = start().await;
+        // No hand-over times out on this clock.
+        let (_server, connection) = start_on(Server::start_on_held_clock()).await;
         for round in 0..5 {
             write(&connection, round).await;
         }

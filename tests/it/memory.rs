@@ -136,10 +136,16 @@ async fn a_result_that_is_not_read_for_long_ends_and_gives_its_memory_back() {
     write_wide_rows(&connection).await;
     query(&connection, "FLUSH DATABASE d").await;
     let result = connect(&server).await.sql("SELECT * FROM d.w").await.unwrap();
-    stands_still(&server).await;
-    server.advance(Duration::from_secs(600));
+    // The timeout starts when the server has to wait, and a stalled server looks the same.
+    wait_for("the query ends", || async {
+        stands_still(&server).await;
+        server.advance(Duration::from_secs(600));
+        query(&connection, "SHOW QUERIES").await.is_empty()
+    })
+    .await;
     let error = result.rows().await.expect_err("nothing was read for ten minutes");
     assert_eq!(error.code(), Code::Terminated, "{error}");
+    assert!(error.message().contains("unread for 600000 ms"), "{error}");
     assert!(error.help().contains("result_idle_timeout_ms"), "{error}");
 }
 

@@ -95,12 +95,13 @@ async fn a_consumer_with_a_marker_keeps_the_log_until_trim() {
         query(&connection, "SELECT COUNT(keep_version_time) FROM information_schema.ins_vgroups").await;
     assert_eq!(time.iter().next().expect("a row").get::<i64>(0).expect("a count"), 1);
 
-    // Another database of the same age shows that retention has passed this one by.
-    query(&connection, "CREATE DATABASE e VGROUPS 1 WAL_RETENTION_PERIOD 1").await;
     for n in 5..8 {
         insert(&connection, n, n + 1).await;
         query(&connection, "FLUSH DATABASE d").await;
     }
+    // A database with younger records shows that retention has passed this one by.
+    query(&connection, "CREATE DATABASE e VGROUPS 1 WAL_RETENTION_PERIOD 1").await;
+    query(&connection, "CREATE TABLE e.n (ts TIMESTAMP, v INT)").await;
     query(&connection, "FLUSH DATABASE e").await;
     wait_for("retention of the other one", || async {
         let rows = query(&connection, "SHOW e.VGROUPS").await;

@@ -109,21 +109,24 @@ async fn a_stream_goes_on_after_a_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_backup_keeps_its_backlog_for_one_retention_period() {
+    // The backlog must be read within this time, which also passes on a held clock.
+    const PERIOD_S: u64 = 8;
     let (server, backups) = (Server::start(), Backups::new());
     prepare(&server, "VGROUPS 1");
     write(&connect(&server).await, 0..50).await;
+    let written = tokio::time::Instant::now();
     backups.take(&server);
 
     let (mut restored, _) = backups.restore(None);
     restored.kill();
     // The backup must be older than the period that is set below.
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    tokio::time::sleep_until(written + Duration::from_millis(PERIOD_S * 1_000 + 100)).await;
     restored.reconfigure(&["--held-clock"], None);
     restored.start_again();
     let marker = restored.data_dir().join("vnode/2/restored");
-    restored.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 1; FLUSH DATABASE d");
+    restored.sql(&format!("ALTER DATABASE d WAL_RETENTION_PERIOD {PERIOD_S}; FLUSH DATABASE d"));
     assert_eq!(consume(&connect(&restored).await).await.1, Vec::from_iter(0..50));
-    restored.advance(Duration::from_secs(2));
+    restored.advance(Duration::from_secs(PERIOD_S + 1));
     restored.sql("FLUSH DATABASE d");
     assert!(!marker.exists() && !restored.data_dir().join("vnode/2/wal/00000000000000000000.log").exists());
 }

@@ -107,10 +107,10 @@ async fn every_node_serves_current_metadata_across_a_broken_link() {
     assert_replicas_agree(&connection, "d").await;
 
     // The operator is told.
-    let dnodes = rest(far, "SHOW DNODES").unwrap();
-    assert!(dnodes.contains(&format!("through dnode {}", cut_off % 3 + 1)), "{dnodes}");
+    let note = format!("through dnode {}", cut_off % 3 + 1);
+    wait_for(&note, || async { rest(far, "SHOW DNODES").unwrap().contains(&note) }).await;
     let broken_links = |cluster: &Cluster| metric(cluster.node(cut_off), "peer_broken_links");
-    assert_eq!(broken_links(&cluster), Some(1.0));
+    wait_for("the link is counted", || async { broken_links(&cluster) == Some(1.0) }).await;
 
     cluster.kill(cut_off);
     cluster.restart(cut_off);

@@ -153,7 +153,9 @@ async fn apache_kafka_accepts_every_codec_over_sasl_ssl() {
 
 #[tokio::test]
 async fn c190_an_outage_counts_no_success_and_loses_nothing() {
-    let (fixture, cluster) = (Fixture::start().await, cluster(&["t"]));
+    // The first attempts may not name the cause yet, and their errors would use up the default limit.
+    let fixture = Fixture::start_with("events.error_rate_limits = '5000:60'").await;
+    let cluster = cluster(&["t"]);
     let servers = cluster.bootstrap_servers();
     let keys = format!(
         "{BY_TABLE}, {RETRY_FOR_EVER}, 'packProcessingTimeoutMs' = 500, 'maxPauseBetweenRetriesSec' = 1"

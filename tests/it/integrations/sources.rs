@@ -94,7 +94,8 @@ async fn every_node_stores_matching_messages_once_create_has_returned() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_of_tbmq_integrations_is_created_and_managed() {
-    let fixture = Fixture::start_process("", &LISTEN, None).await;
+    // ALTER waits this long for a running pack. After that it repeats the pack.
+    let fixture = Fixture::start_process("integrations.destroy_graceful_ms = 10000", &LISTEN, None).await;
     let (old, new, closed) = (Receiver::start(), Receiver::start(), Receiver::closed());
     let entity = |name, sink, filter, client| {
         let configuration = json!({"topicFilters": [filter], "clientConfiguration": client});

@@ -60,6 +60,8 @@ async fn an_alarm_is_one_row_whose_changes_are_delivered() {
     f.await_alarms("SHOW ALARMS LIKE 'Cold'", "id", &[]).await;
     f.await_alarms("SHOW ALARMS LIMIT 1", "originator", &["t0"]).await;
 
+    // An alarm is listed before its event is sent.
+    f.drain("q").await;
     let id = f.column::<String>("SHOW ALARMS ACTIVE", "id").await.remove(0);
     for verb in ["ACK", "ACK", "CLEAR", "CLEAR"] {
         f.run(&format!("{verb} ALARM '{id}'")).await;

@@ -112,6 +112,12 @@ async fn a_generator_makes_its_count_once_on_two_executors() {
     f.run(&chain(3)).await;
     bodies(&receiver, 3).await;
     f.drain("Main").await;
+    // Until then, a crash repeats the last message.
+    wait_for("the generator has saved that it has sent all", || async {
+        let states = f.column::<Vec<u8>>("SELECT `message` FROM _executor.held", "message").await;
+        states.iter().any(|state| state.ends_with(br#""unsent":null}"#))
+    })
+    .await;
 
     // Another executor goes on from the saved count.
     drop(executors);

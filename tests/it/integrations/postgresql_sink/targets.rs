@@ -60,18 +60,15 @@ async fn a_check_fails_for_a_target_that_cannot_be_written() {
 async fn rows_wait_for_a_partition_and_pass_a_slow_or_refusing_trigger() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres.run(&format!("CREATE TABLE readings ({COLUMNS}) PARTITION BY RANGE (v)")).await;
-    postgres.run("ALTER USER postgres SET statement_timeout = '500ms'").await;
-    create(
-        &fixture,
-        "pg",
-        "TOPIC readings",
-        postgres.port(),
-        "'table' = 'readings', 'ackStrategy' = 'SKIP_ALL'",
-    )
-    .await;
+    // The sink has its own role, so that the timeout cannot cancel the test's statements.
+    postgres.run(&format!("CREATE USER writer SUPERUSER PASSWORD '{PASSWORD}'")).await;
+    postgres.run("ALTER USER writer SET statement_timeout = '500ms'").await;
+    let login = login(postgres.port(), "writer", PASSWORD);
+    let keys = format!("{login}, 'table' = 'readings', 'ackStrategy' = 'SKIP_ALL'");
+    fixture.run(&format!("CREATE INTEGRATION pg TYPE POSTGRESQL FROM TOPIC readings WITH ({keys})")).await;
     fixture.write(0..20).await;
     await_reason(&fixture, "pg", "no partition").await;
-    postgres.run("SET statement_timeout = 0; CREATE TABLE rest PARTITION OF readings DEFAULT").await;
+    postgres.run("CREATE TABLE rest PARTITION OF readings DEFAULT").await;
     await_exactly(&fixture, &postgres, 20).await;
 
     // One COPY of a vgroup's rows would outlast the role's timeout.
