@@ -95,7 +95,8 @@ async fn the_grace_period_of_a_restore_ends_also_without_a_closed_segment() {
     let log = Timed::new(WalOptions { retention_period_s: 100, ..WalOptions::default() }).await;
     let marker = log.dir.path().join("restored");
     std::fs::write(&marker, "").unwrap();
-    let mut log = log.restart(false).await;
+    // A clean stop would close the segment.
+    let mut log = log.restart(true).await;
     for s in [0, 50, 49] {
         log.pass(s).await;
         assert!(marker.exists());
