@@ -1,4 +1,4 @@
-//! Maps the documents and their changes to `formats/proto/mnode.proto`.
+//! Maps the documents and their changes to `base/formats/proto/mnode.proto`.
 
 use formats::pb::mnode as pb;
 use formats::{message, oneof};

@@ -1,4 +1,4 @@
-//! Maps the Kafka catalog to `formats/proto/mnode.proto`.
+//! Maps the Kafka catalog to `base/formats/proto/mnode.proto`.
 
 use formats::pb::mnode as pb;
 use formats::{message, oneof};

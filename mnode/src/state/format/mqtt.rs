@@ -1,4 +1,4 @@
-//! Maps the MQTT catalog to `formats/proto/mnode.proto`.
+//! Maps the MQTT catalog to `base/formats/proto/mnode.proto`.
 
 use formats::pb::mnode as pb;
 use formats::{FromStored, ToStored, enumeration, message, oneof};

@@ -1,4 +1,4 @@
-//! Maps the MQTT sessions to `formats/proto/mnode.proto`.
+//! Maps the MQTT sessions to `base/formats/proto/mnode.proto`.
 
 use formats::pb::mnode as pb;
 use formats::{FromStored, ToStored, enumeration, message, oneof};

@@ -1,4 +1,4 @@
-//! Maps the state and the changes of queues and rule chains to `formats/proto/mnode.proto`.
+//! Maps the state and the changes of queues and rule chains to `base/formats/proto/mnode.proto`.
 
 use formats::pb::mnode as pb;
 use formats::{message, oneof};

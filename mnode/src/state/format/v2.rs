@@ -1,4 +1,4 @@
-//! Maps commands and snapshots to `formats/proto/mnode.proto`.
+//! Maps commands and snapshots to `base/formats/proto/mnode.proto`.
 
 use formats::pb::mnode as pb;
 use formats::{enumeration, message, oneof};

@@ -1,4 +1,4 @@
-//! Maps the values in a checkpoint to `formats/proto/vnode.proto`.
+//! Maps the values in a checkpoint to `base/formats/proto/vnode.proto`.
 
 use std::collections::VecDeque;
 

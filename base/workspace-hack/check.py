@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 HACK = "tidemark-workspace-hack"
 
 # The features of each package, by the manifest section that reaches it and its name with the version.
@@ -46,7 +46,7 @@ def main() -> None:
     for (section, name), package in sorted(problems.items()):
         print(f"[{section}] {name} needs {json.dumps(workspace[section, name])}, which -p {package} changes")
     if problems:
-        sys.exit(f"add these to workspace-hack/Cargo.toml, or make the package depend on {HACK}")
+        sys.exit(f"add these to base/workspace-hack/Cargo.toml, or make the package depend on {HACK}")
 
 
 if __name__ == "__main__":

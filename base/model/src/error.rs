@@ -761,7 +761,7 @@ mod tests {
     #[test]
     fn the_manual_lists_every_code_and_no_other() {
         let manual =
-            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/errors.md")).unwrap();
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/errors.md")).unwrap();
         let rows = manual.lines().filter_map(|line| line.strip_prefix("| `0x")?.split_once('`'));
         let listed: Vec<_> = rows.map(|(number, _)| u16::from_str_radix(number, 16).unwrap()).collect();
         for code in Code::ALL {
