@@ -504,7 +504,7 @@ fn untranslatable_scripts_are_refused_with_line_and_column() {
 
 #[test]
 fn the_manual_lists_every_function_and_method() {
-    let manual = include_str!("../../../../docs/rule-scripts.md");
+    let manual = include_str!("../../../../../docs/rule-scripts.md");
     let words = Vec::from_iter(manual.split(|c: char| !c.is_alphanumeric() && c != '_'));
     let sources = [include_str!("helpers.js"), include_str!("methods.js"), include_str!("dates.js")];
     let names = sources.into_iter().flat_map(definitions);
