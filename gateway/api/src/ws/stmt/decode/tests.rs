@@ -28,7 +28,7 @@ fn json(body: &[u8], budget: &mut Budget) -> Result<Vec<ArrayRef>> {
 
 /// A message of each format, and its values column by column.
 fn samples() -> [(Format, Vec<u8>, &'static str); 5] {
-    let block = hex(include_str!("../../../../../tests/clients/frames/raw_block.hex"));
+    let block = hex(include_str!("../../../../../../tests/clients/frames/raw_block.hex"));
     let values = r#"a涛𝄞, 01ff, {"k":1}, -123.45, 10000000000.0000000000, 0101000000000000000000f03f0000000000000040, dead,"#;
     [
         (raw_block, block.clone(), values),
@@ -39,12 +39,12 @@ fn samples() -> [(Format, Vec<u8>, &'static str); 5] {
         ),
         (
             |body, budget| by_table(body, budget).map(flatten),
-            hex(include_str!("../../../../../tests/clients/frames/node_stmt2_bind.hex")),
+            hex(include_str!("../../../../../../tests/clients/frames/node_stmt2_bind.hex")),
             "d1,d1 1,1 bj,bj 1700000000000,1700000000001 1, 1.5,2.5 a,",
         ),
         (
             |body, budget| by_parameter(body, budget).map(flatten),
-            hex(include_str!("../../../../../tests/clients/frames/java_stmt2_bind_exec.hex")),
+            hex(include_str!("../../../../../../tests/clients/frames/java_stmt2_bind_exec.hex")),
             "d0,d1 1,1 bj,bj 1700000000000,1700000000001 7,7 1.5,1.5 abc,abc",
         ),
         (
