@@ -76,7 +76,7 @@ fn io_error(path: &Path, error: std::io::Error) -> Error {
 mod tests {
     use std::collections::HashSet;
 
-    use formats_testing::{crash_at_each_step, format_1_files};
+    use format_testing::{crash_at_each_step, format_1_files};
     use wal::{DumpFilter, Kind};
     use wal_sim::SimDisk;
 

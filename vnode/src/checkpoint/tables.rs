@@ -78,13 +78,13 @@ impl Reader {
         let shown_end = number(SHOWN_END_KEY)?.map(Version);
         match number(FORMAT_KEY)? {
             Some(format @ 1..=FORMAT) => Ok(Some(Self { transaction, format, shown_end })),
-            None | Some(0) => Err(formats::invalid("no format number")),
+            None | Some(0) => Err(stored_types::invalid("no format number")),
             Some(newer) => Err(Error::text(Code::NewerFormat, format!("format={newer} known={FORMAT}"))),
         }
     }
 
     pub(super) fn header(&self) -> Result<Header> {
-        self.header_entry(HEADER_KEY)?.ok_or_else(|| formats::invalid("no header"))
+        self.header_entry(HEADER_KEY)?.ok_or_else(|| stored_types::invalid("no header"))
     }
 
     pub(super) fn contents(self) -> Result<Contents> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use formats_testing::{crash_at_each_step, format_1_files};
+use format_testing::{crash_at_each_step, format_1_files};
 use model::{Code, TopicId};
 use wal::Disk as _;
 use wal::disk::Access;

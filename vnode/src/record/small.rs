@@ -45,7 +45,7 @@ fn value_of(bytes: &[u8]) -> Result<&[u8], RecordError> {
 
 #[cfg(test)]
 mod tests {
-    use formats_testing::Golden;
+    use format_testing::Golden;
 
     use super::*;
     use crate::record::schema::StoredSchema;

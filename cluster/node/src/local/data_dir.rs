@@ -458,8 +458,8 @@ mod tests {
     #[test]
     fn raising_the_format_survives_a_crash_at_each_step() {
         let (dir, raised) = (Path::new("data"), std::cell::Cell::new(false));
-        formats_testing::crash_at_each_step(
-            &formats_testing::format_1_files("data/FORMAT"),
+        format_testing::crash_at_each_step(
+            &format_testing::format_1_files("data/FORMAT"),
             |disk| raised.set(raise_format(disk, dir).is_ok()),
             |disk| {
                 let found = read_format(disk, dir).unwrap();

@@ -5,7 +5,7 @@
 //! format 2:  0xFF, 2, the message `Command`
 //! ```
 
-use formats::pb::mnode as pb;
+use stored_types::pb::mnode as pb;
 use model::{Code, Error, Result};
 
 use super::v1;
@@ -19,7 +19,7 @@ impl Command {
     /// The record body.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        [vec![VERSIONED, FORMAT], formats::v2::encode::<pb::Command, _>(self)].concat()
+        [vec![VERSIONED, FORMAT], stored_types::v2::encode::<pb::Command, _>(self)].concat()
     }
 
     /// Reads a record body.
@@ -28,9 +28,9 @@ impl Command {
     /// [`Code::NewerFormat`]: the log has verified the checksum, so a later release wrote whatever does not decode.
     pub fn decode(body: &[u8]) -> Result<Self> {
         let decoded = match body {
-            [VERSIONED, FORMAT, message @ ..] => formats::v2::decode::<pb::Command, _>(message),
-            [VERSIONED, format, ..] => Err(formats::invalid(format_args!("format={format}"))),
-            _ => formats::v1::decode::<v1::Command, _>(body),
+            [VERSIONED, FORMAT, message @ ..] => stored_types::v2::decode::<pb::Command, _>(message),
+            [VERSIONED, format, ..] => Err(stored_types::invalid(format_args!("format={format}"))),
+            _ => stored_types::v1::decode::<v1::Command, _>(body),
         };
         decoded.map_err(|e| Error::with(Code::NewerFormat, "record of the metadata log").caused_by(e))
     }

@@ -1,7 +1,7 @@
-//! Maps the documents and their changes to `base/formats/proto/mnode.proto`.
+//! Maps the documents and their changes to `base/stored-types/proto/mnode.proto`.
 
-use formats::pb::mnode as pb;
-use formats::{message, oneof};
+use stored_types::pb::mnode as pb;
+use stored_types::{message, oneof};
 
 use crate::state::{DocumentChange, Documents};
 

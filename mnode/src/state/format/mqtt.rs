@@ -1,7 +1,7 @@
-//! Maps the MQTT catalog to `base/formats/proto/mnode.proto`.
+//! Maps the MQTT catalog to `base/stored-types/proto/mnode.proto`.
 
-use formats::pb::mnode as pb;
-use formats::{FromStored, ToStored, enumeration, message, oneof};
+use stored_types::pb::mnode as pb;
+use stored_types::{FromStored, ToStored, enumeration, message, oneof};
 use model::Result;
 
 use crate::state::{

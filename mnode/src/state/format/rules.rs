@@ -1,7 +1,7 @@
-//! Maps the state and the changes of queues and rule chains to `base/formats/proto/mnode.proto`.
+//! Maps the state and the changes of queues and rule chains to `base/stored-types/proto/mnode.proto`.
 
-use formats::pb::mnode as pb;
-use formats::{message, oneof};
+use stored_types::pb::mnode as pb;
+use stored_types::{message, oneof};
 
 use crate::state::rules::{QueueChange, RootChain, RuleChange, Rules};
 

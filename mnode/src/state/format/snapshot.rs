@@ -6,7 +6,7 @@
 //!
 //! The body is postcard in format 1 and the message `Snapshot` in format 2.
 
-use formats::pb::mnode as pb;
+use stored_types::pb::mnode as pb;
 use model::{Code, Error, Result};
 
 use super::v1;
@@ -24,15 +24,15 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        frame(FORMAT, &formats::v2::encode::<pb::Snapshot, _>(self))
+        frame(FORMAT, &stored_types::v2::encode::<pb::Snapshot, _>(self))
     }
 
     /// # Errors
     /// [`Code::Damaged`], or [`Code::NewerFormat`] for an intact file of a later format.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self> {
         match unframe(bytes)? {
-            (1, body) => formats::v1::decode::<v1::Snapshot, _>(body),
-            (FORMAT, body) => formats::v2::decode::<pb::Snapshot, _>(body),
+            (1, body) => stored_types::v1::decode::<v1::Snapshot, _>(body),
+            (FORMAT, body) => stored_types::v2::decode::<pb::Snapshot, _>(body),
             (format, _) => {
                 Err(Error::with(Code::NewerFormat, format_args!("metadata snapshot format={format}")))
             }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use formats::pb::common as pb;
-use formats::{FromStored, ToStored};
+use stored_types::pb::common as pb;
+use stored_types::{FromStored, ToStored};
 use model::{Result, StableInfo};
 
 use crate::state::Stables;

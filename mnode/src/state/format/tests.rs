@@ -1,4 +1,4 @@
-use formats_testing::Golden;
+use format_testing::Golden;
 use model::Code;
 
 use super::snapshot::frame;

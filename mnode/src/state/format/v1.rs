@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use formats::v1::{
+use stored_types::v1::{
     Checkpoint, ColumnStorage, Compression, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions,
     Encoding, LevelAndKey, StableInfo,
 };
-use formats::{FromStored, frozen};
+use stored_types::{FromStored, frozen};
 use model::Result;
 use serde::Deserialize;
 

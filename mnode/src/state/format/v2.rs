@@ -1,7 +1,7 @@
-//! Maps commands and snapshots to `base/formats/proto/mnode.proto`.
+//! Maps commands and snapshots to `base/stored-types/proto/mnode.proto`.
 
-use formats::pb::mnode as pb;
-use formats::{enumeration, message, oneof};
+use stored_types::pb::mnode as pb;
+use stored_types::{enumeration, message, oneof};
 
 use crate::{rebalance, spec, state, vnode_control};
 

@@ -3,7 +3,7 @@
 mod v1;
 mod v2;
 
-use formats::pb::{common, vnode as pb};
+use stored_types::pb::{common, vnode as pb};
 use model::{Result, TableSchema};
 
 use super::Header;
@@ -28,24 +28,24 @@ macro_rules! entry {
     ($live:ty, $message:ty) => {
         impl Entry for $live {
             fn encode(&self) -> Vec<u8> {
-                formats::v2::encode::<$message, _>(self)
+                stored_types::v2::encode::<$message, _>(self)
             }
 
             fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
-                formats::v2::decode::<$message, _>(bytes)
+                stored_types::v2::decode::<$message, _>(bytes)
             }
         }
     };
     ($live:ty, $frozen:ty, $message:ty) => {
         impl Entry for $live {
             fn encode(&self) -> Vec<u8> {
-                formats::v2::encode::<$message, _>(self)
+                stored_types::v2::encode::<$message, _>(self)
             }
 
             fn decode(format: u64, bytes: &[u8]) -> Result<Self> {
                 match format {
-                    1 => formats::v1::decode::<$frozen, _>(bytes),
-                    _ => formats::v2::decode::<$message, _>(bytes),
+                    1 => stored_types::v1::decode::<$frozen, _>(bytes),
+                    _ => stored_types::v2::decode::<$message, _>(bytes),
                 }
             }
         }
@@ -55,7 +55,7 @@ macro_rules! entry {
 entry!(Header, v1::Header, pb::Header);
 entry!(KeepVersion, v1::KeepVersion, pb::KeepVersion);
 entry!(StableEntry, v1::StableEntry, pb::StableEntry);
-entry!(TableSchema, formats::v1::TableSchema, common::TableSchema);
+entry!(TableSchema, stored_types::v1::TableSchema, common::TableSchema);
 entry!(TableEntry, v1::TableEntry, pb::TableEntry);
 entry!(TopicDefinition, v1::TopicDefinition, pb::TopicDefinition);
 entry!(GroupState, v1::GroupState, pb::GroupState);
@@ -70,7 +70,7 @@ entry!(TypeGuards, pb::TypeGuards);
 
 #[cfg(test)]
 mod tests {
-    use formats_testing::Golden;
+    use format_testing::Golden;
 
     use super::*;
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use formats::frozen;
-use formats::v1::{Checkpoint, StableInfo, TableInfo, Value};
+use stored_types::frozen;
+use stored_types::v1::{Checkpoint, StableInfo, TableInfo, Value};
 
 use crate::{checkpoint, record, state, store};
 

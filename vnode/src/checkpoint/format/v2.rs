@@ -1,9 +1,9 @@
-//! Maps the values in a checkpoint to `base/formats/proto/vnode.proto`.
+//! Maps the values in a checkpoint to `base/stored-types/proto/vnode.proto`.
 
 use std::collections::VecDeque;
 
-use formats::pb::vnode as pb;
-use formats::{FromStored, ToStored, enumeration, message, oneof};
+use stored_types::pb::vnode as pb;
+use stored_types::{FromStored, ToStored, enumeration, message, oneof};
 
 use crate::{checkpoint, record, state, store};
 
