@@ -12,7 +12,9 @@ const CRATES: &[&str] = &[
     "engine",
     "executor",
     "gateway",
+    "gateway_api",
     "gateway_http",
+    "gateway_mqtt",
     "grpc",
     "ingest",
     "integrations",
@@ -61,6 +63,8 @@ const MOVES: &[(&str, &str)] = &[
     ("gateway::console", "console"),
     ("gateway::http", "gateway_http"),
     ("vnode::subscribe::findings", "vnode::subscribe::read_tracker"),
+    ("gateway::mqtt", "gateway_mqtt"),
+    ("gateway", "gateway_api"),
 ];
 
 /// Modules whose only errors say that a Raft core has stopped during a call. It does so at every shutdown and step-down,
@@ -171,6 +175,11 @@ mod tests {
             ("engine::cluster::peers=debug", "node::cluster::host", LevelFilter::ERROR),
             ("gateway=debug", "console::pages::query::download", LevelFilter::DEBUG),
             ("info,gateway::http=off", "gateway_http::server", LevelFilter::OFF),
+            ("gateway=debug", "gateway_mqtt::server", LevelFilter::DEBUG),
+            ("gateway=debug,gateway::mqtt::session=off", "gateway_mqtt::session", LevelFilter::OFF),
+            ("info,gateway::mqtt=off", "gateway_mqtt::server", LevelFilter::OFF),
+            ("info,gateway::mqtt=off", "gateway_api::ws", LevelFilter::INFO),
+            ("gateway::ws=debug", "gateway_api::ws::tmq", LevelFilter::DEBUG),
         ] {
             assert_eq!(level_of(setting, target), expected, "{setting} for {target}");
         }

@@ -26,7 +26,7 @@ pub(super) struct Listeners {
     mqtt: MqttListeners,
     postgres: Option<PostgresListener>,
     tls: Option<Tls>,
-    settings: gateway::Settings,
+    settings: gateway_api::Settings,
 }
 
 impl Listeners {
@@ -49,7 +49,7 @@ impl Listeners {
         let kafka = KafkaListener::bind(config, tls.as_ref()).await?;
         if http.is_some() {
             // Before the data directory opens, because its components look up their gauges once.
-            gateway::install_metrics()?;
+            gateway_api::install_metrics()?;
         }
         Ok(Self { grpc, http, kafka, mqtt, postgres, tls, settings: http_settings(config) })
     }
@@ -79,14 +79,20 @@ impl Listeners {
         let kafka =
             OptionFuture::from(self.kafka.map(|listener| listener.serve(Arc::clone(&services)))).map(Ok);
         let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
-        let flight = gateway::flight_routes(Arc::clone(&services.engine));
+        let flight = gateway_flight::flight_routes(Arc::clone(&services.engine));
         let grpc =
             grpc::serve(Arc::clone(&services), flight, peers, grpc_tls, accept::incoming(self.grpc.socket));
         let http = async move {
             if let Some(listener) = self.http {
                 let console = console::mount(Arc::clone(&services.engine));
-                gateway::serve(services, self.settings, console, http_tls, accept::incoming(listener.socket))
-                    .await;
+                gateway_api::serve(
+                    services,
+                    self.settings,
+                    console,
+                    http_tls,
+                    accept::incoming(listener.socket),
+                )
+                .await;
             }
             Ok(())
         };
@@ -98,7 +104,7 @@ impl Listeners {
 pub(super) struct MetricsListener {
     listener: Listener,
     tls: Option<Tls>,
-    settings: gateway::Settings,
+    settings: gateway_api::Settings,
 }
 
 impl MetricsListener {
@@ -113,7 +119,7 @@ impl MetricsListener {
             .hint("use a loopback address, or add --public-metrics"));
         }
         let (tls, listener) = (load_tls(config)?, Listener::bind("http", address).await?);
-        gateway::install_metrics()?;
+        gateway_api::install_metrics()?;
         Ok(Some(Self { listener, tls, settings: http_settings(config) }))
     }
 
@@ -123,7 +129,7 @@ impl MetricsListener {
 
     /// Serves until the future is dropped.
     pub async fn serve(self) {
-        gateway::serve_metrics(
+        gateway_api::serve_metrics(
             self.settings,
             self.tls.map(|tls| tls.http),
             accept::incoming(self.listener.socket),
@@ -137,8 +143,8 @@ fn load_tls(config: &Config) -> Result<Option<Tls>> {
     files.map(|(cert, key)| Tls::load(cert, key)).transpose()
 }
 
-fn http_settings(config: &Config) -> gateway::Settings {
-    gateway::Settings {
+fn http_settings(config: &Config) -> gateway_api::Settings {
+    gateway_api::Settings {
         body_bytes_max: config.http_body_bytes_max.value,
         connections_max: config.http_connections_max.value.min(descriptors::connections()),
         timeout: Duration::from_millis(config.http_timeout_ms.value),

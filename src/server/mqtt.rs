@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use gateway::{MqttServer, MqttSettings, MqttTransport};
+use gateway_mqtt::{MqttServer, MqttSettings, MqttTransport};
 use model::Result;
 use services::Services;
 

@@ -1,24 +1,21 @@
-//! The protocols of existing clients, as adapters over the engine and its services.
+//! The APIs of the HTTP port, as adapters over the engine and its services.
 //!
 //! An adapter authenticates, decodes a request, calls the engine and encodes the result. It never builds SQL text from a
-//! request, and leaves authorization to the engine. The web console and the native gRPC service are crates of their own.
+//! request, and leaves authorization to the engine. The web console is a crate of its own.
 //!
 //! Each module imports only those after it:
 //!
 //! 1. `routes`: the route table of the HTTP port.
-//! 2. `flight`, `mqtt`, `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `dead_letters`, `integrations`, `rules`,
+//! 2. `ws`, `influxdb`, `opentsdb`, `prometheus`, `rest`, `dead_letters`, `integrations`, `rules`,
 //!    `monitoring`, `readiness`: one module for each protocol.
-//! 3. `agents`, `api`, `fragmenter`: what is shared by the protocols of metric agents, by the JSON APIs and by WebSockets.
+//! 3. `agents`, `api`: what is shared by the protocols of metric agents, and by the JSON APIs.
 
 mod agents;
 mod api;
 mod dead_letters;
-mod flight;
-mod fragmenter;
 mod influxdb;
 mod integrations;
 mod monitoring;
-mod mqtt;
 mod opentsdb;
 mod prometheus;
 mod readiness;
@@ -27,10 +24,8 @@ mod routes;
 mod rules;
 mod ws;
 
-pub use flight::flight_routes;
 pub use gateway_http::Settings;
 pub use monitoring::install_metrics;
-pub use mqtt::{MqttIngest, MqttNumbers, MqttServer, MqttSettings, MqttTransport};
 pub use routes::{serve, serve_metrics};
 
 #[cfg(test)]

@@ -1,19 +1,20 @@
 //! What the routes of the HTTP port share: connections, limits, credentials and the origin check.
 //!
-//! This crate has no routes. The protocols in `gateway` and the pages in `console` both build on it, so neither of them
-//! depends on the other.
+//! This crate has no routes. The APIs, the console and MQTT over WebSocket build on it, so none of them depends on
+//! another.
 //!
 //! Each module imports only those after it:
 //!
 //! 1. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
-//! 2. `socket`, `bad_head`, `auth`, `params`, `response`, `batch`: the parts of a connection, a request and a
-//!    result.
+//! 2. `socket`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection, a
+//!    request, a result and a WebSocket.
 //! 3. `state`: the settings and services that handlers get.
 
 mod auth;
 mod bad_head;
 mod batch;
 mod body;
+mod fragmenter;
 mod origin;
 mod params;
 mod response;
@@ -24,6 +25,7 @@ mod state;
 pub use auth::{Authorization, AuthorizationError};
 pub use batch::plain_arrays;
 pub use body::{is_broken_off, read_body};
+pub use fragmenter::{FRAGMENT_BYTES, Fragmenter};
 pub use origin::{check_origins, foreign_origin};
 pub use params::{Params, parse_zone};
 pub use response::{describe, json, refusal, status_of, with_retry_after};

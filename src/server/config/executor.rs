@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use executor::Settings;
-use gateway::MqttSettings;
+use gateway_mqtt::MqttSettings;
 use model::{Code, Error, Result};
 use serde::Deserialize as _;
 use toml::de::{DeTable, DeValue, ValueDeserializer};

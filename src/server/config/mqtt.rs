@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use gateway::MqttSettings;
+use gateway_mqtt::MqttSettings;
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 

@@ -5,8 +5,8 @@
 //! format 2:  0xFF, 2, the message `Command`
 //! ```
 
-use stored_types::pb::mnode as pb;
 use model::{Code, Error, Result};
+use stored_types::pb::mnode as pb;
 
 use super::v1;
 use crate::state::Command;

@@ -1,8 +1,8 @@
 //! Maps the MQTT catalog to `base/stored-types/proto/mnode.proto`.
 
+use model::Result;
 use stored_types::pb::mnode as pb;
 use stored_types::{FromStored, ToStored, enumeration, message, oneof};
-use model::Result;
 
 use crate::state::{
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttMapping,

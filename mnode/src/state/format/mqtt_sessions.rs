@@ -1,8 +1,8 @@
 //! Maps the MQTT sessions to `base/stored-types/proto/mnode.proto`.
 
+use model::Result;
 use stored_types::pb::mnode as pb;
 use stored_types::{FromStored, ToStored, enumeration, message, oneof};
-use model::Result;
 
 use crate::state::{
     MqttAppliedBatch, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId,

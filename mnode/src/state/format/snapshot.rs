@@ -6,8 +6,8 @@
 //!
 //! The body is postcard in format 1 and the message `Snapshot` in format 2.
 
-use stored_types::pb::mnode as pb;
 use model::{Code, Error, Result};
+use stored_types::pb::mnode as pb;
 
 use super::v1;
 use crate::state::MnodeState;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::{Result, StableInfo};
 use stored_types::pb::common as pb;
 use stored_types::{FromStored, ToStored};
-use model::{Result, StableInfo};
 
 use crate::state::Stables;
 

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use model::Result;
+use serde::Deserialize;
 use stored_types::v1::{
     Checkpoint, ColumnStorage, Compression, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions,
     Encoding, LevelAndKey, StableInfo,
 };
 use stored_types::{FromStored, frozen};
-use model::Result;
-use serde::Deserialize;
 
 use crate::{rebalance, spec, state, vnode_control};
 

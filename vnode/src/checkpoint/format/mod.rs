@@ -3,8 +3,8 @@
 mod v1;
 mod v2;
 
-use stored_types::pb::{common, vnode as pb};
 use model::{Result, TableSchema};
+use stored_types::pb::{common, vnode as pb};
 
 use super::Header;
 use crate::record::TopicDefinition;

@@ -17,8 +17,8 @@ use yawc::streaming::Streaming;
 use yawc::{DeflatePool, Frame, OpCode, Options, Role, WebSocket, WebSocketError};
 
 use super::assembly::{Assembly, Message, UNRESERVED_BYTES, too_large};
-use crate::fragmenter::{FRAGMENT_BYTES, Fragmenter};
 use crate::ws::login::Login;
+use gateway_http::{FRAGMENT_BYTES, Fragmenter};
 
 pub(super) type Stream = TokioIo<Upgraded>;
 
