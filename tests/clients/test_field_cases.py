@@ -36,7 +36,7 @@ def bind(grpc, db):
             yield lambda statement, *values: cursor.executemany(statement, [values])
 
 
-def test_c130_times_without_an_offset_follow_the_session(http, grpc, db, rest):
+def test_times_without_an_offset_follow_the_session(http, grpc, db, rest):
     def tidemark(command, *arguments):
         line = [os.environ["TIDEMARK_TEST_BINARY"], command, "-h", grpc, *arguments]
         output = subprocess.run(line, capture_output=True, check=True).stdout
@@ -63,7 +63,7 @@ def test_c130_times_without_an_offset_follow_the_session(http, grpc, db, rest):
 
 
 @pytest.mark.parametrize("character", ["x", "中", "🙂"])
-def test_c152_nchar_counts_characters_and_is_never_cut(http, db, rest, bind, character):
+def test_nchar_counts_characters_and_is_never_cut(http, db, rest, bind, character):
     fits, too_long = character * 4, character * 5
     rest("CREATE STABLE s (ts TIMESTAMP, note NCHAR(4)) TAGS (site NCHAR(4))")
     assert rest(f"INSERT INTO a USING s TAGS ('{fits}') VALUES (1, '{fits}')")["code"] == 0
@@ -85,7 +85,7 @@ def test_c152_nchar_counts_characters_and_is_never_cut(http, db, rest, bind, cha
     assert rest("SELECT site, note FROM l ORDER BY _ts")["data"] == [[character * size] * 2 for size in (2, 4, 5)]
 
 
-def test_c154_text_keeps_nul_and_refuses_invalid_utf8(rest, bind):
+def test_text_keeps_nul_and_refuses_invalid_utf8(rest, bind):
     rest("CREATE TABLE t (ts TIMESTAMP, s VARCHAR(8), n NCHAR(8), b VARBINARY(8))")
     assert rest("INSERT INTO t VALUES (1, 'a\0b', 'a\0b', 'a\0b')")["code"] == 0
     bind("INSERT INTO t VALUES (?, ?, ?, ?)", 2, "a\0b", "a\0b", b"a\0b")

@@ -82,33 +82,33 @@ def test_equals_sign_tab_backslash_and_negative_time(write, sql, db):
     assert sql(f"SELECT p, {TIME} FROM {db}.`a=b` ORDER BY _ts") == [["x\ty", -2], ["C:\\", -1]]
 
 
-def test_c162_misplaced_quotes(write, sql, db):
+def test_misplaced_quotes(write, sql, db):
     bad = ['gate,id=a note="x "y" z" 1700000000000000000', 'gate note="x"y 1', 'gate note="open 1']
     assert places(write(*bad, 'gate note="good" 2', status=400)) == [(1, 20), (2, 14), (3, 11)]
     assert sql(f"SELECT note FROM {db}.gate") == [["good"]]
 
 
-def test_c164_backslash_before_a_separator(write, sql, db):
+def test_backslash_before_a_separator(write, sql, db):
     message = write(r"vol,path=D:\,rack=r2 free=11.5 1", r"t,label=x\ value=1 2", "ok v=1", status=400)
     assert places(message) == [(1, 18), (2, 17)] and "unescaped =" in message
     assert sql(f"SHOW {db}.STABLES") == [["ok"]]
 
 
-def test_c166_repeated_keys(write, sql, db):
+def test_repeated_keys(write, sql, db):
     write("fan,no=a p=0.5,q=1 1")
     message = write("fan,no=a p=0.6,q=4,q=9 2", "fan,no=a,no=b p=0.7 3", "fan,no=a p=0.8 4", status=400)
     assert places(message) == [(2, 10)]
     assert sql(f"SELECT p, q FROM {db}.fan ORDER BY _ts") == [[0.5, 1], [0.6, 9], [0.8, None]]
 
 
-def test_c169_dot_and_underscore_name_two_measurements(write, sql, db):
+def test_dot_and_underscore_name_two_measurements(write, sql, db):
     for last in range(2, 5):
         write("a.b,t=1 v=1 1", f"a_b,t=1 v={last} 1")
         assert sql(f"SELECT v FROM {db}.a_b") == [[last]]
         assert sql(f"SELECT v FROM {db}.`a.b`") == [[1]]
 
 
-def test_c170_precisions(write, sql, db):
+def test_precisions(write, sql, db):
     units = {"ns": 1, "u": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
     for unit in units:
         write("m v=1 7", precision=unit)

@@ -29,7 +29,7 @@ def point(**members):
 
 
 @pytest.mark.parametrize(("precision", "per_ms"), [("ms", 1), ("us", 10**3), ("ns", 10**6)])
-def test_c172_the_length_of_a_timestamp_gives_its_unit(put, sql, new_database, precision, per_ms):
+def test_the_length_of_a_timestamp_gives_its_unit(put, sql, new_database, precision, per_ms):
     db = new_database(f"VGROUPS 1 PRECISION '{precision}'")
     put("telnet", db, "put pump.flow 1612137601777 12.5 site=north\r\npump.flow  1612137601 12.5 site=north \n")
     # Nanoseconds end in 2262.

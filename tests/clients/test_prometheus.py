@@ -117,7 +117,7 @@ def test_remote_read_gives_the_same_answer_as_local_storage(servers, expression)
     assert servers.read_back(expression, servers.settled) == servers.local(expression, servers.settled) != []
 
 
-def test_c175_one_table_for_each_label_set_with_the_time_of_the_sample(servers, sql):
+def test_one_table_for_each_label_set_with_the_time_of_the_sample(servers, sql):
     assert sum(name.startswith("gauge_") for (name,) in sql("SHOW prom.STABLES")) == GAUGES
     assert sorted(sql("SELECT DISTINCT le, _value FROM prom.wait_seconds_bucket")) == [["+Inf", 4], ["0.5", 3]]
     assert sorted(sql("SELECT TAGS `quantile` FROM prom.size_bytes")) == [["0.5"], ["0.99"]]

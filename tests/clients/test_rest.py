@@ -46,7 +46,7 @@ def test_result_text(post, new_database):
     assert list(body)[-1] == "timing"
 
 
-def test_c209_values_of_every_type(post, sql, new_database):
+def test_values_of_every_type(post, sql, new_database):
     db = new_database("PRECISION 'ns'")
     text = '<a&b> \u2028 " \x01 涛𝄞'
     cells = [
@@ -162,7 +162,7 @@ def test_late_failure_is_not_a_short_result(post, sql, new_database):
         ("1.0", "Content-Length: 16\r\n\r\n\ufeffSELECT 1 AS v"),
     ],
 )
-def test_c177_unusual_http(http, version, rest):
+def test_unusual_http(http, version, rest):
     with socket.create_connection(tuple(http.split(":"))) as connection:
         head = f"POST /rest/sql HTTP/{version}\r\nHost: {http}\r\nConnection: close\r\nauthorization: {BASIC}\r\n"
         connection.sendall((head + rest).encode())

@@ -1,4 +1,4 @@
-"""Every route gives each role the same rights (field cases C179 and C183)."""
+"""Every route gives each role the same rights."""
 
 import itertools
 import os

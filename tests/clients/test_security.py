@@ -54,7 +54,7 @@ def test_the_command_line_logs_out_even_after_an_error(tmp_path, monkeypatch):
         assert server.log.read_text().count("logged out") == 2
 
 
-def test_c181_old_credentials_fail_at_once_over_rest(http, sql):
+def test_old_credentials_fail_at_once_over_rest(http, sql):
     old, new = ("ann", "Secret-1"), ("ann", "Secret-2")
     sql("CREATE USER ann PASS 'Secret-1'")
     [[token]] = sql("CREATE TOKEN anns FROM USER ann")
@@ -67,7 +67,7 @@ def test_c181_old_credentials_fail_at_once_over_rest(http, sql):
     assert codes(http, session, new, token) == [AUTH_FAILURE] * 3
 
 
-def test_c181_open_websockets_end(http, sql):
+def test_open_websockets_end(http, sql):
     sql("CREATE USER bob PASS 'Secret-1'")
     for password, change in [("Secret-1", "ALTER USER bob PASS 'Secret-2'"), ("Secret-2", "DROP USER bob")]:
         connection = taosws.connect(f"ws://bob:{password}@{http}?conn_retries=1")
@@ -93,7 +93,7 @@ def test_failed_logins_are_counted_in_metrics(tmp_path):
         assert "\ntidemark_auth_failures_total 3\n" in requests.get(f"http://{server.http}/metrics", auth=ROOT).text
 
 
-def test_c185_secrets_are_not_shown_logged_or_stored(tmp_path, monkeypatch):
+def test_secrets_are_not_shown_logged_or_stored(tmp_path, monkeypatch):
     monkeypatch.setenv("TIDEMARK_LOG", "trace")
     with serve(tmp_path) as server:
         post(server.http, ROOT, "CREATE USER ann PASS 'Secret-1'")
@@ -124,7 +124,7 @@ def require_ipv6():
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "[::]"])
-def test_c187_wildcard_addresses_need_a_new_password_or_insecure(tmp_path, host):
+def test_wildcard_addresses_need_a_new_password_or_insecure(tmp_path, host):
     # In an empty network namespace, so that the test exposes nothing.
     isolated = ["unshare", "-rn"]
     if not shutil.which("unshare") or subprocess.run([*isolated, "true"], check=False).returncode:
@@ -145,7 +145,7 @@ def test_c187_wildcard_addresses_need_a_new_password_or_insecure(tmp_path, host)
     start("--grpc", f"{host}:0", "--http", f"{host}:0")
 
 
-def test_c187_ipv6_loopback_with_a_zone(tmp_path):
+def test_ipv6_loopback_with_a_zone(tmp_path):
     require_ipv6()
     with serve(tmp_path, "--grpc", "[::1%1]:0", "--http", "[::1]:0") as server:
         port = server.grpc.rpartition(":")[2]

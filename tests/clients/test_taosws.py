@@ -76,7 +76,7 @@ def insert(connection, db, values):
 
 
 @pytest.mark.parametrize("compression", ["false", "true"])
-def test_c211_every_type_in_queries_and_topics(http, new_database, compression):
+def test_every_type_in_queries_and_topics(http, new_database, compression):
     db = new_database()
     connection = connect(http, f"{db}?compression={compression}")
     types, literals, values = zip(*TYPES, strict=True)

@@ -123,7 +123,7 @@ def test_unread_result_ends_with_an_error(tmp_path):
         assert "result_idle_timeout_ms" in reply["message"]
 
 
-def test_c205_interleaved_results_stay_in_order(http, new_database):
+def test_interleaved_results_stay_in_order(http, new_database):
     socket, count = Socket(http).log_in(new_database()), 40_000 * SCALE
     fill(socket, count)
     rising, falling = (socket.query(f"SELECT n FROM t ORDER BY ts {order}")["id"] for order in ("ASC", "DESC"))
@@ -146,7 +146,7 @@ def abandon_queries(http, count):
         socket.drop()
 
 
-def test_c207_queries_and_vanished_connections_leak_nothing(tmp_path):
+def test_queries_and_vanished_connections_leak_nothing(tmp_path):
     with OwnServer(tmp_path) as server:
         Socket(server.http).log_in().query("CREATE DATABASE db KEEP 36500")
         socket = Socket(server.http).log_in("db")

@@ -166,7 +166,7 @@ def test_java_and_go_schemaless(http, new_database, path):
 
 
 @pytest.mark.parametrize("path", ["/ws", "/rest/ws", "/rest/stmt", "/rest/schemaless"])
-def test_c211_legacy_fetch(http, path):
+def test_legacy_fetch(http, path):
     socket = Socket(http, path).log_in()
     result = socket.ok("query", sql="SELECT 1, '', NULL")["id"]
     assert socket.ok("num_fields", result_id=result)["num_fields"] == 3

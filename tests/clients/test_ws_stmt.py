@@ -130,7 +130,7 @@ def test_insert_forms(connect):
         client.insert("INSERT INTO missing VALUES (?,?)")
 
 
-def test_c144_bound_table_names_are_identifiers(connect):
+def test_bound_table_names_are_identifiers(connect):
     client = connect()
     client.execute("CREATE STABLE st (ts TIMESTAMP, v INT) TAGS (n INT)")
 
@@ -145,7 +145,7 @@ def test_c144_bound_table_names_are_identifiers(connect):
     assert names == {"receiver1", "Receiver1", "表一", "order", "a.b", "x" * 512}
 
 
-def test_c145_unordered_rows_are_all_stored(connect):
+def test_unordered_rows_are_all_stored(connect):
     client = connect()
     client.execute("CREATE TABLE t (ts TIMESTAMP, v INT)")
     stamps = [MS - n % 3 * 15 * 86_400_000 + n for n in range(30_000)]
@@ -153,7 +153,7 @@ def test_c145_unordered_rows_are_all_stored(connect):
     assert client.rows("SELECT * FROM t") == sorted((ts, n) for n, ts in enumerate(stamps))
 
 
-def test_c152_a_long_value_fails_the_whole_batch(connect):
+def test_a_long_value_fails_the_whole_batch(connect):
     client = connect()
     client.execute("CREATE TABLE t (ts TIMESTAMP, s NCHAR(4))")
     columns = [times([MS, MS + 1]), taosws.nchar_to_column(["😀" * 4, "😀" * 5])]

@@ -40,7 +40,7 @@ def offset(socket, action, message):
     return socket.ok(action, topic_vgroup_ids=ids)[action][0]
 
 
-def test_c211_every_fetch_form_returns_the_same_block(http, sql, db):
+def test_every_fetch_form_returns_the_same_block(http, sql, db):
     sql(f"INSERT INTO {db}.d1 USING {db}.st TAGS (1) VALUES (1700000000000, 7) (1700000000001, NULL)")
     socket = subscribe(http, db, connector="go-ws-v3.7.8", client_id="", snapshot_enable="", config=None)
     message = socket.poll(message_id=0)
@@ -208,7 +208,7 @@ def test_order_of_actions(http, sql, db):
 
 @pytest.mark.parametrize("meta", ["WITH", "ONLY"])
 @pytest.mark.parametrize("batch", ["", "1"])
-def test_c209_meta_json(http, sql, new_database, meta, batch):
+def test_meta_json(http, sql, new_database, meta, batch):
     db, text = new_database("VGROUPS 1 PRECISION 'ns'"), '<a&b> \u2028 "q" \x01\t'
     sql(f"CREATE TOPIC {db} {meta} META AS DATABASE {db}")
     tags = "s NCHAR(30), i BIGINT, d DOUBLE, z DOUBLE, missing INT, t TIMESTAMP"

@@ -203,8 +203,9 @@ fn names_that_need_backticks_are_told() {
     assert!(!server.sql_error("SELECT nosuch FROM `Plant`.p1").contains("backticks"));
 }
 
+// Subscription scenarios: 76
 #[test]
-fn s15_76_subscribe_ends_at_its_limit_and_goes_on_from_there() {
+fn subscribe_ends_at_its_limit_and_goes_on_from_there() {
     let server = prepared();
     let limited = ["t", "-g", "g", "--from", "earliest", "--limit", "1"];
     let first = server.run("subscribe", &limited);
@@ -222,8 +223,9 @@ fn s15_76_subscribe_ends_at_its_limit_and_goes_on_from_there() {
     assert!(String::from_utf8_lossy(&missing.stderr).contains("error[0x03e1]"));
 }
 
+// Subscription scenarios: 69
 #[test]
-fn s15_69_subscribe_survives_the_server() {
+fn subscribe_survives_the_server() {
     let mut server = prepared();
     let mut consumer = tidemark()
         .args(["subscribe", "t", "-g", "g", "--from", "earliest", "--limit", "3", "-h", server.address()])

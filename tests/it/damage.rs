@@ -174,10 +174,10 @@ fn verify_reads_the_small_files_too() {
     }
 }
 
-/// C073: three sealed segments, the second is cut at a record's border, cut within one, or changed in a body. Each is
+/// Three sealed segments, the second is cut at a record's border, cut within one, or changed in a body. Each is
 /// refused with its place; the third is neither applied over the hole nor thrown away.
 #[test]
-fn c073_a_hole_in_the_log_is_never_passed() {
+fn a_hole_in_the_log_is_never_passed() {
     let (mut server, before) = with_segments();
     let second = &before[1];
     let intact = std::fs::read(second).expect("the segment");
@@ -217,9 +217,9 @@ fn c073_a_hole_in_the_log_is_never_passed() {
     assert!(server.sql("SELECT COUNT(*) FROM d.n").contains("25"), "with the file put back all is there");
 }
 
-/// C073 once the rows are in files: only consumers still need the old segment.
+/// The same damage once the rows are in files: only consumers still need the old segment.
 #[tokio::test(flavor = "multi_thread")]
-async fn c073_damage_that_only_consumers_meet() {
+async fn damage_that_only_consumers_meet() {
     let (mut server, before) = with_segments();
     server.start_again();
     server.sql("FLUSH DATABASE d");
@@ -277,9 +277,9 @@ async fn c073_damage_that_only_consumers_meet() {
     early.close().await.expect("close");
 }
 
-/// C073 where only one of two vgroups is concerned: the other one's rows come, and the cure that is told is one.
+/// The same damage where only one of two vgroups is concerned: the other one's rows come, and the cure that is told is one.
 #[test]
-fn c073_damage_in_one_vgroup_starves_no_other() {
+fn damage_in_one_vgroup_starves_no_other() {
     let mut server = Server::start();
     server.sql(
         "CREATE DATABASE d VGROUPS 2 WAL_RETENTION_PERIOD -1 WAL_SEGMENT_SIZE 4; \

@@ -50,9 +50,10 @@ async fn vgroup(connection: &Connection, column: &str) -> i64 {
     rows.iter().next().expect("a vgroup").by_name(column).expect(column)
 }
 
-/// C017: a group comes back after retention has taken what it had not read.
+/// A group comes back after retention has taken what it had not read.
+// Subscription scenarios: 68
 #[tokio::test(flavor = "multi_thread")]
-async fn c017_s15_68_a_group_that_fell_behind_is_told() {
+async fn a_group_that_fell_behind_is_told() {
     let (_server, connection) = start("WAL_RETENTION_PERIOD 1").await;
     write(&connection, 0..5).await;
     let first = reading(&connection, "g", "earliest").await;
@@ -105,9 +106,9 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// C023: a machine loses what was not synced, and with it commits and rows alike.
+/// A machine loses what was not synced, and with it commits and rows alike.
 #[tokio::test(flavor = "multi_thread")]
-async fn c023_offsets_are_cut_back_with_the_log() {
+async fn offsets_are_cut_back_with_the_log() {
     let (mut server, connection) = start("WAL_LEVEL 1 WAL_FSYNC_PERIOD 180000").await;
     write(&connection, 0..50).await;
     let first = reading(&connection, "g", "earliest").await;
@@ -153,9 +154,9 @@ fn last_version(server: &Server) -> u64 {
     verified(server).iter().filter_map(last).max().expect("records")
 }
 
-/// C071: files without content at the end of a log are a normal sight after a crash.
+/// Files without content at the end of a log are a normal sight after a crash.
 #[tokio::test(flavor = "multi_thread")]
-async fn c071_blank_files_at_the_end_are_ignored() {
+async fn blank_files_at_the_end_are_ignored() {
     let (mut server, connection) = start("").await;
     let mut written = 0;
     for blank in ["", "idx", "tmp", "zeros"] {
@@ -200,9 +201,9 @@ async fn c071_blank_files_at_the_end_are_ignored() {
     assert_eq!(topic_from_the_start(&connection, "after").await, (0..written).collect::<Vec<_>>());
 }
 
-/// C075: flush, overwrite, restart: rows count once, the later value wins, the topic shows each record once.
+/// Flush, overwrite, restart: rows count once, the later value wins, the topic shows each record once.
 #[tokio::test(flavor = "multi_thread")]
-async fn c075_an_overwritten_row_counts_once() {
+async fn an_overwritten_row_counts_once() {
     let (mut server, _) = start("").await;
     let rounds = 4;
     for round in 0..rounds {
@@ -225,9 +226,9 @@ async fn c075_an_overwritten_row_counts_once() {
     assert_eq!(topic_from_the_start(&connection, "g").await, (0..2 * rounds).collect::<Vec<_>>());
 }
 
-/// C077: batches that were begun under an older schema.
+/// Batches that were begun under an older schema.
 #[tokio::test(flavor = "multi_thread")]
-async fn c077_batches_of_the_schema_before() {
+async fn batches_of_the_schema_before() {
     let mut server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;
@@ -263,9 +264,9 @@ async fn c077_batches_of_the_schema_before() {
     consumer.close().await.expect("close");
 }
 
-/// C079: rows stay, once each, through sessions that end right after the answer.
+/// Rows stay, once each, through sessions that end right after the answer.
 #[tokio::test(flavor = "multi_thread")]
-async fn c079_three_sessions() {
+async fn rows_stay_once_through_sessions_that_end_after_the_answer() {
     let (mut server, _) = start("").await;
     let mut written = 0;
     for count in [1, 2, 1] {
@@ -294,9 +295,9 @@ fn files(folder: &Path, found: &mut BTreeMap<std::path::PathBuf, u64>) {
     }
 }
 
-/// C083: one server a directory, whatever becomes of the one before.
+/// One server a directory, whatever becomes of the one before.
 #[tokio::test(flavor = "multi_thread")]
-async fn c083_the_lock_goes_with_its_process() {
+async fn the_lock_goes_with_its_process() {
     let (mut server, connection) = start("").await;
     write(&connection, 0..3).await;
     let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
@@ -332,7 +333,7 @@ async fn c083_the_lock_goes_with_its_process() {
 
 const GROUPS: [&str; 3] = ["red", "green", "blue"];
 
-/// What C085 knows of one group.
+/// What the test of restarts knows of one group.
 #[derive(Default)]
 struct Progress {
     /// Answered commits, by vgroup.
@@ -359,9 +360,9 @@ async fn application(consumer: Arc<Consumer>, progress: Arc<Progress>, stop: Arc
     }
 }
 
-/// C085: ten restarts under load. Applications only poll again; nothing comes twice after its commit was answered.
+/// Ten restarts under load. Applications only poll again; nothing comes twice after its commit was answered.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn c085_applications_only_retry_their_poll() {
+async fn applications_only_retry_their_poll() {
     // A port of its own, so that clients find the server again.
     let port = ReservedPort::new();
     let mut server = Server::start_with(&["--grpc", &port.address.to_string()]);
@@ -444,10 +445,10 @@ async fn c085_applications_only_retry_their_poll() {
     }
 }
 
-/// C087: what is older than KEEP is refused with the range that is accepted, and the whole statement with it, wherever its
+/// What is older than KEEP is refused with the range that is accepted, and the whole statement with it, wherever its
 /// tables live; the future is open.
 #[tokio::test(flavor = "multi_thread")]
-async fn c087_a_row_past_keep_takes_its_statement_with_it() {
+async fn a_row_past_keep_takes_its_statement_with_it() {
     const TABLES: usize = 8; // in both vgroups
     let server = Server::start();
     let connection = connect(&server).await;

@@ -46,10 +46,10 @@ async fn replaying_with_sentinel<'a>(connection: &'a Connection, group: &str) ->
     (replaying(connection, group, &["t", &sentinel.topic]).await, sentinel)
 }
 
-/// C061: the pauses of the writes come back, the first row at once; polls in a pause are empty, and ask nothing of the
+/// The pauses of the writes come back, the first row at once; polls in a pause are empty, and ask nothing of the
 /// server: a consumer that reads a tape knows that something is still to come.
 #[tokio::test(flavor = "multi_thread")]
-async fn c061_rows_come_back_at_their_pace() {
+async fn rows_come_back_at_their_pace() {
     let (server, connection) = start().await;
     let pauses = [4, 7];
     for (at, v) in [0, 4, 11].into_iter().zip(0..) {
@@ -73,9 +73,9 @@ async fn c061_rows_come_back_at_their_pace() {
     tape.close().await.expect("close");
 }
 
-/// C063: rows of one instant in a hundred tables come in the order of their writing, each time.
+/// Rows of one instant in a hundred tables come in the order of their writing, each time.
 #[tokio::test(flavor = "multi_thread")]
-async fn c063_rows_of_one_instant_keep_their_order() {
+async fn rows_of_one_instant_keep_their_order() {
     let (server, connection) = start().await;
     for second in 0..2 {
         if second > 0 {
@@ -123,11 +123,11 @@ fn replay_process(server: &Server, group: &str) -> Child {
         .expect("a consumer process")
 }
 
-/// C066: replay consumers that are killed leave nothing that grows. 24 processes for 50, eight at a time, so that the test
+/// Replay consumers that are killed leave nothing that grows. 24 processes for 50, eight at a time, so that the test
 /// takes seconds; they are killed once they read, and the session timeouts pass on the clock. A group itself stays listed
 /// without members until it is dropped, as every group does.
 #[tokio::test(flavor = "multi_thread")]
-async fn c066_killed_replay_consumers_leave_no_members() {
+async fn killed_replay_consumers_leave_no_members() {
     const ROUNDS: usize = 3;
     const EACH: usize = 8;
     let (mut server, connection) = start().await;
@@ -174,10 +174,10 @@ async fn c066_killed_replay_consumers_leave_no_members() {
     assert!(query(&connection, "SHOW SUBSCRIPTIONS").await.is_empty());
 }
 
-/// C068: a tape with pauses that are longer than the session timeout and the longest time between polls: who beats and polls
+/// A tape with pauses that are longer than the session timeout and the longest time between polls: who beats and polls
 /// all the while stays, and the tape does not start over.
 #[tokio::test(flavor = "multi_thread")]
-async fn c068_a_pause_of_the_tape_is_no_absence() {
+async fn a_pause_of_the_tape_is_no_absence() {
     const PAUSE: Duration = Duration::from_secs(30);
     const BEAT: Duration = Duration::from_secs(6);
     let (server, connection) = start().await;

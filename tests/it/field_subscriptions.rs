@@ -56,9 +56,9 @@ async fn rows(consumer: &Consumer, count: usize) -> Vec<i64> {
     found
 }
 
-/// C008: what a killed member had read and not committed comes to the other; what that one commits comes to nobody.
+/// What a killed member had read and not committed comes to the other; what that one commits comes to nobody.
 #[tokio::test(flavor = "multi_thread")]
-async fn c008_uncommitted_work_of_a_killed_member_comes_once_more() {
+async fn uncommitted_work_of_a_killed_member_comes_once_more() {
     let server = Server::start_on_held_clock();
     let connection = children(&server, 2).await;
     let member = async |session_ms: &str| {
@@ -97,9 +97,9 @@ async fn c008_uncommitted_work_of_a_killed_member_comes_once_more() {
     a.close().await.expect("close");
 }
 
-/// C014: restarts without news deliver nothing, with commits by hand and by themselves.
+/// Restarts without news deliver nothing, with commits by hand and by themselves.
 #[tokio::test(flavor = "multi_thread")]
-async fn c014_restarts_deliver_what_is_new_and_nothing_twice() {
+async fn restarts_deliver_what_is_new_and_nothing_twice() {
     let server = Server::start();
     let connection = one_table(&server).await;
     write(&connection, 1..3).await;
@@ -132,10 +132,10 @@ async fn connection_rows(connection: &Connection) -> i64 {
     crate::support::number(connection, "SELECT COUNT(*) FROM d.n").await
 }
 
-/// C026: a loop that ends at the first empty poll has all rows by then. 25 runs: a topic has a hundred groups at most, and
+/// A loop that ends at the first empty poll has all rows by then. 25 runs: a topic has a hundred groups at most, and
 /// each run is one.
 #[tokio::test(flavor = "multi_thread")]
-async fn c026_a_poll_is_empty_only_where_nothing_is_left() {
+async fn a_poll_is_empty_only_where_nothing_is_left() {
     let server = Server::start();
     let connection = children(&server, 4).await;
     spread(&connection, 0..240).await;
@@ -152,9 +152,9 @@ async fn c026_a_poll_is_empty_only_where_nothing_is_left() {
     }
 }
 
-/// C028: a member that has not polled for too long is told so at its next poll, until it subscribes again.
+/// A member that has not polled for too long is told so at its next poll, until it subscribes again.
 #[tokio::test(flavor = "multi_thread")]
-async fn c028_who_did_not_poll_is_told_and_may_come_back() {
+async fn who_did_not_poll_is_told_and_may_come_back() {
     let server = Server::start_on_held_clock();
     let connection = one_table(&server).await;
     write(&connection, 0..2).await;
@@ -182,10 +182,10 @@ async fn c028_who_did_not_poll_is_told_and_may_come_back() {
     job.close().await.expect("close");
 }
 
-/// C030: a time is the same instant in SELECT, in the SDK's messages and in the command's JSON, with the digits of its
+/// A time is the same instant in SELECT, in the SDK's messages and in the command's JSON, with the digits of its
 /// database.
 #[tokio::test(flavor = "multi_thread")]
-async fn c030_times_keep_their_precision() {
+async fn times_keep_their_precision() {
     let server = Server::start();
     let connection = connect(&server).await;
     for (precision, ticks, shown) in [
@@ -220,10 +220,10 @@ async fn c030_times_keep_their_precision() {
     }
 }
 
-/// C032: a slow consumer that was away gets all of what was written meanwhile, in order and before what is new. Rows
+/// A slow consumer that was away gets all of what was written meanwhile, in order and before what is new. Rows
 /// for what 25 s, 70 s and 140 s would bring: the time itself changes nothing, so it is not waited for.
 #[tokio::test(flavor = "multi_thread")]
-async fn c032_who_was_away_reads_on_in_order() {
+async fn who_was_away_reads_on_in_order() {
     let server = Server::start();
     let connection = children(&server, 2).await;
     let mut written = 0;
@@ -264,10 +264,10 @@ async fn c032_who_was_away_reads_on_in_order() {
     assert_eq!(seen, (0..written).collect());
 }
 
-/// C034: single rows while six consumers wait, three on each of two connections. 25 rounds for 1,000; a wake-up that is
+/// Single rows while six consumers wait, three on each of two connections. 25 rounds for 1,000; a wake-up that is
 /// lost would leave a poll waiting for ever, because nothing but a write ends it.
 #[tokio::test(flavor = "multi_thread")]
-async fn c034_no_wake_up_is_lost_between_two_polls() {
+async fn no_wake_up_is_lost_between_two_polls() {
     const ROWS: usize = 25 * 12;
     let server = Server::start();
     let connection = one_table(&server).await;
@@ -294,9 +294,9 @@ async fn c034_no_wake_up_is_lost_between_two_polls() {
     }
 }
 
-/// C036: a delete is a record that readers pass over.
+/// A delete is a record that readers pass over.
 #[tokio::test(flavor = "multi_thread")]
-async fn c036_a_delete_does_not_spoil_the_position() {
+async fn a_delete_does_not_spoil_the_position() {
     let server = Server::start();
     let connection = one_table(&server).await;
     write(&connection, 0..20).await;
@@ -314,9 +314,9 @@ async fn c036_a_delete_does_not_spoil_the_position() {
     second.close().await.expect("close");
 }
 
-/// C042: subscribing and unsubscribing over and over is no rebalance, and a name given twice is one.
+/// Subscribing and unsubscribing over and over is no rebalance, and a name given twice is one.
 #[tokio::test(flavor = "multi_thread")]
-async fn c042_the_same_list_again_changes_nothing() {
+async fn the_same_list_again_changes_nothing() {
     let server = Server::start();
     let connection = one_table(&server).await;
     write(&connection, 0..6).await;
@@ -374,10 +374,10 @@ async fn lags(connection: &Connection, group: &str) -> Vec<Option<i64>> {
     rows.iter().filter(of_group).map(|row| row.by_name("lag").expect("lag")).collect()
 }
 
-/// C040: the source of a topic goes. Of a stable topic it may not; of a query topic it may, and everybody who looks is
+/// The source of a topic goes. Of a stable topic it may not; of a query topic it may, and everybody who looks is
 /// told that nothing more comes.
 #[tokio::test(flavor = "multi_thread")]
-async fn c040_who_reads_a_dropped_table_is_told() {
+async fn who_reads_a_dropped_table_is_told() {
     let server = Server::start();
     let connection = children(&server, 2).await;
     query(&connection, "CREATE TABLE d.n (ts TIMESTAMP, v BIGINT)").await;

@@ -72,9 +72,9 @@ async fn events_that_are_not_shown_are_told() {
     assert!(code == Some(0) && rows.is_empty() && told.contains("--with-meta"), "{told}");
 }
 
-/// C046: tags that are empty, NULL or awkward are told as valid JSON, and a replica built from it has the same.
+/// Tags that are empty, NULL or awkward are told as valid JSON, and a replica built from it has the same.
 #[tokio::test(flavor = "multi_thread")]
-async fn c046_awkward_tags_are_told_and_copied() {
+async fn awkward_tags_are_told_and_copied() {
     let tags: [(&str, Option<&str>, Option<&str>); 8] = [
         ("empty", Some(""), Some("")),
         ("none", None, None),
@@ -161,9 +161,9 @@ async fn c046_awkward_tags_are_told_and_copied() {
     assert_eq!(none, 2, "NULL is not the empty text: {source:?}");
 }
 
-/// C048: rows of bound writes whose selected columns are all NULL are rows.
+/// Rows of bound writes whose selected columns are all NULL are rows.
 #[tokio::test(flavor = "multi_thread")]
-async fn c048_rows_of_nulls_alone_are_delivered() {
+async fn rows_of_nulls_alone_are_delivered() {
     let server = Server::start();
     let connection = connect(&server).await;
     run(
@@ -196,9 +196,9 @@ async fn c048_rows_of_nulls_alone_are_delivered() {
     assert_eq!(texts(&messages(&connection, "b", "pr").await), ["NULL,NULL"; 4]);
 }
 
-/// C050: blocks of a database topic are of one table and one shape, and say of which.
+/// Blocks of a database topic are of one table and one shape, and say of which.
 #[tokio::test(flavor = "multi_thread")]
-async fn c050_blocks_of_a_database_topic_name_their_table() {
+async fn blocks_of_a_database_topic_name_their_table() {
     let server = Server::start();
     let connection = connect(&server).await;
     run(
@@ -258,9 +258,9 @@ async fn c050_blocks_of_a_database_topic_name_their_table() {
     }
 }
 
-/// C052: each way in which a topic cannot be made has its code and names what is missing.
+/// Each way in which a topic cannot be made has its code and names what is missing.
 #[tokio::test(flavor = "multi_thread")]
-async fn c052_what_a_topic_cannot_be_made_of_is_named() {
+async fn what_a_topic_cannot_be_made_of_is_named() {
     let server = Server::start();
     let connection = connect(&server).await;
     run(
@@ -317,9 +317,9 @@ async fn c052_what_a_topic_cannot_be_made_of_is_named() {
     assert!(told.contains("topic taken exists with another definition, nothing was changed"), "{told}");
 }
 
-/// C055: what a topic cannot evaluate record by record is refused when it is made, by the name of the clause.
+/// What a topic cannot evaluate record by record is refused when it is made, by the name of the clause.
 #[tokio::test(flavor = "multi_thread")]
-async fn c055_clauses_that_a_topic_cannot_have_are_refused_by_name() {
+async fn clauses_that_a_topic_cannot_have_are_refused_by_name() {
     let server = Server::start();
     let connection = connect(&server).await;
     run(
@@ -372,10 +372,10 @@ async fn c055_clauses_that_a_topic_cannot_have_are_refused_by_name() {
     }
 }
 
-/// C057: a topic's condition sees a record as it was written, whatever the row has become: live, later, and after a
+/// A topic's condition sees a record as it was written, whatever the row has become: live, later, and after a
 /// restart.
 #[tokio::test(flavor = "multi_thread")]
-async fn c057_a_condition_sees_the_record_as_written() {
+async fn a_condition_sees_the_record_as_written() {
     let mut server = Server::start();
     let connection = connect(&server).await;
     let at = START_MS;
@@ -412,11 +412,11 @@ async fn c057_a_condition_sees_the_record_as_written() {
     assert_eq!(texts(&messages(&connection, "restarted", "t").await), wanted, "after a restart");
 }
 
-/// C060: `latest` begins where the first poll finds the end of the log. What was written before the subscription never
+/// `latest` begins where the first poll finds the end of the log. What was written before the subscription never
 /// comes; what is answered behind that poll comes for certain; of what is written in between comes what lies behind that
 /// one place, without a hole.
 #[tokio::test(flavor = "multi_thread")]
-async fn c060_latest_begins_at_one_place_and_has_no_holes() {
+async fn latest_begins_at_one_place_and_has_no_holes() {
     let server = Server::start();
     let connection = connect(&server).await;
     run(

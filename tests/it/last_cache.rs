@@ -161,9 +161,8 @@ async fn every_model_answers_alike() {
     compare(&connection, &mut rng, &history).await;
 }
 
-/// C105
 #[tokio::test(flavor = "multi_thread")]
-async fn c105_an_explicit_null_and_a_late_row() {
+async fn an_explicit_null_and_a_late_row() {
     let server = Server::start();
     let connection = connect(&server).await;
     for (database, model) in DATABASES.iter().zip(MODELS) {
@@ -179,9 +178,8 @@ async fn c105_an_explicit_null_and_a_late_row() {
     }
 }
 
-/// C107
 #[tokio::test(flavor = "multi_thread")]
-async fn c107_what_is_acknowledged_is_the_last_value() {
+async fn what_is_acknowledged_is_the_last_value() {
     let server = Server::start();
     let (writer, reader) = (connect(&server).await, connect(&server).await);
     query(&writer, "CREATE DATABASE d CACHEMODEL 'both'").await;

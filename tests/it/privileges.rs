@@ -98,8 +98,9 @@ async fn who_may_write_can_delete_and_see_what_a_table_looks_like() {
     assert_eq!(sql_refusal(&ann, "TRIM DATABASE d WAL").await, Some(Code::NoPrivilege));
 }
 
+// Subscription scenarios: 74
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_74_the_right_to_subscribe_is_checked_while_consuming_too() {
+async fn the_right_to_subscribe_is_checked_while_consuming_too() {
     let server = Server::start();
     let (root, ann) = prepared(&server).await;
     query(&root, "CREATE TOPIC p AS SELECT ts, v FROM d.t").await;

@@ -51,7 +51,7 @@ fn utf16(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn i16_scripts_run_however_they_were_saved() {
+fn scripts_run_however_they_were_saved() {
     let server = Server::start();
     for script in [
         "#!charset: UTF-8\nSELECT 1;\n".as_bytes(),
@@ -68,7 +68,7 @@ fn i16_scripts_run_however_they_were_saved() {
 }
 
 #[test]
-fn i16_a_legacy_encoding_is_refused_before_anything_runs() {
+fn a_legacy_encoding_is_refused_before_anything_runs() {
     let server = Server::start();
     let script = b"CREATE DATABASE d VGROUPS 1;\nSELECT 'K\xf6ln' c;";
     let error = run_file(&server, script, &[]).unwrap_err();
@@ -77,7 +77,7 @@ fn i16_a_legacy_encoding_is_refused_before_anything_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn i16_a_comment_in_an_insert_swallows_no_rows() {
+async fn a_comment_in_an_insert_swallows_no_rows() {
     let server = Server::start();
     server.sql("CREATE DATABASE d VGROUPS 1; CREATE TABLE d.t (ts TIMESTAMP, v INT)");
     let connection = connect(&server).await;
@@ -119,7 +119,7 @@ async fn an_error_about_a_long_value_keeps_its_reason_and_place() {
 }
 
 #[test]
-fn i07_log_level_warning_shows_an_offline_vgroup() {
+fn log_level_warning_shows_an_offline_vgroup() {
     let mut server = Server::start();
     server.sql("CREATE DATABASE d VGROUPS 1");
     assert!(server.terminate().success());
@@ -140,7 +140,7 @@ fn i07_log_level_warning_shows_an_offline_vgroup() {
 }
 
 #[test]
-fn i07_printed_configuration_can_be_read_again() {
+fn printed_configuration_can_be_read_again() {
     let path = "/Ko\u{308}ln/a\"b'\\c\n\u{1}\u{7f}\u{200b}";
     let printed = print_config(b"", &["--data-dir", path]).unwrap();
     let again = print_config(printed.as_bytes(), &[]).unwrap();
@@ -150,7 +150,7 @@ fn i07_printed_configuration_can_be_read_again() {
 }
 
 #[test]
-fn i07_configuration_is_read_however_it_was_saved() {
+fn configuration_is_read_however_it_was_saved() {
     let clean = "# mine\nlog = \"debug\"\n";
     let expected = print_config(clean.as_bytes(), &[]).unwrap();
     for saved in [utf16(clean), clean.replace('\n', "\r").into(), format!("\u{feff}{clean}").into()] {

@@ -120,8 +120,9 @@ fn options_that_contradict_each_other_are_wrong_use() {
     assert_eq!(server.sql("SHOW CONSUMERS").lines().count(), 1, "nobody came as far as the server");
 }
 
+// Subscription scenarios: 75
 #[test]
-fn s15_75_the_statement_tells_a_fault_once_and_on_stderr() {
+fn the_statement_tells_a_fault_once_and_on_stderr() {
     let server = start("");
     let faults = [
         ("subscribe t -g g --form earliest", "Error: unexpected argument '--form' found"),

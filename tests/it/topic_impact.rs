@@ -43,7 +43,7 @@ async fn member(connection: &Connection, group: &str, topics: &[&str]) -> Consum
 }
 
 #[test]
-fn i18_dropping_a_tag_column_or_table_names_the_topics_that_read_it() {
+fn dropping_a_tag_column_or_table_names_the_topics_that_read_it() {
     let server = start();
     for (sql, topics) in [
         ("ALTER STABLE d.t DROP TAG bay", &["alarms", "bays"][..]),
@@ -61,7 +61,7 @@ fn i18_dropping_a_tag_column_or_table_names_the_topics_that_read_it() {
 }
 
 #[test]
-fn i18_a_refusal_names_every_topic_in_the_way() {
+fn a_refusal_names_every_topic_in_the_way() {
     let server = start();
     assert_has(&server.sql_error("DROP STABLE d.t"), ": bays, whole;");
     let long: Vec<_> = (0..15).map(|n| format!("t{n:0190}")).collect();
@@ -75,7 +75,7 @@ fn i18_a_refusal_names_every_topic_in_the_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn i18_topics_that_the_user_may_not_see_are_only_counted() {
+async fn topics_that_the_user_may_not_see_are_only_counted() {
     let server = start();
     let ann = ann(&server).await;
     assert_has(ann.sql("DROP STABLE d.t").await.unwrap_err().message(), ": whole (1 not visible to you");
@@ -87,7 +87,7 @@ async fn i18_topics_that_the_user_may_not_see_are_only_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn i18_dropping_or_reloading_a_topic_names_its_groups() {
+async fn dropping_or_reloading_a_topic_names_its_groups() {
     let server = start();
     let root = connect(&server).await;
     let _members =
@@ -105,7 +105,7 @@ async fn i18_dropping_or_reloading_a_topic_names_its_groups() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn i18_taking_a_users_access_names_the_groups_of_their_consumers() {
+async fn taking_a_users_access_names_the_groups_of_their_consumers() {
     for sql in ["REVOKE SUBSCRIBE ON whole FROM ann", "ALTER USER ann PASS 'Another-1'", "DROP USER ann"] {
         let server = start();
         let _members = [
@@ -121,7 +121,7 @@ async fn i18_taking_a_users_access_names_the_groups_of_their_consumers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn i18_lowering_retention_and_trimming_name_the_groups_that_are_behind() {
+async fn lowering_retention_and_trimming_name_the_groups_that_are_behind() {
     let server = Server::start_on_held_clock();
     server.sql(
         "CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, v INT); CREATE TOPIC t AS DATABASE d;

@@ -1,4 +1,4 @@
-//! C003, C006: a consumer that has lost its vgroups and does not know it. It speaks the protocol by hand, so that no
+//! A consumer that has lost its vgroups and does not know it. It speaks the protocol by hand, so that no
 //! client library keeps it from anything.
 
 use std::collections::BTreeMap;
@@ -59,7 +59,7 @@ async fn offsets(connection: &Connection) -> BTreeMap<i64, (Option<String>, Opti
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c006_rule_06_a_zombie_neither_commits_nor_reads_nor_reports() {
+async fn a_zombie_neither_commits_nor_reads_nor_reports() {
     let server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 2").await;

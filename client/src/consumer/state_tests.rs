@@ -207,7 +207,7 @@ fn a_removed_consumer_fails_until_it_subscribes_again() {
 }
 
 #[test]
-fn rule_15_removal_while_leaving_is_success() {
+fn removal_while_leaving_is_success() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.state.leaving();
     assert!(!rig.state.has_left());
@@ -318,7 +318,7 @@ fn a_caught_up_mark_takes_effect_after_the_messages_before_it() {
 // ------------------------------------------------------------------------------------------------------------ commit
 
 #[test]
-fn rule_12_automatic_commits_cover_earlier_polls_only() {
+fn automatic_commits_cover_earlier_polls_only() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     rig.message(2, 4, 6);
@@ -402,7 +402,7 @@ fn replay_commits_nothing() {
 // --------------------------------------------------------------------------------------------------- seek and checks
 
 #[test]
-fn rule_13_a_seek_makes_responses_in_flight_stale() {
+fn a_seek_makes_responses_in_flight_stale() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.message(2, 1, 4);
     rig.poll().unwrap();
@@ -521,7 +521,7 @@ fn a_vgroup_with_a_new_epoch_starts_at_the_committed_offset() {
 }
 
 #[test]
-fn rule_24_a_consumer_without_vgroups_keeps_polling() {
+fn a_consumer_without_vgroups_keeps_polling() {
     let mut rig = Rig::reading(settings(), &[]);
     assert!(rig.state.is_assigned());
     assert!(rig.poll().is_none());

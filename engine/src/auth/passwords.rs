@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn c187_peers_are_grouped_by_network_whatever_their_zone() {
+    fn peers_are_grouped_by_network_whatever_their_zone() {
         let of = |peer: &str| network(peer.parse().unwrap());
         assert_eq!(of("[fe80::1%2]:1"), of("[fe80::2]:2"));
         assert_ne!(of("[2001:db8:0:1::1]:1"), of("[2001:db8:0:2::1]:1"));

@@ -41,7 +41,7 @@ fn four_vgroups_over_one_to_five_consumers_and_back() {
 }
 
 #[test]
-fn rule_01_subscribe_resets_both_counters() {
+fn subscribe_resets_both_counters() {
     let mut world = joined(2, &[1]);
     for _ in 0..5 {
         world.tick();
@@ -62,7 +62,7 @@ fn rule_01_subscribe_resets_both_counters() {
 }
 
 #[test]
-fn rule_01_resubscribe_races_with_the_tick_that_expires() {
+fn resubscribe_races_with_the_tick_that_expires() {
     let mut world = joined(2, &[1]);
     for _ in 0..5 {
         world.tick();
@@ -79,7 +79,7 @@ fn rule_01_resubscribe_races_with_the_tick_that_expires() {
 }
 
 #[test]
-fn rule_02_removing_an_unlisted_consumer_completes() {
+fn removing_an_unlisted_consumer_completes() {
     let mut world = joined(2, &[1]);
     // Unsubscribes before the group has ever listed it.
     world.subscribe(2, &["t"]).unwrap();
@@ -102,7 +102,7 @@ fn rule_02_removing_an_unlisted_consumer_completes() {
 }
 
 #[test]
-fn rule_02_a_deleted_member_that_comes_back_under_its_id_gets_ready() {
+fn a_deleted_member_that_comes_back_under_its_id_gets_ready() {
     let mut world = joined(2, &[1]);
     world.topic("other", "d").unwrap();
     world.subscribe(2, &["other", "t"]).unwrap();
@@ -116,7 +116,7 @@ fn rule_02_a_deleted_member_that_comes_back_under_its_id_gets_ready() {
 }
 
 #[test]
-fn rule_03_assignments_use_only_current_members() {
+fn assignments_use_only_current_members() {
     let mut world = joined(4, &[1, 2]);
     world.subscribe(2, &[]).unwrap();
     world.plan();
@@ -137,7 +137,7 @@ fn rule_03_assignments_use_only_current_members() {
 }
 
 #[test]
-fn rule_04_a_pass_that_fails_midway_releases_its_guard() {
+fn a_pass_that_fails_midway_releases_its_guard() {
     let mut world = joined(4, &[1]);
     world.broken.insert(VgroupId(4));
     world.subscribe(2, &["t"]).unwrap();
@@ -153,7 +153,7 @@ fn rule_04_a_pass_that_fails_midway_releases_its_guard() {
 }
 
 #[test]
-fn rule_04_a_server_crash_in_the_middle_is_resumed() {
+fn a_server_crash_in_the_middle_is_resumed() {
     for owners_sent in 0..3 {
         let mut world = joined(4, &[1]);
         world.subscribe(2, &["t"]).unwrap();
@@ -168,7 +168,7 @@ fn rule_04_a_server_crash_in_the_middle_is_resumed() {
 }
 
 #[test]
-fn rule_05_an_assignment_lists_every_vgroup() {
+fn an_assignment_lists_every_vgroup() {
     let world = joined(7, &[1, 2, 3]);
     let group = world.group("t");
     let listed: usize = [1, 2, 3].map(|id| group.owned_by(ConsumerId(id)).count()).iter().sum();
@@ -177,7 +177,7 @@ fn rule_05_an_assignment_lists_every_vgroup() {
 }
 
 #[test]
-fn rule_06_the_old_owner_is_fenced_before_the_new_one_learns() {
+fn the_old_owner_is_fenced_before_the_new_one_learns() {
     let mut world = joined(2, &[1]);
     let key = world.key("g", "t");
     let before: Vec<_> = world.group("t").owned_by(ConsumerId(1)).collect();
@@ -200,7 +200,7 @@ fn rule_06_the_old_owner_is_fenced_before_the_new_one_learns() {
 }
 
 #[test]
-fn rule_06_a_consumer_that_gets_a_vgroup_back_has_a_new_token() {
+fn a_consumer_that_gets_a_vgroup_back_has_a_new_token() {
     let mut world = joined(1, &[1]);
     let first = world.group("t").owned_by(ConsumerId(1)).next().unwrap();
     world.subscribe(1, &[]).unwrap();
@@ -216,7 +216,7 @@ fn rule_06_a_consumer_that_gets_a_vgroup_back_has_a_new_token() {
 }
 
 #[test]
-fn rule_15_unsubscribe_never_has_to_wait_and_always_succeeds() {
+fn unsubscribe_never_has_to_wait_and_always_succeeds() {
     let mut world = joined(2, &[1]);
     world.subscribe(2, &["t"]).unwrap();
     world.subscribe(2, &[]).unwrap();
@@ -229,7 +229,7 @@ fn rule_15_unsubscribe_never_has_to_wait_and_always_succeeds() {
 }
 
 #[test]
-fn rule_16_the_same_set_again_changes_nothing() {
+fn the_same_set_again_changes_nothing() {
     let mut world = joined(4, &[1, 2]);
     let (epoch, calls) = (world.group("t").epoch, world.owner_calls);
     world.subscribe(1, &["t", "t"]).unwrap();
@@ -239,7 +239,7 @@ fn rule_16_the_same_set_again_changes_nothing() {
 }
 
 #[test]
-fn rule_17_force_drop_leaves_the_consumers_of_other_topics_alone() {
+fn force_drop_leaves_the_consumers_of_other_topics_alone() {
     let mut world = joined(2, &[1]);
     world.topic("other", "d").unwrap();
     world.subscribe(2, &["other"]).unwrap();
@@ -258,7 +258,7 @@ fn rule_17_force_drop_leaves_the_consumers_of_other_topics_alone() {
 }
 
 #[test]
-fn rule_18_drop_works_after_a_vgroup_vanished() {
+fn drop_works_after_a_vgroup_vanished() {
     let mut world = joined(3, &[1]);
     world.state.remove_vgroup_for_test("d", VgroupId(2));
     world.tick_with(&[1]);
@@ -271,7 +271,7 @@ fn rule_18_drop_works_after_a_vgroup_vanished() {
 }
 
 #[test]
-fn rule_24_a_consumer_without_vgroups_stays_a_member() {
+fn a_consumer_without_vgroups_stays_a_member() {
     let mut world = joined(1, &[1, 2]);
     assert_eq!(counts(&world, &[1, 2]), [1, 0]);
     for _ in 0..200 {
@@ -284,7 +284,7 @@ fn rule_24_a_consumer_without_vgroups_stays_a_member() {
 }
 
 #[test]
-fn rule_25_an_existing_group_ignores_the_limit_and_outlives_its_members() {
+fn an_existing_group_ignores_the_limit_and_outlives_its_members() {
     let mut world = World::new(1);
     for n in 0..GROUPS_MAX {
         world.subscribe_as(World::spec(n as u64, &format!("g{n}")), &["t"]).unwrap();
@@ -302,7 +302,7 @@ fn rule_25_an_existing_group_ignores_the_limit_and_outlives_its_members() {
 }
 
 #[test]
-fn rule_26_subscribing_does_not_conflict_with_ddl() {
+fn subscribing_does_not_conflict_with_ddl() {
     let mut world = World::new(2);
     let spec = TopicSpec {
         name: "later".into(),
@@ -337,7 +337,7 @@ fn report(world: &mut World, id: u64, vgroup: VgroupId, offset: u64, end: u64, r
 }
 
 #[test]
-fn rule_27_position_and_end_are_one_pair_and_rows_are_summed_on_owner_change() {
+fn position_and_end_are_one_pair_and_rows_are_summed_on_owner_change() {
     let mut world = joined(1, &[1]);
     let (key, vgroup) = (world.key("g", "t"), VgroupId(2));
     let progress = |w: &World| w.coordinator.progress(w.group("t"), &key, vgroup);
@@ -500,7 +500,7 @@ fn timeouts_scale_with_the_tick_interval() {
 
 /// One consumer stays while others join and are killed. After two session timeouts the group is stable.
 #[test]
-fn c002_nothing_is_rebalanced_while_membership_is_unchanged() {
+fn nothing_is_rebalanced_while_membership_is_unchanged() {
     let mut world = joined(4, &[1]);
     for id in 100..125 {
         world.subscribe(id, &["t"]).unwrap();
@@ -524,7 +524,7 @@ fn c002_nothing_is_rebalanced_while_membership_is_unchanged() {
 
 /// The server dies at any point of a join; both members end with vgroups, neither stays rebalancing.
 #[test]
-fn c010_a_join_completes_after_a_crash_at_any_point() {
+fn a_join_completes_after_a_crash_at_any_point() {
     for stop_after in 0..6 {
         let mut world = joined(6, &[1]);
         world.subscribe(2, &["t"]).unwrap();
@@ -546,7 +546,7 @@ fn c010_a_join_completes_after_a_crash_at_any_point() {
 
 /// Dead members expire. The first drop removes the group, and the second fails.
 #[test]
-fn c039_a_group_is_dropped_once() {
+fn a_group_is_dropped_once() {
     let mut world = joined(4, &[1, 2, 3]);
     assert_eq!(code(world.drop_group("g", "t", false)), Some(Code::GroupInUse));
     for _ in 0..8 {

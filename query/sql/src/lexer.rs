@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn i16_unicode_blanks_separate_tokens_and_cr_ends_a_comment() {
+    fn unicode_blanks_separate_tokens_and_cr_ends_a_comment() {
         assert_eq!(
             kinds("\u{feff}a\u{a0}1\u{202f}1s\u{3000}名\u{200b}-- c\r'\u{a0}'"),
             kinds("a 1 1s 名 '\u{a0}'")

@@ -121,7 +121,7 @@ fn unusual_arguments_and_inputs() {
 }
 
 #[test]
-fn field_case_c111_diff_of_interpolated_rows() {
+fn diff_of_interpolated_rows() {
     let inner = "SELECT _irowts ts, INTERP(i,1) v FROM a RANGE(0, 200000) EVERY(1m) FILL(PREV)";
     let sql = format!("SELECT ts, DIFF(v) FROM ({inner})");
     answer(&fixture(), &sql, json!([[60000, 0], [120000, 20], [180000, 0]]));

@@ -63,8 +63,9 @@ async fn a_minority_acknowledges_nothing_and_reads_nothing_stale() {
     assert_eq!(number(&connection, "SELECT v FROM d.n WHERE ts = 1").await, 10);
 }
 
+// Subscription scenarios: 70
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_70_clients_leave_a_leader_that_hangs() {
+async fn clients_leave_a_leader_that_hangs() {
     let mut cluster = Cluster::start().await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let leader = cluster.leader(1).await;

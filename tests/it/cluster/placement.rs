@@ -35,8 +35,9 @@ async fn a_move_keeps_the_backlog_and_its_order() {
     workload.verify(&cluster).await;
 }
 
+// Subscription scenarios: 71
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_71_a_split_keeps_the_backlog_and_its_order() {
+async fn a_split_keeps_the_backlog_and_its_order() {
     let mut cluster = Cluster::start().await;
     let workload = Workload::start(&cluster, "VGROUPS 1 REPLICA 3").await;
     let connection = cluster.connect().await;

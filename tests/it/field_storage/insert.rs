@@ -10,10 +10,10 @@ use model::{Precision, Zone, parse_timestamp};
 use super::{PASSAGES, Pair, affected, column, pairs, refused};
 use crate::support::{Csv, Dataset, Server, connect, number, query};
 
-/// C136: `NOW` is one instant for the whole statement, in every table and vgroup of it. Two rows with it are one row, and
+/// `NOW` is one instant for the whole statement, in every table and vgroup of it. Two rows with it are one row, and
 /// the count that comes back says so. A third of the case's statements.
 #[tokio::test(flavor = "multi_thread")]
-async fn c136_now_is_one_instant_a_statement() {
+async fn now_is_one_instant_a_statement() {
     const STATEMENTS: i64 = 33;
     const TABLES: i64 = 8; // in both vgroups
     let server = Server::start();
@@ -62,10 +62,10 @@ fn write_csv(path: &Path, rows: &[(&str, f64)]) {
     std::fs::write(path, text).expect("a file");
 }
 
-/// C137: a second file repeats five hundred instants of the first with other values. The instants that the files
+/// A second file repeats five hundred instants of the first with other values. The instants that the files
 /// themselves repeat, where the machine's clock was set, count once too.
 #[tokio::test(flavor = "multi_thread")]
-async fn c137_the_later_import_wins() {
+async fn the_later_import_wins() {
     for csv in Dataset::MachineTemperature.files() {
         import_overlapping_halves(&csv).await;
     }
@@ -130,9 +130,9 @@ async fn two_databases() -> (Server, Connection) {
     (server, connection)
 }
 
-/// C140: an instant is never NULL. 0 and what is before it are instants: KEEP decides, and says what it accepts.
+/// An instant is never NULL. 0 and what is before it are instants: KEEP decides, and says what it accepts.
 #[tokio::test(flavor = "multi_thread")]
-async fn c140_null_is_no_instant_and_zero_is_one() {
+async fn null_is_no_instant_and_zero_is_one() {
     let (_server, connection) = two_databases().await;
     for (sql, code) in [
         ("INSERT INTO old.m1 VALUES (NULL, 1)", Code::InsertSyntax),
@@ -194,9 +194,9 @@ async fn c140_null_is_no_instant_and_zero_is_one() {
     assert_eq!(number(&connection, "SELECT COUNT(*) FROM new.m1").await, 0);
 }
 
-/// C142: tags are given at the creation; who gives others later adds rows, no more. ALTER TABLE changes them.
+/// Tags are given at the creation; who gives others later adds rows, no more. ALTER TABLE changes them.
 #[tokio::test(flavor = "multi_thread")]
-async fn c142_tags_are_those_of_the_creation() {
+async fn tags_are_those_of_the_creation() {
     let mut server = Server::start();
     let mut connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d").await;

@@ -17,10 +17,10 @@ async fn length(connection: &Connection, table: &str) -> i64 {
     described(connection, table).await.last().expect("a column").2
 }
 
-/// C155: the length that is asked for is the one that DESCRIBE shows, or it is refused with the limit. None is taken
+/// The length that is asked for is the one that DESCRIBE shows, or it is refused with the limit. None is taken
 /// modulo 65,536.
 #[tokio::test(flavor = "multi_thread")]
-async fn c155_no_length_is_taken_modulo() {
+async fn no_length_is_taken_modulo() {
     let server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;
@@ -74,9 +74,9 @@ async fn c155_no_length_is_taken_modulo() {
     }
 }
 
-/// C155: the longest values there are go through memory, files, a restart and a topic whole; a byte more is refused.
+/// The longest values there are go through memory, files, a restart and a topic whole; a byte more is refused.
 #[tokio::test(flavor = "multi_thread")]
-async fn c155_the_longest_values_stay_whole() {
+async fn the_longest_values_stay_whole() {
     let mut server = Server::start();
     let mut connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;
@@ -117,10 +117,10 @@ fn assert_close(found: &[f64], expected: &[f64], sql: &str) {
     assert!(found.len() == expected.len() && found.iter().zip(expected).all(close), "{sql}: {found:?}");
 }
 
-/// C157: of the largest numbers there are, means are right and sums are right or an error; in memory and in files, of the
+/// Of the largest numbers there are, means are right and sums are right or an error; in memory and in files, of the
 /// whole table, its groups and its windows.
 #[tokio::test(flavor = "multi_thread")]
-async fn c157_large_numbers_are_summed_up_or_refused() {
+async fn large_numbers_are_summed_up_or_refused() {
     const MAX: f64 = 9_223_372_036_854_775_807.0;
     const UNSIGNED_MAX: f64 = 18_446_744_073_709_551_615.0;
     let mut server = Server::start();
@@ -176,10 +176,10 @@ async fn c157_large_numbers_are_summed_up_or_refused() {
     }
 }
 
-/// C159: a row that is too long is refused with what it came to and the limit, also from the columnar writer, whose rows
+/// A row that is too long is refused with what it came to and the limit, also from the columnar writer, whose rows
 /// only the vnode checks. A byte less fits, survives a restart and reaches a topic.
 #[tokio::test(flavor = "multi_thread")]
-async fn c159_a_row_is_filled_to_its_last_byte() {
+async fn a_row_is_filled_to_its_last_byte() {
     let mut server = Server::start();
     let mut connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;
@@ -209,9 +209,9 @@ async fn c159_a_row_is_filled_to_its_last_byte() {
     assert_eq!(consumed(&connection, "t", "g").await.iter().flat_map(client::Message::rows).count(), 1);
 }
 
-/// C159: the 4,096th column is the last. Column after column is scaled down to those around the limit.
+/// The 4,096th column is the last. Column after column is scaled down to those around the limit.
 #[tokio::test(flavor = "multi_thread")]
-async fn c159_a_table_is_filled_to_its_last_column() {
+async fn a_table_is_filled_to_its_last_column() {
     let mut server = Server::start();
     let mut connection = connect(&server).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;

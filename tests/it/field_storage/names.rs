@@ -12,10 +12,10 @@ fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// C144: a bare name folds to lower case; one in backticks, and one that is no SQL text, is taken as it stands. Whatever
+/// A bare name folds to lower case; one in backticks, and one that is no SQL text, is taken as it stands. Whatever
 /// SHOW TABLES prints drops its table, in backticks.
 #[tokio::test(flavor = "multi_thread")]
-async fn c144_one_rule_for_names_on_every_way_in() {
+async fn one_rule_for_names_on_every_way_in() {
     let longest = "n".repeat(512);
     let server = Server::start();
     let connection = connect(&server).await;
@@ -99,9 +99,9 @@ async fn c144_one_rule_for_names_on_every_way_in() {
     assert_eq!(query(&connection, "SHOW d.TABLES").await.len(), 0);
 }
 
-/// C144 on the line protocol: a measurement is the name of a super table, as it stands.
+/// In line protocol: a measurement is the name of a super table, as it stands.
 #[tokio::test(flavor = "multi_thread")]
-async fn c144_measurements_are_names_as_they_stand() {
+async fn measurements_are_names_as_they_stand() {
     let longest = "n".repeat(512);
     let server = Server::start();
     let connection = connect(&server).await;

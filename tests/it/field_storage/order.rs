@@ -32,10 +32,10 @@ async fn write(connection: &Connection, rows: &[Pair]) {
     assert_eq!(writer.flush().await.expect("written"), rows.len() as u64);
 }
 
-/// C145: to a table with rows of today come batches from yesterday and last month, mixed, and then one with old and new.
+/// To a table with rows of today come batches from yesterday and last month, mixed, and then one with old and new.
 /// Each flush finds rows of several buckets of time, some older than the files that are there.
 #[tokio::test(flavor = "multi_thread")]
-async fn c145_old_rows_join_newer_ones() {
+async fn old_rows_join_newer_ones() {
     const TODAY: i64 = 1_700_000_000_000;
     const ROWS: usize = 1_000;
     let mut server = Server::start();
@@ -90,10 +90,10 @@ fn sessions(instants: &[i64], tolerance_ms: i64) -> Vec<(i64, usize)> {
     sessions.map(|session| (session[0], session.len())).collect()
 }
 
-/// C148: which rows lie close together does not depend on the order of arrival, wherever they lie. The dialect has no SESSION
+/// Which rows lie close together does not depend on the order of arrival, wherever they lie. The dialect has no SESSION
 /// window yet, so the test cuts them. The case counts a gap as long as the tolerance as too long; the captured server does not.
 #[tokio::test(flavor = "multi_thread")]
-async fn c148_sessions_do_not_depend_on_the_order_of_arrival() {
+async fn sessions_do_not_depend_on_the_order_of_arrival() {
     const START: i64 = 1_700_000_000_000;
     let mut server = Server::start();
     let mut connection = connect(&server).await;
@@ -120,9 +120,9 @@ async fn c148_sessions_do_not_depend_on_the_order_of_arrival() {
     }
 }
 
-/// C145 with the transformer's two years: its lines strewn over three files that are imported with flushes between them.
+/// The transformer's two years: its lines strewn over three files that are imported with flushes between them.
 #[tokio::test(flavor = "multi_thread")]
-async fn c145_two_years_come_in_no_order() {
+async fn two_years_come_in_no_order() {
     for csv in Dataset::Transformer.files() {
         import_shuffled(&csv).await;
     }

@@ -28,10 +28,10 @@ async fn ask(address: &str) -> Option<i64> {
     }
 }
 
-/// C082: a super table with many children is dropped before a crash. From then on whoever comes is either told that
+/// A super table with many children is dropped before a crash. From then on whoever comes is either told that
 /// nobody is there or gets the right answer, and the ready line means the second. 10,000 children, a twentieth of the case's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn c082_ready_means_that_queries_are_answered() {
+async fn ready_means_that_queries_are_answered() {
     const CHILDREN: usize = 10_000;
     let mut server = Server::start();
     let connection = connect(&server).await;

@@ -20,7 +20,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn i15_stdin_pipes_and_gzip_are_read() {
+fn stdin_pipes_and_gzip_are_read() {
     let f = Fixture::new();
     f.pipe("-", CSV).has("*", &TWO_ROWS);
     f.pipe("/dev/stdin", &*gzip(CSV)).has("*", &TWO_ROWS);
@@ -28,7 +28,7 @@ fn i15_stdin_pipes_and_gzip_are_read() {
 }
 
 #[test]
-fn i15_damaged_and_unsupported_files_are_named() {
+fn damaged_and_unsupported_files_are_named() {
     let f = Fixture::new();
     let packed = gzip(&CSV.repeat(2_000));
     f.load(&packed[..packed.len() - 4], &["--on-error", "skip"]).is_refused(&["gzip", "incomplete"]);

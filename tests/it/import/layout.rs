@@ -3,7 +3,7 @@
 use super::{Fixture, TWO_ROWS, values};
 
 #[test]
-fn i03_an_open_quote_is_reported_where_it_opens() {
+fn an_open_quote_is_reported_where_it_opens() {
     let f = Fixture::new();
     for cells in [["\"door open", "fine", "fine"], ["\"door open", "a 5\" pipe", "fine"]] {
         f.load(values(',', &cells), &[]).is_refused(&["line=2", "quote"]);
@@ -19,7 +19,7 @@ fn i03_an_open_quote_is_reported_where_it_opens() {
 }
 
 #[test]
-fn i08_padding_is_removed_if_the_header_has_it() {
+fn padding_is_removed_if_the_header_has_it() {
     let f = Fixture::new();
     f.load("ts, site, v\n2026-01-25, north , 1\n2026-01-26, \" a, b \", \n2026-01-27, , \n", &[])
         .has("site, v", &["north,1", "\" a, b \",", ","])
@@ -33,7 +33,7 @@ fn with_times(file: &str) -> String {
 }
 
 #[test]
-fn i13_lines_and_columns_that_are_not_data_are_ignored_with_a_note() {
+fn lines_and_columns_that_are_not_data_are_ignored_with_a_note() {
     let f = Fixture::new();
     for file in [
         "# logger 12, exported 2026-01-26\n,ts,v\n0,{8},1\n1,{9},2\n",
@@ -51,7 +51,7 @@ fn i13_lines_and_columns_that_are_not_data_are_ignored_with_a_note() {
 }
 
 #[test]
-fn i13_headers_of_other_programs_are_read() {
+fn headers_of_other_programs_are_read() {
     let f = Fixture::new();
     for file in [
         ",v\n{8},1\n{9},2\n",
@@ -69,7 +69,7 @@ fn i13_headers_of_other_programs_are_read() {
 }
 
 #[test]
-fn i13_an_existing_table_matches_in_any_case_or_by_position() {
+fn an_existing_table_matches_in_any_case_or_by_position() {
     let f = Fixture::new();
     for file in ["Ts,Temp\n{8},1\n{9},2\n", "{8},1\n{9},2\n", "# logger, north\n{8};1\n{9};2\n"] {
         f.load_into(&f.create("(Ts TIMESTAMP, Temp DOUBLE)"), with_times(file), &[]).has("*", &TWO_ROWS);
@@ -83,7 +83,7 @@ fn i13_an_existing_table_matches_in_any_case_or_by_position() {
 }
 
 #[test]
-fn i14_errors_name_the_physical_line() {
+fn errors_name_the_physical_line() {
     let f = Fixture::new();
     for end in ["\n", "\r\n", "\r"] {
         f.load(values(',', &["1", "2", "oops"]).replace('\n', end), &[])
@@ -92,7 +92,7 @@ fn i14_errors_name_the_physical_line() {
 }
 
 #[test]
-fn i14_a_bad_first_row_is_reported_and_not_ignored() {
+fn a_bad_first_row_is_reported_and_not_ignored() {
     let f = Fixture::new();
     for (file, fault) in [
         ("ts,v\n{8},1,5\n{9},2,5\n", "line=2 cells=3 expected=2"),
@@ -109,7 +109,7 @@ fn i14_a_bad_first_row_is_reported_and_not_ignored() {
 }
 
 #[test]
-fn i14_the_encoding_is_detected_and_named() {
+fn the_encoding_is_detected_and_named() {
     use encoding_rs::{GBK, SHIFT_JIS, WINDOWS_1251, WINDOWS_1252};
     let f = Fixture::new();
     for (encoding, text) in [
@@ -135,7 +135,7 @@ fn i14_the_encoding_is_detected_and_named() {
 }
 
 #[test]
-fn i13_tables_printed_by_shells_are_read() {
+fn tables_printed_by_shells_are_read() {
     let f = Fixture::new();
     for file in [
         "ts|v\n{8}|1\n{9}|2\n(2 rows)\n",
@@ -149,7 +149,7 @@ fn i13_tables_printed_by_shells_are_read() {
 }
 
 #[test]
-fn i13_headers_are_aligned_with_their_data() {
+fn headers_are_aligned_with_their_data() {
     let f = Fixture::new();
     for file in [
         "\"ts\" \"v\"\n\"1\" \"{8}\" 1\n\"5\" \"{9}\" 2\n",
@@ -164,7 +164,7 @@ fn i13_headers_are_aligned_with_their_data() {
 }
 
 #[test]
-fn i13_a_file_without_a_header_gets_numbered_columns() {
+fn a_file_without_a_header_gets_numbered_columns() {
     let f = Fixture::new();
     f.load(with_times("{8},1\n{9},2\n"), &[]).has("ts, column_2", &TWO_ROWS).says(&["no header"]);
     let table = f.load("1,2026-01-25,08:00,7\n", &[]).table;

@@ -3,7 +3,7 @@
 use super::{Fixture, values};
 
 #[test]
-fn i04_inferred_types_keep_every_digit() {
+fn inferred_types_keep_every_digit() {
     let f = Fixture::new();
     for cells in [
         ["89000000001234567891", "89000000001234567892"],
@@ -17,7 +17,7 @@ fn i04_inferred_types_keep_every_digit() {
 }
 
 #[test]
-fn i04_different_tag_cells_stay_different() {
+fn different_tag_cells_stay_different() {
     let f = Fixture::new();
     for (a, b, data_type) in [
         ("89000000001234567891", "89000000001234567892", "VARCHAR"),
@@ -35,7 +35,7 @@ fn i04_different_tag_cells_stay_different() {
 }
 
 #[test]
-fn i12_null_words_are_null_among_numbers_only() {
+fn null_words_are_null_among_numbers_only() {
     let f = Fixture::new();
     f.load(values(',', &["1.5", "NULL", "NaN", "n/a", "2.5"]), &[])
         .has("v", &["1.5", "", "", "", "2.5"])
@@ -45,7 +45,7 @@ fn i12_null_words_are_null_among_numbers_only() {
 }
 
 #[test]
-fn i12_numbers_with_one_reading_need_no_flag() {
+fn numbers_with_one_reading_need_no_flag() {
     let f = Fixture::new();
     f.load(values(';', &["21,5", "7"]), &[]).has("v", &["21.5", "7"]).says(&["decimal comma"]);
     f.load(values(';', &["1.200", "1.300,5"]), &[]).has("v", &["1200", "1300.5"]);
@@ -63,7 +63,7 @@ fn i12_numbers_with_one_reading_need_no_flag() {
 }
 
 #[test]
-fn i12_numbers_with_two_readings_name_both() {
+fn numbers_with_two_readings_name_both() {
     let f = Fixture::new();
     let file = values(',', &["\"1,200\"", "\"3,400\""]);
     f.load(&file, &[]).is_refused(&["line=2 column=v", "--decimal . reads it as 1200", "--decimal , as 1.2"]);
@@ -73,13 +73,13 @@ fn i12_numbers_with_two_readings_name_both() {
 }
 
 #[test]
-fn i12_the_last_line_of_a_pipe_can_decide_the_decimal_mark() {
+fn the_last_line_of_a_pipe_can_decide_the_decimal_mark() {
     let cells = [vec!["1,250"; 20_000], vec!["0,5"]].concat();
     Fixture::new().pipe("-", values(';', &cells).as_bytes()).has("SUM(v)", &["25000.5"]);
 }
 
 #[test]
-fn i12_three_digits_after_a_point_are_ambiguous_in_decimal_comma_dialects() {
+fn three_digits_after_a_point_are_ambiguous_in_decimal_comma_dialects() {
     let f = Fixture::new();
     for file in [&values(';', &["1.200"]), "ts\tv\n25.01.2026\t1.200\n"] {
         f.load(file, &[]).is_refused(&["is ambiguous", "--decimal"]);
@@ -90,7 +90,7 @@ fn i12_three_digits_after_a_point_are_ambiguous_in_decimal_comma_dialects() {
 }
 
 #[test]
-fn i12_words_of_spreadsheets_and_dashboards_are_read() {
+fn words_of_spreadsheets_and_dashboards_are_read() {
     let f = Fixture::new();
     f.load(values(';', &["#NV", "#DIV/0!", "undefined", "unavailable", "unknown", "1,5"]), &[])
         .has("SUM(v)", &["1.5"])

@@ -9,7 +9,7 @@ fn export(f: &Fixture, query: &str, args: &[&str]) -> String {
 }
 
 #[test]
-fn i09_an_export_restores_children_types_and_empty_text() {
+fn an_export_restores_children_types_and_empty_text() {
     let f = Fixture::new();
     let columns = "(ts TIMESTAMP, note VARCHAR(8), wide NCHAR(4), raw VARBINARY(8), g GEOMETRY(64), ok BOOL, \
                    i TINYINT, u BIGINT UNSIGNED, f FLOAT, x DOUBLE, seen TIMESTAMP)";
@@ -47,12 +47,12 @@ fn i09_an_export_restores_children_types_and_empty_text() {
 }
 
 #[test]
-fn i09_empty_quotes_are_null_if_every_cell_is_quoted() {
+fn empty_quotes_are_null_if_every_cell_is_quoted() {
     Fixture::new().load("\"ts\",\"v\"\n\"2026-01-25\",\"\"\n", &[]).has("COUNT(v)", &["0"]);
 }
 
 #[test]
-fn i10_formulas_are_exported_as_text_and_imported_back() {
+fn formulas_are_exported_as_text_and_imported_back() {
     let f = Fixture::new();
     let table = f.create("(ts TIMESTAMP, `=a` VARCHAR(9), n INT)");
     let texts = ["=1+1", "+1", "-5", "@a,b", "''=x", "''tis"];
@@ -74,7 +74,7 @@ fn i10_formulas_are_exported_as_text_and_imported_back() {
 }
 
 #[test]
-fn i10_metadata_lines_start_no_formula_and_stay_json() {
+fn metadata_lines_start_no_formula_and_stay_json() {
     let f = Fixture::new();
     let table = f.create("(ts TIMESTAMP, v INT) TAGS (site VARCHAR(16))");
     f.server.sql(&format!(

@@ -6,7 +6,7 @@ use super::{Fixture, values};
 use crate::support::PATIENCE;
 
 #[test]
-fn i02_overwritten_lines_are_counted_in_an_existing_table() {
+fn overwritten_lines_are_counted_in_an_existing_table() {
     let f = Fixture::new();
     let file = "ts,device,v\n2026-01-25,a,1\n2026-01-25,b,2\n2026-01-25,a,3\n";
     f.load_into(&f.create("(ts TIMESTAMP, device VARCHAR(8), v INT)"), file, &[]).has("v", &["3"]).says(&[
@@ -20,7 +20,7 @@ fn i02_overwritten_lines_are_counted_in_an_existing_table() {
 }
 
 #[test]
-fn i05_a_child_with_other_tags_is_not_written_to() {
+fn a_child_with_other_tags_is_not_written_to() {
     let f = Fixture::new();
     let (first, args) = ("ts,site,unit,v\n2026-01-25,north_2,fan,1\n", ["--tags", "site,unit"]);
     let loaded = f.load_into("d.s", first, &args);
@@ -56,7 +56,7 @@ fn a_user_who_may_only_write_can_import() {
 }
 
 #[test]
-fn i17_a_topic_delivers_every_line_of_a_repeated_time_in_order() {
+fn a_topic_delivers_every_line_of_a_repeated_time_in_order() {
     let f = Fixture::new();
     f.load_into("d.a", "ts,v\n2026-01-25 08:00,250\n2026-01-25 09:00,210\n2026-01-25 08:00,215\n", &[])
         .has("v", &["215", "210"]);

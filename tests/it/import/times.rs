@@ -3,7 +3,7 @@
 use super::{Fixture, TWO_ROWS};
 
 #[test]
-fn i01_a_counter_is_not_taken_for_the_time() {
+fn a_counter_is_not_taken_for_the_time() {
     let f = Fixture::new();
     f.load("time,bytes_sent,v\n25.01.2026 08:00,1700000123,1\n25.01.2026 09:00,1700500456,2\n", &[])
         .has("`time`, v", &TWO_ROWS);
@@ -19,7 +19,7 @@ fn i01_a_counter_is_not_taken_for_the_time() {
 }
 
 #[test]
-fn i01_digits_with_two_readings_need_a_format() {
+fn digits_with_two_readings_need_a_format() {
     let f = Fixture::new();
     let file = "ts,v\n2026012508,1\n2026012509,2\n";
     f.load(file, &[]).is_refused(&["2026012508", "--time-format '%Y%m%d%H'", "'%s'"]);
@@ -30,7 +30,7 @@ fn i01_digits_with_two_readings_need_a_format() {
 }
 
 #[test]
-fn i01_date_and_time_columns_are_joined() {
+fn date_and_time_columns_are_joined() {
     let f = Fixture::new();
     let file = "date,time,v\n2026-01-25,08:00,1\n2026-01-25,09:00,2\n";
     f.load(file, &[]).has("*", &TWO_ROWS);
@@ -48,7 +48,7 @@ fn night_of_clock_change(lines: &str) -> String {
 }
 
 #[test]
-fn i06_line_order_places_the_repeated_hour() {
+fn line_order_places_the_repeated_hour() {
     let f = Fixture::new();
     let rows = [
         "2025-10-25T23:30:00.000Z,1",
@@ -65,7 +65,7 @@ fn i06_line_order_places_the_repeated_hour() {
 }
 
 #[test]
-fn i06_an_undecided_repeated_hour_is_refused() {
+fn an_undecided_repeated_hour_is_refused() {
     let f = Fixture::new();
     for lines in ["01:00,1 02:30,2 04:00,3", "01:00,1 02:30,2 05:00,3 02:00,4 06:00,5"] {
         f.load(night_of_clock_change(lines), &BERLIN).is_refused(&[
@@ -79,7 +79,7 @@ fn i06_an_undecided_repeated_hour_is_refused() {
 }
 
 #[test]
-fn i06_a_skipped_local_time_is_moved_and_reported() {
+fn a_skipped_local_time_is_moved_and_reported() {
     Fixture::new()
         .load("ts,v\n2025-03-30 02:30,1\n", &BERLIN)
         .has("ts", &["2025-03-30T01:30:00.000Z"])
@@ -87,7 +87,7 @@ fn i06_a_skipped_local_time_is_moved_and_reported() {
 }
 
 #[test]
-fn i11_times_with_one_reading_need_no_flag() {
+fn times_with_one_reading_need_no_flag() {
     let f = Fixture::new();
     for (eight, nine) in [
         ("2026/01/25 08:00:00", "2026.1.25 9:00"),
@@ -107,7 +107,7 @@ fn i11_times_with_one_reading_need_no_flag() {
 }
 
 #[test]
-fn i11_day_and_month_are_decided_by_the_whole_column() {
+fn day_and_month_are_decided_by_the_whole_column() {
     let f = Fixture::new();
     let rows = (0..20_000).map(|n| format!("01/02/2026 00:00:{:02}.{:03},1\n", n / 1_000, n % 1_000));
     let file = format!("ts,v\n{}", rows.collect::<String>());
@@ -119,7 +119,7 @@ fn i11_day_and_month_are_decided_by_the_whole_column() {
 }
 
 #[test]
-fn i01_equally_likely_time_columns_need_a_flag() {
+fn equally_likely_time_columns_need_a_flag() {
     let f = Fixture::new();
     let rows = "2026-01-25 08:00,2026-01-25 08:30,1\n2026-01-25 09:00,2026-01-25 09:30,2\n";
     for names in ["received,measured", "created_at,updated_at", "time,timestamp"] {
@@ -144,7 +144,7 @@ fn i01_equally_likely_time_columns_need_a_flag() {
 }
 
 #[test]
-fn i01_all_parts_of_a_time_are_joined() {
+fn all_parts_of_a_time_are_joined() {
     let f = Fixture::new();
     for file in [
         "Date,Time,AM/PM,v\n1/25/2026,8:00,PM,1\n",
@@ -198,7 +198,7 @@ fn a_time_cut_off_by_the_end_of_the_file_is_a_bad_line() {
 }
 
 #[test]
-fn i11_notations_of_other_locales_and_programs_are_read() {
+fn notations_of_other_locales_and_programs_are_read() {
     let f = Fixture::new();
     for time in [
         "25-MAR-26 08.00.00.000000 PM",
@@ -216,7 +216,7 @@ fn i11_notations_of_other_locales_and_programs_are_read() {
 }
 
 #[test]
-fn i11_month_first_dates_with_dots_are_not_read_day_first() {
+fn month_first_dates_with_dots_are_not_read_day_first() {
     let (f, skip) = (Fixture::new(), ["--on-error", "skip"]);
     f.load("ts,v\n01.02.2026,1\n01.25.2026,2\n", &skip).is_refused(&["line=3", "%m.%d.%Y"]);
     f.load("ts,v\n25.01.2026,1\n01.13.2026,2\n", &skip).has("v", &["1"]);

@@ -152,7 +152,7 @@ async fn apache_kafka_accepts_every_codec_over_sasl_ssl() {
 }
 
 #[tokio::test]
-async fn c190_an_outage_counts_no_success_and_loses_nothing() {
+async fn an_outage_counts_no_success_and_loses_nothing() {
     // The first attempts may not name the cause yet, and their errors would use up the default limit.
     let fixture = Fixture::start_with("events.error_rate_limits = '5000:60'").await;
     let cluster = cluster(&["t"]);
@@ -183,7 +183,7 @@ async fn c190_an_outage_counts_no_success_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn c196_cut_connections_keep_the_order_of_each_key() {
+async fn cut_connections_keep_the_order_of_each_key() {
     let (fixture, cluster) = (Fixture::start().await, cluster(&["t", "u"]));
     let servers = cluster.bootstrap_servers();
     let keys = format!("{BY_TABLE}, {RETRY_FOR_EVER}, 'packMaxMessages' = 2000");

@@ -163,7 +163,7 @@ impl Scripted {
 }
 
 #[tokio::test]
-async fn c192_unacknowledged_messages_are_repeated_once_with_dup() {
+async fn unacknowledged_messages_are_repeated_once_with_dup() {
     let (fixture, listener) = (Fixture::start().await, TcpListener::bind("127.0.0.1:0").unwrap());
     let port = listener.local_addr().unwrap().port();
     let broker = std::thread::spawn(move || {

@@ -85,7 +85,6 @@ fn csv_keeps_its_lines_and_rejects_those_with_misplaced_quotes() {
     assert_eq!(printed("SELECT line FROM d.t"), "\"1,a\"\"b\"\n\"2,\"\"c\nd\"\",\"\n3\n\"\"\"\"\",东\"");
 }
 
-/// C154
 #[test]
 fn only_binary_columns_take_any_bytes() {
     let server = start();

@@ -153,8 +153,9 @@ async fn replay(chain: Chain, server: &Server) -> Outcomes {
     outcomes
 }
 
+// Subscription scenarios: 61, 62, 63, 64, 65
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_61_to_65_meta_as_captured() {
+async fn meta_as_captured() {
     let server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "alter all dnodes 'mqRebalanceInterval' '1'").await;

@@ -77,7 +77,7 @@ async fn logouts_under_load_neither_lose_nor_repeat_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c181_revoked_credentials_stop_open_writers_and_consumers() {
+async fn revoked_credentials_stop_open_writers_and_consumers() {
     for (revoke, code) in [
         ("ALTER USER ann PASS 'Secret-2'", Code::AuthFailure),
         ("ALTER USER ann ENABLE 0", Code::UserDisabled),

@@ -1,9 +1,9 @@
-//! Cases from the field about functions and joins. Each test has the id of its case. `last_cache.rs` has C105 and C107.
+//! Cases from the field about functions and joins.
 
 use super::script::Session;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c109_last_of_a_null_column_drops_no_partition() {
+async fn last_of_a_null_column_drops_no_partition() {
     let mut session = Session::start().await;
     session
         .run(
@@ -21,7 +21,7 @@ async fn c109_last_of_a_null_column_drops_no_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c111_diff_reads_the_results_of_interp_and_interval() {
+async fn diff_reads_the_results_of_interp_and_interval() {
     let mut session = Session::start().await;
     session
         .run(
@@ -39,7 +39,7 @@ async fn c111_diff_reads_the_results_of_interp_and_interval() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c113_twa_weighs_by_time_across_zero() {
+async fn twa_weighs_by_time_across_zero() {
     let mut session = Session::start().await;
     session
         .run(
@@ -57,7 +57,7 @@ async fn c113_twa_weighs_by_time_across_zero() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c115_aggregates_of_no_value_and_of_one_value() {
+async fn aggregates_of_no_value_and_of_one_value() {
     let mut session = Session::start().await;
     session
         .run(
@@ -83,7 +83,7 @@ async fn c115_aggregates_of_no_value_and_of_one_value() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c117_first_and_last_of_a_subquery_go_by_time() {
+async fn first_and_last_of_a_subquery_go_by_time() {
     let mut session = Session::start().await;
     session
         .run(
@@ -99,7 +99,7 @@ async fn c117_first_and_last_of_a_subquery_go_by_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c119_every_query_finds_the_one_row_that_a_delete_left() {
+async fn every_query_finds_the_one_row_that_a_delete_left() {
     let mut session = Session::start().await;
     for (n, (halfway, at_end)) in
         [("", ""), ("FLUSH DATABASE d", ""), ("", "FLUSH DATABASE d")].iter().enumerate()
@@ -126,7 +126,7 @@ async fn c119_every_query_finds_the_one_row_that_a_delete_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c121_joins_find_every_pair() {
+async fn joins_find_every_pair() {
     let mut session = Session::start().await;
     session
         .run(

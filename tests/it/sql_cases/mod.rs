@@ -12,6 +12,6 @@ mod windows;
 use crate::support::{Server, pytest};
 
 #[test]
-fn c130_c152_c154_time_zones_and_unicode_in_each_protocol() {
+fn time_zones_and_unicode_in_each_protocol() {
     pytest(&Server::start(), "test_field_cases.py");
 }

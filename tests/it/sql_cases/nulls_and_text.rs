@@ -1,9 +1,9 @@
-//! Cases from the field about NULL and Unicode. Each test has the id of its case. `test_field_cases.py` has C152 and C154.
+//! Cases from the field about NULL and Unicode.
 
 use super::script::Session;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c131_pages_add_up_to_the_whole_result() {
+async fn pages_add_up_to_the_whole_result() {
     let mut session = Session::start().await;
     session.run("CREATE TABLE t (ts TIMESTAMP, v INT)").await;
     let value = |row: usize| if row.is_multiple_of(3) { "NULL".to_owned() } else { row.to_string() };
@@ -25,7 +25,7 @@ async fn c131_pages_add_up_to_the_whole_result() {
 
 /// Standard SQL has three-valued logic. In the dialect a comparison with NULL is false, so its negation is true.
 #[tokio::test(flavor = "multi_thread")]
-async fn c133_unknown_conditions_in_each_type() {
+async fn unknown_conditions_in_each_type() {
     let mut session = Session::start().await;
     session
         .run(
@@ -53,7 +53,7 @@ async fn c133_unknown_conditions_in_each_type() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c135_extracting_time_ranges_keeps_the_meaning_of_where() {
+async fn extracting_time_ranges_keeps_the_meaning_of_where() {
     let mut session = Session::start().await;
     session
         .run(
@@ -74,7 +74,7 @@ async fn c135_extracting_time_ranges_keeps_the_meaning_of_where() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c150_an_underscore_matches_one_code_point() {
+async fn an_underscore_matches_one_code_point() {
     let mut session = Session::start().await;
     session.run("CREATE TABLE t (ts TIMESTAMP, n NCHAR(4), s VARCHAR(16))").await;
     for (ts, text) in ["A", "é", "中", "🙂", "e\u{301}", "中_", "中文"].iter().enumerate() {

@@ -1,9 +1,9 @@
-//! Cases from the field about time zones. Each test has the id of its case. `test_field_cases.py` has C130.
+//! Cases from the field about time zones.
 
 use super::script::Session;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c122_days_and_months_are_local_and_hours_are_not() {
+async fn days_and_months_are_local_and_hours_are_not() {
     let mut session = Session::start().await;
     session
         .run(
@@ -22,7 +22,7 @@ async fn c122_days_and_months_are_local_and_hours_are_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c124_fill_keeps_a_day_of_25_hours() {
+async fn fill_keeps_a_day_of_25_hours() {
     let mut session = Session::start().await;
     session
         .run(
@@ -40,7 +40,7 @@ async fn c124_fill_keeps_a_day_of_25_hours() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c126_a_day_of_23_hours_after_a_gap() {
+async fn a_day_of_23_hours_after_a_gap() {
     let mut session = Session::start().await;
     session
         .run(
@@ -58,7 +58,7 @@ async fn c126_a_day_of_23_hours_after_a_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c128_timetruncate_in_zones_with_partial_hours() {
+async fn timetruncate_in_zones_with_partial_hours() {
     let mut session = Session::start().await;
     session
         .run(

@@ -1,9 +1,9 @@
-//! Cases from the field about windows. Each test has the id of its case.
+//! Cases from the field about windows.
 
 use super::script::Session;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c091_a_month_window_begins_at_local_midnight_with_and_without_fill() {
+async fn a_month_window_begins_at_local_midnight_with_and_without_fill() {
     let mut session = Session::start().await;
     session
         .run(
@@ -21,7 +21,7 @@ async fn c091_a_month_window_begins_at_local_midnight_with_and_without_fill() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c093_fill_prev_stays_in_its_partition() {
+async fn fill_prev_stays_in_its_partition() {
     let mut session = Session::start().await;
     session
         .run(
@@ -39,7 +39,7 @@ async fn c093_fill_prev_stays_in_its_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c095_fill_uses_no_row_outside_the_range() {
+async fn fill_uses_no_row_outside_the_range() {
     let mut session = Session::start().await;
     session
         .run(
@@ -55,7 +55,7 @@ async fn c095_fill_uses_no_row_outside_the_range() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c097_one_row_can_open_and_close_an_event_window() {
+async fn one_row_can_open_and_close_an_event_window() {
     let mut session = Session::start().await;
     session
         .run(
@@ -72,7 +72,7 @@ async fn c097_one_row_can_open_and_close_an_event_window() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c099_calendar_windows_follow_the_lengths_of_months() {
+async fn calendar_windows_follow_the_lengths_of_months() {
     let mut session = Session::start().await;
     session
         .run(
@@ -93,7 +93,7 @@ async fn c099_calendar_windows_follow_the_lengths_of_months() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c101_limit_applies_after_the_order_of_windows() {
+async fn limit_applies_after_the_order_of_windows() {
     let mut session = Session::start().await;
     session
         .run(
@@ -112,7 +112,7 @@ async fn c101_limit_applies_after_the_order_of_windows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c104_slimit_pages_through_partitions_and_limit_through_their_rows() {
+async fn slimit_pages_through_partitions_and_limit_through_their_rows() {
     let mut session = Session::start().await;
     session.run("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (n INT)").await;
     for n in 0..5 {

@@ -221,8 +221,9 @@ async fn a_stream_has_its_owners_privileges() {
     run(&root, &["DROP STREAM rollup1", "DROP USER ann"]).await;
 }
 
+// Subscription scenarios: 78
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_78_a_database_topic_delivers_stream_results() {
+async fn a_database_topic_delivers_stream_results() {
     let (_server, c) = prepared().await;
     let setup = [
         "CREATE DATABASE e VGROUPS 1 KEEP 36500",

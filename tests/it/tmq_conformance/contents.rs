@@ -7,8 +7,9 @@ use client::{MessageKind, Precision};
 use super::{START_MS, all, column, rows, run, sorted, start, subscribed, texts, write};
 use crate::support::{next_message, query};
 
+// Subscription scenarios: 9
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_09_ten_thousand_rows_come_once_and_in_order() {
+async fn ten_thousand_rows_come_once_and_in_order() {
     const TABLES: i64 = 40;
     const EACH: i64 = 250;
     let (_server, connection) = start("VGROUPS 4").await;
@@ -34,8 +35,9 @@ async fn s15_09_ten_thousand_rows_come_once_and_in_order() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 14
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_14_filters_and_functions_give_what_the_query_gives() {
+async fn filters_and_functions_give_what_the_query_gives() {
     let (_server, connection) = start("VGROUPS 2").await;
     let select = "SELECT ts, log(c1), ceil(pow(c1, 3)) FROM d.st WHERE c1 % 7 = 0 AND c1 > 0";
     query(&connection, &format!("CREATE TOPIC t AS {select}")).await;
@@ -49,8 +51,9 @@ async fn s15_14_filters_and_functions_give_what_the_query_gives() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 15
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_15_tbname_is_a_column() {
+async fn tbname_is_a_column() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t AS SELECT tbname, ts, c1 FROM d.st").await;
     write(&connection, 10, 0).await;
@@ -62,8 +65,9 @@ async fn s15_15_tbname_is_a_column() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 56
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_56_tables_are_dropped_while_they_are_read() {
+async fn tables_are_dropped_while_they_are_read() {
     for (drop, left) in [("DROP TABLE d.w0, d.w1, d.w2, d.w3, d.w4", 15), ("DROP STABLE d.other", 20)] {
         let (_server, connection) = start("VGROUPS 2").await;
         query(&connection, "CREATE STABLE d.other (ts TIMESTAMP, v INT) TAGS (g INT)").await;
@@ -84,8 +88,9 @@ async fn s15_56_tables_are_dropped_while_they_are_read() {
     }
 }
 
+// Subscription scenarios: 58
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_58_a_delete_takes_nothing_back() {
+async fn a_delete_takes_nothing_back() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     write(&connection, 4, 0).await;
@@ -99,8 +104,9 @@ async fn s15_58_a_delete_takes_nothing_back() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 59
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_59_both_versions_of_a_row_are_delivered() {
+async fn both_versions_of_a_row_are_delivered() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.n").await;
     for v in [1, 2] {
@@ -111,8 +117,9 @@ async fn s15_59_both_versions_of_a_row_are_delivered() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 60
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_60_a_mixed_statement_is_delivered_whole() {
+async fn a_mixed_statement_is_delivered_whole() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC dense AS SELECT tbname, ts, c1, c2 FROM d.st").await;
     query(&connection, "CREATE TOPIC sparse AS SELECT c2 FROM d.st").await;
@@ -141,8 +148,9 @@ async fn s15_60_a_mixed_statement_is_delivered_whole() {
 }
 
 /// DECIMAL is covered in `decimal.rs`.
+// Subscription scenarios: 66
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_66_rare_types_are_delivered_and_can_be_written_again() {
+async fn rare_types_are_delivered_and_can_be_written_again() {
     let (_server, connection) = start("VGROUPS 1").await;
     run(
         &connection,
@@ -177,8 +185,9 @@ async fn s15_66_rare_types_are_delivered_and_can_be_written_again() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 77
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_77_times_are_in_the_precision_of_their_database() {
+async fn times_are_in_the_precision_of_their_database() {
     let (_server, connection) = start("VGROUPS 1").await;
     for (name, precision, tick) in [
         ("ms", Precision::Ms, 1_700_000_000_123_i64),

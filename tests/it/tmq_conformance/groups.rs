@@ -9,8 +9,9 @@ use crate::support::{ByHand, POLL_INTERVAL, consumer, next_message, number, quer
 
 const TABLES: i64 = 40;
 
+// Subscription scenarios: 7
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_07_a_topic_has_a_hundred_groups() {
+async fn a_topic_has_a_hundred_groups() {
     let (server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     let mut first = ByHand::log_in(&server, 1, "g1").await;
@@ -24,8 +25,9 @@ async fn s15_07_a_topic_has_a_hundred_groups() {
     assert_eq!(first.beside(102, "g7").subscribe(&["t"]).await, Ok(()), "a group that is there");
 }
 
+// Subscription scenarios: 8
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_08_a_row_a_consumer_and_a_row_a_vgroup() {
+async fn a_row_a_consumer_and_a_row_a_vgroup() {
     let (_server, connection) = start("VGROUPS 4").await;
     let mut consumers = Vec::new();
     for (topic, group) in [("t1", "g1"), ("t2", "g1"), ("t3", "g3"), ("t4", "g4")] {
@@ -39,8 +41,9 @@ async fn s15_08_a_row_a_consumer_and_a_row_a_vgroup() {
     }
 }
 
+// Subscription scenarios: 12
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_12_parameters_are_shown_as_they_were_given() {
+async fn parameters_are_shown_as_they_were_given() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     for reset in ["earliest", "latest", "none"] {
@@ -65,8 +68,9 @@ async fn s15_12_parameters_are_shown_as_they_were_given() {
     }
 }
 
+// Subscription scenarios: 13
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_13_shown_offsets_and_rows_add_up() {
+async fn shown_offsets_and_rows_add_up() {
     let (_server, connection) = start("VGROUPS 4").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st WHERE c1 >= 20").await;
     write(&connection, TABLES, 0).await;
@@ -85,8 +89,9 @@ async fn s15_13_shown_offsets_and_rows_add_up() {
     }
 }
 
+// Subscription scenarios: 16
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_16_a_name_in_backticks_listed_twice() {
+async fn a_name_in_backticks_listed_twice() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC `UPPER case` AS SELECT ts, c1 FROM d.st").await;
     write(&connection, 10, 0).await;
@@ -98,8 +103,9 @@ async fn s15_16_a_name_in_backticks_listed_twice() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 17
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_17_unsubscribing_and_subscribing_twice_does_no_harm() {
+async fn unsubscribing_and_subscribing_twice_does_no_harm() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     write(&connection, 10, 0).await;
@@ -114,8 +120,9 @@ async fn s15_17_unsubscribing_and_subscribing_twice_does_no_harm() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 18
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_18_one_handle_reads_another_topic() {
+async fn one_handle_reads_another_topic() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t0 AS SELECT ts, c1 FROM d.st").await;
     query(&connection, "CREATE TOPIC t1 AS SELECT ts, c1 FROM d.n").await;
@@ -132,8 +139,9 @@ async fn s15_18_one_handle_reads_another_topic() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 19
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_19_two_topics_over_a_table_show_each_row_twice() {
+async fn two_topics_over_a_table_show_each_row_twice() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     query(&connection, "CREATE TOPIC u AS STABLE d.st").await;
@@ -147,8 +155,9 @@ async fn s15_19_two_topics_over_a_table_show_each_row_twice() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 20, 21
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_20_s15_21_a_group_gets_each_row_once_and_another_group_too() {
+async fn a_group_gets_each_row_once_and_another_group_too() {
     let (_server, connection) = start("VGROUPS 4").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     let one = subscribed(&connection, "g", &["t"], &[]).await;
@@ -167,8 +176,9 @@ async fn s15_20_s15_21_a_group_gets_each_row_once_and_another_group_too() {
 }
 
 /// 500 rows, none committed; 2 of 4 vgroups move, and their rows come again.
+// Subscription scenarios: 22
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_22_who_joins_gets_the_uncommitted_rows_of_what_moves() {
+async fn who_joins_gets_the_uncommitted_rows_of_what_moves() {
     const EACH: i64 = 100;
     let (_server, connection) = start("VGROUPS 4").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;

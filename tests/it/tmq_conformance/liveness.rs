@@ -20,8 +20,9 @@ async fn consumers(connection: &client::Connection) -> usize {
     query(connection, "SHOW CONSUMERS").await.len()
 }
 
+// Subscription scenarios: 33
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_33_the_vgroups_of_a_killed_process_move_when_its_session_ends() {
+async fn the_vgroups_of_a_killed_process_move_when_its_session_ends() {
     let server = Server::start_on_held_clock();
     let connection = prepared(&server, "VGROUPS 4").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
@@ -55,8 +56,9 @@ async fn s15_33_the_vgroups_of_a_killed_process_move_when_its_session_ends() {
     wait_for("two each again", || async { sizes(&connection).await == [2, 2] }).await;
 }
 
+// Subscription scenarios: 34
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_34_who_does_not_poll_is_removed_though_its_heart_beats() {
+async fn who_does_not_poll_is_removed_though_its_heart_beats() {
     let server = Server::start_on_held_clock();
     let connection = prepared(&server, "VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
@@ -79,9 +81,10 @@ async fn s15_34_who_does_not_poll_is_removed_though_its_heart_beats() {
     assert_eq!(consumers(&connection).await, 1);
 }
 
-/// Of the client's keys: `s15_35_s15_36_ranges_are_those_of_the_keys`. This is the server's own check.
+/// Of the client's keys: `ranges_are_those_of_the_keys`. This is the server's own check.
+// Subscription scenarios: 35
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_35_the_server_checks_timeouts_too() {
+async fn the_server_checks_timeouts_too() {
     let server = Server::start_on_held_clock();
     let connection = prepared(&server, "VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
@@ -100,8 +103,9 @@ async fn s15_35_the_server_checks_timeouts_too() {
     }
 }
 
+// Subscription scenarios: 37
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_37_a_removed_consumer_subscribes_again_and_goes_on() {
+async fn a_removed_consumer_subscribes_again_and_goes_on() {
     let server = Server::start_on_held_clock();
     let connection = prepared(&server, "VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.n").await;

@@ -17,8 +17,9 @@ async fn start() -> (Server, Connection) {
     (server, connection)
 }
 
+// Subscription scenarios: 24
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_24_uncommitted_work_comes_again() {
+async fn uncommitted_work_comes_again() {
     let (_server, connection) = start().await;
     write(&connection, 0..6).await;
     let first = reading(&connection, "g", "earliest").await;
@@ -45,8 +46,9 @@ async fn s15_24_uncommitted_work_comes_again() {
     other.close().await.expect("close");
 }
 
+// Subscription scenarios: 10
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_10_latest_is_what_comes_after_the_first_poll() {
+async fn latest_is_what_comes_after_the_first_poll() {
     let (_server, connection) = start().await;
     write(&connection, 0..3).await;
     let latest = reading(&connection, "late", "latest").await;
@@ -56,8 +58,9 @@ async fn s15_10_latest_is_what_comes_after_the_first_poll() {
     latest.close().await.expect("close");
 }
 
+// Subscription scenarios: 11
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_11_without_a_policy_there_has_to_be_a_commit() {
+async fn without_a_policy_there_has_to_be_a_commit() {
     let (_server, connection) = start().await;
     write(&connection, 0..3).await;
     let none = reading(&connection, "g", "none").await;
@@ -78,8 +81,9 @@ async fn s15_11_without_a_policy_there_has_to_be_a_commit() {
     again.close().await.expect("close");
 }
 
+// Subscription scenarios: 23
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_23_a_group_that_commits_by_itself_gets_what_is_new() {
+async fn a_group_that_commits_by_itself_gets_what_is_new() {
     let (_server, connection) = start().await;
     let automatic = [("auto.offset.reset", "earliest"), ("auto.commit.interval.ms", "100")];
     for round in 0..3 {
@@ -92,8 +96,9 @@ async fn s15_23_a_group_that_commits_by_itself_gets_what_is_new() {
     }
 }
 
+// Subscription scenarios: 26
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_26_idle_polls_commit_what_was_read() {
+async fn idle_polls_commit_what_was_read() {
     let (_server, connection) = super::start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     super::write(&connection, 20, 0).await;
@@ -117,8 +122,9 @@ async fn s15_26_idle_polls_commit_what_was_read() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 27
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_27_the_next_poll_starts_where_it_was_sought() {
+async fn the_next_poll_starts_where_it_was_sought() {
     let (_server, connection) = super::start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     for round in 0..5 {
@@ -145,8 +151,9 @@ async fn s15_27_the_next_poll_starts_where_it_was_sought() {
 }
 
 /// What was sought is delivered again, and only that.
+// Subscription scenarios: 27
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_27_seeking_a_message_delivers_it_again() {
+async fn seeking_a_message_delivers_it_again() {
     let (_server, connection) = start().await;
     write(&connection, 0..4).await;
     let consumer = reading(&connection, "g", "earliest").await;
@@ -162,8 +169,9 @@ async fn s15_27_seeking_a_message_delivers_it_again() {
     assert_eq!(refusal(&consumer).await.code(), Code::ConsumerClosed);
 }
 
+// Subscription scenarios: 28
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_28_offsets_are_checked_before_they_are_taken() {
+async fn offsets_are_checked_before_they_are_taken() {
     let (_server, connection) = start().await;
     write(&connection, 0..4).await;
     let consumer = reading(&connection, "g", "earliest").await;
@@ -184,8 +192,9 @@ async fn s15_28_offsets_are_checked_before_they_are_taken() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 29, 30
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_29_s15_30_nothing_is_known_before_it_was_asked_for_or_committed() {
+async fn nothing_is_known_before_it_was_asked_for_or_committed() {
     let (_server, connection) = start().await;
     write(&connection, 0..4).await;
     let vgroup = number(&connection, "SELECT vgroup_id FROM information_schema.ins_vgroups").await;
@@ -198,8 +207,9 @@ async fn s15_29_s15_30_nothing_is_known_before_it_was_asked_for_or_committed() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 31
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_31_the_next_consumer_starts_at_the_committed_offset() {
+async fn the_next_consumer_starts_at_the_committed_offset() {
     let (_server, connection) = start().await;
     write(&connection, 0..6).await;
     let first = reading(&connection, "g", "earliest").await;
@@ -214,8 +224,9 @@ async fn s15_31_the_next_consumer_starts_at_the_committed_offset() {
     second.close().await.expect("close");
 }
 
+// Subscription scenarios: 32
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_32_an_assignment_right_after_subscribing() {
+async fn an_assignment_right_after_subscribing() {
     let (_server, connection) = super::start("VGROUPS 4").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
     super::write(&connection, 20, 0).await;
@@ -227,8 +238,9 @@ async fn s15_32_an_assignment_right_after_subscribing() {
     one.close().await.expect("close");
 }
 
+// Subscription scenarios: 25
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_25_killed_between_delivery_and_commit() {
+async fn killed_between_delivery_and_commit() {
     let (mut server, connection) = start().await;
     write(&connection, 0..4).await;
     let consumer = reading(&connection, "g", "earliest").await;

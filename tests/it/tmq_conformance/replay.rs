@@ -10,8 +10,9 @@ use crate::support::{Sentinel, Server, consumer, next_message, query};
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The gaps are minutes long, so only the test can move the clock that far.
+// Subscription scenarios: 72
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_72_writes_come_back_with_their_gaps() {
+async fn writes_come_back_with_their_gaps() {
     let server = Server::start_on_held_clock();
     let connection = prepared(&server, "VGROUPS 1").await;
     // Checks of consumers do not matter here: none is due in these minutes.
@@ -41,8 +42,9 @@ async fn s15_72_writes_come_back_with_their_gaps() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 73
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_73_what_cannot_be_replayed_is_refused() {
+async fn what_cannot_be_replayed_is_refused() {
     let server = Server::start();
     let connection = prepared(&server, "VGROUPS 2").await;
     run(

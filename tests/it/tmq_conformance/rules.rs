@@ -24,7 +24,7 @@ async fn told_once(told: &Told) -> Result<(), Code> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rule_14_a_commits_callback_is_called_once_with_what_the_shard_said() {
+async fn a_commits_callback_is_called_once_with_what_the_shard_said() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.n").await;
     query(&connection, "INSERT INTO d.n VALUES (now, 1, 'x')").await;
@@ -50,7 +50,7 @@ async fn rule_14_a_commits_callback_is_called_once_with_what_the_shard_said() {
 
 /// The client's runtime ends while a commit is under way to a server that is gone.
 #[test]
-fn rule_14_a_commits_callback_is_called_at_shutdown_too() {
+fn a_commits_callback_is_called_at_shutdown_too() {
     let runtime = || tokio::runtime::Runtime::new().expect("a runtime");
     let (outer, inner) = (runtime(), runtime());
     let (mut server, _connection) = outer.block_on(start("VGROUPS 1"));
@@ -75,7 +75,7 @@ fn rule_14_a_commits_callback_is_called_at_shutdown_too() {
 /// A callback that asks the consumer whose commit it is told of.
 /// On a thread of its own: a deadlock would hold that of whoever looks, too.
 #[test]
-fn rule_23_a_callback_may_use_its_consumer() {
+fn a_callback_may_use_its_consumer() {
     let (says, said) = std::sync::mpsc::sync_channel(1);
     std::thread::spawn(move || {
         tokio::runtime::Runtime::new().expect("a runtime").block_on(a_callback_uses_its_consumer());

@@ -14,8 +14,9 @@ fn names(message: &Message) -> Vec<Vec<String>> {
     message.blocks().iter().map(|b| b.columns().iter().map(|c| c.name.clone()).collect()).collect()
 }
 
+// Subscription scenarios: 46
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_46_a_star_keeps_the_columns_that_there_were() {
+async fn a_star_keeps_the_columns_that_there_were() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT * FROM d.st").await;
     let consumer = subscribed(&connection, "g", &["t"], &[]).await;
@@ -31,8 +32,9 @@ async fn s15_46_a_star_keeps_the_columns_that_there_were() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 47
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_47_rule_19_new_children_join_if_they_match_and_dropped_ones_leave() {
+async fn new_children_join_if_they_match_and_dropped_ones_leave() {
     let (_server, connection) = start("VGROUPS 2").await;
     query(&connection, "CREATE TOPIC q AS SELECT * FROM d.st WHERE t1 > 10").await;
     query(&connection, "CREATE TOPIC s AS STABLE d.st WHERE t1 > 10").await;
@@ -67,8 +69,9 @@ async fn s15_47_rule_19_new_children_join_if_they_match_and_dropped_ones_leave()
     }
 }
 
+// Subscription scenarios: 48
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_48_a_changed_tag_lets_a_child_in_or_out() {
+async fn a_changed_tag_lets_a_child_in_or_out() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT * FROM d.st WHERE t1 > 10").await;
     let consumer = subscribed(&connection, "g", &["t"], &[]).await;
@@ -88,8 +91,9 @@ async fn s15_48_a_changed_tag_lets_a_child_in_or_out() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 49
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_49_a_dropped_tag_still_filters() {
+async fn a_dropped_tag_still_filters() {
     let (_server, connection) = start("VGROUPS 1").await;
     run(
         &connection,
@@ -118,8 +122,9 @@ async fn s15_49_a_dropped_tag_still_filters() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 50
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_50_what_is_not_delivered_yet_comes_as_the_reload_says() {
+async fn what_is_not_delivered_yet_comes_as_the_reload_says() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1, t1 FROM d.st WHERE t1 = 1").await;
     insert(&connection, "c", 0, "1, 'x'").await;
@@ -145,8 +150,9 @@ async fn s15_50_what_is_not_delivered_yet_comes_as_the_reload_says() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 52
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_52_what_cannot_be_reloaded_says_so() {
+async fn what_cannot_be_reloaded_says_so() {
     let (_server, connection) = start("VGROUPS 1").await;
     let select = "AS SELECT ts, c1 FROM d.st";
     assert_eq!(code(&connection, &format!("RELOAD TOPIC nope {select}")).await, 0x03E1);
@@ -159,8 +165,9 @@ async fn s15_52_what_cannot_be_reloaded_says_so() {
     assert_eq!(code(&connection, "RELOAD TOPIC q AS SELECT ts FROM d.nope").await, 0x2603);
 }
 
+// Subscription scenarios: 51
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_51_a_widened_column_delivers_its_longer_values() {
+async fn a_widened_column_delivers_its_longer_values() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c2 FROM d.st").await;
     let consumer = subscribed(&connection, "g", &["t"], &[]).await;
@@ -173,8 +180,9 @@ async fn s15_51_a_widened_column_delivers_its_longer_values() {
 }
 
 /// What RELOAD then finds: `s15_53_reload_finds_what_a_standing_topic_left`.
+// Subscription scenarios: 53
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_53_a_table_made_again_is_another_one() {
+async fn a_table_made_again_is_another_one() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC of_child AS SELECT ts, c1 FROM d.c").await;
     query(&connection, "CREATE TOPIC of_super AS SELECT ts, c1 FROM d.st").await;
@@ -205,8 +213,9 @@ async fn s15_53_a_table_made_again_is_another_one() {
     }
 }
 
+// Subscription scenarios: 54
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_54_a_row_carries_the_tag_that_it_was_written_under() {
+async fn a_row_carries_the_tag_that_it_was_written_under() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, t1 FROM d.st").await;
     insert(&connection, "c", 0, "1, 'x'").await;
@@ -217,8 +226,9 @@ async fn s15_54_a_row_carries_the_tag_that_it_was_written_under() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 57
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_57_each_block_has_the_columns_of_its_write() {
+async fn each_block_has_the_columns_of_its_write() {
     const ROUNDS: i64 = 6;
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;

@@ -10,8 +10,9 @@ async fn reading(connection: &Connection) -> Consumer {
         .await
 }
 
+// Subscription scenarios: 67
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_67_a_flushed_database_is_read_from_storage() {
+async fn a_flushed_database_is_read_from_storage() {
     let (_server, connection) = start("VGROUPS 2").await;
     write(&connection, 8, 0).await;
     run(&connection, &["FLUSH DATABASE d", "CREATE TOPIC t AS DATABASE d"]).await;

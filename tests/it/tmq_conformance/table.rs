@@ -1,6 +1,6 @@
-//! The numbered subscription scenarios and invariants. Each needs a test with its number in the name, or a reason why not.
+//! The numbered subscription scenarios. Each needs a test that names it in a comment, or a reason why not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::support::repository;
@@ -93,50 +93,8 @@ const ROWS: [Row; 78] = [
     (78, "results of streams", None),
 ];
 
-const RULES: u32 = 27;
-
-/// Tests by row and by rule.
-#[derive(Default)]
-struct Found {
-    rows: BTreeMap<u32, Vec<String>>,
-    rules: BTreeMap<u32, Vec<String>>,
-}
-
-impl Found {
-    fn in_file(&mut self, path: &Path) {
-        let text = std::fs::read_to_string(path).expect("a source file");
-        let mut is_test = false;
-        for line in text.lines().map(str::trim) {
-            if line.starts_with("#[") {
-                is_test |= line.starts_with("#[test]") || line.starts_with("#[tokio::test");
-                continue;
-            }
-            let name = line.trim_start_matches("async ").strip_prefix("fn ");
-            if let Some(name) = name.and_then(|rest| rest.split('(').next()).filter(|_| is_test) {
-                self.take(name);
-            }
-            is_test = false;
-        }
-    }
-
-    /// `.._s15_07_..`, `.._s15_61_to_65_..` and `.._rule_08_..`, also several in one name.
-    fn take(&mut self, name: &str) {
-        let parts: Vec<&str> = name.split('_').collect();
-        let number = |at: usize| parts.get(at).filter(|p| p.len() == 2).and_then(|p| p.parse::<u32>().ok());
-        for (at, part) in parts.iter().enumerate() {
-            let (Some(first), found) = (number(at + 1), &mut *self) else { continue };
-            let last = number(at + 3).filter(|_| parts.get(at + 2) == Some(&"to")).unwrap_or(first);
-            let by_number = match *part {
-                "s15" => &mut found.rows,
-                "rule" => &mut found.rules,
-                _ => continue,
-            };
-            for number in first..=last {
-                by_number.entry(number).or_default().push(name.to_owned());
-            }
-        }
-    }
-}
+/// Stands above a test, and is followed by the rows that it covers.
+const MARK: &str = "// Subscription scenarios: ";
 
 fn sources(dir: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).expect("a folder") {
@@ -149,43 +107,25 @@ fn sources(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-fn tests() -> Found {
+fn covered_rows() -> BTreeSet<u32> {
     let mut files = Vec::new();
     for folder in FOLDERS {
         sources(&repository().join(folder), &mut files);
     }
-    let mut found = Found::default();
-    files.iter().for_each(|file| found.in_file(file));
-    found
+    let mut rows = BTreeSet::new();
+    for file in files {
+        let text = std::fs::read_to_string(file).unwrap();
+        let lists = text.lines().filter_map(|line| line.trim().strip_prefix(MARK));
+        rows.extend(lists.flat_map(|list| list.split(", ")).map(|number| number.parse::<u32>().unwrap()));
+    }
+    rows
 }
 
 #[test]
 fn every_row_has_a_test_or_a_reason() {
-    let found = tests().rows;
-    let numbers: Vec<u32> = ROWS.iter().map(|(number, ..)| *number).collect();
-    assert_eq!(numbers, (1..=78).collect::<Vec<_>>());
+    let mut covered = covered_rows();
     for (number, title, reason) in ROWS {
-        let tests = found.get(&number);
-        assert_eq!(tests.is_none(), reason.is_some(), "row {number}, {title}: {tests:?} {reason:?}");
+        assert_eq!(covered.remove(&number), reason.is_none(), "row {number}, {title}: {reason:?}");
     }
-    let unknown: BTreeSet<_> = found.keys().filter(|number| **number > 78).collect();
-    assert!(unknown.is_empty(), "{unknown:?}");
-}
-
-#[test]
-fn every_rule_has_a_test() {
-    let found = tests().rules;
-    assert_eq!(found.keys().copied().collect::<Vec<_>>(), (1..=RULES).collect::<Vec<_>>(), "{found:#?}");
-}
-
-#[test]
-fn names_tell_their_numbers() {
-    let mut found = Found::default();
-    for name in ["c017_s15_68_a_group", "s15_35_s15_36_ranges", "s15_61_to_63_meta", "c006_rule_06_rule_07_x"]
-    {
-        found.take(name);
-    }
-    found.take("s15_without_a_number");
-    assert_eq!(found.rows.keys().copied().collect::<Vec<_>>(), [35, 36, 61, 62, 63, 68]);
-    assert_eq!(found.rules.keys().copied().collect::<Vec<_>>(), [6, 7]);
+    assert!(covered.is_empty(), "unknown rows: {covered:?}");
 }

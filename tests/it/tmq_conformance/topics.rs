@@ -8,8 +8,9 @@ async fn topics(connection: &client::Connection) -> Vec<String> {
     rows.iter().map(|row| row.get(0).expect("a name")).collect()
 }
 
+// Subscription scenarios: 1
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_01_nine_topics_survive_restarts() {
+async fn nine_topics_survive_restarts() {
     let (mut server, connection) = start("VGROUPS 2").await;
     let selected = ["*", "ts, c1", "ts, abs(c1), length(c2)"];
     let mut made = Vec::new();
@@ -31,8 +32,9 @@ async fn s15_01_nine_topics_survive_restarts() {
     assert_eq!(topics(&connect(&server).await).await, made);
 }
 
+// Subscription scenarios: 2
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_02_conditions_on_tags_and_names_make_stable_topics() {
+async fn conditions_on_tags_and_names_make_stable_topics() {
     let (_server, connection) = start("VGROUPS 1").await;
     for condition in ["t1>0", "t1>0 AND t1<0", "1>0", "abs(t1)>0", "tbname IS NOT NULL", "tbname>'a'"] {
         let create = format!("CREATE TOPIC t AS STABLE d.st WHERE {condition}");
@@ -41,8 +43,9 @@ async fn s15_02_conditions_on_tags_and_names_make_stable_topics() {
     }
 }
 
+// Subscription scenarios: 3
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_03_other_conditions_are_refused() {
+async fn other_conditions_are_refused() {
     let (_server, connection) = start("VGROUPS 1").await;
     for (condition, refused) in
         [("last(t1)>0", 0x2608), ("sum(t1)>0", 0x2608), ("nope>0", 0x2600), ("c1>0", 0x2600)]
@@ -52,8 +55,9 @@ async fn s15_03_other_conditions_are_refused() {
     }
 }
 
+// Subscription scenarios: 4
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_04_aggregates_make_no_topics() {
+async fn aggregates_make_no_topics() {
     let (_server, connection) = start("VGROUPS 1").await;
     for call in [
         "avg(c1)",
@@ -77,8 +81,9 @@ async fn s15_04_aggregates_make_no_topics() {
     assert!(topics(&connection).await.is_empty());
 }
 
+// Subscription scenarios: 5
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_05_what_is_missing_is_named_by_its_code() {
+async fn what_is_missing_is_named_by_its_code() {
     let (_server, connection) = start("VGROUPS 1").await;
     for meta in ["", "WITH META "] {
         for (source, missing) in
@@ -92,8 +97,9 @@ async fn s15_05_what_is_missing_is_named_by_its_code() {
     assert_eq!(code(&connection, "CREATE TOPIC t AS SELECT * FROM nix.n").await, 0x0388);
 }
 
+// Subscription scenarios: 6
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_06_there_are_so_many_topics_and_no_more() {
+async fn there_are_so_many_topics_and_no_more() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "ALTER ALL DNODES 'tmqMaxTopicNum' '3'").await;
     for n in 0..3 {
@@ -103,8 +109,9 @@ async fn s15_06_there_are_so_many_topics_and_no_more() {
     run(&connection, &["DROP TOPIC t1", "CREATE TOPIC t3 AS DATABASE d"]).await;
 }
 
+// Subscription scenarios: 38
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_38_a_topic_with_a_consumer_stays() {
+async fn a_topic_with_a_consumer_stays() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     let consumer = subscribed(&connection, "g", &["t"], &[]).await;
@@ -113,8 +120,9 @@ async fn s15_38_a_topic_with_a_consumer_stays() {
     assert_eq!(code(&connection, "DROP TOPIC t").await, 0, "at once");
 }
 
+// Subscription scenarios: 39
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_39_a_topic_goes_while_its_consumers_close() {
+async fn a_topic_goes_while_its_consumers_close() {
     let (_server, connection) = start("VGROUPS 4").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     let mut closing = Vec::new();
@@ -134,8 +142,9 @@ async fn s15_39_a_topic_goes_while_its_consumers_close() {
     }
 }
 
+// Subscription scenarios: 40
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_40_a_forced_drop_is_of_one_topic() {
+async fn a_forced_drop_is_of_one_topic() {
     let (_server, connection) = start("VGROUPS 2").await;
     run(
         &connection,
@@ -168,8 +177,9 @@ async fn refusal_after_messages(consumer: &client::Consumer) -> client::Error {
     }
 }
 
+// Subscription scenarios: 41
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_41_a_group_goes_when_its_members_have() {
+async fn a_group_goes_when_its_members_have() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     let consumer = subscribed(&connection, "g", &["t"], &[]).await;
@@ -183,17 +193,19 @@ async fn s15_41_a_group_goes_when_its_members_have() {
     assert_eq!(code(&connection, "DROP CONSUMER GROUP IF EXISTS g ON t").await, 0);
 }
 
+// Subscription scenarios: 42
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_42_a_database_with_a_topic_stays() {
+async fn a_database_with_a_topic_stays() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT * FROM d.n").await;
     assert_eq!(code(&connection, "DROP DATABASE d").await, 0x03ED);
     run(&connection, &["DROP TOPIC t", "DROP DATABASE d"]).await;
 }
 
-/// C089: of a log that is deleted as soon as it is flushed, a topic could deliver nothing reliably.
+/// Of a log that is deleted as soon as it is flushed, a topic could deliver nothing reliably.
+// Subscription scenarios: 43
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_43_no_topic_without_retention_and_no_end_of_retention_with_one() {
+async fn no_topic_without_retention_and_no_end_of_retention_with_one() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     assert_eq!(code(&connection, "ALTER DATABASE d WAL_RETENTION_PERIOD 0").await, 0x038C);
@@ -202,8 +214,9 @@ async fn s15_43_no_topic_without_retention_and_no_end_of_retention_with_one() {
     run(&connection, &["ALTER DATABASE d WAL_RETENTION_PERIOD 1", "CREATE TOPIC t AS DATABASE d"]).await;
 }
 
+// Subscription scenarios: 44
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_44_a_query_topic_stands_in_the_way_of_no_alter_of_its_stable() {
+async fn a_query_topic_stands_in_the_way_of_no_alter_of_its_stable() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1, c2, t1, t2 FROM d.st").await;
     for (change, ended) in [
@@ -228,8 +241,9 @@ async fn s15_44_a_query_topic_stands_in_the_way_of_no_alter_of_its_stable() {
     consumer.close().await.expect("close");
 }
 
+// Subscription scenarios: 45
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_45_nor_of_its_normal_table() {
+async fn nor_of_its_normal_table() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT ts, c1, c2 FROM d.n").await;
     for change in ["DROP COLUMN c1", "MODIFY COLUMN c2 VARCHAR(16)", "RENAME COLUMN c2 c3"] {
@@ -242,8 +256,9 @@ async fn s15_45_nor_of_its_normal_table() {
 }
 
 /// CREATE INDEX is not there at all (docs/sql.md).
+// Subscription scenarios: 55
 #[tokio::test(flavor = "multi_thread")]
-async fn s15_55_compression_changes_under_a_topic() {
+async fn compression_changes_under_a_topic() {
     let (_server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS SELECT * FROM d.st").await;
     assert_eq!(code(&connection, "ALTER STABLE d.st MODIFY COLUMN c1 COMPRESS 'zstd'").await, 0);

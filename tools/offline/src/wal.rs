@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn c073_repair_tells_what_is_lost_and_the_log_opens() {
+    fn repair_tells_what_is_lost_and_the_log_opens() {
         let dir = tempfile::tempdir().unwrap();
         log(dir.path());
         let disk: Arc<dyn Disk> = Arc::new(StdDisk);

@@ -229,10 +229,10 @@ mod tests {
         groups.set_owner(&owner(1, Some(7)), None);
         assert_eq!(commit(&mut groups, 7, 1, 1, 100), Some(Version(100)));
         assert_eq!(commit(&mut groups, 7, 1, 3, 220), Some(Version(220)));
-        assert_eq!(commit(&mut groups, 7, 1, 2, 160), Some(Version(220)), "C021: an old request retried");
+        assert_eq!(commit(&mut groups, 7, 1, 2, 160), Some(Version(220)), "an old request retried");
         assert_eq!(commit(&mut groups, 7, 1, 4, 130), Some(Version(130)), "going back on purpose");
         groups.set_owner(&owner(2, Some(8)), None);
-        assert_eq!(commit(&mut groups, 7, 1, 9, 900), Some(Version(130)), "C006: a zombie");
+        assert_eq!(commit(&mut groups, 7, 1, 9, 900), Some(Version(130)), "a zombie");
         assert_eq!(commit(&mut groups, 8, 1, 1, 900), Some(Version(130)), "right consumer, old token");
         assert_eq!(
             commit(&mut groups, 8, 2, 1, 140),

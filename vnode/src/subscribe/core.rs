@@ -400,7 +400,7 @@ mod tests {
     /// A reader waits for unapplied records and skips none. The test combines the WAL of one vnode with the state of
     /// another that has applied fewer of the same writes.
     #[tokio::test]
-    async fn rule_09_a_reader_waits_for_unapplied_records() {
+    async fn a_reader_waits_for_unapplied_records() {
         let (ahead_dir, behind_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let ahead = open(ahead_dir.path(), &clock()).await;
         let behind = open(behind_dir.path(), &clock()).await;

@@ -169,7 +169,7 @@ async fn events_around_a_write_come_in_two_batches() {
 }
 
 #[tokio::test]
-async fn rule_21_only_meta_shows_tables_that_writes_make_once_and_no_rows() {
+async fn only_meta_shows_tables_that_writes_make_once_and_no_rows() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
@@ -217,13 +217,13 @@ async fn a_stable_topic_shows_its_own_children_only() {
     assert_eq!(seen.len(), 3, "{seen:?}");
     assert!(seen[0].0.contains(r#""tableName":"meter""#));
     assert!(seen[1].0.contains(r#""tableName":"a""#), "events are told after the table is gone");
-    assert_eq!(seen[1].1, [], "C054: its rows are not");
+    assert_eq!(seen[1].1, [], "its rows are not");
     assert_eq!(seen[2].0, r#"{"type":"drop","tableNameList":["a"]}"#);
     vnode.close().await.unwrap();
 }
 
 #[tokio::test]
-async fn rule_22_rows_have_the_schema_of_their_write() {
+async fn rows_have_the_schema_of_their_write() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
@@ -367,7 +367,7 @@ async fn a_write_wakes_a_reader_that_waits() {
 }
 
 #[tokio::test]
-async fn rule_07_closing_ends_a_reader_that_waits() {
+async fn closing_ends_a_reader_that_waits() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
@@ -380,7 +380,7 @@ async fn rule_07_closing_ends_a_reader_that_waits() {
 
 /// An offset that retention has overtaken moves up, and the gap is told.
 #[tokio::test]
-async fn rule_10_a_gap_is_told_with_the_batch_behind_it() {
+async fn a_gap_is_told_with_the_batch_behind_it() {
     let dir = tempfile::tempdir().unwrap();
     let time = clock();
     let mut short = database(1);
@@ -663,7 +663,7 @@ async fn reload_finds_what_a_standing_topic_left() {
 }
 
 #[tokio::test]
-async fn rule_07_a_dropped_topic_ends_its_readers() {
+async fn a_dropped_topic_ends_its_readers() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
@@ -678,7 +678,7 @@ async fn rule_07_a_dropped_topic_ends_its_readers() {
 
 /// A topic that cannot be evaluated holds up none of the others, nor what they read.
 #[tokio::test]
-async fn rule_20_a_broken_topic_is_a_fault_of_its_own() {
+async fn a_broken_topic_is_a_fault_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;

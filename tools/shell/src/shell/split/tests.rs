@@ -66,7 +66,7 @@ fn a_long_option_of_subscribe_is_no_comment() {
 }
 
 #[test]
-fn i16_a_hash_begins_a_comment_only_before_a_line_or_statement() {
+fn a_hash_begins_a_comment_only_before_a_line_or_statement() {
     assert_eq!(texts("#!it's;\na; # b;\rc\n  # d;\ne"), ["a", "c\n  \ne"]);
     assert_eq!(texts("a #1; b '\n# text'"), ["a #1", "b '\n# text'"]);
 }
