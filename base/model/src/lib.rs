@@ -20,6 +20,8 @@ mod extension;
 pub mod fields;
 mod ids;
 pub mod integration;
+#[doc(hidden)]
+pub mod invariant;
 pub mod limits;
 pub mod mqtt;
 mod options;
