@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::integration::IntegrationId;
+use crate::integration::{Integration, IntegrationId};
 use crate::rules::Severity;
 
 /// Precedes an alert's name in the name of its topic.
@@ -53,6 +53,14 @@ impl Alert {
             0 => condition.to_owned(),
             ms => format!("{condition} FOR {}", duration_text(ms)),
         }
+    }
+}
+
+impl Integration {
+    /// Whether its source is `ALERTS`, so that alerts can name it after NOTIFY.
+    #[must_use]
+    pub fn reads_alerts(&self) -> bool {
+        self.topics == [EVENTS_TOPIC]
     }
 }
 

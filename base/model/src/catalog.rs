@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DatabaseId, DatabaseOptions, Splits, TableSchema, TableUid, Value, Version, VgroupId};
+use crate::{DatabaseId, DatabaseOptions, TableSchema, TableUid, Value, Version, VgroupId};
 
 /// A database.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -22,6 +22,24 @@ pub struct DatabaseInfo {
     pub create_time_ns: i64,
     /// What SPLIT VGROUP has changed.
     pub splits: Splits,
+}
+
+/// The layout of a database after SPLIT VGROUP. Empty if it was never split.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Splits {
+    /// The vgroup of each hash slot. A vgroup that holds residue `r` modulo `m` has every slot of that residue.
+    pub slots: Vec<VgroupId>,
+    /// Split vgroups whose WAL consumers can still read, oldest first.
+    pub retired: Vec<RetiredVgroup>,
+}
+
+/// A vgroup that was split. It takes no writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetiredVgroup {
+    /// The parent.
+    pub vgroup: VgroupId,
+    /// The vgroups that took over its tables.
+    pub children: [VgroupId; 2],
 }
 
 /// A super table.

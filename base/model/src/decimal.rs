@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use crate::{Code, DataType, Error};
-
-/// The greatest precision of a DECIMAL.
-pub const DECIMAL_DIGITS_MAX: u8 = 38;
+use crate::{Code, DECIMAL_DIGITS_MAX, DataType, Error};
 
 /// The number `unscaled / 10^scale`. Equality compares both fields, so 1.0 differs from 1.00.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

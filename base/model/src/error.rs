@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::is_out_of_descriptors;
 use crate::{DnodeId, truncate};
 
 /// Longest list of names in an error. Errors travel in gRPC trailers, which many clients limit to 8 KiB.
@@ -750,6 +749,15 @@ impl StdError for Error {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
         self.source.as_deref().map(|source| source as _)
     }
+}
+
+/// Whether the process or the system has reached its limit on open files.
+#[must_use]
+pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
+    // The same on Linux, macOS and the BSDs. `std` has no stable `ErrorKind` for them.
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+    cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
 #[cfg(test)]

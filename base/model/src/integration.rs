@@ -55,12 +55,6 @@ impl Integration {
     pub const fn direction(&self) -> Direction {
         if self.inbound.is_some() { Direction::Source } else { Direction::Sink }
     }
-
-    /// Whether its source is `ALERTS`, so that alerts can name it after NOTIFY.
-    #[must_use]
-    pub fn reads_alerts(&self) -> bool {
-        self.topics == [crate::alert::EVENTS_TOPIC]
-    }
 }
 
 /// Which way the messages of an [`Integration`] travel.

@@ -4,6 +4,18 @@
 //! Nothing here reads a clock, a disk or a socket, and nothing here parses SQL. It has only the pieces of SQL text
 //! that the server and the command line must treat alike, such as quoting and the literals of time and duration. The one
 //! exception is the system's time zone database, which is read when a zone is first named.
+//!
+//! <!-- For maintainers. Each module imports only those after it:
+//!
+//! 1. `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`, `stream`,
+//!    `backup`: the objects that users create, and what executors exchange with the server.
+//! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`: databases and tables.
+//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`: parts of requests and their results.
+//! 4. `value`, `decimal`, `types`: values and their types.
+//! 5. `invariant`, `error`: errors and their codes.
+//! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
+//! 7. `ids`, `quoting`, `secret_text`, `template`, `truncate`: ids and text.
+//! -->
 
 pub mod alert;
 mod backoff;
@@ -49,13 +61,13 @@ mod tzdb;
 mod value;
 
 pub use backoff::Backoff;
-pub use catalog::{DatabaseInfo, StableInfo, TableInfo, TableKind};
+pub use catalog::{DatabaseInfo, RetiredVgroup, Splits, StableInfo, TableInfo, TableKind};
 pub use clock::{
     CLOCK_GRACE, CLOCK_TOLERANCE_NS, Clock, ClockAgreement, ClockError, ClockEvent, ClockHistory, ClockJump,
     ClockReading, ClockRecord, ClockStatus, ClockWatch, ManualClock, PendingJump, is_far_ahead,
     next_record_time,
 };
-pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
+pub use decimal::{Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
 pub use error::{Code, Error, ErrorKind, Place, Result};
 pub use extension::{ColumnEdit, DefinedStable, NeededColumn, NeededTable, definition_batches};
@@ -65,7 +77,7 @@ pub use ids::{
 pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minutes_text};
 pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};
-pub use placement::{RetiredVgroup, Splits, vgroup_slot};
+pub use placement::vgroup_slot;
 pub use precision::Precision;
 pub use quoting::{quote_name, quote_text, split_qualified, unquote_name};
 pub use retype::{DOUBLE_INTEGER_MAX, TypeCheck};
@@ -77,8 +89,8 @@ pub use sql_dialect::SqlDialect;
 pub use time::{Zone, format_timestamp, parse_timestamp};
 pub use time_pattern::TimePattern;
 pub use types::{
-    BLOB_BYTES_MAX, DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, VARCHAR_BYTES_MAX,
-    VARCHAR_TAG_BYTES_MAX, arrow_unit,
+    BLOB_BYTES_MAX, DECIMAL_DIGITS_MAX, DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX,
+    VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX, arrow_unit,
 };
 pub use tzdb::NamedZone;
 pub use value::Value;
@@ -86,3 +98,11 @@ pub use value::Value;
 /// The TDengine version that the server announces. Connectors require four numbers, and at least 3.3.6.0. The JDBC
 /// driver binds BLOBs only from 3.3.7.0 on.
 pub const DIALECT_VERSION: &str = "3.3.7.0";
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -1,5 +1,6 @@
 //! Limits of tables and statements. Parser, mnode and vnode check alike, and say alike what was too much.
 
+pub use crate::error::is_out_of_descriptors;
 use crate::mqtt::OVERFLOW_COLUMN;
 use crate::{Code, ColumnDef, DataType, Error, Result, Value};
 
@@ -25,15 +26,6 @@ pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
 pub fn statement_too_long() -> Error {
     Error::with(Code::SqlTooLong, format!("more than the limit of {STATEMENT_BYTES_MAX} bytes"))
         .hint("split it into shorter statements, and look for a missing `;` or closing quote")
-}
-
-/// Whether the process or the system has reached its limit on open files.
-#[must_use]
-pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
-    // The same on Linux, macOS and the BSDs. `std` has no stable `ErrorKind` for them.
-    const ENFILE: i32 = 23;
-    const EMFILE: i32 = 24;
-    cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
 /// Checks the name of a new table or view.

@@ -1,29 +1,9 @@
 //! Which vgroup of a database holds a table.
 
-use serde::{Deserialize, Serialize};
-
-use crate::{Code, DatabaseInfo, Error, Result, VgroupId};
+use crate::{Code, DatabaseInfo, Error, Result, RetiredVgroup, VgroupId};
 
 /// Clients keep one entry for each slot.
 const SLOTS_MAX: usize = 16_384;
-
-/// The layout of a database after SPLIT VGROUP. Empty if it was never split.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Splits {
-    /// The vgroup of each hash slot. A vgroup that holds residue `r` modulo `m` has every slot of that residue.
-    pub slots: Vec<VgroupId>,
-    /// Split vgroups whose WAL consumers can still read, oldest first.
-    pub retired: Vec<RetiredVgroup>,
-}
-
-/// A vgroup that was split. It takes no writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RetiredVgroup {
-    /// The parent.
-    pub vgroup: VgroupId,
-    /// The vgroups that took over its tables.
-    pub children: [VgroupId; 2],
-}
 
 impl DatabaseInfo {
     /// The vgroup of each hash slot: a table lives in `slots[vgroup_slot(name, slots.len())]`. After a split, a vgroup
@@ -126,6 +106,7 @@ pub fn vgroup_slot(name: &str, vgroups: usize) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Splits;
 
     #[test]
     fn placement_is_part_of_the_format() {

@@ -1,7 +1,5 @@
 //! Quoted identifiers and string literals in SQL text.
 
-use crate::SqlDialect;
-
 /// `name` as a quoted identifier of the TDengine dialect: in backticks, with its own backticks doubled.
 #[must_use]
 pub fn quote_name(name: &str) -> String {
@@ -32,20 +30,10 @@ pub fn quote_text(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-impl SqlDialect {
-    /// `name` as a quoted identifier of this dialect.
-    #[must_use]
-    pub fn quote_name(self, name: &str) -> String {
-        match self {
-            Self::Tdengine => quote_name(name),
-            Self::Standard => format!("\"{}\"", name.replace('"', "\"\"")),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::SqlDialect;
 
     #[test]
     fn only_the_dialects_own_quote_is_doubled() {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Code, Error, Result};
+use crate::{Code, Error, Result, quote_name};
 
 /// The grammar and semantics of queries. The order of the variants is part of the stored format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -36,6 +36,15 @@ impl SqlDialect {
         match self {
             Self::Tdengine => "tdengine",
             Self::Standard => "standard",
+        }
+    }
+
+    /// `name` as a quoted identifier of this dialect.
+    #[must_use]
+    pub fn quote_name(self, name: &str) -> String {
+        match self {
+            Self::Tdengine => quote_name(name),
+            Self::Standard => format!("\"{}\"", name.replace('"', "\"\"")),
         }
     }
 }

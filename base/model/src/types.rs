@@ -5,7 +5,7 @@ use std::fmt;
 use arrow_schema::{DataType as Arrow, TimeUnit as ArrowUnit};
 use serde::{Deserialize, Serialize};
 
-use crate::{DECIMAL_DIGITS_MAX, Precision};
+use crate::Precision;
 
 /// Type of a column or tag. Lengths are declared lengths: bytes for VARCHAR, characters for NCHAR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -56,6 +56,8 @@ pub enum DataType {
     Blob,
 }
 
+/// The greatest precision of a DECIMAL.
+pub const DECIMAL_DIGITS_MAX: u8 = 38;
 /// The greatest precision of a DECIMAL that counts as eight bytes.
 const DECIMAL64_DIGITS_MAX: u8 = 18;
 
