@@ -17,7 +17,6 @@ use crate::nodes::Nodes;
 use crate::options::ConnectOptions;
 use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
 use crate::settings::ConnectionSettings;
-use crate::sql::{Answer, QueryResult};
 
 /// A session with a server or a cluster. Clones share the login, the current database, the SQL mode, the time zone
 /// and the TCP connections.
@@ -95,56 +94,6 @@ impl Connection {
     /// [`Code::Unreachable`], without retries. The session then ends at the server's idle timeout.
     pub async fn log_out(&self) -> Result<()> {
         self.inner.nodes.log_out().await
-    }
-
-    /// Runs one statement and streams its result. Dropping the result or this future cancels the statement.
-    ///
-    /// # Errors
-    /// The server's error for the statement. [`Code::Unreachable`] if the connection is lost, [`Code::ShuttingDown`] if
-    /// the server is stopping, or [`Code::OutcomeUnknown`] if a leader was lost. In those cases a read-only statement has
-    /// already been retried, and any other statement may or may not have been executed.
-    pub async fn sql(&self, sql: &str) -> Result<QueryResult> {
-        self.sql_with_dialect(self.dialect(), sql).await
-    }
-
-    /// Like [`Self::sql`], but in the given SQL mode instead of the connection's.
-    ///
-    /// # Errors
-    /// As [`Self::sql`], and [`Code::NotSupported`] if the server is too old for the mode. Nothing is sent then.
-    pub async fn sql_with_dialect(&self, dialect: SqlDialect, sql: &str) -> Result<QueryResult> {
-        if sql.len() > model::limits::STATEMENT_BYTES_MAX {
-            return Err(model::limits::statement_too_long());
-        }
-        let request = v1::ExecuteRequest {
-            sql: sql.to_owned(),
-            database: self.database(),
-            zone: self.zone(),
-            keeps_zone: true,
-            dialect: dialect.to_string(),
-        };
-        let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotExecuted };
-        let answer = self.execute(&request, repeat).await?;
-        Ok(QueryResult::new(answer, self.clone(), (repeat == Repeat::Always).then_some(request)))
-    }
-
-    #[inline(never)]
-    pub(crate) fn execute<'a>(
-        &'a self,
-        request: &'a v1::ExecuteRequest,
-        repeat: Repeat,
-    ) -> BoxFuture<'a, Result<Answer>> {
-        Box::pin(async move {
-            let dialect = SqlDialect::parse(&request.dialect)?;
-            self.call(repeat, |session| {
-                let (request, connection) = (session.request(request.clone()), self.clone());
-                async move {
-                    session.check_dialect(dialect).map_err(|error| proto::status::to_status(&error))?;
-                    let stream = session.sql().execute(request).await?.into_inner();
-                    Answer::open(stream, session, &connection).await
-                }
-            })
-            .await
-        })
     }
 
     /// Writes InfluxDB line protocol to the current database and returns the number of rows written. `unit` is the
@@ -376,27 +325,9 @@ impl Connection {
     }
 }
 
-/// Whether the statement changes nothing, by its first word.
-fn only_reads(sql: &str) -> bool {
-    let start = sql.trim_start_matches(|c: char| c.is_whitespace() || c == '(');
-    let word: String = start.chars().take_while(char::is_ascii_alphabetic).collect();
-    ["select", "with", "values", "show", "describe", "desc", "explain"]
-        .iter()
-        .any(|w| w.eq_ignore_ascii_case(&word))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_reading_statements_are_repeated() {
-        assert!(only_reads("  select 1") && only_reads("SHOW DATABASES") && only_reads("desc t"));
-        assert!(only_reads("WITH a AS (SELECT 1) SELECT * FROM a") && only_reads("( (VALUES (1)))"));
-        assert!(
-            !only_reads("insert into t values (now, 1)") && !only_reads("create table t") && !only_reads("")
-        );
-    }
 
     #[tokio::test]
     async fn nobody_there_is_told_at_once() {

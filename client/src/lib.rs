@@ -22,6 +22,16 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! <!-- For maintainers. Each module imports only those after it:
+//!
+//! 1. `consumer`, `prepare`, `writer`, `sql`, `backup`, `executor`: the calls, one module for each kind.
+//! 2. `connection`: retries and failover.
+//! 3. `nodes`, `node`, `endpoint`, `channels`, `tls`, `pem`: logins and transport.
+//! 4. `options`, `settings`, `address`: configuration.
+//! 5. `failure`, `retry`: which errors are retried, and when.
+//! 6. `row`, `decode`: results.
+//! -->
 
 // An `async fn` is compiled again in each crate that awaits it. So public ones stay thin, and reach tonic and the retry
 // loops only through plain functions that return a boxed future.
@@ -70,3 +80,11 @@ pub use row::{FromValue, Row, Rows, value_at};
 pub use settings::ConnectionSettings;
 pub use sql::{QueryResult, Summary};
 pub use writer::{Batch, ColumnBuilder, Table, Target, Writer, WriterOptions};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}
