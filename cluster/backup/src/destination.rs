@@ -1,35 +1,15 @@
 //! Parses the DEST argument of the commands.
 
-use std::collections::BTreeMap;
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
 use url::Url;
 
-use crate::s3;
+use crate::s3::{self, S3Options};
 use crate::store::Store;
 use crate::store::bucket::Bucket;
 use crate::store::directory::Directory;
-
-/// How to reach an `s3://` destination.
-#[derive(Clone, Default)]
-pub struct S3Options {
-    /// The environment. Only the `AWS_*` variables are used.
-    pub variables: BTreeMap<String, String>,
-    /// Overrides the endpoint in `variables`.
-    pub endpoint: Option<String>,
-    /// Whether to ask AWS for the credentials of the instance, container or pod if `variables` has no key.
-    pub instance_credentials: bool,
-}
-
-impl fmt::Debug for S3Options {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The values include the secret key.
-        f.debug_struct("S3Options").field("variables", &self.variables.keys()).finish_non_exhaustive()
-    }
-}
 
 /// The store for a path, a `file://` URL or an `s3://` URL.
 pub(crate) fn open(destination: &Path, options: &S3Options) -> Result<Arc<dyn Store>> {

@@ -3,13 +3,16 @@
 //! This crate does not know what the files mean. The server lists them, and the engine turns restored files into a data
 //! directory.
 //!
-//! Each layer imports only those below it:
+//! Each module imports only those after it:
 //!
-//! - `create` and `copy` add a backup, `extract` and `staging` restore one, and `verify` and `prune` maintain them.
-//! - `repository` finds and reads manifests and objects.
-//! - `format` fixes their names and bytes.
-//! - `destination` and `s3` turn the user's DEST into a `store`, which is a directory or a bucket.
-//! - `files` holds the local file operations.
+//! 1. `create`, `copy`: add a backup.
+//! 2. `extract`, `staging`: restore one.
+//! 3. `verify`, `prune`: maintain them.
+//! 4. `repository`: finds and reads manifests and objects.
+//! 5. `format`: fixes their names and bytes.
+//! 6. `destination`, `s3`: turn the user's DEST into a store.
+//! 7. `store`: a directory or a bucket.
+//! 8. `files`: the local file operations.
 
 mod copy;
 mod create;
@@ -28,10 +31,10 @@ mod verify;
 
 pub use copy::Source;
 pub use create::{Created, Mode};
-pub use destination::S3Options;
 pub use extract::Extraction;
 pub use format::BackupId;
 pub use prune::Pruned;
 pub use repository::{Backup, Progress, Repository};
+pub use s3::S3Options;
 pub use staging::Staging;
 pub use verify::Verification;

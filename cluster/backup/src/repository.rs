@@ -11,8 +11,9 @@ use model::{Code, Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::destination::{self, S3Options};
+use crate::destination;
 use crate::format::{self, BackupId, DOCUMENT_BYTES_MAX, Fault, HEADER, Header, MANIFESTS, Manifest, Object};
+use crate::s3::S3Options;
 use crate::store::Store;
 
 /// The backups of one server in a directory or under an S3 prefix.

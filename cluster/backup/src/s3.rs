@@ -6,6 +6,7 @@ mod tests;
 mod transport;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,12 +18,29 @@ use url::Url;
 
 use self::client::Client;
 use self::transport::{Connector, PATIENCE};
-use crate::destination::S3Options;
 
 /// Several objects are in flight at once, so the library's 30 s would fail on a slow link.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// The library's retries, which also resume a download. They end once those of `transport` have run out.
 const RETRIES_MAX: usize = 7;
+
+/// How to reach an `s3://` destination.
+#[derive(Clone, Default)]
+pub struct S3Options {
+    /// The environment. Only the `AWS_*` variables are used.
+    pub variables: BTreeMap<String, String>,
+    /// Overrides the endpoint in `variables`.
+    pub endpoint: Option<String>,
+    /// Whether to ask AWS for the credentials of the instance, container or pod if `variables` has no key.
+    pub instance_credentials: bool,
+}
+
+impl fmt::Debug for S3Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The values include the secret key.
+        f.debug_struct("S3Options").field("variables", &self.variables.keys()).finish_non_exhaustive()
+    }
+}
 
 /// Checks the options and returns a client for `bucket`. Makes no request.
 pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Client> {

@@ -174,3 +174,8 @@ async fn overwrite(repository: &Repository, name: &str, content: Option<Vec<u8>>
     }
     lock.release().await.unwrap();
 }
+
+#[test]
+fn no_module_imports_a_higher_layer() {
+    assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+}
