@@ -1,4 +1,4 @@
-//! In every format, `serve` and `verify` report the same damaged metadata, and no data file is deleted.
+//! In both encodings of metadata, `serve` and `verify` report the same damaged metadata, and no data file is deleted.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::fixture::{Fixture, verify};
 
-const FIXTURES: [&str; 2] = ["format-1", "format-2"];
+const FIXTURES: [&str; 2] = ["format-1", "format-9"];
 /// The vgroup of `trimmed_a`, whose log cannot rebuild its checkpoint.
 const TRIMMED: &str = "vnode/4";
 

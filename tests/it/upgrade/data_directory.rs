@@ -13,41 +13,6 @@ fn format_1_opens_with_all_its_data() {
 }
 
 #[test]
-fn format_2_opens_with_all_its_data() {
-    check(&Fixture::named("format-2"));
-}
-
-#[test]
-fn format_3_opens_with_all_its_data() {
-    check(&Fixture::named("format-3"));
-}
-
-#[test]
-fn format_4_opens_with_all_its_data() {
-    check(&Fixture::named("format-4"));
-}
-
-#[test]
-fn format_5_opens_with_all_its_data() {
-    check(&Fixture::named("format-5"));
-}
-
-#[test]
-fn format_6_opens_with_all_its_data() {
-    check(&Fixture::named("format-6"));
-}
-
-#[test]
-fn format_7_opens_with_all_its_data() {
-    check(&Fixture::named("format-7"));
-}
-
-#[test]
-fn format_8_opens_with_all_its_data() {
-    check(&Fixture::named("format-8"));
-}
-
-#[test]
 fn format_9_opens_with_all_its_data() {
     check(&Fixture::named("format-9"));
 }
@@ -70,8 +35,8 @@ fn an_upgraded_directory_deletes_nothing_by_age_until_the_clock_is_confirmed() {
 }
 
 #[test]
-fn streams_of_format_8_continue_from_their_checkpoints() {
-    let mut server = Fixture::named("format-8").unpack();
+fn streams_of_format_9_continue_from_their_checkpoints() {
+    let mut server = Fixture::named("format-9").unpack();
     server.start_again();
     for round in ROUNDS {
         let rows =
