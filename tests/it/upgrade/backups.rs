@@ -34,7 +34,7 @@ fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) {
 
 #[test]
 fn backups_are_listed_and_intact() {
-    for name in ["b5403cca", "format-10"] {
+    for name in ["format-9-services", "format-10"] {
         assert_listed_and_intact(&Fixture::named(name));
     }
 }
@@ -53,18 +53,18 @@ fn assert_listed_and_intact(fixture: &Fixture) {
 }
 
 #[test]
-fn full_backup_of_b5403cca_is_restored() {
-    assert_restores(&Fixture::named("b5403cca"), &["--backup", "1"], "answers-full.txt");
+fn full_backup_of_format_9_is_restored() {
+    assert_restores(&Fixture::named("format-9-services"), &["--backup", "1"], "answers-full.txt");
 }
 
 #[test]
-fn incremental_backup_of_b5403cca_is_restored() {
-    assert_restores(&Fixture::named("b5403cca"), &[], "answers.txt");
+fn incremental_backup_of_format_9_is_restored() {
+    assert_restores(&Fixture::named("format-9-services"), &[], "answers.txt");
 }
 
 #[test]
-fn backups_of_b5403cca_are_restored_to_a_point_in_time() {
-    let fixture = Fixture::named("b5403cca");
+fn backups_of_format_9_are_restored_to_a_point_in_time() {
+    let fixture = Fixture::named("format-9-services");
     assert_restores(&fixture, &["--until", fixture.read("between.txt").trim()], "answers-full.txt");
 }
 

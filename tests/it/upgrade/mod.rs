@@ -7,8 +7,10 @@ mod data_directory;
 mod fixture;
 mod kafka;
 mod sdk_0_1;
-mod sdk_b5403cca;
+mod sdk_0_2;
+mod sdk_0_3;
 #[cfg(target_os = "linux")]
 mod services;
 #[cfg(target_os = "linux")]
 mod sessions;
+mod sink_example;

@@ -14,9 +14,9 @@ use crate::integrations::receiver::Receiver;
 use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
 use crate::support::{PATIENCE, POLL_INTERVAL, Server, wait_for};
 
-const RELEASE: &str = "b5403cca";
+const FORMAT_9: &str = "format-9-services";
 /// The fixtures that hold the state of services.
-const FIXTURES: [&str; 2] = [RELEASE, "format-10"];
+const FIXTURES: [&str; 2] = [FORMAT_9, "format-10"];
 
 /// A server with a listener and an executor. With the fixture's service id, the executor need not wait for the session
 /// timeout of the one that was killed.
@@ -59,8 +59,8 @@ fn receive_json(client: &mut Client) -> Value {
 }
 
 #[test]
-fn directory_of_b5403cca_gives_the_recorded_answers() {
-    let fixture = Fixture::named(RELEASE);
+fn directory_of_format_9_gives_the_recorded_answers() {
+    let fixture = Fixture::named(FORMAT_9);
     let mut server = fixture.unpack();
     server.reconfigure(&WITHOUT_EXECUTOR, None);
     verify(&server).unwrap();

@@ -21,7 +21,7 @@ fn connect(server: &Server, login: &Login) -> Client {
 #[test]
 fn directories_of_both_releases_take_sessions_and_large_messages() {
     let (login, payload) = (persistent(Login::root(), "valve"), vec![7; 500_000]);
-    for fixture in ["format-1", "b5403cca"] {
+    for fixture in ["format-1", "format-9-services"] {
         let mut server = start(fixture);
         let mut subscriber = connect(&server, &login);
         assert_eq!(subscriber.subscribe("commands/#", 1), 1);

@@ -1,4 +1,4 @@
-//! SDK programs of the release b5403cca, frozen. If one stops compiling or passing, fix the SDK and leave the program
+//! SDK programs of release 0.2, frozen. If one stops compiling or passing, fix the SDK and leave the program
 //! alone.
 //!
 //! Only the example `consumer` changed in this release. The other four are those in `sdk_0_1`. `options` uses the option
