@@ -30,12 +30,10 @@ impl<'a> Golden<'a> {
     /// `decode` gets the format number.
     pub fn check<T: Debug>(&self, decode: impl Fn(u64, &[u8]) -> T, encode: impl Fn(&T) -> Vec<u8>) {
         let current = *self.formats.last().unwrap();
-        for (format, hex) in (1..).zip(&self.formats).filter(|(_, hex)| **hex != "-") {
-            let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
-            let value = decode(format, &(0..hex.len()).step_by(2).map(byte).collect::<Vec<_>>());
+        for (format, digits) in (1..).zip(&self.formats).filter(|(_, digits)| **digits != "-") {
+            let value = decode(format, &hex::decode(digits).unwrap());
             assert_eq!(format!("{value:?}"), self.value, "format {format}");
-            let encoded: String = encode(&value).iter().map(|byte| format!("{byte:02x}")).collect();
-            assert_eq!(encoded, current, "{}", self.value);
+            assert_eq!(hex::encode(encode(&value)), current, "{}", self.value);
         }
     }
 }

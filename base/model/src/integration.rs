@@ -144,10 +144,7 @@ impl IntegrationId {
 
 impl fmt::Display for IntegrationId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, byte) in self.0.iter().enumerate() {
-            write!(f, "{}{byte:02x}", if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" })?;
-        }
-        Ok(())
+        fmt::Display::fmt(&uuid::Uuid::from_bytes(self.0), f)
     }
 }
 
@@ -155,7 +152,7 @@ impl FromStr for IntegrationId {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let id = u128::from_str_radix(&text.replace('-', ""), 16).map(|number| Self(number.to_be_bytes()));
+        let id = uuid::Uuid::try_parse(text).map(|id| Self(id.into_bytes()));
         let id = id.ok().filter(|id| id.to_string().eq_ignore_ascii_case(text));
         id.ok_or_else(|| Error::with(Code::InvalidParameters, "the integration id is not a UUID"))
     }

@@ -17,7 +17,7 @@ pub fn random_bytes() -> [u8; RANDOM_BYTES] {
 }
 
 pub(super) fn session_token() -> String {
-    hex(&random_bytes())
+    hex::encode(random_bytes())
 }
 
 /// A new API token, or the token of a device.
@@ -27,10 +27,5 @@ pub fn api_token() -> String {
 
 /// The stored form of an API token. With 375 random bits, it needs neither a salt nor a slow hash.
 pub(crate) fn hash(api_token: &str) -> String {
-    hex(digest(&SHA256, api_token.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    hex::encode(digest(&SHA256, api_token.as_bytes()))
 }

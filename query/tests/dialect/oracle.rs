@@ -267,8 +267,7 @@ fn cell(array: &dyn Array, row: usize) -> Json {
         Arrow::Float64 => float(array.as_primitive::<Float64Type>().value(row)),
         Arrow::Utf8 => Json::from(array.as_string::<i32>().value(row)),
         Arrow::Binary => {
-            let digits: String =
-                array.as_binary::<i32>().value(row).iter().map(|byte| format!("{byte:02X}")).collect();
+            let digits = hex::encode_upper(array.as_binary::<i32>().value(row));
             Json::from(format!("\\x{digits}"))
         }
         Arrow::Timestamp(..) => {

@@ -42,7 +42,7 @@ fn acknowledged_messages_are_fsynced_and_survive_a_kill_at_wal_level_2() {
         server.start_again();
         let stored = rows(&server, query);
         assert!(stored.len() >= acknowledged, "{topic}: {} of {acknowledged} rows", stored.len());
-        let hex = |n: usize| String::from_iter(n.to_string().bytes().map(|byte| format!("{byte:02X}")));
+        let hex = |n: usize| hex::encode_upper(n.to_string());
         let shown = |n: usize| if topic == "free" { format!("\\x{}", hex(n)) } else { n.to_string() };
         assert_eq!(stored, Vec::from_iter((0..stored.len()).map(shown)), "{topic}");
     }

@@ -7,8 +7,7 @@ use wal_sim::SimDisk;
 use crate::common::*;
 
 fn hex(bytes: &[u8]) -> String {
-    let lines = bytes.chunks(16).map(|line| line.iter().map(|b| format!("{b:02x}")).collect::<String>());
-    lines.collect::<Vec<_>>().join("\n")
+    bytes.chunks(16).map(hex::encode).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
@@ -87,7 +86,7 @@ fn golden_disk(text: &str) -> SimDisk {
             disk.put(file.as_ref().unwrap(), b"");
             continue;
         }
-        let bytes = (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).unwrap());
+        let bytes = hex::decode(line).unwrap();
         disk.damage(file.as_ref().unwrap(), |content| content.extend(bytes));
     }
     disk

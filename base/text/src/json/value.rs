@@ -65,10 +65,10 @@ impl Encoder {
     pub fn write_bytes(&self, bytes: &[u8], out: &mut Vec<u8>) {
         out.push(b'"');
         match self.binary {
-            Binary::Hex => write_hex(bytes, b'a', out),
+            Binary::Hex => _ = write_hex(bytes, out),
             Binary::PrefixedHex => {
                 out.extend_from_slice(br"\\x");
-                write_hex(bytes, b'A', out);
+                write_hex(bytes, out).make_ascii_uppercase();
             }
             Binary::Base64 => {
                 let mut base64 = EncoderWriter::new(&mut *out, &STANDARD);
@@ -168,8 +168,12 @@ pub(super) fn write_decimal(unscaled: i128, scale: usize, out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// `ten` is the digit for ten: `a` or `A`.
-fn write_hex(bytes: &[u8], ten: u8, out: &mut Vec<u8>) {
-    let digit = |nibble: u8| if nibble < 10 { b'0' + nibble } else { ten + (nibble - 10) };
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 0xf)]));
+/// Appends lowercase digits, and returns them.
+fn write_hex<'a>(bytes: &[u8], out: &'a mut Vec<u8>) -> &'a mut [u8] {
+    let start = out.len();
+    out.resize(start + 2 * bytes.len(), 0);
+    let digits = &mut out[start..];
+    // It fails only for another length.
+    let _ = hex::encode_to_slice(bytes, digits);
+    digits
 }

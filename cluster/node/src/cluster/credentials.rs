@@ -55,7 +55,7 @@ impl ClusterSecret {
     /// The password of executors that run in their own process. It does not reveal the secret.
     #[must_use]
     pub fn executor_password(&self) -> String {
-        hmac::sign(&self.0, EXECUTOR_LABEL).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(hmac::sign(&self.0, EXECUTOR_LABEL))
     }
 
     /// `VERSION.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.

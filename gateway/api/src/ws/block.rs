@@ -193,7 +193,7 @@ mod tests {
         let column = Column { name: "c".to_owned(), data_type, precision: Precision::Ms };
         let mut out = Vec::new();
         encode(&[column], &[Arc::new(array)], rows, &mut out)?;
-        Ok(out[28..].iter().map(|byte| format!("{byte:02x}")).collect())
+        Ok(hex::encode(&out[28..]))
     }
 
     #[test]

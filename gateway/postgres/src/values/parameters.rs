@@ -1,7 +1,5 @@
 //! Decodes the values of a Bind message.
 
-use std::fmt::Write as _;
-
 use bytes::Bytes;
 use query::binding::Argument;
 
@@ -96,12 +94,7 @@ fn sized<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
 }
 
 fn uuid(bytes: [u8; 16]) -> Argument {
-    let mut text = String::with_capacity(36);
-    for (index, byte) in bytes.iter().enumerate() {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{}{byte:02x}", if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" });
-    }
-    Argument::Text(text)
+    Argument::Text(uuid::Uuid::from_bytes(bytes).to_string())
 }
 
 /// Reads the number of dimensions, flags, the elements' type, each dimension's length and first index, and the elements.

@@ -1,6 +1,5 @@
 //! Message digests, returned as lowercase hexadecimal text.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::array::StringArray;
@@ -60,17 +59,9 @@ fn sha2_rows(args: &Args<'_>) -> Output {
 }
 
 fn digest<D: Digest>(text: &str) -> String {
-    hex(&D::digest(text))
+    hex::encode(D::digest(text))
 }
 
 fn sha1(text: &str) -> String {
-    hex(ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    hex::encode(ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes()))
 }

@@ -22,28 +22,22 @@ pub(super) fn parse(data_type: DataType, raw: Raw<'_>) -> Result<Option<Cow<'_, 
         DataType::Geometry(_) if text.eq_ignore_ascii_case("null") => return Ok(None),
         // Well-known binary, as events have it.
         DataType::Geometry(_) if matches!(raw, Raw::Hex(_)) => {
-            let bytes = text.strip_prefix('x').and_then(hex).ok_or(Misfit::Hex)?;
+            let bytes = from_hex(text)?;
             wkb::reader::read_wkb(&bytes).map_err(|_| Misfit::Geometry)?;
             Cow::Owned(bytes)
         }
         DataType::Geometry(_) => Cow::Owned(well_known_binary(text)?),
         _ => match raw {
-            Raw::Hex(text) => Cow::Owned(text.strip_prefix('x').and_then(hex).ok_or(Misfit::Hex)?),
+            Raw::Hex(text) => Cow::Owned(from_hex(text)?),
             _ => Cow::Borrowed(text.as_bytes()),
         },
     };
     if data_type.fits_bytes(&bytes) { Ok(Some(bytes)) } else { Err(Misfit::TooLong(data_type, bytes.len())) }
 }
 
-fn hex(digits: &str) -> Option<Vec<u8>> {
-    let pair = |pair: &[u8]| {
-        let text = std::str::from_utf8(pair).ok().filter(|_| pair.iter().all(u8::is_ascii_hexdigit))?;
-        u8::from_str_radix(text, 16).ok()
-    };
-    if digits.len() % 2 == 1 {
-        return None;
-    }
-    digits.as_bytes().chunks(2).map(pair).collect()
+/// `text` is what follows the backslash of `\x`.
+fn from_hex(text: &str) -> Result<Vec<u8>, Misfit> {
+    text.strip_prefix('x').and_then(|digits| hex::decode(digits).ok()).ok_or(Misfit::Hex)
 }
 
 /// Well-known text as little-endian well-known binary.
@@ -78,7 +72,7 @@ mod tests {
         let geometry =
             |raw: Raw<'_>| Ok::<_, Misfit>(parse(DataType::Geometry(64), raw)?.map(Cow::into_owned));
         let point = geometry(Raw::Quoted("POINT(1 2)")).unwrap().unwrap();
-        let digits: String = point.iter().map(|byte| format!("{byte:02X}")).collect();
+        let digits = hex::encode_upper(&point);
         assert_eq!(geometry(Raw::Hex(&format!("x{digits}"))), Ok(Some(point)));
         assert_eq!(geometry(Raw::Hex("x0102")), Err(Misfit::Geometry));
         assert_eq!(geometry(Raw::Hex("x0")), Err(Misfit::Hex));

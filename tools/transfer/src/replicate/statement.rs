@@ -151,9 +151,7 @@ fn tag_value(data_type: DataType, name: &str, text: &str) -> Result<Value> {
 }
 
 fn bytes(text: &str) -> Option<Vec<u8>> {
-    let digits = text.strip_prefix("\\x")?;
-    let pair = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    (0..digits.len()).step_by(2).map(pair).collect()
+    hex::decode(text.strip_prefix("\\x")?).ok()
 }
 
 /// A tag's SQL literal. Numbers round-trip exactly.

@@ -83,8 +83,7 @@ fn push_float(out: &mut String, value: impl Display + Into<f64> + Copy) {
 
 fn push_hex(out: &mut String, bytes: &[u8]) {
     out.push_str(r"\\x");
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    out.extend(digits.filter_map(|digit| char::from_digit(digit.into(), 16)));
+    out.push_str(&hex::encode(bytes));
 }
 
 fn push_text(out: &mut String, text: &str) -> Result<(), &'static str> {

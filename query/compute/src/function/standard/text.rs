@@ -1,6 +1,5 @@
 //! Text functions that can lengthen a value, or that DataFusion lacks or answers differently.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
@@ -40,7 +39,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("encode", &[Bytes, Text], Returns::Text, encode),
     Definition::new("md5", &[Bytes], Returns::Text, |args| {
         let values = args.bytes(0)?;
-        args.map_bytes(|row| Some(Ok(hex(&Md5::digest(values.get(row)?)))))
+        args.map_bytes(|row| Some(Ok(hex::encode(Md5::digest(values.get(row)?)))))
     }),
     Definition::new(JSON_MEMBER, &[Text, Text], Returns::Text, |args| member(args, |json| json)),
     Definition::new(JSON_TEXT, &[Text, Text], Returns::Text, |args| {
@@ -177,18 +176,10 @@ fn encode(args: &Arguments<'_>) -> Result<ArrayRef> {
     args.map_bytes(|row| {
         let value = values.get(row)?;
         Some(match formats.get(row)?.to_ascii_lowercase().as_str() {
-            "hex" => Ok(hex(value)),
+            "hex" => Ok(hex::encode(value)),
             "base64" => Ok(base64::engine::general_purpose::STANDARD.encode(value)),
             _ => Err(args.invalid("unknown format").hint("use 'hex' or 'base64'")),
         })
-    })
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
     })
 }
 

@@ -1,6 +1,5 @@
 //! Replaces parameters with their values, balances long chains of AND and OR, and bounds the height of expressions.
 
-use std::fmt::Write as _;
 use std::ops::ControlFlow;
 
 use model::{Code, Error, Result};
@@ -173,11 +172,7 @@ fn literal(constant: &ast::Expr, span: Span) -> Option<Expr> {
             model::Value::Float(value) => typed(format!("{value:?}"), DataType::Real),
             model::Value::Double(value) => typed(format!("{value:?}"), DataType::DoublePrecision),
             model::Value::Text(text) => plain(Value::SingleQuotedString(text.clone())),
-            model::Value::Bytes(bytes) => {
-                let mut digits = String::with_capacity(2 * bytes.len());
-                bytes.iter().try_for_each(|byte| write!(digits, "{byte:02x}")).ok()?;
-                plain(Value::HexStringLiteral(digits))
-            }
+            model::Value::Bytes(bytes) => plain(Value::HexStringLiteral(hex::encode(bytes))),
             _ => return None,
         },
         ast::Expr::TypedTimestamp(text) => {

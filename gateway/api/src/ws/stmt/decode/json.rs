@@ -88,7 +88,5 @@ fn binary(text: &str) -> Option<Vec<u8>> {
     if text.starts_with('[') {
         return serde_json::from_str(text).ok();
     }
-    let (pairs, []) = text.as_bytes().as_chunks() else { return None };
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    pairs.iter().map(|&[high, low]| (digit(high)? * 16 + digit(low)?).try_into().ok()).collect()
+    hex::decode(text).ok()
 }

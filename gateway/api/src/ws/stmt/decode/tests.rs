@@ -12,8 +12,7 @@ type Format = fn(&[u8], &mut Budget) -> Result<Vec<ArrayRef>>;
 type Record<'a> = (usize, &'a [u8], &'a [usize], &'a [u8]);
 
 fn hex(text: &str) -> Vec<u8> {
-    let digits = String::from_iter(text.split_whitespace());
-    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
+    hex::decode(String::from_iter(text.split_whitespace())).unwrap()
 }
 
 fn flatten(rows: Vec<Rows>) -> Vec<ArrayRef> {

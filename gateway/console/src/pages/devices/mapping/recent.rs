@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use axum::response::Response;
 use maud::{Markup, html};
 use model::mqtt::Message;
-use model::{Result, quote_text};
+use model::{Error, Result, quote_text};
 use services::{MappingStatus, is_thingsboard_topic};
 
 use super::{EDITOR, detail_href, mapping_for};
@@ -133,15 +133,11 @@ pub(super) async fn payloads(
         statements::text_list(topics.iter().copied())
     );
     for row in statements::select(operator, &sql).await? {
-        payloads.insert(row.text("name").to_owned(), from_hex(row.text("body")));
+        let body = hex::decode(row.text("body")).map_err(Error::internal)?;
+        payloads.insert(row.text("name").to_owned(), body);
     }
     for sample in samples(mappings).filter(|sample| topics.contains(&sample.topic.as_str())) {
         payloads.insert(sample.topic.clone(), sample.payload.iter().copied().take(bytes_max).collect());
     }
     Ok(payloads)
-}
-
-fn from_hex(text: &str) -> Vec<u8> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    (0..text.len()).step_by(2).filter_map(byte).collect()
 }
