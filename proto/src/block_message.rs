@@ -4,6 +4,7 @@
 //! buffer's traits, which costs more than the rows do. This reads and writes the same bytes in slices.
 
 use bytes::{Buf, BufMut, Bytes};
+use model::varint;
 use prost::encoding::{self, DecodeContext, WireType, uint32, uint64};
 use prost::{DecodeError, Message};
 
@@ -108,12 +109,8 @@ fn packed_len(list: &[u32]) -> usize {
 
 fn pack(list: &[u32]) -> Vec<u8> {
     let mut packed = Vec::with_capacity(packed_len(list));
-    for mut value in list.iter().copied() {
-        while value >= 0x80 {
-            packed.push((value & 0x7f) as u8 | 0x80);
-            value >>= 7;
-        }
-        packed.push((value & 0x7f) as u8);
+    for &value in list {
+        varint::put(value.into(), &mut packed);
     }
     packed
 }

@@ -14,7 +14,7 @@
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `error`: errors and their codes.
 //! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
-//! 7. `ids`, `quoting`, `secret_text`, `template`, `truncate`: ids and text.
+//! 7. `ids`, `quoting`, `secret_text`, `template`, `truncate`, `varint`: ids, text and integer encoding.
 //! -->
 
 pub mod alert;
@@ -59,6 +59,8 @@ pub mod truncate;
 mod types;
 mod tzdb;
 mod value;
+#[doc(hidden)]
+pub mod varint;
 
 pub use backoff::Backoff;
 pub use catalog::{DatabaseInfo, RetiredVgroup, Splits, StableInfo, TableInfo, TableKind};

@@ -1,24 +1,8 @@
 //! Integers of the Data body: LEB128 where small numbers are usual, fixed little-endian where they are patched later.
 
+use model::varint::unzigzag;
+
 use super::RecordError;
-
-#[inline]
-pub(super) fn put_varint(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push((value & 0x7f) as u8);
-}
-
-/// Small for numbers near zero on either side.
-pub(super) const fn zigzag(value: i64) -> u64 {
-    (value.wrapping_shl(1) ^ (value >> 63)).cast_unsigned()
-}
-
-const fn unzigzag(value: u64) -> i64 {
-    (value >> 1).cast_signed() ^ -((value & 1).cast_signed())
-}
 
 /// Reads from the front and never past the end.
 pub(super) struct Cursor<'a> {
@@ -111,12 +95,9 @@ mod tests {
     fn numbers_come_back() {
         for value in [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX] {
             let mut out = Vec::new();
-            put_varint(value, &mut out);
+            model::varint::put(value, &mut out);
             let mut cursor = Cursor::new(&out);
             assert_eq!((cursor.varint().unwrap(), cursor.at), (value, out.len()));
-        }
-        for value in [0, -1, 1, i64::MIN, i64::MAX] {
-            assert_eq!(unzigzag(zigzag(value)), value);
         }
         assert!(Cursor::new(&[0xff; 11]).varint().is_err());
         assert!(Cursor::new(&[0x80]).varint().is_err());

@@ -22,11 +22,12 @@ use std::ops::Range;
 
 use arrow_array::ArrayRef;
 use bytes::Bytes;
+use model::varint::{self, zigzag};
 use model::{ColumnId, SchemaVersion, TableUid};
 use proto::frame;
 use serde::{Deserialize, Serialize};
 
-use super::bytes::{Cursor, put_varint, zigzag};
+use super::bytes::Cursor;
 use super::meta::NewTable;
 use super::{RecordError, small};
 use crate::block::{BlockRun, RowBlock};
@@ -145,15 +146,15 @@ impl DataRecord {
         match self.first_row {
             Some(first_row) => {
                 out.push(FORMAT);
-                put_varint(first_row, &mut out);
+                varint::put(first_row, &mut out);
             }
             None => out.push(FORMAT_UNNUMBERED),
         }
-        put_varint(self.writes.len() as u64, &mut out);
+        varint::put(self.writes.len() as u64, &mut out);
         for write in &self.writes {
             write.put(&mut out)?;
         }
-        put_varint(self.blocks.len() as u64, &mut out);
+        varint::put(self.blocks.len() as u64, &mut out);
         let mut lengths_at = Vec::with_capacity(self.blocks.len());
         for block in &self.blocks {
             put_block(block, &mut out)?;
@@ -203,22 +204,22 @@ impl DataRecord {
 impl WriteRecord {
     fn put(&self, out: &mut Vec<u8>) -> Result<(), RecordError> {
         out.extend_from_slice(&self.received_ns.to_le_bytes());
-        put_varint(self.affected_rows, out);
+        varint::put(self.affected_rows, out);
         let replicated = if self.replicated { WRITE_REPLICATED } else { 0 };
         let has_mark = if self.mark == 0 { 0 } else { WRITE_HAS_MARK };
         out.push(replicated | has_mark | if self.id.is_some() { WRITE_HAS_ID } else { 0 });
         if let Some(id) = self.id {
             out.extend_from_slice(&id.producer.to_le_bytes());
-            put_varint(id.sequence, out);
+            varint::put(id.sequence, out);
         }
         if self.mark != 0 {
-            put_varint(self.mark.into(), out);
+            varint::put(self.mark.into(), out);
         }
         if self.creates.is_empty() {
-            put_varint(0, out);
+            varint::put(0, out);
         } else {
             let creates = small::encode(&self.creates)?;
-            put_varint(creates.len() as u64, out);
+            varint::put(creates.len() as u64, out);
             out.extend_from_slice(&creates);
         }
         Ok(())
@@ -246,33 +247,33 @@ fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> 
     let SharedBlock { rows, shares, is_generated } = block;
     // Nearly every record has one write, and a small write is to stay small.
     let is_shared = !matches!(shares[..], [Share { write: 0, .. }]);
-    put_varint(rows.owner.0, out);
-    put_varint(u64::from(rows.schema_version.0), out);
+    varint::put(rows.owner.0, out);
+    varint::put(u64::from(rows.schema_version.0), out);
     let complete = if rows.complete { BLOCK_COMPLETE } else { 0 };
     let generated = if *is_generated { BLOCK_GENERATED } else { 0 };
     out.push(complete | generated | if is_shared { BLOCK_SHARED } else { 0 });
-    put_varint(rows.columns.len() as u64, out);
+    varint::put(rows.columns.len() as u64, out);
     let mut before = 0;
     for (id, _) in &rows.columns {
-        put_varint(zigzag(i64::from(id.0) - before), out);
+        varint::put(zigzag(i64::from(id.0) - before), out);
         before = i64::from(id.0);
     }
-    put_varint(rows.runs.len() as u64, out);
+    varint::put(rows.runs.len() as u64, out);
     let (mut uid, mut end) = (0_u64, 0_u32);
     for run in &rows.runs {
-        put_varint(zigzag(run.table.0.wrapping_sub(uid).cast_signed()), out);
+        varint::put(zigzag(run.table.0.wrapping_sub(uid).cast_signed()), out);
         put_rows(&mut end, run.end, out)?;
         uid = run.table.0;
     }
     if is_shared {
-        put_varint(shares.len() as u64, out);
+        varint::put(shares.len() as u64, out);
         let (mut write, mut end) = (0_u32, 0_u32);
         for share in shares {
             let step = share
                 .write
                 .checked_sub(write)
                 .ok_or(RecordError::Invalid("write indexes are not increasing"))?;
-            put_varint(u64::from(step), out);
+            varint::put(u64::from(step), out);
             put_rows(&mut end, share.end, out)?;
             write = share.write;
         }
@@ -284,7 +285,7 @@ fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> 
 #[inline]
 fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordError> {
     let rows = next.checked_sub(*end).filter(|rows| *rows > 0);
-    put_varint(u64::from(rows.ok_or(RecordError::Invalid("run ends are not increasing"))?), out);
+    varint::put(u64::from(rows.ok_or(RecordError::Invalid("run ends are not increasing"))?), out);
     *end = next;
     Ok(())
 }

@@ -1,9 +1,10 @@
 //! The body of the first record of padding: row numbers skip those that lost records may have used.
 
 use bytes::Bytes;
+use model::varint;
 
 use super::RecordError;
-use super::bytes::{Cursor, put_varint};
+use super::bytes::Cursor;
 
 const FORMAT: u8 = 1;
 
@@ -17,7 +18,7 @@ pub(crate) struct JumpRecord {
 impl JumpRecord {
     pub(crate) fn encode(self) -> Bytes {
         let mut out = vec![FORMAT];
-        put_varint(self.next_row, &mut out);
+        varint::put(self.next_row, &mut out);
         out.into()
     }
 

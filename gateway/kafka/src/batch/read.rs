@@ -187,15 +187,15 @@ struct Record<'a> {
 impl<'a> Record<'a> {
     fn read(input: &mut Reader<'a>) -> Decoded<Self> {
         let mut fields = Reader::new(nullable_bytes(input)?.ok_or(Malformed("a record is null"))?);
-        let (_attributes, timestamp_delta) = (fields.i8()?, varint(&mut fields)?);
-        let (_offset_delta, content) = (varint(&mut fields)?, fields.rest());
+        let (_attributes, timestamp_delta) = (fields.i8()?, fields.varint()?);
+        let (_offset_delta, content) = (fields.varint()?, fields.rest());
         let (key, value) = (nullable_bytes(&mut fields)?, nullable_bytes(&mut fields)?);
         Ok(Self { timestamp_delta, content, key, value, headers: fields.rest() })
     }
 
     fn for_each_header(&self, mut visit: impl FnMut(&'a [u8], Option<&'a [u8]>)) -> Decoded<()> {
         let mut input = Reader::new(self.headers);
-        let count = varint(&mut input)?;
+        let count = input.varint()?;
         check(count >= 0, "the count of headers is negative")?;
         for _ in 0..count {
             let name = nullable_bytes(&mut input)?.ok_or(Malformed("the name of a header is null"))?;
@@ -220,25 +220,12 @@ fn codec(attributes: i16) -> Result<Option<Codec>, Refusal> {
 
 /// Bytes behind their length as a varint.
 fn nullable_bytes<'a>(input: &mut Reader<'a>) -> Decoded<Option<&'a [u8]>> {
-    match varint(input)? {
+    match input.varint()? {
         -1 => Ok(None),
         length => {
             input.take(usize::try_from(length).map_err(|_| Malformed("a length is negative"))?).map(Some)
         }
     }
-}
-
-/// A zigzag integer of up to 64 bits, with seven in each byte and the lowest first.
-fn varint(input: &mut Reader<'_>) -> Decoded<i64> {
-    let mut bits = 0_u64;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = input.i8()?;
-        bits |= u64::from(byte.cast_unsigned() & 0x7f) << shift;
-        if byte >= 0 {
-            return Ok((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
-        }
-    }
-    Err(Malformed("a varint is too long"))
 }
 
 const fn check(holds: bool, reason: &'static str) -> Decoded<()> {

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use model::varint;
+
 use super::{CONTROL, CRC_START, HEADER_BYTES, LOG_APPEND_TIME, MAGIC, TRANSACTIONAL};
 use crate::codec::Writer;
 
@@ -236,17 +238,12 @@ impl Batch {
 /// Appends a number that is not negative as a zigzag varint.
 #[inline]
 fn write_varint(value: usize, out: &mut Vec<u8>) {
-    let mut rest = value << 1;
-    while rest >= 0x80 {
-        out.push(rest.to_le_bytes()[0] | 0x80);
-        rest >>= 7;
-    }
-    out.push(rest.to_le_bytes()[0]);
+    varint::put((value as u64) << 1, out);
 }
 
 #[inline]
 const fn varint_bytes(value: usize) -> usize {
-    ((value << 1) | 1).ilog2() as usize / 7 + 1
+    varint::length((value as u64) << 1)
 }
 
 #[cfg(test)]
@@ -267,20 +264,8 @@ pub(crate) mod tests {
         pub is_marker: bool,
     }
 
-    fn varint(input: &mut Reader<'_>) -> i64 {
-        let (mut value, mut shift) = (0, 0);
-        loop {
-            let byte = input.take(1).unwrap()[0];
-            value |= i64::from(byte & 0x7f) << shift;
-            shift += 7;
-            if byte < 0x80 {
-                return (value >> 1) ^ -(value & 1);
-            }
-        }
-    }
-
     fn field<'a>(input: &mut Reader<'a>) -> Option<&'a [u8]> {
-        usize::try_from(varint(input)).ok().map(|length| input.take(length).unwrap())
+        usize::try_from(input.varint().unwrap()).ok().map(|length| input.take(length).unwrap())
     }
 
     /// Checks the lengths, checksums and last offsets of batches, and returns their records.
@@ -297,7 +282,7 @@ pub(crate) mod tests {
             for _ in 0..batch.i32().unwrap() {
                 let mut record = Reader::new(field(&mut batch).unwrap());
                 assert_eq!(record.take(2).unwrap(), [0, 0]);
-                let offset = (base + varint(&mut record)).cast_unsigned();
+                let offset = (base + record.varint().unwrap()).cast_unsigned();
                 let key = field(&mut record).map(<[u8]>::to_vec);
                 let value = field(&mut record).unwrap().to_vec();
                 assert_eq!(record.rest(), [0]);

@@ -1,5 +1,7 @@
 //! Reads the fields of a request.
 
+use model::varint;
+
 /// The most elements in all arrays of one request. It bounds the memory of the decoded request.
 const ELEMENTS_MAX: usize = 100_000;
 
@@ -46,6 +48,14 @@ impl<'a> Reader<'a> {
 
     pub fn i64(&mut self) -> Decoded<i64> {
         self.fixed().map(i64::from_be_bytes)
+    }
+
+    /// A zigzag varint of up to 64 bits.
+    #[inline]
+    pub fn varint(&mut self) -> Decoded<i64> {
+        let is_short = self.rest.len() < varint::BYTES_MAX;
+        let reason = if is_short { "the request is truncated" } else { "a varint is too long" };
+        varint::read(&mut self.rest).map(varint::unzigzag).ok_or(Malformed(reason))
     }
 
     pub fn string(&mut self) -> Decoded<&'a str> {

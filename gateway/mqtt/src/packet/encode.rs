@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::mqtt::{Message, Properties};
+use model::varint;
 use mqtt_protocol_core::mqtt::packet::{self as wire, Property, PropertyId};
 use mqtt_protocol_core::mqtt::result_code::MqttError;
 
@@ -191,7 +192,7 @@ impl Output {
         let (is_v5, mut properties_bytes) = (self.version == Version::V5, 0);
         if is_v5 {
             put_properties(&message.properties, envelope, |part| properties_bytes += part.len());
-            body_bytes += Variable::new(properties_bytes).as_bytes().len() + properties_bytes;
+            body_bytes += varint::length(properties_bytes as u64) + properties_bytes;
         }
         let header = 0x30 | u8::from(envelope.is_dup) << 3 | qos << 1 | u8::from(envelope.retain);
         if !self.start(header, body_bytes, message.payload.len() - payload.len()) {
@@ -204,7 +205,7 @@ impl Output {
             bytes.extend_from_slice(&id.to_be_bytes());
         }
         if is_v5 {
-            bytes.extend_from_slice(Variable::new(properties_bytes).as_bytes());
+            varint::put(properties_bytes as u64, bytes);
             put_properties(&message.properties, envelope, |part| bytes.extend_from_slice(part));
         }
         bytes.extend_from_slice(payload);
@@ -226,56 +227,31 @@ impl Output {
 
     /// Appends `head`, `properties` for MQTT 5, and `tail`. Returns false if that is too large.
     fn packet(&mut self, header: u8, head: &[u8], properties: &[u8], tail: &[u8]) -> bool {
-        let properties_length = Variable::new(properties.len());
-        let parts: &[&[u8]] = match self.version {
-            Version::V31 | Version::V311 => &[head, tail],
-            Version::V5 => &[head, properties_length.as_bytes(), properties, tail],
-        };
-        let fits = self.start(header, parts.iter().map(|part| part.len()).sum(), 0);
+        let is_v5 = self.version == Version::V5;
+        let properties_bytes =
+            if is_v5 { varint::length(properties.len() as u64) + properties.len() } else { 0 };
+        let fits = self.start(header, head.len() + properties_bytes + tail.len(), 0);
         if fits {
-            parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+            self.bytes.extend_from_slice(head);
+            if is_v5 {
+                varint::put(properties.len() as u64, &mut self.bytes);
+                self.bytes.extend_from_slice(properties);
+            }
+            self.bytes.extend_from_slice(tail);
         }
         fits
     }
 
     /// Appends the fixed header and makes room for all but `omitted_bytes` of the body, unless the packet is too large.
     fn start(&mut self, header: u8, body_bytes: usize, omitted_bytes: usize) -> bool {
-        let length = Variable::new(body_bytes);
-        let bytes = 1 + length.as_bytes().len() + body_bytes;
+        let bytes = 1 + varint::length(body_bytes as u64) + body_bytes;
         if body_bytes > VARIABLE_MAX || bytes > self.packet_bytes_max {
             return false;
         }
         self.bytes.reserve(bytes - omitted_bytes);
         self.bytes.push(header);
-        self.bytes.extend_from_slice(length.as_bytes());
+        varint::put(body_bytes as u64, &mut self.bytes);
         true
-    }
-}
-
-/// An encoded variable byte integer.
-struct Variable {
-    digits: [u8; 4],
-    bytes: usize,
-}
-
-impl Variable {
-    /// The bits above [`VARIABLE_MAX`] are lost.
-    fn new(mut value: usize) -> Self {
-        let (mut digits, mut bytes) = ([0; 4], 0);
-        for digit in &mut digits {
-            let [low, ..] = value.to_le_bytes();
-            value >>= 7;
-            *digit = low & 0x7F | u8::from(value > 0) << 7;
-            bytes += 1;
-            if value == 0 {
-                break;
-            }
-        }
-        Self { digits, bytes }
-    }
-
-    fn as_bytes(&self) -> &[u8] {
-        self.digits.get(..self.bytes).unwrap_or_default()
     }
 }
 
@@ -302,7 +278,7 @@ fn put_properties(from: &Properties, envelope: &Envelope<'_>, mut put: impl FnMu
     }
     for &id in envelope.subscription_ids {
         put(&[PropertyId::SubscriptionIdentifier as u8]);
-        put(Variable::new(id as usize).as_bytes());
+        varint::write(id.into(), |byte| put(&[byte]));
     }
 }
 

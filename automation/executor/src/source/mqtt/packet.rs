@@ -2,6 +2,8 @@
 //!
 //! They are parsed in place. The codec library would copy each one, and cannot skip one that is too large.
 
+use model::varint;
+
 use crate::sink::mqtt::Version;
 
 const PUBLISH: u8 = 3;
@@ -117,28 +119,19 @@ fn encode(first: u8, version: Version, id: u16, filter: &str, end: &[u8], output
     let filter_bytes = u16::try_from(filter.len()).unwrap_or(u16::MAX).to_be_bytes();
     let body = [id.to_be_bytes().as_slice(), no_properties, &filter_bytes, filter.as_bytes(), end].concat();
     output.push(first);
-    let mut rest = body.len();
-    loop {
-        let [digit, ..] = (rest & 0x7f).to_le_bytes();
-        rest >>= 7;
-        output.push(if rest > 0 { digit | 0x80 } else { digit });
-        if rest == 0 {
-            break;
-        }
-    }
+    varint::put(body.len() as u64, output);
     output.extend(body);
 }
 
 /// A Variable Byte Integer and the number of its bytes. `None` if `input` ends within it.
 fn length(input: &[u8]) -> Result<Option<(usize, usize)>, Invalid> {
-    let mut value = 0;
-    for (index, byte) in input.iter().take(4).enumerate() {
-        value |= usize::from(byte & 0x7f) << (7 * index);
-        if byte & 0x80 == 0 {
-            return Ok(Some((value, index + 1)));
-        }
+    let head = input.get(..4).unwrap_or(input);
+    let mut rest = head;
+    match varint::read(&mut rest) {
+        Some(value) => Ok(Some((usize::try_from(value).map_err(|_| Invalid)?, head.len() - rest.len()))),
+        None if head.len() < 4 => Ok(None),
+        None => Err(Invalid),
     }
-    if input.len() < 4 { Ok(None) } else { Err(Invalid) }
 }
 
 fn number(input: &[u8]) -> Result<(u16, &[u8]), Invalid> {

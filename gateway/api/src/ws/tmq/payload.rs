@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::BufMut as _;
 use client::{Block, Column, Message};
-use model::Result;
+use model::{Result, varint};
 
 use crate::ws::block;
 
@@ -74,7 +74,7 @@ impl<'a> Payload<'a> {
         self.scratch.clear();
         block::encode(source.columns(), source.shared_batch().0.columns(), rows.clone(), &mut self.scratch)?;
         let out = &mut self.bytes;
-        put_varint(out, ENTRY_HEAD_BYTES + self.scratch.len());
+        varint::put((ENTRY_HEAD_BYTES + self.scratch.len()) as u64, out);
         out.put_u64_le(1);
         // The protocol's only big-endian field.
         out.put_u64(rows.len() as u64);
@@ -112,16 +112,12 @@ fn schema(columns: &[Column]) -> Vec<u8> {
     out
 }
 
-fn put_varint(out: &mut Vec<u8>, value: usize) {
-    prost::encoding::encode_varint(value as u64, out);
-}
-
 fn put_zigzag(out: &mut Vec<u8>, value: usize) {
-    put_varint(out, value << 1);
+    varint::put((value as u64) << 1, out);
 }
 
 fn put_name(out: &mut Vec<u8>, name: &str) {
-    put_varint(out, name.len() + 1);
+    varint::put(name.len() as u64 + 1, out);
     out.extend_from_slice(name.as_bytes());
     out.push(0);
 }

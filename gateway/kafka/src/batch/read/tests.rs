@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use model::varint;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -47,12 +48,7 @@ fn raw_snappy(data: &[u8]) -> Vec<u8> {
 }
 
 fn put_varint(out: &mut Vec<u8>, value: i64) {
-    let mut bits = ((value << 1) ^ (value >> 63)).cast_unsigned();
-    while bits >= 0x80 {
-        out.push(bits.to_le_bytes()[0] | 0x80);
-        bits >>= 7;
-    }
-    out.push(bits.to_le_bytes()[0]);
+    varint::put(varint::zigzag(value), out);
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {

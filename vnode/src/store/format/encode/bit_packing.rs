@@ -1,6 +1,7 @@
 //! Parquet's bit-packed encodings: <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
 
 use arrow_buffer::BooleanBuffer;
+use model::varint;
 
 /// Values per block of DELTA_BINARY_PACKED. This is the least allowed, because the step back in time from one table
 /// to the next widens its whole block.
@@ -24,16 +25,8 @@ pub(super) fn put_length(length: usize, out: &mut Vec<u8>) {
     out.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
 }
 
-fn put_varint(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push(low_byte(value) | 0x80);
-        value >>= 7;
-    }
-    out.push(low_byte(value));
-}
-
 fn put_zigzag(value: i64, out: &mut Vec<u8>) {
-    put_varint(((value << 1) ^ (value >> 63)).cast_unsigned(), out);
+    varint::put(varint::zigzag(value), out);
 }
 
 /// Appends values of `width` bits each, and pads the last byte with zeros.
@@ -54,7 +47,7 @@ pub(super) fn pack(values: impl Iterator<Item = u64>, width: u32, out: &mut Vec<
 /// Appends DELTA_BINARY_PACKED. The differences wrap at the size of the physical type, which is `bytes`.
 pub(super) fn put_deltas(values: &[i64], bytes: usize, out: &mut Vec<u8>) {
     for number in [BLOCK_VALUES, BLOCK_VALUES / MINIBLOCK_VALUES, values.len()] {
-        put_varint(number as u64, out);
+        varint::put(number as u64, out);
     }
     let (first, rest) = values.split_first().unwrap_or((&0, &[]));
     put_zigzag(*first, out);
@@ -90,11 +83,11 @@ pub(super) fn put_keys(keys: &[u32], is_aligned: bool, out: &mut Vec<u8>) {
     let changes = keys.iter().zip(keys.iter().skip(1)).filter(|(before, key)| before != key).count();
     if 2 * changes * (1 + key_bytes) <= groups * width as usize {
         for run in keys.chunk_by(|before, key| before == key) {
-            put_varint((run.len() as u64) << 1, out);
+            varint::put((run.len() as u64) << 1, out);
             out.extend(run.first().copied().unwrap_or_default().to_le_bytes().into_iter().take(key_bytes));
         }
     } else {
-        put_varint((groups as u64) << 1 | 1, out);
+        varint::put((groups as u64) << 1 | 1, out);
         let end = out.len() + groups * width as usize;
         pack(keys.iter().map(|key| u64::from(*key)), width, out);
         out.resize(end, 0);
@@ -105,7 +98,7 @@ pub(super) fn put_keys(keys: &[u32], is_aligned: bool, out: &mut Vec<u8>) {
 pub(super) fn levels(validity: &BooleanBuffer) -> Vec<u8> {
     let mut levels = Vec::new();
     if validity.set_slices().nth(LEVEL_RUNS_MAX).is_some() {
-        put_varint((validity.len().div_ceil(8) as u64) << 1 | 1, &mut levels);
+        varint::put((validity.len().div_ceil(8) as u64) << 1 | 1, &mut levels);
         levels.extend(validity.values().iter().take(validity.len().div_ceil(8)));
     } else {
         let mut done = 0;
@@ -128,7 +121,7 @@ pub(super) fn null_levels(rows: usize) -> Vec<u8> {
 
 fn put_level_run(level: u8, rows: usize, out: &mut Vec<u8>) {
     if rows > 0 {
-        put_varint((rows as u64) << 1, out);
+        varint::put((rows as u64) << 1, out);
         out.push(level);
     }
 }
