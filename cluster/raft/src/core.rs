@@ -19,7 +19,10 @@ use crate::peer::Peers;
 use crate::proposal::StateMachine;
 use crate::recovery;
 use crate::shared::Shared;
-use crate::types::{LogId, Raft, Vote};
+use crate::type_config::TypeConfig;
+use crate::types::{LogId, Vote};
+
+type Raft = openraft::Raft<TypeConfig, Machine>;
 
 /// openraft refuses writes once its leader lease has run out, and only per-group heartbeats would renew it. The lease
 /// is therefore endless. Reads never rely on it, and `liveness` decides when a leader is gone.

@@ -34,7 +34,7 @@ enum Action {
 
 impl Replica {
     /// Advances the timeouts, and wakes the driver if one has run out.
-    pub(crate) fn tick(&self, may_lead: bool) {
+    pub(crate) fn advance_timeouts(&self, may_lead: bool) {
         let shared = &self.shared;
         shared.liveness.lock().is_unfit = !may_lead;
         let committed_next = Version(shared.committed_next.load(Ordering::Acquire));

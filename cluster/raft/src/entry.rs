@@ -6,9 +6,6 @@ use std::sync::Arc;
 use model::{Error, Result};
 use openraft::EmptyNode;
 use openraft::entry::{RaftEntry, RaftPayload};
-use openraft::errors::ClientWriteError;
-use openraft::raft::ClientWriteResult;
-use openraft::raft::responder::Responder;
 use parking_lot::Mutex;
 use serde::de::Error as _;
 use serde::ser::Error as _;
@@ -16,11 +13,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use wal::{Kind, SchemaBlock, Version};
 
-use crate::error::outcome_unknown;
 use crate::format;
 use crate::proposal::{Committed, Proposal};
-use crate::shared::Reservation;
-use crate::types::{LogId, Membership, Term, TypeConfig, dnode, log_id};
+use crate::reservation::Reservation;
+use crate::types::{LogId, Membership, Term, log_id};
 
 /// A proposal on its way through openraft, with the way back to whoever waits for it.
 #[derive(Clone, Debug)]
@@ -83,34 +79,6 @@ impl fmt::Debug for Proposed {
             .field("kind", &self.proposal.kind)
             .field("body_bytes", &self.proposal.body.len())
             .finish_non_exhaustive()
-    }
-}
-
-/// How openraft refuses a proposal. Success is answered where the record is applied (`machine`), which saves the way
-/// back through openraft's core; if the core ends, dropping the last handle of the proposal is the answer.
-pub(crate) struct Refusal<T> {
-    group: u32,
-    proposed: Arc<Proposed>,
-    /// openraft wants a responder for any `T`, and uses it for write results only.
-    error_of: fn(u32, T) -> Option<Error>,
-}
-
-impl Refusal<ClientWriteResult<TypeConfig>> {
-    pub(crate) fn new(group: u32, proposed: Arc<Proposed>) -> Self {
-        let error_of = |group, result: ClientWriteResult<TypeConfig>| match result.err()? {
-            ClientWriteError::ForwardToLeader(to) => Some(Error::not_leader(group, to.leader_id.map(dnode))),
-            // Truncated here, but another node may still commit it.
-            _ => Some(outcome_unknown(group)),
-        };
-        Self { group, proposed, error_of }
-    }
-}
-
-impl<T: Send + 'static> Responder<TypeConfig, T> for Refusal<T> {
-    fn on_complete(self, result: T) {
-        if let Some(error) = (self.error_of)(self.group, result) {
-            self.proposed.abandon(error);
-        }
     }
 }
 

@@ -19,7 +19,6 @@ use crate::options::GroupOptions;
 use crate::proposal::{Proposal, StateMachine};
 use crate::replica::Replica;
 use crate::shared::Shared;
-use crate::syncer::Syncer;
 use crate::types::log_id;
 use crate::{snapshot, state_files};
 
@@ -105,7 +104,7 @@ impl ErasedGroup {
     /// Returns the version after the last durable record.
     #[inline(never)]
     pub(crate) fn sync(&self) -> BoxFuture<'_, Result<Version>> {
-        Box::pin(Syncer::sync(&self.replica.shared))
+        Box::pin(self.replica.shared.sync())
     }
 
     #[inline(never)]
@@ -140,7 +139,7 @@ impl ErasedGroup {
         let shared = &self.replica.shared;
         let done = shared.blocking(move |shared| work(shared).map_err(of_wal)).await;
         // Rolling syncs the log. That may make waiting proposals durable, or fail and poison the log.
-        shared.syncer.serve(shared);
+        shared.syncer.serve(&shared.wal);
         shared.note_poison();
         done
     }

@@ -1,10 +1,9 @@
 //! From the log's and openraft's errors to the one table of codes.
 
 use model::{Code, Error};
+use openraft::RaftTypeConfig;
 use openraft::errors::{Fatal, RaftError};
 use wal::WalError;
-
-use crate::types::TypeConfig;
 
 /// What a user is told about an error of the log.
 pub(crate) fn of_wal(error: WalError) -> Error {
@@ -27,7 +26,7 @@ pub(crate) fn of_io(what: &str, error: std::io::Error) -> Error {
 }
 
 /// Why openraft's core ended.
-pub(crate) fn of_fatal(error: Fatal<TypeConfig>) -> Error {
+pub(crate) fn of_fatal<C: RaftTypeConfig>(error: Fatal<C>) -> Error {
     match error {
         Fatal::StorageError(e) => Error::with(Code::Io, &e).caused_by(e),
         Fatal::Stopped => Error::with(Code::ShuttingDown, "raft group has stopped"),
@@ -36,7 +35,7 @@ pub(crate) fn of_fatal(error: Fatal<TypeConfig>) -> Error {
 }
 
 /// As [`of_fatal`], for calls that have no error of their own.
-pub(crate) fn of_raft(error: RaftError<TypeConfig>) -> Error {
+pub(crate) fn of_raft<C: RaftTypeConfig>(error: RaftError<C>) -> Error {
     match error {
         RaftError::Fatal(fatal) => of_fatal(fatal),
         RaftError::APIError(never) => match never {},

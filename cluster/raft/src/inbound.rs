@@ -1,8 +1,10 @@
 //! How a replica answers the other members.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use wal::{Version, WalError};
@@ -10,17 +12,19 @@ use wal::{Version, WalError};
 use crate::core::Core;
 use crate::error::{of_fatal, of_raft, of_wal};
 use crate::format::position_of;
+use crate::network::LocalReplica;
 use crate::replica::Replica;
 use crate::shared::Shared;
 use crate::status::Role;
-use crate::types::{LogId, NOBODY, TypeConfig, Vote};
+use crate::type_config::TypeConfig;
+use crate::types::{LogId, NOBODY, StoredMembership, Vote};
 use crate::wire::{self, Answer, Appended, Claim, GroupRequest, Payload, Voted, WireVote};
 
 /// How long a replica holds back its own campaign for a candidate that it supports.
 const SUPPORT_TICKS: u64 = 3;
 
 impl Replica {
-    pub(crate) async fn handle(&self, from: u64, request: GroupRequest, payload: Payload) -> Result<Bytes> {
+    async fn answer_request(&self, from: u64, request: GroupRequest, payload: Payload) -> Result<Bytes> {
         let core = self
             .current()
             .ok_or_else(|| self.shared.failure().unwrap_or_else(|| Error::of(Code::Unreachable)))?;
@@ -134,9 +138,22 @@ impl Replica {
             self.shared.changed.notify_one();
         }
     }
+}
 
-    /// What this replica puts in the node's heartbeats.
-    pub(crate) fn claim(&self) -> Option<Claim> {
+impl LocalReplica for Replica {
+    fn handle(&self, from: u64, request: GroupRequest, payload: Payload) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(self.answer_request(from, request, payload))
+    }
+
+    fn tick(&self, may_lead: bool) {
+        self.advance_timeouts(may_lead);
+    }
+
+    fn members(&self) -> Arc<StoredMembership> {
+        self.shared.members()
+    }
+
+    fn claim(&self) -> Option<Claim> {
         let status = self.status.borrow();
         let committed_next = Version(self.shared.committed_next.load(Ordering::Acquire));
         (status.role == Role::Leader).then_some(Claim {
@@ -146,8 +163,7 @@ impl Replica {
         })
     }
 
-    /// Takes in the claim of the leader `from`.
-    pub(crate) fn answer_claim(&self, from: u64, claim: Claim) -> Option<Answer> {
+    fn answer_claim(&self, from: u64, claim: Claim) -> Option<Answer> {
         self.hear_leader(from, claim.term);
         let applied_next = self.shared.progress.lock().next();
         self.shared.liveness.lock().hear_commit(claim.term, claim.committed_next, applied_next);
@@ -158,8 +174,7 @@ impl Replica {
         Some(Answer { group: claim.group, term: vote.leader_id.term, is_current, can_write })
     }
 
-    /// Takes in a follower's answer to this replica's claim.
-    pub(crate) fn note_answer(&self, from: u64, answer: Answer) {
+    fn note_answer(&self, from: u64, answer: Answer) {
         if self.shared.members().get_node(&from).is_none() {
             return;
         }
@@ -171,6 +186,11 @@ impl Replica {
             self.needs_heartbeat.store(true, Ordering::Release);
             self.shared.changed.notify_one();
         }
+    }
+
+    fn lose_leader(&self, from: u64, term: u64) {
+        self.shared.liveness.lock().lose_leader(from, term);
+        self.shared.changed.notify_one();
     }
 }
 

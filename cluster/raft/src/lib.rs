@@ -7,12 +7,20 @@
 //! This crate knows no tables, topics or SQL, decides no retention and moves no snapshots: a snapshot is a replica
 //! directory, which the host downloads and opens. No type of openraft appears in a public signature.
 //!
-//! From the top: `group` and `upkeep` (the API) > `erased` (its non-generic, boxed futures) > `replica` (one open
-//! replica), `leadership`, `membership`, `driver` (elections and recovery), `inbound` (requests of peers) > `core` (one
-//! run of openraft) > `direct` (proposals of a group of one) > `log_store`, `log_reader`, `machine`, `peer`, `runtime`
-//! (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages). `network` sends the node
-//! heartbeats, `liveness` turns them into timeouts, `clocks` compares the times in them, and `syncer` batches fsyncs.
-//! `restore` builds a log from backups.
+//! Each module imports only those after it:
+//!
+//! 1. `upkeep`, `group`, `erased`: the API, and its non-generic, boxed futures.
+//! 2. `inbound`, `driver`, `membership`, `leadership`, `replica`: one open replica. The first four add its methods for
+//!    the requests of peers, elections and recovery, changes of members, and the status.
+//! 3. `core`, `direct`: one run of openraft, and the proposals of a group of one, which bypass it.
+//! 4. `peer`, `log_store`, `log_reader`, `recovery`, `machine`: openraft's traits, and the replay of the log.
+//! 5. `restore`, `snapshot`, `coverage`, `floor`, `state_files`: the files of a replica directory.
+//! 6. `shared`, `syncer`, `options`: the state that outlives a core, batched fsyncs, and the settings.
+//! 7. `network`, `liveness`, `clocks`, `wire`: node heartbeats, the timeouts and clock offsets that follow from them,
+//!    and the messages.
+//! 8. `type_config`, `runtime`, `entry`, `reservation`, `format`: openraft's configuration, log entries, and the bytes
+//!    on disk.
+//! 9. `types`, `checkpoint`, `proposal`, `status`, `error`, `opaque`: plain types.
 
 mod checkpoint;
 mod clocks;
@@ -40,6 +48,7 @@ mod peer;
 mod proposal;
 mod recovery;
 mod replica;
+mod reservation;
 mod restore;
 mod runtime;
 mod shared;
@@ -47,6 +56,7 @@ mod snapshot;
 mod state_files;
 mod status;
 mod syncer;
+mod type_config;
 mod types;
 mod upkeep;
 mod wire;

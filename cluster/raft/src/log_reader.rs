@@ -16,7 +16,8 @@ use crate::entry::{Content, Entry, Schemas};
 use crate::error::of_wal;
 use crate::proposal::Committed;
 use crate::shared::Shared;
-use crate::types::{TypeConfig, Vote, next_of};
+use crate::type_config::TypeConfig;
+use crate::types::{Vote, next_of};
 
 /// A read for replication or apply ends with the entry that reaches this many bytes.
 const BATCH_BYTES: usize = 1 << 20;

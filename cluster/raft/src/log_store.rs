@@ -10,15 +10,15 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use model::{Error, Result, is_far_ahead};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use wal::{Kind, LastRecord, NewRecord, Version};
+use wal::{Kind, NewRecord, Version};
 
 use crate::entry::{Content, Entry};
 use crate::error::of_wal;
 use crate::log_reader::LogReader;
 use crate::proposal::Committed;
 use crate::shared::Shared;
-use crate::syncer::Syncer;
-use crate::types::{LogId, MembershipExt, StoredMembership, TypeConfig, Vote, log_id, next_of};
+use crate::type_config::TypeConfig;
+use crate::types::{LogId, MembershipExt, StoredMembership, Vote, log_id, next_of};
 use crate::{format, recovery, state_files};
 
 /// The one writer of a group's log.
@@ -113,7 +113,7 @@ impl LogStore {
         let has_others = |members: &StoredMembership| members.membership().has_others(shared.node);
         if !is_replicated && last.as_ref().is_some_and(has_others) {
             // The records so far count as committed, and are about to reach another node.
-            Syncer::sync(shared).await?;
+            shared.sync().await?;
             shared.set_replicated(true);
         } else if is_replicated
             && last.is_none()
@@ -132,7 +132,7 @@ impl LogStore {
 
     async fn truncate(&mut self, from: Version) -> Result<()> {
         // Pending flush reports refer to the log as it is now.
-        Syncer::sync(&self.shared).await?;
+        self.shared.sync().await?;
         self.reader.recent.lock().truncate(from);
         let cut = move |shared: &Shared| {
             shared
@@ -159,7 +159,7 @@ impl LogStore {
         }
         let store = move |shared: &Shared| {
             shared.wal.sync().map_err(of_wal)?;
-            shared.syncer.serve(shared);
+            shared.syncer.serve(&shared.wal);
             state_files::write_vote(&*shared.disk, &shared.dir, &vote)?;
             *shared.vote.lock() = Some(vote);
             Ok(())
@@ -230,7 +230,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if next_of(Some(upto)) > self.shared.wal.next_version() {
             self.last_time_ns = self.last_time_ns.max(0);
             let time_ns = self.last_time_ns;
-            let skipped = self.shared.blocking(move |shared| skip_to(shared, upto, time_ns)).await;
+            let skipped = self.shared.blocking(move |shared| recovery::skip_to(shared, upto, time_ns)).await;
             skipped.map_err(|e| self.shared.ends_core(e))?;
             self.reader.recent.lock().truncate(Version::ZERO);
         }
@@ -238,11 +238,4 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         *purged = purged.max(Some(upto));
         Ok(())
     }
-}
-
-/// Replaces a log that ends before the checkpoint at `upto` with an empty one that continues after it. Blocks.
-pub(crate) fn skip_to(shared: &Shared, upto: LogId, time_ns: i64) -> Result<()> {
-    let before = LastRecord { version: Version(upto.index), term: upto.leader_id.term, time_ns };
-    shared.wal.reset(before.version.next(), Some(before), shared.clock.now_ns()).map_err(of_wal)?;
-    state_files::store_floor(shared, upto)
 }

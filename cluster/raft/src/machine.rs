@@ -15,8 +15,8 @@ use crate::entry::{Content, Entry};
 use crate::proposal::StateMachine;
 use crate::shared::{Progress, Shared};
 use crate::state_files;
-use crate::syncer::Syncer;
-use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::type_config::TypeConfig;
+use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 
 /// How many records are applied before readers of the state get a turn.
 pub(crate) const APPLY_MAX: usize = 256;
@@ -56,7 +56,7 @@ impl Machine {
     /// Makes sure that a restart replays the log up to `last`.
     async fn make_durable(&self, last: LogId) -> Result<()> {
         if last.index >= self.shared.wal.durable_next().get() {
-            Syncer::sync(&self.shared).await?;
+            self.shared.sync().await?;
         }
         if self.shared.is_lone_voter() {
             return Ok(());
@@ -111,7 +111,7 @@ fn answer(shared: &Shared, entries: &[Entry]) {
     for entry in entries {
         if let Content::Proposed(proposed) = &entry.content {
             proposed.applied();
-            shared.syncer.applied(shared, entry.version(), Arc::clone(proposed));
+            shared.syncer.applied(&shared.wal, entry.version(), Arc::clone(proposed), || shared.failure());
         } else if entry.is_of_raft() {
             shared.changed.notify_one();
         }

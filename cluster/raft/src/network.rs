@@ -23,10 +23,8 @@ use tokio::time::MissedTickBehavior;
 
 use crate::clocks::{ComparedClock, Offsets};
 use crate::liveness::TICK;
-use crate::opaque::Opaque;
-use crate::replica::Replica;
-use crate::types::dnode;
-use crate::wire::{self, Answer, Claim, HeartbeatReply, Request};
+use crate::types::{StoredMembership, dnode};
+use crate::wire::{self, Answer, Claim, GroupRequest, HeartbeatReply, Payload, Request};
 
 /// The interval of heartbeats.
 const HEARTBEAT_TICKS: u64 = 2;
@@ -46,11 +44,35 @@ pub trait Transport: Send + Sync + fmt::Debug {
     async fn call(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes>;
 }
 
+/// An open replica on this node, as the network calls it.
+pub(crate) trait LocalReplica: Send + Sync {
+    /// Answers a request of the member `from`.
+    fn handle(&self, from: u64, request: GroupRequest, payload: Payload) -> BoxFuture<'_, Result<Bytes>>;
+
+    /// Advances the timeouts by one tick.
+    fn tick(&self, may_lead: bool);
+
+    /// The last membership in the log.
+    fn members(&self) -> Arc<StoredMembership>;
+
+    /// What this replica puts in the node's heartbeats.
+    fn claim(&self) -> Option<Claim>;
+
+    /// Takes in the claim of the leader `from`.
+    fn answer_claim(&self, from: u64, claim: Claim) -> Option<Answer>;
+
+    /// Takes in a follower's answer to this replica's claim.
+    fn note_answer(&self, from: u64, answer: Answer);
+
+    /// The node `from` has stopped claiming the leadership that it had in `term`.
+    fn lose_leader(&self, from: u64, term: u64);
+}
+
 /// One per node: the registry of its groups, their heartbeats, and a failure detector.
 pub struct Network {
     node: DnodeId,
     transport: Arc<dyn Transport>,
-    groups: Opaque<RwLock<BTreeMap<u32, Weak<Replica>>>>,
+    groups: RwLock<BTreeMap<u32, Weak<dyn LocalReplica>>>,
     clock: OnceLock<Arc<dyn ComparedClock>>,
     state: Mutex<State>,
     /// Asks for heartbeats before the next interval.
@@ -101,7 +123,7 @@ impl Network {
             unfit: BTreeSet::new(),
             random: ChaCha8Rng::seed_from_u64(seed ^ u64::from(node.0)),
         };
-        let groups = Box::new(Box::new(RwLock::new(BTreeMap::new())));
+        let groups = RwLock::new(BTreeMap::new());
         let (state, announce, ticker) = (Mutex::new(state), Arc::default(), Mutex::default());
         let network =
             Arc::new(Self { node, transport, groups, clock: OnceLock::new(), state, announce, ticker });
@@ -212,16 +234,16 @@ impl Network {
         }
     }
 
-    pub(crate) fn register(&self, replica: &Arc<Replica>) {
-        self.groups.write().insert(replica.shared.group, Arc::downgrade(replica));
+    pub(crate) fn register(&self, group: u32, replica: Weak<dyn LocalReplica>) {
+        self.groups.write().insert(group, replica);
         self.announce();
     }
 
-    pub(crate) fn unregister(&self, replica: &Replica) {
+    pub(crate) fn unregister(&self, group: u32, replica: &dyn LocalReplica) {
         let mut groups = self.groups.write();
         // The group may have been opened again.
-        if groups.get(&replica.shared.group).is_some_and(|known| std::ptr::eq(known.as_ptr(), replica)) {
-            groups.remove(&replica.shared.group);
+        if groups.get(&group).is_some_and(|known| std::ptr::addr_eq(known.as_ptr(), replica)) {
+            groups.remove(&group);
         }
     }
 
@@ -243,11 +265,11 @@ impl Network {
         wire::decode(&answer.map_err(timed_out)??)
     }
 
-    fn replica(&self, group: u32) -> Option<Arc<Replica>> {
+    fn replica(&self, group: u32) -> Option<Arc<dyn LocalReplica>> {
         self.groups.read().get(&group)?.upgrade()
     }
 
-    fn replicas(&self) -> Vec<Arc<Replica>> {
+    fn replicas(&self) -> Vec<Arc<dyn LocalReplica>> {
         self.groups.read().values().filter_map(Weak::upgrade).collect()
     }
 
@@ -262,8 +284,7 @@ impl Network {
         drop(state);
         for (replica, term) in lost.into_iter().filter_map(|(group, term)| Some((self.replica(group)?, term)))
         {
-            replica.shared.liveness.lock().lose_leader(from.0.into(), term);
-            replica.shared.changed.notify_one();
+            replica.lose_leader(from.0.into(), term);
         }
         claims
             .iter()
@@ -301,7 +322,7 @@ impl Network {
         for replica in self.replicas() {
             if let Some(claim) = replica.claim() {
                 claims.push(claim);
-                targets.extend(replica.shared.members().nodes().map(|(node, _)| dnode(*node)));
+                targets.extend(replica.members().nodes().map(|(node, _)| dnode(*node)));
             }
         }
         let Ok(message) = wire::encode_request(&Request::Heartbeat(claims), &[]) else { return };

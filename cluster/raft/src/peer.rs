@@ -19,7 +19,8 @@ use crate::checkpoint::LogPosition;
 use crate::format::position_of;
 use crate::network::Network;
 use crate::shared::Shared;
-use crate::types::{LogId, Snapshot, TypeConfig, Vote, dnode, next_of};
+use crate::type_config::TypeConfig;
+use crate::types::{LogId, Snapshot, Vote, dnode, next_of};
 use crate::wire::{self, Appended, GroupRequest, Request, Voted, WireVote};
 
 /// How long a failed request waits for the follower to come back before openraft retries it.

@@ -5,18 +5,17 @@ use std::sync::atomic::Ordering;
 
 use model::{Clock, Code, Error, Result};
 use parking_lot::RwLock;
-use wal::{Disk, Kind, NewRecord, OpenReport, Version, Wal};
+use wal::{Disk, Kind, LastRecord, NewRecord, OpenReport, Version, Wal};
 
 use crate::checkpoint::{Checkpoint, LogPosition};
 use crate::entry::{Content, Entry};
 use crate::error::{of_io, of_wal};
 use crate::format;
-use crate::log_store;
 use crate::options::GroupOptions;
 use crate::proposal::StateMachine;
 use crate::shared::{Progress, Shared};
 use crate::state_files::{self, VOTE_FILE, WAL_DIR};
-use crate::types::{MembershipExt, NOBODY, StoredMembership, Vote, log_id, membership_of, next_of};
+use crate::types::{LogId, MembershipExt, NOBODY, StoredMembership, Vote, log_id, membership_of, next_of};
 
 /// How many records are replayed under one lock of the state machine.
 const REPLAY_MAX: usize = 1024;
@@ -188,7 +187,7 @@ pub(crate) fn pad(shared: &Shared, state: &RwLock<dyn StateMachine>) -> Result<(
     let applied = shared.progress.lock().applied;
     if let Some(applied) = applied.filter(|applied| applied.index >= shared.wal.next_version().get()) {
         // The checkpoint holds these records, so consumers must be told that they skip them.
-        log_store::skip_to(shared, applied, shared.wal.last().map_or(0, |last| last.time_ns))?;
+        skip_to(shared, applied, shared.wal.last().map_or(0, |last| last.time_ns))?;
     }
     let term = {
         let mut vote = shared.vote.lock();
@@ -202,4 +201,11 @@ pub(crate) fn pad(shared: &Shared, state: &RwLock<dyn StateMachine>) -> Result<(
     shared.wal.pad(term, note, shared.clock.now_ns()).map_err(of_wal)?;
     tracing::info!(group = shared.group, from = %unpadded.start, next = %unpadded.end, "skipped reserved versions after an unclean shutdown");
     Ok(())
+}
+
+/// Replaces a log that ends before the checkpoint at `upto` with an empty one that continues after it. Blocks.
+pub(crate) fn skip_to(shared: &Shared, upto: LogId, time_ns: i64) -> Result<()> {
+    let before = LastRecord { version: Version(upto.index), term: upto.leader_id.term, time_ns };
+    shared.wal.reset(before.version.next(), Some(before), shared.clock.now_ns()).map_err(of_wal)?;
+    state_files::store_floor(shared, upto)
 }

@@ -11,15 +11,16 @@ use wal::{Disk, OpenReport, Version};
 
 use crate::checkpoint::Checkpoint;
 use crate::core::{Core, Purpose};
-use crate::entry::{Command, Proposed, Refusal};
+use crate::entry::{Command, Proposed};
 use crate::error::{of_fatal, of_join, of_wal};
 use crate::network::Network;
 use crate::options::GroupOptions;
 use crate::proposal::{Proposal, StateMachine};
 use crate::recovery;
-use crate::shared::{Reservation, Shared};
+use crate::reservation::Reservation;
+use crate::shared::Shared;
 use crate::status::Status;
-use crate::syncer::Syncer;
+use crate::type_config::Refusal;
 use crate::types::dnode;
 
 /// What a proposal costs of the in-flight bound beside its bytes, so that empty ones are bounded too.
@@ -71,7 +72,7 @@ impl Replica {
         }
         let replica = Arc::new(Self {
             in_flight: Arc::new(Semaphore::new(options.in_flight_bytes_max.max(PROPOSAL_BYTES) as usize)),
-            tasks: Mutex::new(vec![tokio::spawn(Syncer::run(Arc::clone(&shared)))]),
+            tasks: Mutex::new(vec![tokio::spawn(Arc::clone(&shared).run_syncer())]),
             options,
             shared,
             state,
@@ -108,7 +109,7 @@ impl Replica {
         self.shared.liveness.lock().start(rank, preferred == Some(&dnode(node)));
         self.refresh();
         if let Some(network) = self.network() {
-            network.register(self);
+            network.register(self.shared.group, Arc::<Self>::downgrade(self));
             self.tasks.lock().push(tokio::spawn(Arc::clone(self).drive(Arc::clone(network))));
         }
     }
@@ -124,7 +125,7 @@ impl Replica {
     pub(crate) fn detach(&self) {
         self.detached.store(true, Ordering::Release);
         if let Some(network) = self.network() {
-            network.unregister(self);
+            network.unregister(self.shared.group, self);
         }
         self.refresh();
         self.shared.changed.notify_one();
@@ -232,7 +233,7 @@ impl Replica {
         let restarting = self.restarting.lock().await;
         self.stop_core().await;
         drop(restarting);
-        let synced = Syncer::sync(&self.shared).await;
+        let synced = self.shared.sync().await;
         let release = |shared: &Shared| {
             *shared.is_open.write() = false;
             shared.wal.release_versions().map_err(of_wal)
@@ -339,7 +340,7 @@ impl Replica {
             recovery::replay(shared, &replayed)
         };
         self.shared.blocking(heal_and_replay).await?;
-        self.shared.syncer.serve(&self.shared);
+        self.shared.syncer.serve(&self.shared.wal);
         Core::start(&self.shared, &self.state, &self.options, purpose).await
     }
 }

@@ -14,6 +14,7 @@ use wal::{Disk, Retention, Rolling, Version, Wal, Watermark};
 use crate::error::{of_join, of_wal};
 use crate::liveness::Liveness;
 use crate::options::GroupOptions;
+use crate::reservation::Reservation;
 use crate::syncer::Syncer;
 use crate::types::{LogId, MembershipExt, StoredMembership, Vote};
 
@@ -81,19 +82,6 @@ impl Progress {
     }
 }
 
-/// Disk space that is spoken for. Given back when dropped.
-#[derive(Debug)]
-pub(crate) struct Reservation {
-    bytes: u64,
-    total: Arc<AtomicU64>,
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::AcqRel);
-    }
-}
-
 impl Shared {
     pub(crate) fn new(
         options: &GroupOptions,
@@ -145,8 +133,7 @@ impl Shared {
     /// Space is taken in the last segment, and another is started where that has no room. So that a burst of proposals
     /// does not leave a trail of small segments, what the others hold counts up to a quarter of a segment only.
     pub(crate) async fn reserve(self: &Arc<Self>, bytes: u64) -> Result<Reservation> {
-        let before = self.reserved.fetch_add(bytes, Ordering::AcqRel);
-        let reservation = Reservation { bytes, total: Arc::clone(&self.reserved) };
+        let (reservation, before) = Reservation::take(&self.reserved, bytes);
         let share = self.segment_bytes_max.load(Ordering::Relaxed) / 4;
         let all = before.saturating_add(bytes).min(share).max(bytes);
         if !self.wal.try_reserve(all, self.clock.now_ns()).map_err(of_wal)? {
@@ -160,6 +147,37 @@ impl Shared {
             self.blocking(reserve).await.inspect_err(|_| self.liveness.lock().note_write_failure())?;
         }
         Ok(reservation)
+    }
+
+    /// Fsyncs what is written and answers those who waited for it.
+    pub(crate) async fn sync(self: &Arc<Self>) -> Result<Version> {
+        let blocking = Arc::clone(self);
+        let synced = tokio::task::spawn_blocking(move || blocking.wal.sync()).await;
+        let synced = synced.map_err(of_join).and_then(|synced| synced.map_err(of_wal));
+        match &synced {
+            Err(e) if self.wal.is_poisoned() => {
+                self.fail(e.clone());
+                self.syncer.refuse(e);
+            }
+            // An error that has been mended meanwhile made everything durable too.
+            Ok(_) | Err(_) => self.syncer.serve(&self.wal),
+        }
+        if let Err(e) = &synced
+            && self.syncer.has_pending_flush()
+        {
+            // Nothing else would retry the fsync that Raft waits for.
+            self.fail(e.clone());
+            self.syncer.refuse(e);
+        }
+        synced
+    }
+
+    /// Fsyncs whenever that is due, until [`Syncer::stop`].
+    pub(crate) async fn run_syncer(self: Arc<Self>) {
+        while self.syncer.wait_until_due().await {
+            // A failure is noted here and mended by the next proposal; the next write makes an fsync due again.
+            let _ = self.sync().await;
+        }
     }
 
     /// The time, and as much of `retention` as the clock can be trusted with.

@@ -6,17 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::{Error, Result};
+use model::Error;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use wal::Version;
+use wal::{Version, Wal};
 
 use crate::entry::Proposed;
-use crate::error;
 use crate::options::Fsync;
-use crate::shared::Shared;
-use crate::types::TypeConfig;
+use crate::type_config::TypeConfig;
 
 /// How much may lie in the page cache only, whatever [`Fsync`] says. A segment is fsynced when it is closed, while
 /// appends wait; this leaves little for that fsync to do.
@@ -108,15 +106,22 @@ impl Syncer {
     }
 
     /// Answers a proposal that is applied at `version`, at once or when it is as durable as an answer promises.
-    pub(crate) fn applied(&self, shared: &Shared, version: Version, proposed: Arc<Proposed>) {
+    /// `failure` returns why the group is read-only.
+    pub(crate) fn applied(
+        &self,
+        wal: &Wal,
+        version: Version,
+        proposed: Arc<Proposed>,
+        failure: impl FnOnce() -> Option<Error>,
+    ) {
         // A replicated record is durable on a quorum by the time it is applied.
         if !self.is_replicated() && self.when() == Fsync::BeforeAck {
             let mut waiting = self.waiting.lock();
             // Under the lock: whoever publishes durability serves this queue afterwards.
-            if shared.wal.durable_next() <= version {
-                if shared.wal.is_poisoned() {
+            if wal.durable_next() <= version {
+                if wal.is_poisoned() {
                     let unknown = || Error::with(model::Code::Io, "log is read-only after a failed fsync");
-                    proposed.answer(Err(shared.failure().unwrap_or_else(unknown)));
+                    proposed.answer(Err(failure().unwrap_or_else(unknown)));
                     return;
                 }
                 waiting.push_back((version, proposed));
@@ -128,46 +133,28 @@ impl Syncer {
         proposed.answer(Ok(version));
     }
 
-    /// Fsyncs what is written and answers those who waited for it.
-    pub(crate) async fn sync(shared: &Arc<Shared>) -> Result<Version> {
-        let blocking = Arc::clone(shared);
-        let synced = tokio::task::spawn_blocking(move || blocking.wal.sync()).await;
-        let synced = synced.map_err(error::of_join).and_then(|synced| synced.map_err(error::of_wal));
-        match &synced {
-            Err(e) if shared.wal.is_poisoned() => {
-                shared.fail(e.clone());
-                shared.syncer.refuse(e);
-            }
-            // An error that has been mended meanwhile made everything durable too.
-            Ok(_) | Err(_) => shared.syncer.serve(shared),
-        }
-        if let Err(e) = &synced
-            && !shared.syncer.flushes.lock().is_empty()
-        {
-            // Nothing else would retry the fsync that Raft waits for.
-            shared.fail(e.clone());
-            shared.syncer.refuse(e);
-        }
-        synced
+    /// Whether Raft waits for an fsync.
+    pub(crate) fn has_pending_flush(&self) -> bool {
+        !self.flushes.lock().is_empty()
     }
 
     /// Answers those whose records have become durable.
-    pub(crate) fn serve(&self, shared: &Shared) {
+    pub(crate) fn serve(&self, wal: &Wal) {
         let mut waiting = self.waiting.lock();
-        let durable_next = shared.wal.durable_next();
+        let durable_next = wal.durable_next();
         while let Some((version, proposed)) = waiting.pop_front_if(|(version, _)| *version < durable_next) {
             proposed.answer(Ok(version));
         }
         drop(waiting);
         let mut flushes = self.flushes.lock();
-        let durable_next = shared.wal.durable_next();
+        let durable_next = wal.durable_next();
         while let Some((_, callback)) = flushes.pop_front_if(|(last, _)| *last < durable_next) {
             callback.io_completed(Ok(()));
         }
     }
 
     /// Tells all who wait that their records may be lost.
-    fn refuse(&self, error: &Error) {
+    pub(crate) fn refuse(&self, error: &Error) {
         for (_, proposed) in self.waiting.lock().drain(..) {
             proposed.answer(Err(error.clone()));
         }
@@ -176,24 +163,20 @@ impl Syncer {
         }
     }
 
-    /// Fsyncs as [`Fsync`] says until [`Syncer::stop`].
-    pub(crate) async fn run(shared: Arc<Shared>) {
-        let syncer = &shared.syncer;
-        loop {
-            syncer.work.notified().await;
-            if let Fsync::Every { period_ms } = syncer.when() {
-                syncer.wait_out(period_ms).await;
-            }
-            if syncer.stopped.load(Ordering::Acquire) {
-                return;
-            }
-            syncer.unsynced_bytes.store(0, Ordering::Relaxed);
-            // A failure is noted in `shared` and mended by the next proposal; the next write comes back here.
-            let _ = Self::sync(&shared).await;
+    /// Waits until an fsync is due, as [`Fsync`] says. Returns false after [`Syncer::stop`].
+    pub(crate) async fn wait_until_due(&self) -> bool {
+        self.work.notified().await;
+        if let Fsync::Every { period_ms } = self.when() {
+            self.wait_out(period_ms).await;
         }
+        if self.stopped.load(Ordering::Acquire) {
+            return false;
+        }
+        self.unsynced_bytes.store(0, Ordering::Relaxed);
+        true
     }
 
-    /// Ends [`Syncer::run`].
+    /// Ends the task that fsyncs.
     pub(crate) fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
         self.work.notify_one();

@@ -1,43 +1,17 @@
 //! openraft's types, filled in. The aliases are what the rest of the crate says.
 
 use model::{DnodeId, Version};
-use openraft::impls::{BoxedErrorSource, EmptyNode, InlineBatch, leader_id_std};
-use openraft::type_config::alias;
+use openraft::EmptyNode;
+use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 
-use crate::entry::{Command, Content, Entry, Refusal};
-use crate::machine::Machine;
-use crate::runtime::Runtime;
-
-/// Everything openraft wants to know at compile time. The standard leader id allows one leader per term, so a record
-/// stores only its term.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TypeConfig;
-
-impl openraft::RaftTypeConfig for TypeConfig {
-    type D = Command;
-    type R = ();
-    type NodeId = u64;
-    type Node = EmptyNode;
-    type Term = u64;
-    type LeaderId = leader_id_std::LeaderId<u64, u64>;
-    type Vote = Vote;
-    type Payload = Content;
-    type Entry = Entry;
-    type AsyncRuntime = Runtime;
-    type Responder<T: Send + 'static> = Refusal<T>;
-    type Batch<T: Send + 'static> = InlineBatch<T>;
-    type ErrorSource = BoxedErrorSource;
-}
-
-pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
-pub(crate) type Term = alias::CommittedLeaderIdOf<TypeConfig>;
-pub(crate) type LogId = alias::LogIdOf<TypeConfig>;
-pub(crate) type Vote = openraft::Vote<leader_id_std::LeaderId<u64, u64>>;
+pub(crate) type Term = CommittedLeaderId<u64>;
+pub(crate) type LogId = openraft::LogId<Term>;
+pub(crate) type Vote = openraft::Vote<LeaderId<u64, u64>>;
 pub(crate) type Membership = openraft::Membership<u64, EmptyNode>;
-pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
-pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+pub(crate) type StoredMembership = openraft::StoredMembership<Term, u64, EmptyNode>;
+pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<Term, u64, EmptyNode>;
 /// Only a position: the host moves the data.
-pub(crate) type Snapshot = alias::SnapshotOf<TypeConfig, ()>;
+pub(crate) type Snapshot = openraft::storage::Snapshot<Term, u64, EmptyNode, ()>;
 
 /// No node has this id. A vote for it grants nothing in its term.
 pub(crate) const NOBODY: u64 = 0;

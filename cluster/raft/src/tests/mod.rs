@@ -16,3 +16,8 @@ mod replication;
 mod suite;
 mod support;
 mod upkeep;
+
+#[test]
+fn no_module_imports_a_higher_layer() {
+    assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+}

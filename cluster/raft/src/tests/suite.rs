@@ -15,8 +15,7 @@ use crate::log_store::LogStore;
 use crate::machine::Machine;
 use crate::options::GroupOptions;
 use crate::shared::{Progress, Shared};
-use crate::syncer::Syncer;
-use crate::types::TypeConfig;
+use crate::type_config::TypeConfig;
 
 type StorageError = openraft::StorageError<TypeConfig>;
 
@@ -25,7 +24,7 @@ fn build(disk: Arc<dyn Disk>, dir: &Path) -> model::Result<(LogStore, Machine)> 
     let options = wal::Options { segment_bytes_max: 2_000, ..Default::default() };
     let wal = Wal::open(Arc::clone(&disk), &dir.join("wal"), options, 0).map_err(crate::error::of_wal)?.0;
     let shared = Arc::new(Shared::new(&GroupOptions::new(2, dir), disk, clock, wal, Progress::default()));
-    tokio::spawn(Syncer::run(Arc::clone(&shared)));
+    tokio::spawn(Arc::clone(&shared).run_syncer());
     let machine = Machine::position_only(Arc::clone(&shared), Arc::new(RwLock::new(Seen::default())));
     Ok((LogStore::new(shared), machine))
 }
