@@ -68,6 +68,10 @@ pub(crate) async fn await_executors(session: &Session, expected: &[&str]) {
     .await;
 }
 
+fn create_with_check(receiver: &Receiver) -> String {
+    create_statement("hook", &receiver.url(), "").replace(" WITH", " CHECK WITH")
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_created_without_an_executor_for_the_type() {
     let (fixture, receiver) =
@@ -164,31 +168,38 @@ async fn the_commit_of_a_replaced_executor_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pending_check_is_answered_once_and_an_expired_one_is_not_run() {
+async fn an_expired_check_is_not_run() {
     let (fixture, receiver) =
-        (without_executor("integrations.check_timeout_sec = 3").await, Receiver::start());
-    let create = |name| create_statement(name, &receiver.url(), "").replace(" WITH", " CHECK WITH");
+        (without_executor("integrations.check_timeout_sec = 1").await, Receiver::start());
     let executor = Executor::start(&fixture.server, "a", "");
+    await_executors(&fixture, &["a"]).await;
     executor.signal(Signal::STOP);
-    assert_eq!(fixture.error(&create("late")).await.code(), Code::NoExecutor);
+    assert_eq!(fixture.error(&create_with_check(&receiver)).await.code(), Code::NoExecutor);
     await_executors(&fixture, &[]).await;
     executor.signal(Signal::CONT);
     await_executors(&fixture, &["a"]).await;
+    assert!(fixture.column::<String>("SHOW INTEGRATIONS", "name").await.is_empty());
     assert!(receiver.requests().is_empty());
+}
 
-    executor.signal(Signal::STOP);
-    let (connection, sql) = (fixture.0.clone(), create("hook"));
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_executor_runs_a_pending_check_once_more() {
+    let (fixture, receiver) =
+        (without_executor("integrations.check_timeout_sec = 60").await, Receiver::start());
+    let killed = Executor::start(&fixture.server, "a", "");
+    receiver.answer(|_| Answer::Hang);
+    let (connection, sql) = (fixture.0.clone(), create_with_check(&receiver));
     let pending = tokio::spawn(async move { connection.sql(&sql).await.map(drop) });
-    drop(executor);
+    wait_for("the check is running", || async { !receiver.requests().is_empty() }).await;
+    drop(killed);
+    assert!(!pending.is_finished(), "the statement waits for another executor");
+
+    receiver.answer(|_| OK);
     let _restarted = Executor::start(&fixture.server, "a", "");
-    // On a slow machine the restart can take longer than the check may.
-    let expected: &[&str] = match pending.await.unwrap().map_err(|error| error.code()) {
-        Ok(()) => &["hook"],
-        Err(Code::NoExecutor) => &[],
-        Err(code) => panic!("{code:?}"),
-    };
-    assert_eq!(fixture.column::<String>("SHOW INTEGRATIONS", "name").await, expected);
-    assert!((expected.len()..=1).contains(&receiver.requests().len()));
+    pending.await.unwrap().unwrap();
+    fixture.await_shown("hook", "state", "Active").await;
+    let methods = Vec::from_iter(receiver.requests().into_iter().map(|request| request.method));
+    assert_eq!(methods, ["HEAD", "HEAD"], "each process runs the check once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
