@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::managed::PartitionId;
 use crate::pack::GivenUp;
+use crate::work::PartitionId;
 use crate::{Host, Settings};
 
 /// Further events are dropped and counted.

@@ -4,17 +4,25 @@
 //! An [`Executor`] reaches the server only through a [`Host`], so the same code runs inside the server and in a process
 //! of its own. It stores nothing: the catalog, the placement and the offsets are the server's.
 //!
-//! The layers, from the top:
-//! - `supervisor` reports to the server, follows its orders and answers checks.
-//! - `lifecycle` starts, restarts and stops one integration or source.
-//! - `source` reads a broker, and acknowledges what the server has stored. It shares the connections of `sink`.
-//! - `queue` passes the messages of queues through rule chains, and `nodes` has the nodes that call other systems.
-//! - `managed` reads topics in a consumer group and commits what has been delivered. It knows no sink.
-//! - `pack` decides what to send, retry and give up. It is synchronous.
+//! Each module imports only those after it:
+//!
+//! 1. `supervisor`, `dry_run`: the first reports to the server, follows its orders and answers checks. The second runs
+//!    rule chains without a server.
+//! 2. `queue`, `compiler`, `nodes`: pass the messages of queues through rule chains, whose nodes may call other systems.
+//! 3. `lifecycle`, `events`: start, restart and stop one integration or source, and record what happens to it.
+//! 4. `source`: reads a broker, and acknowledges what the server has stored.
+//! 5. `config`, `sink`: an integration's configuration, and the clients of other systems.
+//! 6. `template`, `envelope`, `sink_context`, `delivery`: what is sent, and the settings that all sinks share.
+//! 7. `managed`: reads topics in a consumer group and commits what has been delivered. It knows no sink.
+//! 8. `pack`: decides what to send, retry and give up.
+//! 9. `item`, `work`: the rows and messages that are delivered.
+//! 10. `backoff`, `settings`, `address`, `stop`, `workers`: settings and helpers.
 
+mod address;
 mod backoff;
 mod compiler;
 mod config;
+mod delivery;
 pub mod dry_run;
 mod envelope;
 mod events;
@@ -26,9 +34,12 @@ mod pack;
 mod queue;
 mod settings;
 mod sink;
+mod sink_context;
 mod source;
+mod stop;
 mod supervisor;
 mod template;
+mod work;
 mod workers;
 
 use std::fmt::Debug;
@@ -76,4 +87,12 @@ pub trait Host: Debug + Send + Sync {
     /// # Errors
     /// The configuration is not valid.
     fn consumer(&self, config: client::ConsumerConfig) -> Result<client::Consumer>;
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
 }

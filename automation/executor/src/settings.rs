@@ -335,7 +335,7 @@ impl Settings {
 
 impl SmtpSettings {
     fn check(&self) -> Result<()> {
-        if !self.host.is_empty() && crate::sink::host_name(&self.host).is_none() {
+        if !self.host.is_empty() && crate::address::host_name(&self.host).is_none() {
             return Err(invalid(
                 "smtp.host",
                 "is not valid",
@@ -345,7 +345,7 @@ impl SmtpSettings {
         if !self.from.is_empty() && self.from.parse::<lettre::message::Mailbox>().is_err() {
             return Err(invalid("smtp.from", "is not valid", "use an e-mail address"));
         }
-        if !self.hello_name.is_empty() && crate::sink::host_name(&self.hello_name).is_none() {
+        if !self.hello_name.is_empty() && crate::address::host_name(&self.hello_name).is_none() {
             return Err(invalid("smtp.hello_name", "is not valid", "use a host name or an IP address"));
         }
         if self.username.is_empty() != self.password_file.is_empty() {

@@ -1,8 +1,11 @@
+use std::time::Duration;
+
 use model::Code;
 use pkcs8::pkcs5::pbes2::{Kdf, Pbkdf2Params, ScryptParams};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::delivery::Retry;
 use crate::sink::testing::{Authority, closed_address, encrypted_pem};
 
 const SECRET: &str = "hunter2";

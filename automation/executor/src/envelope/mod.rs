@@ -6,14 +6,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use model::fields::Fields;
 use model::{Code, Error, Result};
 use serde::de::IgnoredAny;
 
 use self::json::write;
 pub(crate) use self::json::{write_columns, write_payload};
-use crate::config::{Fields, Metadata};
 use crate::item::{Content, Item, MqttMessage};
-use crate::sink::OpenContext;
+use crate::sink_context::{Metadata, OpenContext};
 
 /// The metadata key that every envelope has.
 pub(crate) const INTEGRATION_NAME: &str = "integrationName";

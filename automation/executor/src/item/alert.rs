@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 
 use super::row::{Batch, Layout};
 use super::{Item, Kind, Source};
-use crate::managed::{Items, Work as _};
+use crate::work::{Items, Work as _};
 
 const TEXT: DataType = DataType::Varchar(model::VARCHAR_BYTES_MAX);
 

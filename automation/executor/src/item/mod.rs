@@ -20,7 +20,7 @@ pub(crate) use self::mqtt::MqttMessage;
 use self::row::Batch;
 pub(crate) use self::row::Row;
 pub(crate) use self::split::{Splitter, TABLE_COLUMN};
-use crate::managed::Work;
+use crate::work::Work;
 
 /// One message for a sink: a row, a block of rows, a metadata event or an MQTT message.
 ///

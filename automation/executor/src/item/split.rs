@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::row::{Batch, Layout};
 use super::{Item, Kind, Source, mqtt};
-use crate::managed::Items;
+use crate::work::Items;
 
 /// The column that names the table in a query topic.
 pub(crate) const TABLE_COLUMN: &str = "tbname";
@@ -144,7 +144,7 @@ fn unsigned(version: i64) -> u64 {
 mod tests {
     use super::*;
     use crate::item::testing::readings;
-    use crate::managed::Work as _;
+    use crate::work::Work as _;
 
     /// Each run as its table, version, index and number of rows.
     fn runs(splitter: &Splitter, tables: &[&str], versions: &[i64]) -> Vec<Item> {

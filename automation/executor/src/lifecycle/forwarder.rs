@@ -15,9 +15,11 @@ use super::{Context, Lifecycle, Monitor};
 use crate::envelope::write_payload;
 use crate::events::dead_letter;
 use crate::item::{Item, Splitter, notifications};
-use crate::managed::{Handler, Items, PartitionId, Settled, Stop};
-use crate::pack::{Attempt, Attempts, GivenUp, Results, Sender};
+use crate::managed::Handler;
+use crate::pack::{Attempt, Attempts, GivenUp, Results, Sender, Settled};
 use crate::sink::Sink;
+use crate::stop::Stop;
+use crate::work::{Items, PartitionId};
 
 pub(super) struct Forwarder {
     context: Arc<Context>,

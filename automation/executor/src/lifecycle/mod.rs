@@ -19,12 +19,15 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backoff::reinit_backoff;
-use crate::config::{Config, Delivery, Input};
+use crate::config::{Config, Input};
+use crate::delivery::Delivery;
 use crate::events::{Events, event_bytes};
-use crate::managed::{Limits, Managed, Options, Stop, on_workers, panicked, start_versions};
+use crate::managed::{Limits, Managed, Options, on_workers, panicked, start_versions};
 use crate::pack::{Attempts, Batching, Policy};
-use crate::sink::{OpenContext, Sink};
+use crate::sink::Sink;
+use crate::sink_context::OpenContext;
 use crate::source::Lease;
+use crate::stop::Stop;
 use crate::{Host, Settings};
 use forwarder::Forwarder;
 pub(crate) use monitor::Monitor;

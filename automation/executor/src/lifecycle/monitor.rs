@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Context;
-use crate::managed::PartitionId;
 use crate::pack::Attempt;
+use crate::work::PartitionId;
 
 /// Messages by outcome, and attempts. `tmp` outcomes are retried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -16,7 +16,9 @@ use tokio::time::timeout;
 use super::Context;
 use crate::backoff::backoff;
 use crate::item::Item;
-use crate::managed::{Handler, Managed, PartitionId, Settled, on_workers};
+use crate::managed::{Handler, Managed, on_workers};
+use crate::pack::Settled;
+use crate::work::PartitionId;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause before a failed call is repeated doubles between these.

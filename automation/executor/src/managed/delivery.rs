@@ -9,8 +9,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::partition::Cut;
-use super::{Handler, Managed, PartitionId, RETRY_PAUSE, Settled, Work as _};
-use crate::pack::GivenUp;
+use super::{Handler, Managed, RETRY_PAUSE};
+use crate::pack::{GivenUp, Settled};
+use crate::work::{PartitionId, Work as _};
 
 /// Dead letters in one call.
 const DEAD_LETTERS_MAX: usize = 32;

@@ -21,65 +21,24 @@ use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
 use model::integration::StartOffset;
 use model::{Error, Result};
 use tokio::runtime::Handle;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::Host;
-use crate::pack::GivenUp;
+use crate::pack::{GivenUp, Settled};
+use crate::stop::Stop;
+use crate::work::{Items, PartitionId, Work};
 pub(crate) use delivery::{on_workers, panicked};
 pub(crate) use partition::Limits;
 use session::Session;
 
 /// The pause before a failed subscription, commit or dead letter is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Keeps a retry pause of zero from spinning.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// A refusal may come from a node whose catalog lags, so only this many in a row are final.
 const REFUSALS_MAX: u32 = 5;
 /// How long leaving the group may take. After that the group waits for the session timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The shortest session timeout that a consumer group accepts.
 const SESSION_TIMEOUT_MS_MIN: u32 = 6_000;
-
-/// One vgroup of one topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PartitionId {
-    pub(crate) topic: String,
-    pub(crate) vgroup: u32,
-}
-
-/// The unit of delivery, or a run of such items with one version and originator.
-pub(crate) trait Work: Clone + Send + Sync + 'static {
-    /// The unit of ordering, if known.
-    fn originator(&self) -> Option<&str>;
-    /// A WAL version such that reading from it yields this item and all later ones again.
-    fn version(&self) -> u64;
-    /// Its approximate size.
-    fn bytes(&self) -> usize;
-    /// The number of items in the run.
-    fn count(&self) -> usize;
-    /// Takes the first item off a run of several.
-    fn split_first(&mut self) -> Option<Self>;
-}
-
-/// The items of one message.
-pub(crate) struct Items<I> {
-    /// In order.
-    pub(crate) runs: Vec<I>,
-    /// The memory that they keep alive. It includes rows that a filter has rejected.
-    pub(crate) bytes: usize,
-}
-
-/// What the attempts of a pack have left.
-#[derive(Debug)]
-pub(crate) struct Settled {
-    /// In order.
-    pub(crate) given_up: Vec<GivenUp>,
-    /// The position of the first item that is neither delivered nor given up.
-    pub(crate) first_unsettled: Option<usize>,
-    /// An error of the last attempt.
-    pub(crate) problem: Option<Error>,
-}
 
 /// What a managed consumer delivers to and reports to.
 #[async_trait]
@@ -128,42 +87,6 @@ pub(crate) struct Options {
 pub(crate) fn start_versions(start: &[StartOffset]) -> BTreeMap<PartitionId, u64> {
     let id = |start: &StartOffset| PartitionId { topic: start.topic.clone(), vgroup: start.vgroup.0 };
     start.iter().map(|start| (id(start), start.version)).collect()
-}
-
-/// A request to stop. Its value is the deadline for running packs.
-#[derive(Clone, Debug)]
-pub(crate) struct Stop(pub(crate) watch::Receiver<Option<Instant>>);
-
-impl Stop {
-    pub(crate) fn is_requested(&self) -> bool {
-        self.0.borrow().is_some()
-    }
-
-    pub(crate) async fn requested(&self) {
-        // An error means that the owner is gone, which is also a request to stop.
-        let _ = self.0.clone().wait_for(Option::is_some).await;
-    }
-
-    /// Waits for the deadline, which a later request may bring forward.
-    pub(crate) async fn expired(&self) {
-        let mut receiver = self.0.clone();
-        loop {
-            let deadline = *receiver.borrow_and_update();
-            tokio::select! {
-                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => return,
-                changed = receiver.changed() => if changed.is_err() { return },
-            }
-        }
-    }
-}
-
-/// Sets the deadline of a [`Stop`], unless it has an earlier one. Returns whether this is the first request.
-pub(crate) fn request_stop(stop: &watch::Sender<Option<Instant>>, grace: Duration) -> bool {
-    let (earlier, deadline) = (*stop.borrow(), Instant::now() + grace);
-    if earlier.is_none_or(|earlier| deadline < earlier) {
-        stop.send_replace(Some(deadline));
-    }
-    earlier.is_none()
 }
 
 /// A managed consumer.

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Items, Work};
+use crate::work::{Items, Work};
 
 /// A partition is paused when it holds this many bytes and two packs. It is always paused at the bytes of one pack.
 const QUEUED_BYTES_ENOUGH: usize = 4 << 20;

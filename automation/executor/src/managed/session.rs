@@ -16,7 +16,8 @@ use tokio::time::MissedTickBehavior;
 
 use super::delivery::{self, PackEnd};
 use super::partition::Partition;
-use super::{Handler, Managed, PartitionId};
+use super::{Handler, Managed};
+use crate::work::PartitionId;
 
 /// How often the assignment is checked and idle positions are committed.
 const TICK: Duration = Duration::from_secs(1);

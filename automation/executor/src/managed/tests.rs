@@ -2,6 +2,8 @@ use model::Code;
 use parking_lot::Mutex;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::delivery::{Outcome, deliver};
 use super::partition::{Cut, Partition};

@@ -9,7 +9,7 @@ use model::{Code, Error, Result};
 use rules::{Context, Node, Output, Setup, Template};
 
 use super::{Lazy, for_messages};
-use crate::config::Delivery;
+use crate::delivery::Delivery;
 use crate::sink::kafka::{Charset, KafkaClient, Outgoing, ProducerConfig, check_topic};
 use crate::{Settings, template};
 

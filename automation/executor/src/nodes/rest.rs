@@ -73,12 +73,12 @@ fn read_proxy(fields: &mut Fields, config: &mut ClientConfig) -> Result<()> {
         if fields.choice("proxyScheme", &[("http", ())]).is_err() {
             return Err(fields.invalid("proxyScheme", "must be http"));
         }
-        let host = crate::sink::host(fields, "proxyHost")?;
+        let host = crate::address::host(fields, "proxyHost")?;
         let port = fields.integer("proxyPort", 1..=65_535)?.and_then(|port| port.try_into().ok());
         let port = port.ok_or_else(|| fields.invalid("proxyPort", "is required"))?;
         let password = fields.text("proxyPassword")?.unwrap_or_default();
         let login = fields.text("proxyUser")?.map(|username| Login::Basic { username, password });
-        config.use_proxy(fields, &crate::sink::address(&host, port), login.as_ref())?;
+        config.use_proxy(fields, &crate::address::address(&host, port), login.as_ref())?;
     }
     fields.ignore(&["useSystemProxyProperties", "proxyScheme", "proxyHost", "proxyPort"]);
     fields.ignore(&["proxyUser", "proxyPassword"]);

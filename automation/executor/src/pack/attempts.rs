@@ -11,8 +11,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::timeout::{Calls, Timeout};
-use super::{Attempt, Pack, Policy, Results};
-use crate::managed::{PAUSE_MIN, PartitionId, Settled, Stop, Work};
+use super::{Attempt, PAUSE_MIN, Pack, Policy, Results, Settled};
+use crate::stop::Stop;
+use crate::work::{PartitionId, Work};
 
 /// Where the items of a pack go.
 #[async_trait]

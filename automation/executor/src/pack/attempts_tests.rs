@@ -11,7 +11,8 @@ use tokio::time::{Instant, sleep};
 use super::{Attempt, Attempts, Policy, Results, Sender};
 use crate::item::Item;
 use crate::item::testing::reading;
-use crate::managed::{PartitionId, Stop};
+use crate::stop::Stop;
+use crate::work::PartitionId;
 
 /// Takes one call at a time.
 struct Webhook {

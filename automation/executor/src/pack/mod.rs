@@ -12,11 +12,15 @@ mod tests;
 mod timeout;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Error, Result};
 
 pub(crate) use self::attempts::{Attempts, Sender};
 pub(crate) use self::results::Results;
+
+/// Keeps a retry pause of zero from spinning.
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// How a sink takes messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +55,17 @@ pub(crate) struct Attempt {
     pub(crate) is_last: bool,
     /// The error of a message that an outage has interrupted. It is not counted.
     pub(crate) outage: Option<Error>,
+}
+
+/// What the attempts of a pack have left.
+#[derive(Debug)]
+pub(crate) struct Settled {
+    /// In order.
+    pub(crate) given_up: Vec<GivenUp>,
+    /// The position of the first item that is neither delivered nor given up.
+    pub(crate) first_unsettled: Option<usize>,
+    /// An error of the last attempt.
+    pub(crate) problem: Option<Error>,
 }
 
 /// A message that will not be sent again.

@@ -19,11 +19,10 @@ use super::runner::{Part, Runner};
 use crate::events::dead_letter;
 use crate::item::Splitter;
 use crate::lifecycle::every;
-use crate::managed::{
-    Handler, Items, Limits, Managed, Options, PartitionId, Settled, Stop, Work as _, on_workers,
-    start_versions,
-};
-use crate::pack::GivenUp;
+use crate::managed::{Handler, Limits, Managed, Options, on_workers, start_versions};
+use crate::pack::{GivenUp, Settled};
+use crate::stop::Stop;
+use crate::work::{Items, PartitionId, Work as _};
 
 const LIMITS: Limits = Limits { pack_items_max: 8_192, pack_bytes_max: 16 << 20, is_whole_records: false };
 /// The partitions that share one pack.

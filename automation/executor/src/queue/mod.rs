@@ -36,7 +36,7 @@ pub(crate) use self::messages::messages_of;
 use self::monitor::Monitor;
 use self::runner::{Detached, Runner};
 use crate::lifecycle::Context;
-use crate::managed::{Stop, request_stop};
+use crate::stop::{Stop, request_stop};
 use crate::workers::Workers;
 
 /// What the queues of an executor share.

@@ -14,7 +14,7 @@ use rules::{Chains, NodeTiming};
 use tokio::time::Instant;
 
 use crate::lifecycle::Context;
-use crate::managed::PartitionId;
+use crate::work::PartitionId;
 
 const ERROR_BYTES_MAX: usize = 4_096;
 /// The nodes in the debug log.

@@ -1,9 +1,9 @@
 //! The `credentials` object of a sink's configuration.
 
 use model::Result;
+use model::fields::Fields;
 
 use super::tls::TlsOptions;
-use crate::config::Fields;
 
 const KEY_PASSWORD: &str = "privateKeyPassword";
 

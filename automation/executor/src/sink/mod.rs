@@ -17,11 +17,10 @@ pub(crate) mod tls;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::integration::{IntegrationId, SinkType};
-use model::mqtt::Filter;
+use model::fields::Fields;
+use model::integration::SinkType;
 use model::{Error, Result};
 use tokio::sync::watch;
-use tokio_rustls::rustls::pki_types::ServerName;
 
 use self::http::{HttpConfig, HttpSink};
 use self::kafka::{KafkaConfig, KafkaSink};
@@ -29,11 +28,10 @@ use self::mqtt::{MqttConfig, MqttSink};
 use self::postgresql::{PostgresqlConfig, PostgresqlSink};
 use self::rabbitmq::RabbitmqConfig;
 use self::redis::RedisConfig;
-use crate::Settings;
-use crate::config::{Delivery, Fields, Metadata};
 use crate::item::Item;
-use crate::managed::PartitionId;
 pub(crate) use crate::pack::{Batching, Results};
+use crate::sink_context::{Context, OpenContext};
+use crate::work::PartitionId;
 
 /// A client of an external system.
 #[async_trait]
@@ -83,53 +81,6 @@ pub(crate) trait Sink: Send + Sync {
 
     /// Called once after the last `send`, also if `start` has failed. It is cancelled after a few seconds.
     async fn close(&self) {}
-}
-
-/// The rest of an integration, for parsing its `clientConfiguration`.
-#[derive(Clone, Copy)]
-pub(crate) struct Context<'a> {
-    pub delivery: Delivery,
-    pub metadata: &'a Metadata,
-    /// Empty unless the source is MQTT.
-    pub filters: &'a [Filter],
-    pub is_spread: bool,
-    /// `host:port` of the cluster's own MQTT listeners. Known only in a validation, and empty otherwise.
-    pub mqtt_listeners: &'a [String],
-}
-
-impl Context<'_> {
-    pub(crate) const fn is_mqtt_source(&self) -> bool {
-        !self.filters.is_empty()
-    }
-}
-
-/// What a sink is opened with.
-#[derive(Clone, Copy)]
-pub(crate) struct OpenContext<'a> {
-    /// All zeros in a validation or a connection check.
-    pub id: IntegrationId,
-    pub name: &'a str,
-    pub service_id: &'a str,
-    pub settings: &'a Settings,
-    pub metadata: &'a Metadata,
-}
-
-/// Parses a host name or an IP address, which may be in brackets.
-pub(crate) fn host_name(text: &str) -> Option<ServerName<'static>> {
-    ServerName::try_from(text.trim_matches(['[', ']']).to_owned()).ok()
-}
-
-/// Reads the required member `key` as a [`host_name`].
-pub(crate) fn host(fields: &mut Fields, key: &str) -> Result<ServerName<'static>> {
-    host_name(&fields.required_text(key)?).ok_or_else(|| {
-        fields.invalid(key, "must be a host name or an IP address, without a scheme or a port")
-    })
-}
-
-/// `host:port`
-pub(crate) fn address(host: &ServerName<'_>, port: u16) -> String {
-    let host = host.to_str();
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// A parsed `clientConfiguration`.

@@ -23,10 +23,11 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
 use super::tls::provider;
-use super::{OpenContext, Results, Sink};
+use super::{Results, Sink};
 use crate::Settings;
 use crate::config::{Config, Input};
 use crate::item::Item;
+use crate::sink_context::OpenContext;
 
 /// Opens a sink with this `clientConfiguration`.
 pub(crate) fn open_sink(

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::pem;
+use model::fields::Fields;
 use model::{Code, Error, Result};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use pkcs8::pkcs5::pbes2::{Kdf, Pbkdf2Prf};
@@ -19,7 +20,6 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
 pub(crate) use self::verifier::{Refusal, Verifier};
-use crate::config::Fields;
 
 // A key file states how much work its decryption takes, so that work needs limits.
 const PBKDF2_ITERATIONS_MAX: u32 = 1_000_000;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::executor::{EventKind, Share};
+use model::fields::Fields;
 use model::integration::{IntegrationId, SecretJson, SinkType};
 use model::{Code, Error, Result};
 use tokio::runtime::Handle;
@@ -26,8 +27,8 @@ use tokio::time::Instant;
 use self::health::Health;
 use self::kafka::KafkaSource;
 use self::mqtt::MqttSource;
-use crate::config::Fields;
-use crate::managed::{Stop, on_workers};
+use crate::managed::on_workers;
+use crate::stop::Stop;
 use crate::{Host, Settings};
 
 /// The most messages in a pack, and the default.

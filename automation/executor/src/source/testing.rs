@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::health::{Health, Running};
 use super::{Counts, Identity, Owner, Reading, Source};
-use crate::managed::Stop;
+use crate::stop::Stop;
 use crate::{Host, Settings};
 
 pub(super) const ID: IntegrationId = IntegrationId([7; 16]);

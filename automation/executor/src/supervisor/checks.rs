@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::config::{Config, Input};
 use crate::lifecycle::Context;
-use crate::sink::OpenContext;
+use crate::sink_context::OpenContext;
 use crate::source::{Identity, Source};
 
 /// Further checks are left to the server, which sends them again.

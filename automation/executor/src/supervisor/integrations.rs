@@ -12,8 +12,8 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 
 use crate::lifecycle::{Context, Lifecycle, Monitor};
-use crate::managed::{Stop, request_stop};
 use crate::source::Lease;
+use crate::stop::{Stop, request_stop};
 
 #[derive(Debug)]
 struct Entry {

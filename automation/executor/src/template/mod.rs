@@ -6,15 +6,15 @@ mod render;
 mod tests;
 
 use model::Result;
+use model::fields::Fields;
 pub(crate) use model::template::Piece;
 use model::template::topic_level;
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 
 pub(crate) use self::body::BodyTemplate;
 pub(crate) use self::render::{Renderer, Scope, parse_missing};
-use crate::config::Fields;
 use crate::envelope::INTEGRATION_NAME;
-use crate::sink::Context;
+use crate::sink_context::Context;
 
 /// A parsed template. It has no `Debug`, because its text may be a secret.
 #[derive(Clone)]

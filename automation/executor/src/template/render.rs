@@ -4,17 +4,17 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::OnceLock;
 
+use model::fields::Fields;
 use model::template::topic_level;
 use model::{Code, Error, Result};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::{Piece, Template};
-use crate::config::{Fields, Metadata};
 use crate::envelope::{full_metadata, write_payload};
 use crate::item::{Content, Item};
-use crate::managed::Work as _;
-use crate::sink::OpenContext;
+use crate::sink_context::{Metadata, OpenContext};
+use crate::work::Work as _;
 
 /// The longest result, besides twice the size of its item. It bounds a template that repeats a large payload.
 const RENDERED_BYTES_MAX: usize = 1 << 20;

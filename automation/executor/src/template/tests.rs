@@ -7,10 +7,9 @@ use serde_json::json;
 
 use super::*;
 use crate::Settings;
-use crate::config::Metadata;
 use crate::item::Item;
 use crate::item::testing::{event, published, reading};
-use crate::sink::OpenContext;
+use crate::sink_context::{Metadata, OpenContext};
 
 fn renderer(is_missing_empty: bool) -> Renderer {
     let (settings, metadata) = (&Settings::default(), &Metadata::from([("line".into(), "7".into())]));

@@ -76,14 +76,14 @@ fn server(fields: &mut Fields) -> Result<Server> {
             .hint("give the content of the file, not its path"));
     }
     let hello_name = fields.text("helloName")?.map(|text| {
-        crate::sink::host_name(&text)
+        crate::address::host_name(&text)
             .ok_or_else(|| fields.invalid("helloName", "must be a host name or an IP address"))
     });
     let hello_name = hello_name.transpose()?;
     let password = fields.text("password")?.unwrap_or_default();
     let timeout_ms = fields.integer("timeout", 0..=3_600_000)?.filter(|ms| *ms > 0).unwrap_or(10_000);
     Ok(Server {
-        host: crate::sink::host(fields, "smtpHost")?,
+        host: crate::address::host(fields, "smtpHost")?,
         port: fields.integer("smtpPort", 1..=65_535)?.and_then(|port| port.try_into().ok()).unwrap_or(25),
         security,
         tls_version_min: if needs_1_3 { TlsVersion::Tlsv13 } else { TlsVersion::Tlsv12 },

@@ -53,7 +53,7 @@ pub(super) struct Mailer {
 impl Server {
     /// Blocks to read the files that the settings name.
     pub(super) fn of_settings(settings: &SmtpSettings) -> Result<Self> {
-        let host = crate::sink::host_name(&settings.host).ok_or_else(|| {
+        let host = crate::address::host_name(&settings.host).ok_or_else(|| {
             Error::with(Code::InvalidConfig, "executor.smtp.host is not set")
                 .hint("set it, or set the node's useSystemSmtpSettings to false")
         })?;
@@ -88,7 +88,7 @@ impl Server {
 
     fn failed(&self, cause: impl Display) -> Error {
         let cause = cause.to_string().replace(char::is_control, " ");
-        let address = crate::sink::address(&self.host, self.port);
+        let address = crate::address::address(&self.host, self.port);
         Error::with(Code::DeliveryFailed, format_args!("address={address} cause={cause}"))
             .hint("check the mail server, its address and the credentials")
     }
@@ -101,7 +101,7 @@ impl Mailer {
         let invalid = || server.failed("the CA certificate is not valid PEM");
         let ca = server.ca.as_deref().filter(|_| is_tls);
         let configured =
-            server.hello_name.clone().or_else(|| crate::sink::host_name(&settings.smtp.hello_name));
+            server.hello_name.clone().or_else(|| crate::address::host_name(&settings.smtp.hello_name));
         Ok(Self {
             tls: is_tls.then(|| server.tls()).transpose()?,
             verifier: ca.map(|pem| verifier(pem).ok_or_else(invalid)).transpose()?,
@@ -227,7 +227,9 @@ pub(super) fn verifier(pem: &str) -> Option<Verifier> {
 }
 
 fn own_host_name() -> Option<ServerName<'static>> {
-    HOST_NAME_FILES.iter().find_map(|file| crate::sink::host_name(std::fs::read_to_string(file).ok()?.trim()))
+    HOST_NAME_FILES
+        .iter()
+        .find_map(|file| crate::address::host_name(std::fs::read_to_string(file).ok()?.trim()))
 }
 
 fn client_id(name: &ServerName<'_>) -> ClientId {

@@ -93,7 +93,7 @@ async fn sent(configuration: Value, mut data: Value) -> (model::Result<rules::Ou
 #[tokio::test]
 async fn the_greeting_names_the_host() {
     let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let own = crate::sink::host_name(own.trim()).map(|name| (json!({}), name.to_str().into_owned()));
+    let own = crate::address::host_name(own.trim()).map(|name| (json!({}), name.to_str().into_owned()));
     let configured = [("a.example.com", "a.example.com"), ("192.0.2.1", "[192.0.2.1]")]
         .map(|(name, expected)| (json!({"helloName": name}), expected.to_owned()));
     for (configuration, expected) in configured.into_iter().chain(own) {

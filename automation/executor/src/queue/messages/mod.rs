@@ -12,7 +12,7 @@ use model::{DataType, Error, Result, Value};
 
 use crate::envelope::{write_columns, write_payload};
 use crate::item::{Content, Item, Row, Splitter, TABLE_COLUMN};
-use crate::managed::{Items, Work};
+use crate::work::{Items, Work};
 
 /// About what the metadata of a converted message takes.
 const METADATA_BYTES: usize = 1 << 10;

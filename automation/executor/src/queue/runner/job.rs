@@ -15,10 +15,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::managed::Stop;
 use crate::queue::calls::Calls;
 use crate::queue::chains::Version;
 use crate::queue::monitor::Monitor;
+use crate::stop::Stop;
 
 /// The acknowledged and late messages of one queue that may be running.
 const DETACHED_MAX: usize = 10_000;

@@ -24,8 +24,9 @@ use super::calls::Calls;
 use super::messages::Entry;
 use super::monitor::Monitor;
 use super::plan::Plan;
-use crate::managed::{PAUSE_MIN, PartitionId, Settled, Stop};
-use crate::pack::GivenUp;
+use crate::pack::{GivenUp, PAUSE_MIN, Settled};
+use crate::stop::Stop;
+use crate::work::PartitionId;
 
 /// The messages of one pack that run at the same time.
 const RUNNING_MAX: usize = 1_024;

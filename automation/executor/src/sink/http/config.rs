@@ -7,15 +7,15 @@ use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderName, HeaderValue, Method};
 use model::Result;
+use model::fields::Fields;
 
 use super::client::JSON;
 use super::connector::Proxy;
 use super::endpoint::Endpoint;
-use crate::config::Fields;
 use crate::envelope::Format;
-use crate::sink::Context;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
+use crate::sink_context::Context;
 use crate::template::{BodyTemplate, Template, parse_missing};
 
 pub(super) const URL_KEY: &str = "restEndpointUrl";

@@ -3,13 +3,14 @@
 use std::ffi::CString;
 use std::time::Duration;
 
+use model::fields::Fields;
 use model::{Error, Result};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::properties::{self, Properties, kibibytes};
-use crate::config::{Delivery, Fields};
+use crate::delivery::Delivery;
 use crate::envelope::Format;
-use crate::sink::Context;
+use crate::sink_context::Context;
 use crate::template::{Template, parse_missing};
 
 const INT_MAX: u32 = i32::MAX.unsigned_abs();

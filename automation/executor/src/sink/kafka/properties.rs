@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::Result;
+use model::fields::Fields;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rdkafka::ClientConfig;
 
-use crate::config::Fields;
 use crate::sink::tls::is_supported;
 
 /// Values by librdkafka's names.

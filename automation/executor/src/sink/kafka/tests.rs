@@ -13,10 +13,11 @@ use tokio_rustls::TlsAcceptor;
 
 use super::*;
 use crate::Settings;
-use crate::config::{Config, Input, Metadata};
+use crate::config::{Config, Input};
 use crate::item::testing::reading;
 use crate::sink::SinkConfig;
 use crate::sink::testing::{Authority, closed_address, encrypted_pem, sent};
+use crate::sink_context::Metadata;
 
 /// The bootstrap server is a closed port unless `client` names one.
 fn parse(mut client: Value, delivery: &Value) -> Result<KafkaConfig> {

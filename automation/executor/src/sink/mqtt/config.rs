@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::fields::Fields;
 use model::mqtt::{Filter, check_topic};
 use model::{Error, Result};
 use mqtt_protocol_core::mqtt::packet::Qos;
@@ -9,11 +10,10 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::loop_guard;
 use super::packet::{Connect, Version, is_forbidden};
-use crate::config::Fields;
 use crate::envelope::Format;
-use crate::sink::Context;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
+use crate::sink_context::Context;
 use crate::template::{Template, parse_missing};
 
 pub(super) const TOPIC_KEY: &str = "topicName";
@@ -59,7 +59,7 @@ impl Broker {
         credentials: fn(&mut Fields) -> Result<Credentials>,
         version: fn(&mut Fields) -> Result<Version>,
     ) -> Result<Self> {
-        let host = crate::sink::host(fields, "host")?;
+        let host = crate::address::host(fields, "host")?;
         let port = short(fields, "port", 1)?.unwrap_or(1883);
         let Credentials { login, tls } = fields.object("credentials", credentials)?;
         let is_tls = fields.boolean("ssl")?.unwrap_or(false);

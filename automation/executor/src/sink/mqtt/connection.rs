@@ -80,7 +80,7 @@ impl Connector {
 
     /// `host:port`
     pub(crate) fn address(&self) -> String {
-        crate::sink::address(&self.host, self.port)
+        crate::address::address(&self.host, self.port)
     }
 
     /// The error for a message that was not delivered.

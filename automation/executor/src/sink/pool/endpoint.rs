@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Result;
+use model::fields::Fields;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -12,11 +13,11 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::Failure;
 use crate::Settings;
-use crate::config::Fields;
+use crate::address::{address, host};
 use crate::sink::address_guard::{AddressGuard, LocalAddress};
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::{Refusal, TlsOptions};
-use crate::sink::{Context, address, host};
+use crate::sink_context::Context;
 
 const DAY_SEC: u32 = 86_400;
 const LOGIN_BYTES_MAX: usize = 2048;

@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use model::fields::Fields;
 use model::{Code, Error, Result};
 
 use super::identifier::{quote, quote_table};
 use super::mapping::{MappedColumn, TIME_VARIABLE};
-use crate::config::Fields;
-use crate::sink::Context;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
+use crate::sink_context::Context;
 use crate::template::{Piece, Template, parse_missing};
 
 const PORT_DEFAULT: u16 = 5432;

@@ -35,11 +35,12 @@ use self::mapping::Mapping;
 use self::offsets::Offsets;
 use self::writer::{Remaining, Session, Writer};
 use super::address_guard::AddressGuard;
-use super::{Batching, OpenContext, Results, Sink};
+use super::{Batching, Results, Sink};
 use crate::backoff::backoff;
 use crate::item::{Content, Item};
-use crate::managed::PartitionId;
+use crate::sink_context::OpenContext;
 use crate::template::Renderer;
+use crate::work::PartitionId;
 
 /// Connections per integration and executor. Further partitions wait for one.
 const CONNECTIONS_MAX: usize = 4;

@@ -16,8 +16,8 @@ use super::position::{NO_KEY, Position, RowId, hash};
 use super::table::{self, Columns};
 use super::{check, copy};
 use crate::item::Item;
-use crate::managed::PartitionId;
 use crate::sink::Results;
+use crate::work::PartitionId;
 
 /// How long a session relies on what it has read about the table's columns.
 const COLUMNS_LIFETIME: Duration = Duration::from_secs(1);

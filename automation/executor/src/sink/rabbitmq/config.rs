@@ -2,12 +2,12 @@
 
 use amq_protocol::types::ShortString;
 use model::Result;
+use model::fields::Fields;
 
 use super::frame::short_string;
-use crate::config::Fields;
 use crate::envelope::Format;
-use crate::sink::Context;
 use crate::sink::pool::Endpoint;
+use crate::sink_context::Context;
 use crate::template::{Template, parse_missing};
 
 pub(super) const ROUTING_KEY: &str = "routingKey";

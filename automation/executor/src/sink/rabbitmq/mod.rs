@@ -21,10 +21,10 @@ use self::config::ROUTING_KEY;
 pub(super) use self::config::RabbitmqConfig;
 use self::frame::FRAME_OVERHEAD;
 use self::session::Session;
-use super::OpenContext;
 use super::pool::{Client, Connection, Connector, Failure, PooledSink, Stream};
 use crate::envelope::Encoder;
 use crate::item::Item;
+use crate::sink_context::OpenContext;
 use crate::template::{Renderer, Scope};
 
 /// The only channel of a connection.

@@ -1,11 +1,11 @@
 //! The `clientConfiguration` of a Redis sink.
 
 use model::Result;
+use model::fields::Fields;
 
-use crate::config::Fields;
 use crate::envelope::Format;
-use crate::sink::Context;
 use crate::sink::pool::Endpoint;
+use crate::sink_context::Context;
 use crate::template::{Template, parse_missing};
 
 /// The user that `requirepass` sets the password of.

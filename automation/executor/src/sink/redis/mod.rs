@@ -16,10 +16,10 @@ pub(super) use self::config::RedisConfig;
 use self::config::{DEFAULT_USER, Mode};
 use self::reply::{Verdict, error_code, judge, unavailable};
 use self::wire::Wire;
-use super::OpenContext;
 use super::pool::{Answers, Client, Connection, Connector, Failure, PooledSink, Stream};
 use crate::envelope::Encoder;
 use crate::item::Item;
+use crate::sink_context::OpenContext;
 use crate::template::Renderer;
 
 /// The limits of one pipeline. The next one is encoded while Redis runs it.

@@ -17,6 +17,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::fields::Fields;
 use model::source_pack::WalEpoch;
 use model::{Code, Error, Result};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
@@ -25,7 +26,6 @@ use tokio::time::{sleep, timeout};
 
 use super::{Identity, Reading, list, panicked};
 use crate::Settings;
-use crate::config::Fields;
 use crate::sink::kafka::{
     CONNECTION_DEFAULTS, Callbacks, Options, Properties, bootstrap, client_id_prefix, is_topic,
     other_properties, servers,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::executor::Share;
+use model::fields::Fields;
 use model::{Code, Error, Result};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
@@ -28,9 +29,8 @@ use self::subscription::Subscription;
 use super::writer::Batch;
 use super::{Identity, Lease, Reading, panicked};
 use crate::Settings;
-use crate::config::Fields;
-use crate::managed::{Stop, request_stop};
 use crate::sink::mqtt::{Broker, Connection, Connector, client_id, reconnect_period};
+use crate::stop::{Stop, request_stop};
 
 /// The sessions of a spread source. It must never shrink, or the broker would queue messages that nobody reads.
 const SPREAD_SESSIONS: u32 = 8;

@@ -12,11 +12,11 @@ use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
 use super::session::{Acks, Fault, Session};
 use super::{MqttSource, READ_BYTES};
 use crate::backoff::backoff;
-use crate::managed::Stop;
 use crate::sink::mqtt::{Connection, write_or_flush};
 use crate::source::health::Problem;
 use crate::source::writer::Writer;
 use crate::source::{Lease, Reading};
+use crate::stop::Stop;
 
 /// The resolution of the session's timers.
 const TICK: Duration = Duration::from_millis(250);

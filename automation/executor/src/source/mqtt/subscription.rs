@@ -1,9 +1,9 @@
 //! The filters of a source, and which messages it stores.
 
 use model::Result;
+use model::fields::Fields;
 use model::mqtt::{Filter, is_system_topic};
 
-use crate::config::Fields;
 use crate::sink::mqtt::is_forbidden;
 use crate::source::list;
 
