@@ -117,7 +117,7 @@ fn table_listings_name_the_offline_vgroups_that_they_omit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_vgroup_removes_the_children_of_a_dropped_super_table() {
     let (mut server, folder, aside) = without_a_vgroup();
-    assert!(std::process::Command::new("cp").arg("-a").args([&aside, &folder]).status().unwrap().success());
+    assert!(std::process::Command::new("cp").arg("-Rp").args([&aside, &folder]).status().unwrap().success());
     server.start_again();
     server.sql("DROP STABLE d.s");
     assert!(server.terminate().success());

@@ -28,8 +28,10 @@ print("text", con.execute(f"select s from {rel} where s is not null order by ts,
 print("pruned", con.execute(f"select count(*) from {rel} where ts >= timestamp '2023-11-15'").fetchall())
 "#;
 
-#[test]
-fn standard_readers_read_data_files() {
+const DATA_FILES: &str = "vnode/2/data";
+
+/// A stopped server with data files, and their rows as comma-separated text.
+fn flushed() -> (Server, Vec<String>) {
     let mut server = Server::start();
     server.sql(
         "CREATE DATABASE d VGROUPS 1 DURATION 1d; \
@@ -52,9 +54,14 @@ fn standard_readers_read_data_files() {
     }
     server.sql("FLUSH DATABASE d");
     server.terminate();
+    (server, written)
+}
 
-    let dir = server.data_dir().join("vnode/2/data");
-    let paths = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+#[test]
+fn the_parquet_crate_reads_data_files() {
+    let (server, mut written) = flushed();
+    let dir = server.data_dir().join(DATA_FILES);
+    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let mut read = Vec::new();
     for path in paths.filter(|path| path.extension().is_some_and(|ext| ext == "parquet")) {
         check_metadata(&path);
@@ -63,7 +70,6 @@ fn standard_readers_read_data_files() {
     read.sort();
     written.sort();
     assert_eq!(read, written);
-    check_with_python(&fetch(&["python"]), &dir);
 }
 
 fn check_metadata(path: &Path) {
@@ -91,7 +97,10 @@ fn read_rows(path: &Path) -> Vec<String> {
     rows.map(|row| row.unwrap().into_columns().into_iter().map(cell).collect::<Vec<_>>().join(",")).collect()
 }
 
-fn check_with_python(python: &Path, dir: &Path) {
+#[test]
+fn duckdb_and_pyarrow_read_data_files() {
+    let (server, _) = flushed();
+    let (python, dir) = (fetch(&["python"]), server.data_dir().join(DATA_FILES));
     let output = Command::new(python).args(["-c", SCRIPT]).arg(dir).output().expect("python");
     let text = String::from_utf8(output.stdout).expect("UTF-8");
     assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));

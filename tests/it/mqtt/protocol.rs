@@ -24,7 +24,7 @@ fn assert_closed(client: &mut Client, version: Version, code: u8) {
 
 /// M1, M2
 #[test]
-fn acknowledged_messages_survive_a_kill() {
+fn messages_from_mosquitto_pub_survive_a_kill() {
     let mut server = start();
     for version in ["31", "311", "5"] {
         for qos in ["1", "2"] {
@@ -33,7 +33,15 @@ fn acknowledged_messages_survive_a_kill() {
             assert!(output.status.success(), "{output:?}");
         }
     }
+    server.kill();
+    server.start_again();
+    assert_eq!(stored_messages(&server), 6);
+}
 
+/// M1, M2
+#[test]
+fn acknowledged_messages_survive_a_kill() {
+    let mut server = start();
     // Many packets in one write are acknowledged in order.
     let mut client = Client::connect(&server, Version::V311, &Login::root());
     let packet = |id| client.publish_packet(&Publish::new(&format!("t/{}", id % 7), "m"), id);
@@ -41,7 +49,7 @@ fn acknowledged_messages_survive_a_kill() {
     (1..=2_500).for_each(|id| assert_eq!(client.next(), Reply::Puback { id, code: 0 }));
     server.kill();
     server.start_again();
-    assert_eq!(stored_messages(&server), 2_506);
+    assert_eq!(stored_messages(&server), 2_500);
 }
 
 #[test]

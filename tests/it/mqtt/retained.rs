@@ -25,9 +25,8 @@ fn root(server: &Server) -> Client {
     Client::connect(server, Version::V5, &Login::root())
 }
 
-/// M6
-#[test]
-fn a_retained_message_survives_a_restart_until_it_is_cleared() {
+/// A server that was killed after it had retained `new` for the topic `a/b`.
+fn restarted_with_a_retained_message() -> Server {
     let mut server = start();
     let mut publisher = root(&server);
     for payload in ["old", "new"] {
@@ -36,14 +35,27 @@ fn a_retained_message_survives_a_restart_until_it_is_cleared() {
     assert_eq!(publisher.publish("a/b", "not retained"), Some(0));
     server.kill();
     server.start_again();
+    server
+}
+
+/// M6
+#[test]
+fn mosquitto_sub_gets_a_retained_message_after_a_restart() {
+    let server = restarted_with_a_retained_message();
     let args =
         ["-u", "root", "-P", "taosdata", "-t", "a/+", "-q", "1", "-C", "1", "-W", "60", "-F", "%t %q %r %p"];
     let output = mosquitto_sub(port(&server)).args(args).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), "a/b 1 1 new\n", "{output:?}");
+}
 
+/// M6
+#[test]
+fn a_retained_message_survives_a_restart_until_it_is_cleared() {
+    let server = restarted_with_a_retained_message();
     let (mut publisher, mut plain, mut as_published) = (root(&server), root(&server), root(&server));
     plain.subscribe("a/b", RETAINED_IF_NEW);
-    assert!(plain.receive().retain);
+    let kept = plain.receive();
+    assert_eq!((kept.text(), kept.retain), ("new", true));
     plain.subscribe("a/b", RETAINED_IF_NEW);
     as_published.subscribe("a/b", NO_RETAINED | RETAIN_AS_PUBLISHED);
     assert_eq!(publisher.publish_with(&retained("a/b", "")), Some(0));

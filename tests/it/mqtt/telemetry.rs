@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Version::{V5, V311};
-use super::{Client, Login, Publish, Reply, metric, mosquitto_pub, start, start_with};
+use super::{Client, Login, Publish, Reply, Version, metric, mosquitto_pub, start, start_with};
 use crate::support::Server;
 
 const TELEMETRY: &str = "v1/devices/me/telemetry";
@@ -71,12 +71,39 @@ fn an_identifier_is_not_rounded_into_a_double_column() {
 /// M1
 #[test]
 fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {
+    store_each_shape(|server, version, qos, topic, payload| {
+        let mut client = Client::connect(server, version, &Login::token("pump-token"));
+        let id = client.send_publish(&Publish { qos, ..Publish::new(topic, payload) });
+        if qos == 1 {
+            assert_eq!(client.next(), Reply::Puback { id, code: 0 });
+        } else if qos == 2 {
+            assert_eq!(client.next(), Reply::Pubrec { id, code: 0 });
+            client.send_ack(0x62, id);
+            assert_eq!(client.next(), Reply::Pubcomp { id, code: 0 });
+        }
+        client.disconnect();
+    });
+}
+
+/// M1
+#[test]
+fn each_shape_of_telemetry_from_mosquitto_pub_is_stored() {
+    store_each_shape(|server, version, qos, topic, payload| {
+        let (version, qos) = (if version == V5 { "5" } else { "311" }, qos.to_string());
+        let args = ["-V", version, "-q", &qos, "-u", "pump-token", "-t", topic, "-m", payload];
+        let output = mosquitto_pub(server, &args);
+        assert!(output.status.success(), "{output:?}");
+    });
+}
+
+/// `publish` gets the QoS, the topic and the payload of a message, and sends it on a new connection.
+fn store_each_shape(publish: impl Fn(&Server, Version, u8, &str, &str)) {
     let server = start();
     server
         .sql("CREATE DATABASE d; CREATE MQTT DEVICE 'pump' TOKEN 'pump-token' INTO d.s TAGS (site = '007')");
     let mut expected = Vec::new();
     for (round, (version, qos)) in
-        (0..).zip(["311", "5"].iter().flat_map(|v| ["0", "1", "2"].map(|qos| (*v, qos))))
+        (0..).zip([V311, V5].into_iter().flat_map(|v| [0, 1, 2].map(|qos| (v, qos))))
     {
         let (n, ts) = (round * 10, T0 + round * 10);
         for (topic, payload) in [
@@ -88,10 +115,7 @@ fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {
                 json!([{"ts": ts + 5, "values": {"n": n + 5}}, {"ts": ts + 4, "values": {"n": n + 4}}]),
             ),
         ] {
-            let args =
-                ["-V", version, "-q", qos, "-u", "pump-token", "-t", topic, "-m", &payload.to_string()];
-            let output = mosquitto_pub(&server, &args);
-            assert!(output.status.success(), "{output:?}");
+            publish(&server, version, qos, topic, &payload.to_string());
         }
         expected.extend([1, 4, 5].map(|step| format!("{},{}", ts + step, n + step)));
     }
