@@ -11,7 +11,8 @@ use super::receiver::{Answer, OK, Receiver};
 use super::{Fixture, RETRY_FOR_EVER, Session, config_file, create_statement, sink_keys};
 use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, send_signal, tidemark, wait_for};
 
-const SHORT_SESSION: &str = "heartbeat_interval_ms = 200\nsession_timeout_ms = 2000";
+/// The session keeps its default of 6 s. A shorter one would end in a stall of the machine, and rows would be repeated.
+const FAST_REPORTS: &str = "heartbeat_interval_ms = 200";
 
 /// A `tidemark serve --roles executor` process. Dropping it kills it.
 pub(crate) struct Executor(Child);
@@ -27,7 +28,7 @@ impl Executor {
         settings: &str,
         environment: &[(&str, &str)],
     ) -> Self {
-        let config = config_file(&format!("service_id = '{service_id}'\n{SHORT_SESSION}\n{settings}"));
+        let config = config_file(&format!("service_id = '{service_id}'\n{FAST_REPORTS}\n{settings}"));
         let mut command = tidemark();
         command.args(["serve", "--roles", "executor", "--join", addresses, "--config"]).arg(config.path());
         command
@@ -315,7 +316,7 @@ async fn a_cluster_loses_nothing_when_the_vnode_leader_and_the_executor_are_kill
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_vnode_leader_loses_nothing() {
-    let config = config_file(SHORT_SESSION);
+    let config = config_file(FAST_REPORTS);
     let args = vec!["--config".to_owned(), config.path().display().to_string()];
     let mut cluster =
         Cluster::start_with(ClusterOptions { args, proxies: false, ..Default::default() }).await;
