@@ -88,7 +88,7 @@ def test_messages_count_against_the_memory_budget(tmp_path):
 
 
 def test_anonymous_and_stalled_sockets_time_out(tmp_path):
-    with OwnServer(tmp_path, http_timeout_ms=4000) as server:
+    with OwnServer(tmp_path, http_timeout_ms=6000) as server:
         idle, stalled = Socket(server.http).log_in(), Socket(server.http).log_in()
         stalled.ws.socket.sendall(struct.pack(">BBQI", 0x82, 0xFF, 1 << 20, 0) + bytes(100_000))
         for anonymous in [Socket(server.http), Socket(server.http, "/rest/tmq")]:

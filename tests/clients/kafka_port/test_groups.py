@@ -24,6 +24,8 @@ QUICK = {
     "enable_auto_commit": False,
     "auto_offset_reset": "earliest",
 }
+# For a member whose removal a test waits for. Until then it must outlast a stall of the machine.
+SHORT_SESSION_MS = 5_000
 
 
 class Reader:
@@ -120,7 +122,7 @@ def test_successor_of_a_killed_member_starts_after_its_commit_and_survives_a_res
     name, rows = ovens.name, range(1_000, 11_000)
     values = " ".join(f"({START_MS + celsius}, {celsius})" for celsius in rows)
     broker.sql(f"INSERT INTO {name}.big USING {name}.ovens TAGS (1) VALUES {values}")
-    settings = broker.librdkafka(group_id=name, session_timeout_ms=1_000, **QUICK)
+    settings = broker.librdkafka(group_id=name, session_timeout_ms=SHORT_SESSION_MS, **QUICK)
     killed = subprocess.run([sys.executable, "-c", COMMIT_AND_DIE, json.dumps(settings), name], timeout=PATIENCE_S)
     assert killed.returncode == -signal.SIGKILL
 
@@ -169,7 +171,7 @@ def test_commit_of_a_stalled_member_is_refused(broker: Broker) -> None:
     ovens = Ovens(broker, "VGROUPS 1")
     name = ovens.name
     ovens.write(broker, range(300, 310))
-    with Reader(broker, name, session_timeout_ms=1_000, max_poll_interval_ms=1_000) as stalled:
+    with Reader(broker, name, session_timeout_ms=SHORT_SESSION_MS, max_poll_interval_ms=SHORT_SESSION_MS) as stalled:
         stalled.read(10)
         with Reader(broker, name) as other:
             await_shares([other], 1)

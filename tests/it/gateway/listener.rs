@@ -5,11 +5,12 @@ use std::net::TcpListener;
 use crate::support::{Server, pytest, tidemark};
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn limits_and_origins() {
     let settings = [
         "--http-body-bytes-max=65536",
         "--http-connections-max=8",
-        "--http-timeout-ms=3000",
+        "--http-timeout-ms=6000",
         "--http-allowed-origins=https://App.example:443/",
     ];
     pytest(&Server::start_with(&settings), "test_http_limits.py");

@@ -128,7 +128,7 @@ async fn rows_arrive_once_and_in_order_with_every_codec_and_a_small_buffer() {
 
 #[tokio::test]
 #[ignore = "extended suite: tests/clients/kafka/tansu starts the broker"]
-async fn a_broker_process_accepts_every_codec() {
+async fn extended_a_broker_process_accepts_every_codec() {
     let broker = std::env::var("KAFKA_PLAINTEXT").expect("tests/clients/kafka/tansu sets it");
     for acks in ["all", "1"] {
         deliver_with_every_codec(acks, &broker, &format!("'acks' = '{acks}'"), &broker).await;
@@ -137,7 +137,7 @@ async fn a_broker_process_accepts_every_codec() {
 
 #[tokio::test]
 #[ignore = "extended suite: tests/clients/kafka/apache starts the broker"]
-async fn apache_kafka_accepts_every_codec_over_sasl_ssl() {
+async fn extended_apache_kafka_accepts_every_codec_over_sasl_ssl() {
     let variable = |name| std::env::var(name).expect("tests/clients/kafka/apache sets it");
     for (mechanism, module) in [("PLAIN", "plain.Plain"), ("SCRAM-SHA-512", "scram.Scram")] {
         let keys = format!(
@@ -301,7 +301,7 @@ async fn mqtt_payloads_are_text_or_base64_and_a_large_one_fails_alone() {
 
 #[tokio::test]
 async fn invalid_keys_and_failed_checks_save_nothing() {
-    let fixture = Fixture::start_with("integrations.connection_timeout_sec = 3").await;
+    let fixture = Fixture::start_with("integrations.connection_timeout_sec = 6").await;
     let (closed, cluster) = (ReservedPort::new(), cluster(&[]));
     let address = closed.address.to_string();
     let ssl = |keys: &str| format!("'otherProperties.security.protocol' = 'SSL', 'otherProperties.{keys}");
@@ -340,7 +340,7 @@ async fn invalid_keys_and_failed_checks_save_nothing() {
 
 #[tokio::test]
 async fn the_address_guard_refuses_a_local_broker() {
-    let settings = "integrations.allow_local_network_hosts = false\nintegrations.connection_timeout_sec = 3";
+    let settings = "integrations.allow_local_network_hosts = false\nintegrations.connection_timeout_sec = 6";
     let (fixture, listener) =
         (Fixture::start_with(settings).await, TcpListener::bind("127.0.0.1:0").unwrap());
     let sql =

@@ -39,8 +39,9 @@ async fn secrets_reach_only_the_receiver() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_secrets_of_every_sink_are_masked_and_survive_an_update() {
+    // The check of a Kafka sink tries the closed port for this long.
     let (fixture, closed) =
-        (Fixture::start_with("integrations.check_timeout_sec = 3").await, Receiver::closed());
+        (Fixture::start_with("integrations.connection_timeout_sec = 3").await, Receiver::closed());
     let port = closed.address().port();
     let basic = "'credentials.type' = 'basic', 'credentials.password' = 'hush'";
     let sasl = "'otherProperties.security.protocol' = 'SASL_PLAINTEXT', 'otherProperties.sasl.mechanism' = 'PLAIN', \

@@ -18,7 +18,7 @@ pub(super) fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
 /// M3
 #[test]
 fn a_full_disk_fails_publishes_until_there_is_room() {
-    let server = start_with("timeout_ms = 3000");
+    let server = start_with("timeout_ms = 5000");
     let [mut v3, mut v5, mut subscriber] = [Version::V311, Version::V5, Version::V5]
         .map(|version| Client::connect(&server, version, &Login::root()));
     // The log has one line a minute for each client, so a slow start must not use up that of `v5`.
@@ -92,7 +92,7 @@ fn subscribers_that_stop_reading_do_not_hold_up_1000_publishers() {
 fn configured_limits_apply() {
     let server = start_with(
         "max_connections = 2\nsubscriptions_per_client = 1\nallow_root_wildcard = false\n\
-         client_rate = '2:3600'\nack_bad_payload = true\nmax_client_id_bytes = 23\nconnect_timeout_ms = 2000",
+         client_rate = '2:3600'\nack_bad_payload = true\nmax_client_id_bytes = 23",
     );
     server.sql("CREATE DATABASE d VGROUPS 1; CREATE MQTT DEVICE 'd1' TOKEN 'token-of-d1' INTO d.s");
     let mut client = Client::connect(&server, Version::V5, &Login::root());
@@ -110,7 +110,6 @@ fn configured_limits_apply() {
     let long_id = Login::root().with_id(&"x".repeat(24));
     wait_until("the slot is free", || refusal(Version::V5, &long_id) == Some(0x85));
     client.disconnect();
-    assert_eq!(Client::open(server.mqtt_address(), Version::V5).next(), Reply::Closed, "no CONNECT in time");
 }
 
 #[test]

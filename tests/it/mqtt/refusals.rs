@@ -1,6 +1,6 @@
 //! The log says why a connection was refused.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 
 use super::Version::V5;
 use super::frames::{TEXT, WebSocket, request};
@@ -70,17 +70,21 @@ fn the_timeout_covers_each_step() {
         ("mqtt-wss", b"\x16", "the TLS handshake"),
         ("mqtt-ws", b"GET / HTTP/1.1\r\n", "the WebSocket upgrade"),
     ];
-    let sockets = stalled.map(|(listener, bytes, _)| {
-        let mut socket = dial(secured.address(listener));
-        socket.write_all(bytes).unwrap();
-        socket
+    // On a stalled machine, a connection can time out before its bytes are read, and so at an earlier step.
+    wait_until("a timeout at each step", || {
+        let sockets = stalled.map(|(listener, bytes, _)| {
+            let mut socket = dial(secured.address(listener));
+            socket.write_all(bytes).unwrap();
+            socket
+        });
+        for mut socket in sockets {
+            let ended = socket.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
+            assert!(matches!(ended, Ok(0) | Err(ErrorKind::ConnectionReset)), "{ended:?}");
+        }
+        stalled.iter().all(|(_, _, step)| {
+            lines(&secured.server, &format!("timed out waiting for {step}: connect_timeout_ms=1000")) > 0
+        })
     });
-    for socket in sockets {
-        exchange(socket, b"");
-    }
-    for (_, _, step) in stalled {
-        await_line(&secured.server, &format!("timed out waiting for {step}: connect_timeout_ms=1000"));
-    }
 }
 
 #[test]

@@ -95,8 +95,11 @@ impl Kafka {
 
 impl Broker for Kafka {
     fn source(&self, topics: &str, keys: &str) -> String {
-        // The mock cluster makes every rebalance take about a session timeout.
-        let timeout = if self.mock.is_some() { ", 'otherProperties.session.timeout.ms' = 4000" } else { "" };
+        // The mock cluster makes every rebalance take about a session timeout. With frequent heartbeats, a short
+        // session still outlasts a stall.
+        let short =
+            ", 'otherProperties.session.timeout.ms' = 4000, 'otherProperties.heartbeat.interval.ms' = 200";
+        let timeout = if self.mock.is_some() { short } else { "" };
         format!(
             "TYPE KAFKA WITH ('bootstrapServers' = '{}', 'topics' = '{topics}'{timeout}{keys})",
             self.servers
