@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
 
-use crate::node::Output;
+use crate::output::Output;
 
 /// The world outside the chains. Timers are tokio's, so tests can pause them.
 #[async_trait]

@@ -1,21 +1,13 @@
 //! The trait that every node implements, and how a node is built from its configuration.
 
-use std::borrow::Cow;
-
 use async_trait::async_trait;
+use model::Result;
 use model::fields::Fields;
-use model::rules::{Message, Uuid};
-use model::{Error, Result};
+use model::rules::Message;
 
 use crate::context::{Context, NodeInfo};
-use crate::script::ScriptSettings;
-
-/// The usual relation.
-pub const SUCCESS: &str = "Success";
-/// The relation of a node that has failed.
-pub const FAILURE: &str = "Failure";
-/// The relations of [`Output::verdict`].
-pub(crate) const VERDICTS: &[&str] = &["True", "False"];
+use crate::output::Output;
+use crate::script_settings::ScriptSettings;
 
 /// One node of a chain. It serves all queues and partitions of an executor, so calls run concurrently.
 #[async_trait]
@@ -23,7 +15,7 @@ pub trait Node: Send + Sync {
     /// Processes one message. The same message may come again. Dropping the future cancels it.
     ///
     /// # Errors
-    /// The message leaves by [`FAILURE`], with the text in its metadata `error`.
+    /// The message leaves by `Failure`, with the text in its metadata `error`.
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output>;
 
     /// Whether the message counts as done before [`Self::process`] starts, so that its pack does not wait for the node.
@@ -31,7 +23,7 @@ pub trait Node: Send + Sync {
         false
     }
 
-    /// Its relations besides [`FAILURE`], if an import is to warn about connections of other types.
+    /// Its relations besides `Failure`, if an import is to warn about connections of other types.
     fn relations(&self) -> Option<&'static [&'static str]> {
         None
     }
@@ -68,41 +60,6 @@ pub enum Background {
     Everywhere,
     /// On one executor of the cluster.
     Singleton,
-}
-
-/// What a node does with a message.
-#[derive(Debug)]
-pub enum Output {
-    /// It leaves by this relation.
-    Next(Message, Cow<'static, str>),
-    /// It leaves by all of these relations.
-    Switch(Message, Vec<String>),
-    /// Each of these leaves by [`SUCCESS`].
-    Split(Vec<Message>),
-    /// This message leaves by [`FAILURE`], with the text in its metadata `error`.
-    Failure(Message, Error),
-    /// It has succeeded, and nothing goes on.
-    Done,
-    /// It has succeeded, and goes on by [`SUCCESS`] outside its pack.
-    Acknowledge(Message),
-    /// It enters this chain.
-    Enter(Message, Uuid),
-    /// It leaves the calling `rule chain` node by the relation that is named like this node.
-    Leave(Message),
-}
-
-impl Output {
-    /// The message leaves by [`SUCCESS`].
-    #[must_use]
-    pub const fn success(message: Message) -> Self {
-        Self::Next(message, Cow::Borrowed(SUCCESS))
-    }
-
-    /// The message leaves by `True` or `False`.
-    #[must_use]
-    pub const fn verdict(message: Message, is_true: bool) -> Self {
-        Self::Next(message, Cow::Borrowed(if is_true { "True" } else { "False" }))
-    }
 }
 
 /// A type of node. `E` is what the executor's own nodes need to be built.

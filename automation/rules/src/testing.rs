@@ -11,10 +11,11 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::chain::NodeTypes;
 use crate::context::{Context, NodeInfo, Services};
-use crate::node::{FAILURE, Node, Output, SUCCESS};
-use crate::script::ScriptSettings;
+use crate::node::Node;
+use crate::node_types::NodeTypes;
+use crate::output::{FAILURE, Output, SUCCESS};
+use crate::script_settings::ScriptSettings;
 
 /// The time of [`message`], and of [`TestServices`] when they are made.
 pub(crate) const NOW_MS: i64 = 1_700_000_000_000;

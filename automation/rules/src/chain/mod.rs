@@ -1,10 +1,8 @@
 //! The chains of a catalog, with their nodes built.
 
 mod debug;
-mod foreign;
 mod graph;
 mod stats;
-mod types;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +12,13 @@ use model::Error;
 use model::executor::NodeCounters;
 use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
 
-pub(crate) use self::debug::{DebugLimit, DebugSettings};
-pub(crate) use self::graph::{Graph, Link, Vertex, build_node};
+pub(crate) use self::debug::DebugLimit;
+pub(crate) use self::graph::{Graph, Link, Vertex};
 pub use self::stats::NodeTiming;
 pub(crate) use self::stats::Timings;
-pub(crate) use self::types::CLASS_PREFIX;
-pub use self::types::NodeTypes;
 use crate::context::{Context, NodeInfo, Services};
 use crate::node::Background;
+use crate::node_types::NodeTypes;
 
 /// One version of all chains. [`Self::process`] passes a message through them.
 pub struct Chains {

@@ -8,8 +8,8 @@ use model::{Code, Error, Result};
 use serde_json::Value;
 
 use super::Object;
+use super::debug::DebugSettings;
 use super::shapes::{Document, malformed};
-use crate::chain::DebugSettings;
 use crate::context::NodeInfo;
 
 const NODES_MAX: usize = 1_000;

@@ -8,17 +8,19 @@ use model::rules::{Chain, Import, Imported, MAIN, NodeId, Uuid};
 use model::{Code, Error, Result, secrets};
 use serde_json::Value;
 
+use super::build::build_node;
 use super::definition::{self, Definition, Findings, NAME_BYTES_MAX, NodeDefinition};
 use super::guess::Candidate;
 use super::links::{self, Link, Mappings, Target};
 use super::references::References;
 use super::shapes::{self, Document, EXTERNAL_ID, id_text, malformed};
 use super::{Object, limits};
-use crate::chain::{NodeTypes, build_node};
 use crate::context::NodeInfo;
-use crate::node::{FAILURE, Node};
+use crate::node::Node;
+use crate::node_types::NodeTypes;
 use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY, UNRESOLVED_KEY};
 use crate::nodes::generator;
+use crate::output::FAILURE;
 
 const PROBLEMS_MAX: usize = 100;
 const WARNINGS_MAX: usize = 1_000;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::Code;
 use model::rules::Uuid;
 
+use super::definition::NodeDefinition;
 use super::tests::{acknowledging, caller, compiler, exported, problems, store};
 use super::*;
 use crate::fixtures::{catalog, chain_file, import_of, node_json};

@@ -2,7 +2,10 @@
 //!
 //! A chain is stored in the shape of a single export. Its nodes stay as they came, in any configuration version.
 
+mod build;
+mod debug;
 mod definition;
+mod foreign;
 mod guess;
 mod import;
 mod limits;
@@ -18,10 +21,12 @@ use model::rules::{Chain, ChainCompiler, Import, Imported, MAIN, NodeId, RuleCat
 use model::{Error, Result, secrets};
 use serde_json::{Map, Value, json};
 
-pub(crate) use self::definition::{Definition, NodeDefinition};
+pub(crate) use self::build::build_node;
+pub(crate) use self::debug::DebugSettings;
+pub(crate) use self::definition::Definition;
 use self::shapes::Document;
 pub use self::shapes::join_files;
-use crate::chain::NodeTypes;
+use crate::node_types::NodeTypes;
 
 type Object = Map<String, Value>;
 

@@ -7,7 +7,7 @@ use model::{Code, Error, Result};
 use serde_json::{Value, json};
 
 use super::Object;
-use crate::chain::CLASS_PREFIX;
+use crate::node_types::CLASS_PREFIX;
 use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY};
 
 /// The member of a stored header with the id that the chain had in its file.

@@ -10,7 +10,6 @@ mod scripted;
 mod timed;
 mod transform;
 
-pub(crate) use self::common::geofence::is_inside;
 pub(crate) use self::timed::generator;
 use crate::node::NodeType;
 

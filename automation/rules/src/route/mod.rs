@@ -20,7 +20,7 @@ pub use self::progress::{Failure, Outcome, Progress};
 use self::router::{Done, Position, Router, Step};
 use crate::chain::Chains;
 use crate::context::{Context, Services};
-use crate::node::{FAILURE, Output, SUCCESS};
+use crate::output::{FAILURE, Output, SUCCESS};
 
 /// The branches of one message that run at the same time.
 const RUNNING_MAX: usize = 256;

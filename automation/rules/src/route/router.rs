@@ -7,7 +7,7 @@ use model::{Code, Error, Result};
 
 use super::{Failure, Outcome};
 use crate::chain::{Chains, Graph, Link, Vertex};
-use crate::node::{FAILURE, Output, SUCCESS};
+use crate::output::{FAILURE, Output, SUCCESS};
 
 /// The copies that connections and splits may make of one message.
 pub(super) const BRANCHES_MAX: usize = 100_000;

@@ -8,7 +8,6 @@ mod numbers;
 mod preempt;
 mod result;
 mod sandbox;
-mod settings;
 mod tbel;
 #[cfg(test)]
 mod tests;
@@ -25,9 +24,9 @@ use tokio::time::Instant;
 
 pub(crate) use self::result::{Change, Relations, ScriptResult};
 use self::sandbox::{Failure, Program, Sandbox};
-pub use self::settings::ScriptSettings;
 pub(crate) use self::trial::test_script;
 use crate::node::Setup;
+use crate::script_settings::ScriptSettings;
 
 /// The names of a script's parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,8 @@ use super::json::{Numbers, Parser, Writer, text_member};
 use super::preempt::interruptible;
 use super::result::{Reader, ScriptResult, Unreadable};
 use super::tbel::Library;
-use super::{ScriptSettings, calendar, failed};
+use super::{calendar, failed};
+use crate::script_settings::ScriptSettings;
 
 /// A sandbox whose script keeps more than this between calls is replaced.
 const RETAINED_BYTES_MAX: usize = 256 << 10;

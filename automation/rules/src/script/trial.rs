@@ -8,7 +8,8 @@ use model::{Code, Result};
 use serde_json::{Value, json};
 
 use super::result::metadata_of;
-use super::{Change, Language, Relations, Script, ScriptSettings, Signature};
+use super::{Change, Language, Relations, Script, Signature};
+use crate::script_settings::ScriptSettings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ScriptType {

@@ -8,7 +8,8 @@ use model::rules::{AlarmAction, Message};
 
 use super::{FLAGS, Subject, details, details_script, output, type_template};
 use crate::context::Context;
-use crate::node::{Node, Output, Setup};
+use crate::node::{Node, Setup};
+use crate::output::Output;
 use crate::script::Script;
 use crate::template::Template;
 

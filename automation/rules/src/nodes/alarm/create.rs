@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::{FLAGS, Subject, TYPE_KEY, alarm_in, details, details_script, output, type_template};
 use crate::context::Context;
-use crate::node::{Node, Output, Setup};
+use crate::node::{Node, Setup};
+use crate::output::Output;
 use crate::script::Script;
 use crate::template::Template;
 

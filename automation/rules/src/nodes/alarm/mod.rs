@@ -18,7 +18,8 @@ use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::context::Context;
-use crate::node::{NodeType, Output, Setup};
+use crate::node::{NodeType, Setup};
+use crate::output::Output;
 use crate::script::{Script, Signature};
 use crate::template::Template;
 

@@ -6,7 +6,8 @@ use model::{Code, Error, Result};
 
 use super::{Subject, alarm_in, not_an_alarm};
 use crate::context::Context;
-use crate::node::{Node, Output, Setup, VERDICTS};
+use crate::node::{Node, Setup};
+use crate::output::{Output, VERDICTS};
 
 const KEY: &str = "alarmStatusList";
 

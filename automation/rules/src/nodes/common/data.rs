@@ -64,11 +64,6 @@ pub(crate) fn into_text(value: Value) -> String {
     }
 }
 
-/// A finite number, or a string that spells one.
-pub(crate) fn number(value: &Value) -> Option<f64> {
-    value.as_f64().or_else(|| value.as_str()?.trim().parse().ok()).filter(|number| number.is_finite())
-}
-
 /// Rounds half away from zero. It shifts the shortest decimal form, so 1.005 gives 1.01.
 pub(crate) fn round(value: f64, digits: u32) -> f64 {
     let shifted = format!("{value}e{digits}").parse().map_or(f64::NAN, f64::round);

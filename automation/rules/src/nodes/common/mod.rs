@@ -3,7 +3,6 @@
 pub(super) mod config;
 pub(super) mod data;
 pub(super) mod geofence;
-mod polygons;
 pub(super) mod relation;
 pub(super) mod states;
 pub(super) mod storage;

@@ -3,7 +3,7 @@
 use model::rules::{Device, Message, Point, Reply, Scope};
 use serde_json::Value;
 
-use crate::script::ScriptSettings;
+use crate::script_settings::ScriptSettings;
 use crate::testing::{TestNode, TestServices, device, message};
 
 /// A node whose configuration has version 0 and causes no warning.

@@ -10,6 +10,7 @@ use model::Result;
 use model::rules::{HistoryQuery, Message, POST_TELEMETRY};
 use serde_json::Value;
 
+use crate::json_number;
 use crate::nodes::common::config::{flag, text_or};
 use crate::nodes::common::data::{self, DIGITS_MAX, NS_PER_MS, failed};
 use crate::nodes::common::states::States;
@@ -177,7 +178,7 @@ impl Delta {
 
     fn amount(&self, value: &Value, what: &str) -> Result<Amount> {
         let integer = value.as_i64().or_else(|| value.as_str()?.parse().ok());
-        let amount = integer.map(Amount::Integer).or_else(|| data::number(value).map(Amount::Float));
+        let amount = integer.map(Amount::Integer).or_else(|| json_number::parse(value).map(Amount::Float));
         amount.ok_or_else(|| failed(format_args!("{what} is not a number: key={}", self.input_key)))
     }
 }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{EntityType, Message};
 
-use crate::node::VERDICTS;
+use crate::output::VERDICTS;
 use crate::{Context, Node, Output, Setup};
 
 struct EntityFilter(Vec<EntityType>);

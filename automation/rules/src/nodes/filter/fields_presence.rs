@@ -5,9 +5,9 @@ use model::Result;
 use model::rules::Message;
 use serde_json::Map;
 
-use crate::node::VERDICTS;
 use crate::nodes::common::config::flag;
 use crate::nodes::common::data;
+use crate::output::VERDICTS;
 use crate::{Context, Node, Output, Setup};
 
 struct FieldsPresence {

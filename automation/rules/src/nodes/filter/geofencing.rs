@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::Message;
 
-use crate::node::VERDICTS;
 use crate::nodes::common::geofence::Geofence;
+use crate::output::VERDICTS;
 use crate::{Context, Node, Output, Setup};
 
 struct GeofencingFilter(Geofence);

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{Message, POST_ATTRIBUTES, POST_TELEMETRY};
 
-use crate::node::VERDICTS;
+use crate::output::VERDICTS;
 use crate::{Context, Node, Output, Setup};
 
 struct TypeFilter(Vec<String>);

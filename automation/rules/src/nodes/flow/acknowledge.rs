@@ -5,7 +5,8 @@ use model::Result;
 use model::rules::Message;
 
 use crate::context::Context;
-use crate::node::{Node, NodeType, Output};
+use crate::node::{Node, NodeType};
+use crate::output::Output;
 
 pub(super) const TYPE: NodeType =
     NodeType { class: "flow.TbAckNode", alias: "acknowledge", build: |_, ()| Ok(Box::new(Acknowledge)) };

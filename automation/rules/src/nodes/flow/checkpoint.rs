@@ -5,7 +5,8 @@ use model::rules::Message;
 use model::{Code, Error, Result};
 
 use crate::context::Context;
-use crate::node::{Node, NodeType, Output, SUCCESS, Setup};
+use crate::node::{Node, NodeType, Setup};
+use crate::output::{Output, SUCCESS};
 
 pub(super) const TYPE: NodeType = NodeType { class: "flow.TbCheckpointNode", alias: "checkpoint", build };
 

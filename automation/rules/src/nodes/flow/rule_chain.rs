@@ -5,7 +5,8 @@ use model::rules::{Message, Uuid};
 use model::{Code, Error, Result};
 
 use crate::context::Context;
-use crate::node::{Node, NodeType, Output, Setup};
+use crate::node::{Node, NodeType, Setup};
+use crate::output::Output;
 
 pub(crate) const CLASS: &str = "flow.TbRuleChainInputNode";
 /// The member with the chain to enter. The import replaces a name or a foreign id with the catalog's id.

@@ -5,7 +5,8 @@ use model::rules::Message;
 use model::{Error, Result};
 
 use crate::context::Context;
-use crate::node::{Node, Output};
+use crate::node::Node;
+use crate::output::Output;
 
 /// Sends every message to Failure with this error.
 pub(crate) struct Stub(pub Error);

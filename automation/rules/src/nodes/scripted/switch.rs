@@ -5,7 +5,8 @@ use model::Result;
 use model::rules::Message;
 
 use crate::context::Context;
-use crate::node::{Node, Output, Setup};
+use crate::node::{Node, Setup};
+use crate::output::Output;
 use crate::script::{Relations, Script};
 
 struct Switch(Script);

@@ -1,7 +1,7 @@
 use model::Code;
 use serde_json::{Value, json};
 
-use crate::node::Output;
+use crate::output::Output;
 use crate::testing::{TestNode, TestServices, message};
 
 fn js(kind: &str, script: &str) -> TestNode {

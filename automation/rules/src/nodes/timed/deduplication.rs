@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use super::held::{Emission, Holder};
 use super::{NS_PER_MS, SECONDS_MAX, now_ms};
 use crate::context::Context;
-use crate::node::{Background, Node, Output, Setup};
+use crate::node::{Background, Node, Setup};
+use crate::output::Output;
 
 const TYPE_KEY: &str = "outMsgType";
 const PENDING_MAX: u32 = 1_000;

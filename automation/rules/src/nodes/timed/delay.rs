@@ -7,7 +7,8 @@ use model::rules::{Held, Message};
 use super::held::{Emission, Holder};
 use super::{SECONDS_MAX, now_ms};
 use crate::context::Context;
-use crate::node::{Background, Node, Output, Setup};
+use crate::node::{Background, Node, Setup};
+use crate::output::Output;
 use crate::template::Template;
 
 const PATTERN_KEY: &str = "periodInSecondsPattern";

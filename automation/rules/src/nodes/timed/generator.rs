@@ -16,7 +16,8 @@ use serde_json::{Map, Value};
 use super::held::call;
 use super::{SECONDS_MAX, now_ms, own_originator, retrying};
 use crate::context::Context;
-use crate::node::{Background, FAILURE, Node, Output, SUCCESS, Setup};
+use crate::node::{Background, Node, Setup};
+use crate::output::{FAILURE, Output, SUCCESS};
 use crate::script::{Change, Script, Signature};
 
 pub(crate) const CLASS: &str = "debug.TbMsgGeneratorNode";

@@ -11,7 +11,7 @@ use model::{Error, Result};
 
 use super::{now_ms, retrying};
 use crate::context::Context;
-use crate::node::{Output, SUCCESS};
+use crate::output::{Output, SUCCESS};
 
 /// Other executors add messages too, so the node has to ask.
 const POLL_PERIOD: Duration = Duration::from_millis(250);

@@ -11,7 +11,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::{SECONDS_MAX, log_failure, now_ms, own_originator};
 use crate::context::Context;
-use crate::node::{Background, Node, Output, SUCCESS, Setup};
+use crate::node::{Background, Node, Setup};
+use crate::output::{Output, SUCCESS};
 
 struct MessageCount {
     interval: Duration,

@@ -6,7 +6,7 @@ use model::{Code, Error};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::node::Output;
+use crate::output::Output;
 use crate::testing::{NOW_MS, TestNode, TestServices, device, message};
 
 /// What the server has for one node.

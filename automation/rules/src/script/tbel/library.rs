@@ -4,7 +4,7 @@ use model::Result;
 use rquickjs::{Ctx, Exception, Function};
 
 use super::Position;
-use crate::nodes::is_inside;
+use crate::perimeter::is_inside;
 use crate::script::calendar;
 use crate::script::preempt::uninterruptible;
 

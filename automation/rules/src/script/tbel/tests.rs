@@ -4,7 +4,8 @@ use proptest::test_runner::{Config, RngSeed};
 use serde_json::Value;
 
 use super::library::definitions;
-use crate::script::{Language, Script, ScriptSettings, Signature};
+use crate::script::{Language, Script, Signature};
+use crate::script_settings::ScriptSettings;
 use crate::testing::message;
 
 fn compile(source: &str, language: Language) -> Result<Script> {

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use self::expression::Expression;
 use self::operation::Operation;
+use crate::json_number;
 use crate::nodes::common::config::{Part, SCOPES, flag, text_or};
 use crate::nodes::common::data::{self, DIGITS_MAX, failed};
 use crate::nodes::common::states::States;
@@ -120,7 +121,7 @@ impl Place {
         let kind = fields.choice("type", &kinds)?.unwrap_or(Kind::Message(Part::Data));
         let key = fields.scalar_text("key")?.filter(|key| !key.is_empty());
         let key = key.ok_or_else(|| fields.invalid("key", "is required"))?;
-        if kind == Kind::Constant && data::number(&key.as_str().into()).is_none() {
+        if kind == Kind::Constant && json_number::parse(&key.as_str().into()).is_none() {
             return Err(fields.invalid("key", "must be a number if the type is CONSTANT"));
         }
         Ok(Self { kind, key: Template::of_field(fields, "key", &key)? })
@@ -186,7 +187,7 @@ impl Math {
             let is_blank =
                 |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
             match value.filter(|value| !is_blank(value)) {
-                Some(value) => data::number(&value)
+                Some(value) => json_number::parse(&value)
                     .ok_or_else(|| failed(format_args!("an argument is not a number: key={key}"))),
                 None => argument.default.ok_or_else(|| {
                     failed(format_args!("an argument has no value: key={key}")).hint("give it a defaultValue")

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::data::number;
+use crate::json_number;
 
 const POLYGONS_MAX: usize = 100;
 /// Comparing two polygons takes quadratic time.
@@ -13,7 +13,7 @@ const MALFORMED: &str = "must be an array of [latitude, longitude] pairs, or an 
 pub(super) type Position = (f64, f64);
 
 /// An area. A polygon that lies within another one is a hole.
-pub(super) struct Polygons(Vec<Ring>);
+pub(crate) struct Polygons(Vec<Ring>);
 
 struct Ring(Vec<Position>);
 
@@ -26,7 +26,7 @@ enum Location {
 
 impl Polygons {
     /// The error continues a sentence that starts with the name of the definition.
-    pub(super) fn parse(json: &str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(json: &str) -> Result<Self, &'static str> {
         let mut rings = Vec::new();
         collect(&json.parse().map_err(|_| MALFORMED)?, &mut rings)?;
         if rings.len() > POLYGONS_MAX || rings.iter().map(|ring| ring.0.len()).sum::<usize>() > VERTICES_MAX {
@@ -53,7 +53,7 @@ fn collect(value: &Value, rings: &mut Vec<Ring>) -> Result<(), &'static str> {
     if items.first().ok_or(MALFORMED)?.get(0).is_some_and(Value::is_array) {
         return items.iter().try_for_each(|item| collect(item, rings));
     }
-    let vertex = |pair: &Value| Some((number(pair.get(0)?)?, number(pair.get(1)?)?));
+    let vertex = |pair: &Value| Some((json_number::parse(pair.get(0)?)?, json_number::parse(pair.get(1)?)?));
     let vertices = items.iter().map(vertex).collect::<Option<Vec<_>>>().ok_or(MALFORMED)?;
     rings.push(Ring(match *vertices.as_slice() {
         [_] => return Err("has a polygon with one vertex"),

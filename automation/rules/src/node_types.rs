@@ -8,7 +8,7 @@ use model::{Code, Error, Result};
 
 use crate::context::NodeInfo;
 use crate::node::{Node, NodeType, Setup};
-use crate::script::ScriptSettings;
+use crate::script_settings::ScriptSettings;
 
 /// The start of ThingsBoard's class names.
 pub(crate) const CLASS_PREFIX: &str = "org.thingsboard.rule.engine.";
