@@ -157,7 +157,7 @@ fn unusual_names_and_times_come_back() {
 
 #[test]
 #[ignore = "extended suite: slow without optimization"]
-fn a_table_whose_tags_exceed_the_column_limit_comes_back() {
+fn extended_a_table_whose_tags_exceed_the_column_limit_comes_back() {
     let server = Server::start();
     let columns: Vec<_> = (1..4_096).map(|number| format!("c{number} BOOL")).collect();
     server.sql(&format!(
@@ -211,6 +211,7 @@ print(table.schema.field("ts").type, table.select(["tbname", "i", "bin"]).to_pyd
 "#;
 
 #[test]
+#[ignore = "real clients: needs Python, DuckDB and pyarrow; run tests/clients/run"]
 fn duckdb_and_pyarrow_read_merged_rows_with_tags() {
     let server = loaded();
     let stem = path(&server, "m");

@@ -19,6 +19,7 @@ fn every_shell_gets_a_script() {
 }
 
 #[test]
+#[ignore = "real clients: needs Bash; run tests/clients/run"]
 fn bash_completes_commands_flags_and_values() {
     let complete = |words: &str| {
         let script = format!(

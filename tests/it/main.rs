@@ -37,6 +37,7 @@ mod generated_files;
 #[cfg(target_os = "linux")]
 mod guides;
 mod hand_over;
+mod ignored_tests;
 mod import;
 mod insert_sources;
 #[cfg(target_os = "linux")]

@@ -98,6 +98,7 @@ fn read_rows(path: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "real clients: needs Python, DuckDB and pyarrow; run tests/clients/run"]
 fn duckdb_and_pyarrow_read_data_files() {
     let (server, _) = flushed();
     let (python, dir) = (fetch(&["python"]), server.data_dir().join(DATA_FILES));

@@ -116,7 +116,7 @@ async fn spill_files_are_in_the_data_directory_and_do_not_outlive_a_crash() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: writes and spills gigabytes"]
-async fn ten_times_the_budget_grows_the_server_by_at_most_twice_the_budget() {
+async fn extended_ten_times_the_budget_grows_the_server_by_at_most_twice_the_budget() {
     const MEMORY_BYTES: u64 = 64 << 20;
     for (vgroups, text_bytes) in [(1, 40), (4, 300), (16, 20_000)] {
         let mut server = Server::start_with(&["--query-memory-bytes", &MEMORY_BYTES.to_string()]);

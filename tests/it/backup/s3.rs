@@ -138,13 +138,14 @@ fn back_up_prune_restore_and_damage(s3: &S3) {
 }
 
 #[test]
+#[ignore = "real clients: needs Python and moto; run tests/clients/run"]
 fn backups_work_in_moto() {
     back_up_prune_restore_and_damage(&S3::moto());
 }
 
 #[test]
 #[ignore = "extended suite: needs micromamba"]
-fn backups_work_in_seaweedfs() {
+fn extended_backups_work_in_seaweedfs() {
     let s3 = S3::seaweedfs();
     back_up_prune_restore_and_damage(&s3);
     let refused =

@@ -25,6 +25,7 @@ async fn one_backup_undoes_a_delete_and_later_ddl() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs libfaketime; run tests/clients/run"]
 async fn times_after_a_clock_was_corrected_are_exact_and_earlier_ones_are_refused() {
     let (clock, backups) = (FakeClock::new(), Backups::new());
     let server = clock.start_server();
@@ -58,6 +59,7 @@ async fn times_after_a_clock_was_corrected_are_exact_and_earlier_ones_are_refuse
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs libfaketime; run tests/clients/run"]
 async fn times_that_a_clock_left_out_while_the_server_was_stopped_are_refused() {
     let (clock, backups) = (FakeClock::new(), Backups::new());
     clock.set_offset_hours(-1);

@@ -30,6 +30,7 @@ async fn try_to_trim(connection: &Connection) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs libfaketime; run tests/clients/run"]
 async fn a_node_that_misses_a_longer_keep_deletes_only_what_the_leaders_do() {
     // Without a grace period, moving all clocks is a quick way to let time pass.
     let variables = vec![("TIDEMARK_CLOCK_GRACE_MS", "0".into())];
@@ -73,6 +74,7 @@ async fn a_node_that_misses_a_longer_keep_deletes_only_what_the_leaders_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs libfaketime; run tests/clients/run"]
 async fn a_node_whose_clock_is_far_ahead_neither_expires_nor_leads() {
     let mut cluster =
         Cluster::start_with(ClusterOptions { fake_clocks: true, ..ClusterOptions::default() }).await;
@@ -102,6 +104,7 @@ async fn a_node_whose_clock_is_far_ahead_neither_expires_nor_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs libfaketime; run tests/clients/run"]
 async fn two_nodes_that_dispute_the_time_neither_hide_nor_delete_rows() {
     let mut cluster =
         Cluster::start_with(ClusterOptions { fake_clocks: true, ..ClusterOptions::default() }).await;
@@ -125,6 +128,7 @@ async fn two_nodes_that_dispute_the_time_neither_hide_nor_delete_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs libfaketime; run tests/clients/run"]
 async fn a_single_node_deletes_nothing_after_a_jump_until_the_clock_is_confirmed() {
     let clock = FakeClock::new();
     let mut server = clock.start_server();

@@ -66,6 +66,7 @@ async fn a_consumer_leaves_a_node_that_is_cut_off() {
 
 /// A split needs no cluster.
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn a_websocket_consumer_follows_a_split() {
     pytest(&Server::start(), "test_ws_split.py");
 }

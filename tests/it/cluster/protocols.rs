@@ -62,8 +62,8 @@ async fn generated_timestamps_follow_the_acknowledgements() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: every row passes through a rule chain"]
-async fn generated_timestamps_follow_the_acknowledgements_through_a_queue() {
+#[ignore = "extended suite: every row passes through a rule chain"]
+async fn extended_generated_timestamps_follow_the_acknowledgements_through_a_queue() {
     let config = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&config, "[executor.mqtt]\ningest = \"queue\"\n").unwrap();
     let cluster = cluster_with_a_device(&["--config", config.path().to_str().unwrap()]).await;

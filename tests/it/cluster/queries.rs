@@ -138,6 +138,7 @@ async fn every_node_answers_from_files_caches_and_memtables() {
 
 /// Includes prepared statements with parameters.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 async fn flight_sql_works_on_a_node_of_a_cluster() {
     let cluster = Cluster::start().await;
     pytest(cluster.node(3), "test_flight_adbc.py");

@@ -24,26 +24,31 @@ fn run_with(file: &str, more_variables: &[(&str, &OsStr)]) {
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn every_client_with_its_defaults() {
     run("test_clients.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn fetching() {
     run("test_fetch.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn groups() {
     run("test_groups.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn producing() {
     run("test_produce.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn failover() {
     let _turn = Turn::wait();
     run("test_cluster.py");
@@ -51,6 +56,6 @@ fn failover() {
 
 #[test]
 #[ignore = "extended suite: downloads Burrow and waits for its polls"]
-fn burrow() {
+fn extended_burrow() {
     run_with("test_burrow.py", &[("TIDEMARK_TEST_BURROW", fetch(&["debian", "burrow"]).as_os_str())]);
 }

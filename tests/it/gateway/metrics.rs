@@ -19,6 +19,7 @@ fn sample(scrape: &str, series: &str) -> Option<f64> {
 }
 
 #[test]
+#[ignore = "real clients: needs Python and promtool; run tests/clients/run"]
 fn alert_rules() {
     let promtool = fetch(&["debian", "prometheus"]).join("usr/bin/promtool");
     pytest_with(&Server::start(), "test_alerts.py", &[("TIDEMARK_TEST_PROMTOOL", promtool.as_os_str())]);

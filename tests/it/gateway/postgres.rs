@@ -37,43 +37,50 @@ fn run_in(requirements: &str, file: &str, more_variables: &[(&str, &OsStr)]) {
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn logins_and_messages() {
     run("test_connections.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn types_and_copy() {
     run("test_values.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn transactions_settings_and_cursors() {
     run("test_statements.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn catalog() {
     run("test_catalog.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn parameters() {
     run("test_parameters.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn grafana() {
     run("test_grafana.py");
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and psql; run tests/clients/run"]
 fn tools_browse_the_catalog() {
     run("test_tools.py");
 }
 
 #[test]
 #[ignore = "extended suite: needs a JDK"]
-fn jdbc_and_odbc() {
+fn extended_jdbc_and_odbc() {
     let jdbc = fetch(&["debian", "libpostgresql-jdbc-java"]);
     let odbc = fetch(&["debian", "odbc-postgresql", "unixodbc"]);
     let variables = [("TIDEMARK_TEST_JDBC", jdbc.as_os_str()), ("TIDEMARK_TEST_ODBC", odbc.as_os_str())];

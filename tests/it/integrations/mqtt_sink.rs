@@ -68,6 +68,7 @@ pub(super) fn assert_complete_and_ordered(values: &[i64], expected: Range<i64>, 
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn rows_arrive_once_and_in_order_in_both_versions_and_every_qos() {
     let (fixture, mut broker) = (Fixture::start().await, logging_broker());
     broker.start_again();
@@ -88,6 +89,7 @@ async fn rows_arrive_once_and_in_order_in_both_versions_and_every_qos() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn killing_the_broker_loses_nothing() {
     let (fixture, mut broker) = (Fixture::start().await, logging_broker());
     broker.start_again();
@@ -110,6 +112,7 @@ async fn killing_the_broker_loses_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn a_broker_that_is_down_at_creation_is_picked_up_later() {
     let fixture = Fixture::start_with("integrations.reinit_frequency_ms = 200").await;
     let mut broker = logging_broker();
@@ -188,6 +191,7 @@ async fn unacknowledged_messages_are_repeated_once_with_dup() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn template_values_stay_within_their_level() {
     let (fixture, broker) = (Fixture::start().await, Mosquitto::start());
     let mut subscriber = subscriber(&broker);
@@ -211,6 +215,7 @@ async fn template_values_stay_within_their_level() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn a_message_that_the_broker_refuses_fails_alone() {
     let (fixture, mut broker) = (Fixture::start().await, logging_broker());
     broker.configure("max_packet_size 100");
@@ -235,6 +240,7 @@ async fn a_message_that_the_broker_refuses_fails_alone() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn dead_letters_are_published_again_with_the_current_topic() {
     let (fixture, mut broker) = (Fixture::start().await, logging_broker());
     broker.configure_file("acl_file", "topic readwrite v/#\n");
@@ -253,6 +259,7 @@ async fn dead_letters_are_published_again_with_the_current_topic() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn mqtt_messages_keep_their_topic_flags_and_properties() {
     let (fixture, broker) = (Fixture::start_process("", &LISTEN, None).await, Mosquitto::start());
     let mut subscriber = subscriber(&broker);
@@ -285,6 +292,7 @@ async fn mqtt_messages_keep_their_topic_flags_and_properties() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn an_integration_cannot_feed_its_own_source() {
     let fixture = Fixture::start_process("", &LISTEN, None).await;
     let port = fixture.server.mqtt_address().rsplit_once(':').unwrap().1.parse().unwrap();
@@ -345,6 +353,7 @@ async fn invalid_keys_are_refused_by_name() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn tls_and_passwords_are_verified_and_a_check_keeps_the_session() {
     let params = |name: &str| {
         let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();

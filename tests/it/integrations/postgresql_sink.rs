@@ -55,6 +55,7 @@ async fn await_reason(session: &Session, name: &str, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL and Mosquitto; run tests/clients/run"]
 async fn values_keep_their_types_and_text_stays_text() {
     let (fixture, postgres) =
         (Fixture::start_process("", &["--mqtt", "127.0.0.1:0"], None).await, Postgres::start().await);
@@ -136,6 +137,7 @@ async fn values_keep_their_types_and_text_stays_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_refused_row_fails_only_itself_and_its_retry_is_no_duplicate() {
     let (mut fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres
@@ -186,6 +188,7 @@ async fn a_refused_row_fails_only_itself_and_its_retry_is_no_duplicate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn thousands_of_refused_rows_in_one_write_do_not_hold_up_the_others() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres.run("CREATE TABLE readings (ts timestamptz, v int CHECK (v % 3 <> 0), site text)").await;
@@ -198,6 +201,7 @@ async fn thousands_of_refused_rows_in_one_write_do_not_hold_up_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_late_row_that_is_refused_or_needs_text_repeats_no_earlier_one() {
     // 40,000 has no binary form for a smallint, so its row is sent as text.
     for column in ["int CHECK (v <> 40000)", "smallint"] {
@@ -215,6 +219,7 @@ async fn a_late_row_that_is_refused_or_needs_text_repeats_no_earlier_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn values_are_converted_after_a_column_changes_its_type() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres.run("CREATE TABLE readings (ts timestamptz, v int, site text)").await;
@@ -229,6 +234,7 @@ async fn values_are_converted_after_a_column_changes_its_type() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn bad_keys_and_failed_checks_are_explained_and_save_nothing() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     let statement = |password: &str, keys: &str| {
@@ -290,6 +296,7 @@ async fn bad_keys_and_failed_checks_are_explained_and_save_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn tls_verifies_the_server_and_presents_a_client_certificate() {
     let params = |common_name: &str| {
         let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();

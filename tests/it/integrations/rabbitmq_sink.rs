@@ -89,7 +89,7 @@ async fn values(channel: &Channel, queue: &str) -> Vec<i64> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: RabbitMQ takes long to start"]
-async fn killing_either_side_loses_nothing() {
+async fn extended_killing_either_side_loses_nothing() {
     let (mut fixture, mut rabbitmq) = (Fixture::start().await, stopped());
     rabbitmq.start_again();
     let queues = ["classic", "quorum"];
@@ -124,7 +124,7 @@ async fn killing_either_side_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: RabbitMQ takes long to start"]
-async fn refused_messages_fail_alone_and_a_missing_exchange_gives_up_none() {
+async fn extended_refused_messages_fail_alone_and_a_missing_exchange_gives_up_none() {
     let (fixture, mut rabbitmq) = (Fixture::start().await, stopped());
     rabbitmq.write("extra.conf", "max_message_size = 60\n");
     rabbitmq.start_again();
@@ -164,7 +164,7 @@ async fn refused_messages_fail_alone_and_a_missing_exchange_gives_up_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: RabbitMQ takes long to start"]
-async fn a_check_verifies_tls_the_login_the_permissions_and_the_alarms() {
+async fn extended_a_check_verifies_tls_the_login_the_permissions_and_the_alarms() {
     let (fixture, mut rabbitmq, tls_port) = (Fixture::start().await, stopped(), ReservedPort::new());
     let (certificates, dir) = (rabbitmq.write_certificates(), rabbitmq.dir().display().to_string());
     let lines = format!(

@@ -46,6 +46,7 @@ fn values(redis: &Broker, command: &str) -> Vec<i64> {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Redis; run tests/clients/run"]
 async fn rows_arrive_in_streams_and_channels() {
     let (fixture, redis) = (Fixture::start().await, started(&[]));
     let port = redis.port();
@@ -78,6 +79,7 @@ async fn rows_arrive_in_streams_and_channels() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Redis; run tests/clients/run"]
 async fn killing_either_side_loses_nothing() {
     let mut fixture = Fixture::start().await;
     let mut redis = started(&["--appendonly", "yes", "--appendfsync", "always"]);
@@ -101,6 +103,7 @@ async fn killing_either_side_loses_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Redis; run tests/clients/run"]
 async fn a_refused_message_fails_alone_and_a_refusing_server_gives_up_none() {
     let (fixture, redis) = (Fixture::start().await, started(&[]));
     create(&fixture, "out", redis.port(), "'stream' = '${table}'").await;
@@ -126,6 +129,7 @@ async fn a_refused_message_fails_alone_and_a_refusing_server_gives_up_none() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Redis; run tests/clients/run"]
 async fn a_check_verifies_tls_the_login_the_permissions_and_the_key() {
     let (fixture, tls_port) = (Fixture::start().await, ReservedPort::new());
     let port = tls_port.address.port();

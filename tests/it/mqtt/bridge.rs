@@ -92,16 +92,19 @@ fn bridge(version: &str) {
 }
 
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn with_mqtt_3_1() {
     bridge("mqttv31");
 }
 
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn with_mqtt_3_1_1() {
     bridge("mqttv311");
 }
 
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn with_mqtt_5() {
     bridge("mqttv50");
 }

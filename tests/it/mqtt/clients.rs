@@ -13,23 +13,27 @@ const ORIGIN: &str = "https://dashboard.example";
 const ANONYMOUS: &str = "anonymous = true\nanonymous_sessions = true";
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn paho_over_each_transport() {
     let secured = Secured::start("", ORIGIN);
     pytest_with(&secured.server, "test_mqtt.py", &secured.variables());
 }
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn paho_with_sessions() {
     let secured = Secured::start("", ORIGIN);
     pytest_with(&secured.server, "test_mqtt_sessions.py", &secured.variables());
 }
 
 #[test]
+#[ignore = "real clients: needs Node.js; run tests/clients/run"]
 fn mqtt_js_in_node() {
     node_test("test_mqtt_js.cjs", &Secured::start(ANONYMOUS, ORIGIN).variables());
 }
 
 #[test]
+#[ignore = "real clients: needs Python, Node.js and Chromium; run tests/clients/run"]
 fn mqtt_js_in_chromium() {
     let (page, modules) = (ReservedPort::new(), fetch(&["npm"]));
     let settings = "anonymous = true\nwss_client_certificates = false";
@@ -51,6 +55,7 @@ fn run(mut client: Command, args: &str, input: &str) -> String {
 }
 
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn mosquitto_clients_keep_a_session_in_each_version() {
     let server = super::start_with(ANONYMOUS);
     let port = super::port(&server);
@@ -67,6 +72,7 @@ fn mosquitto_clients_keep_a_session_in_each_version() {
 }
 
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn mosquitto_sub_joins_a_share_with_a_subscription_identifier() {
     let server = super::start_with(ANONYMOUS);
     let mut publisher = Client::connect(&server, V5, &Login::default());

@@ -24,6 +24,7 @@ fn assert_closed(client: &mut Client, version: Version, code: u8) {
 
 /// M1, M2
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn messages_from_mosquitto_pub_survive_a_kill() {
     let mut server = start();
     for version in ["31", "311", "5"] {

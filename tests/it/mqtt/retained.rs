@@ -40,6 +40,7 @@ fn restarted_with_a_retained_message() -> Server {
 
 /// M6
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn mosquitto_sub_gets_a_retained_message_after_a_restart() {
     let server = restarted_with_a_retained_message();
     let args =

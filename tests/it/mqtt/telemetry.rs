@@ -87,6 +87,7 @@ fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {
 
 /// M1
 #[test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 fn each_shape_of_telemetry_from_mosquitto_pub_is_stored() {
     store_each_shape(|server, version, qos, topic, payload| {
         let (version, qos) = (if version == V5 { "5" } else { "311" }, qos.to_string());

@@ -44,6 +44,7 @@ async fn a_retrying_queue_outlasts_a_webhook_that_is_down_and_then_hangs() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn mqtt_loses_nothing_while_the_broker_is_down() {
     let (fixture, mut broker) = (Fixture::start().await, crate::support::mosquitto::Mosquitto::stopped());
     broker.configure("log_type all");

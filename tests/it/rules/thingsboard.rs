@@ -53,6 +53,7 @@ fn run_sdk(server: &Server, listeners: &str, ingest: &str) {
 }
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn the_python_sdk_writes_to_tables() {
     let server = mqtt::start();
     run_sdk(&server, server.mqtt_address(), "table");
@@ -60,6 +61,7 @@ fn the_python_sdk_writes_to_tables() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 async fn the_python_sdk_reaches_a_chain_from_any_node() {
     use crate::integrations::config_file;
     use crate::support::{Cluster, ClusterOptions};

@@ -5,6 +5,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use crate::support::{Server, pytest};
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn clients_and_certificates() {
     let plain = Server::start();
     let save = |name: &str, chain: String, key: &KeyPair| {

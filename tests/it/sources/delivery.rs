@@ -38,6 +38,7 @@ async fn every_format_becomes_rows(broker: &dyn Broker) {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn json_csv_and_lines_from_mqtt_become_rows() {
     every_format_becomes_rows(&Mosquitto::start()).await;
 }
@@ -69,6 +70,7 @@ async fn a_stop_and_a_bad_message_cost_nothing_else(broker: &dyn Broker, keys: &
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn mqtt_queues_for_a_disabled_source_and_a_bad_message_is_one_dead_letter() {
     a_stop_and_a_bad_message_cost_nothing_else(&Mosquitto::start(), ", 'mqttVersion' = 5").await;
 }
@@ -85,7 +87,7 @@ async fn kafka_keeps_the_offsets_of_a_disabled_source_and_a_bad_record_is_one_de
 
 #[tokio::test]
 #[ignore = "extended suite: tests/clients/kafka/tansu starts the broker"]
-async fn a_broker_process_delivers_every_format_and_keeps_offsets() {
+async fn extended_a_broker_process_delivers_every_format_and_keeps_offsets() {
     let kafka =
         Kafka::with(std::env::var("KAFKA_PLAINTEXT").expect("tests/clients/kafka/tansu sets it"), None);
     every_format_becomes_rows(&kafka).await;
@@ -93,6 +95,7 @@ async fn a_broker_process_delivers_every_format_and_keeps_offsets() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn the_guard_refuses_local_brokers_and_secrets_are_masked() {
     let fixture = Fixture::start_with("integrations.allow_local_network_hosts = false").await;
     let (mosquitto, kafka) = (Mosquitto::start(), Kafka::start(&[TOPIC]));

@@ -10,6 +10,7 @@ use crate::support::mosquitto::Mosquitto;
 use crate::support::{Cluster, ClusterOptions, ReservedPort};
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn an_mqtt_source_verifies_its_broker_and_reads_over_tls() {
     let [(certificate, key), (other, _)] = [(); 2].map(|()| {
         let key = KeyPair::generate().unwrap();
@@ -41,6 +42,7 @@ async fn an_mqtt_source_verifies_its_broker_and_reads_over_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn another_node_continues_a_source_when_its_node_dies() {
     let options = ClusterOptions { proxies: false, ..ClusterOptions::default() };
     let (mut cluster, broker) = (Cluster::start_with(options).await, Mosquitto::start());

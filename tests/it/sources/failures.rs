@@ -27,6 +27,7 @@ async fn a_kill_loses_nothing(broker: &dyn Broker, keys: &str, count: i64) {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn killing_the_server_loses_no_mqtt_message() {
     a_kill_loses_nothing(&Mosquitto::start(), "", 1_000).await;
 }
@@ -38,7 +39,7 @@ async fn killing_the_server_loses_no_kafka_record() {
 
 #[tokio::test]
 #[ignore = "extended suite: 100,000 messages from each broker"]
-async fn killing_the_server_during_a_large_backlog_loses_nothing() {
+async fn extended_killing_the_server_during_a_large_backlog_loses_nothing() {
     a_kill_loses_nothing(&Mosquitto::start(), ", 'mqttVersion' = 5", 100_000).await;
     a_kill_loses_nothing(&Kafka::start(&[TOPIC]), "", 100_000).await;
 }
@@ -74,6 +75,7 @@ async fn a_full_disk_pauses_reading(broker: &dyn Broker, keys: &str, count: i64)
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn a_full_disk_pauses_an_mqtt_source_without_growing_memory() {
     // In version 5, the broker's window would allow all 70 MB.
     a_full_disk_pauses_reading(&Mosquitto::start(), ", 'mqttVersion' = 5", 145).await;
@@ -108,12 +110,14 @@ async fn a_lost_executor_is_replaced(broker: &dyn Broker, source: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn another_executor_takes_over_an_mqtt_session() {
     let broker = Mosquitto::start();
     a_lost_executor_is_replaced(&broker, &broker.source(TOPIC, "")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn the_sessions_of_a_spread_mqtt_source_outlive_its_executors() {
     let broker = Mosquitto::start();
     a_lost_executor_is_replaced(&broker, &broker.source("$share/g/in", ", 'spread' = true")).await;
@@ -150,6 +154,7 @@ async fn revoking_write_pauses_reading(broker: &dyn Broker) {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn revoking_write_pauses_an_mqtt_source() {
     revoking_write_pauses_reading(&Mosquitto::start()).await;
 }

@@ -19,6 +19,7 @@ fn retain(broker: &Mosquitto, topic: &str, v: i64) {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn retained_messages_are_not_stored_again_and_a_removed_filter_delivers_nothing() {
     for version in [4, 5] {
         let (fixture, broker) = (Fixture::start().await, logging_broker());
@@ -48,6 +49,7 @@ async fn retained_messages_are_not_stored_again_and_a_removed_filter_delivers_no
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn an_outage_shows_as_degraded_and_heals() {
     let (fixture, mut broker) = (Fixture::start().await, Mosquitto::stopped());
     fixture.run(&format!("CREATE SOURCE src {} {INTO}", broker.source(TOPIC, ""))).await;
@@ -67,6 +69,7 @@ async fn an_outage_shows_as_degraded_and_heals() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
 async fn check_leaves_the_session_alone_and_drop_clears_it() {
     let (fixture, broker) = (Fixture::start().await, logging_broker());
     let keys = ", 'clientId' = 'reader', 'storeRetained' = true";

@@ -12,6 +12,7 @@ mod windows;
 use crate::support::{Server, pytest};
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn time_zones_and_unicode_in_each_protocol() {
     pytest(&Server::start(), "test_field_cases.py");
 }

@@ -6,6 +6,7 @@ use crate::support::postgres::Postgres;
 use crate::support::{Server, pytest_with};
 
 #[tokio::test]
+#[ignore = "real clients: needs Python and PostgreSQL; run tests/clients/run"]
 async fn queries_match_postgresql() {
     let (postgres, server) = (Postgres::start().await, Server::start_with(&["--postgres", "127.0.0.1:0"]));
     let (port, report) = (postgres.port().to_string(), tempfile::NamedTempFile::new().unwrap());

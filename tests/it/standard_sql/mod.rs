@@ -55,6 +55,7 @@ async fn error(connection: &Connection, sql: &str) -> Error {
 }
 
 #[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn rest_and_websocket() {
     crate::support::pytest(&Server::start(), "test_sql_mode.py");
 }

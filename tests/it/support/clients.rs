@@ -15,8 +15,14 @@ const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients");
 /// A browser keeps two cores busy by itself.
 static BROWSER: Mutex<()> = Mutex::new(());
 
-/// Runs `tests/clients/fetch` and returns the path that it prints.
+/// Runs `tests/clients/fetch` and returns the path that it prints. Only an ignored test may call this, also on a machine
+/// that has the program already.
 pub fn fetch(arguments: &[&str]) -> PathBuf {
+    assert!(
+        std::env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored"),
+        "this test needs {arguments:?}, but `cargo test` must need no foreign program: mark it with \
+         #[ignore = \"real clients: needs PROGRAMS; run tests/clients/run\"]"
+    );
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("clients");
     let output = Command::new(format!("{SCRIPTS}/fetch")).arg(dir).args(arguments).output().unwrap();
     assert!(

@@ -1,5 +1,5 @@
 //! Sensor data for tests. Each public data set has a generated stand-in with the same columns and quirks, which is always
-//! tested. The real file is tested too if it is in `../shared/data`.
+//! tested. The real file is tested too if it is in the directory that `TIDEMARK_TEST_DATA` names.
 
 use chrono::{NaiveDateTime, TimeDelta};
 use rand::rngs::StdRng;
@@ -25,8 +25,10 @@ impl Dataset {
             Self::Transformer => ("ETTh1.csv", transformer(rng)),
             Self::BeijingAir => ("beijing_air_4_stations_2014.csv", beijing_air(rng)),
         };
-        let path = repository().join("../shared/data").join(name);
-        let real = path.exists().then(|| ("real", std::fs::read_to_string(path).expect("a text file")));
+        let path = std::env::var_os("TIDEMARK_TEST_DATA").map(|dir| repository().join(dir).join(name));
+        let real = path
+            .filter(|path| path.exists())
+            .map(|path| ("real", std::fs::read_to_string(path).expect("a text file")));
         std::iter::once(("generated", lines.join("\n") + "\n")).chain(real).map(move |(source, text)| {
             eprintln!("testing the {source} {name}");
             Csv::parse(text)

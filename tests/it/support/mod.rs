@@ -23,6 +23,7 @@ pub mod postgres;
 mod proxy;
 mod sdk;
 mod server;
+mod source_files;
 
 pub use binaries::{example_path, repository, tidemark_path};
 pub use by_hand::{ByHand, Held, patient, send};
@@ -36,3 +37,4 @@ pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusa
 pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
 pub use server::{PATIENCE, Server, Variable, send_signal, tidemark};
+pub use source_files::rust_files;

@@ -1,9 +1,8 @@
 //! The numbered subscription scenarios. Each needs a test that names it in a comment, or a reason why not.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 
-use crate::support::repository;
+use crate::support::{repository, rust_files};
 
 /// Folders in which tests of subscriptions stand.
 const FOLDERS: [&str; 7] = ["tests/it", "mnode/src", "vnode/src", "wal/tests", "client/src", "src", "tools"];
@@ -96,22 +95,8 @@ const ROWS: [Row; 78] = [
 /// Stands above a test, and is followed by the rows that it covers.
 const MARK: &str = "// Subscription scenarios: ";
 
-fn sources(dir: &Path, found: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(dir).expect("a folder") {
-        let path = entry.expect("an entry").path();
-        if path.is_dir() {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(path);
-        }
-    }
-}
-
 fn covered_rows() -> BTreeSet<u32> {
-    let mut files = Vec::new();
-    for folder in FOLDERS {
-        sources(&repository().join(folder), &mut files);
-    }
+    let files = FOLDERS.into_iter().flat_map(|folder| rust_files(&repository().join(folder)));
     let mut rows = BTreeSet::new();
     for file in files {
         let text = std::fs::read_to_string(file).unwrap();

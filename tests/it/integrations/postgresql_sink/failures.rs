@@ -96,6 +96,7 @@ async fn forward(mut client: TcpStream, port: u16, fault: Arc<watch::Sender<Faul
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn lost_replies_and_kills_of_postgresql_and_the_server() {
     let (mut fixture, mut postgres) = (Fixture::start().await, Postgres::stopped());
     let proxy = Proxy::start(&postgres).await;
@@ -135,6 +136,7 @@ async fn lost_replies_and_kills_of_postgresql_and_the_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_killed_and_a_frozen_executor() {
     let (fixture, postgres) = (without_executor("").await, Postgres::start().await);
     let proxy = Proxy::start(&postgres).await;
@@ -160,6 +162,7 @@ async fn a_killed_and_a_frozen_executor() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_split_while_the_integration_is_spread() {
     let (fixture, postgres) = (without_executor("").await, Postgres::start().await);
     let proxy = Proxy::start(&postgres).await;

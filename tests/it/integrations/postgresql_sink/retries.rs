@@ -10,6 +10,7 @@ const KEYS: &str = "'table' = 'readings', 'retries' = 0, 'maxPauseBetweenRetries
 const VALUES: &str = "SELECT string_agg(v::text, ' ' ORDER BY v) FROM readings";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_refused_row_is_written_or_reported_after_reload_topic() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     let query = |added: i64, filter: &str| {
@@ -54,6 +55,7 @@ async fn a_refused_row_is_written_or_reported_after_reload_topic() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn the_refused_rows_of_a_split_vgroup_are_retried_or_skipped() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     // Every table has a refused row, so every vgroup has.
@@ -86,6 +88,7 @@ async fn the_refused_rows_of_a_split_vgroup_are_retried_or_skipped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_refused_mqtt_message_is_retried_or_becomes_a_dead_letter() {
     let (fixture, postgres) = (Fixture::start_process("", &LISTEN, None).await, Postgres::start().await);
     postgres.run("CREATE TABLE readings (v int CONSTRAINT c CHECK (v <> 3))").await;

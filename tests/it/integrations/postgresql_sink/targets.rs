@@ -18,6 +18,7 @@ async fn add_trigger(postgres: &Postgres, body: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn a_check_fails_for_a_target_that_cannot_be_written() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres
@@ -57,6 +58,7 @@ async fn a_check_fails_for_a_target_that_cannot_be_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn rows_wait_for_a_partition_and_pass_a_slow_or_refusing_trigger() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres.run(&format!("CREATE TABLE readings ({COLUMNS}) PARTITION BY RANGE (v)")).await;
@@ -83,6 +85,7 @@ async fn rows_wait_for_a_partition_and_pass_a_slow_or_refusing_trigger() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn sessions_do_not_pile_up_behind_a_lock_and_the_integration_stays_degraded() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres.run(&format!("CREATE TABLE readings ({COLUMNS})")).await;
