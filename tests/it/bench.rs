@@ -104,6 +104,8 @@ fn tables_made_in_every_way_are_found_by_their_tags() {
         for name in ["tables_per_s", "restart_from_checkpoint_s", "by_group_ms", "by_name_ms"] {
             assert!(json[name].is_f64(), "{mode}: no {name} in {json}");
         }
+        // The benchmark reads this from /proc.
+        #[cfg(target_os = "linux")]
         assert!(json["memory_bytes_per_table"].as_f64().is_some_and(|bytes| bytes > 0.0), "{json}");
     }
 }

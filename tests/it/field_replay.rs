@@ -11,8 +11,8 @@ use proto::v1::consume_response::Event;
 
 use crate::support::one_table::values;
 use crate::support::{
-    ByHand, Sentinel, Server, connect, consumer, next_message, number, patient, query, read_to_the_end, send,
-    tidemark, wait_for,
+    ByHand, Sentinel, Server, connect, consumer, next_message, patient, query, read_to_the_end, send,
+    tidemark,
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -126,8 +126,11 @@ fn replay_process(server: &Server, group: &str) -> Child {
 /// Replay consumers that are killed leave nothing that grows. 24 processes for 50, eight at a time, so that the test
 /// takes seconds; they are killed once they read, and the session timeouts pass on the clock. A group itself stays listed
 /// without members until it is dropped, as every group does.
+#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_replay_consumers_leave_no_members() {
+    use crate::support::{number, wait_for};
+
     const ROUNDS: usize = 3;
     const EACH: usize = 8;
     let (mut server, connection) = start().await;

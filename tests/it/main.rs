@@ -3,6 +3,7 @@
 #![allow(clippy::print_stderr, clippy::disallowed_methods, reason = "tests talk, and wait for processes")]
 #![allow(clippy::cast_possible_truncation, clippy::cast_possible_wrap, clippy::cast_precision_loss)]
 #![allow(missing_docs, unreachable_pub)]
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only tests for Linux use some helpers"))]
 
 mod assignment;
 #[cfg(target_os = "linux")]
@@ -15,6 +16,7 @@ mod cluster;
 mod column_types;
 mod command_line;
 mod composite;
+#[cfg(target_os = "linux")]
 mod console;
 mod crash;
 mod damage;

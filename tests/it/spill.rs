@@ -1,7 +1,5 @@
 //! Queries on ten times the memory of queries.
 
-use std::time::Duration;
-
 use client::{Connection, Value};
 
 use crate::support::{Server, connect, query, wait_for};
@@ -77,9 +75,10 @@ fn spill_files(server: &Server) -> usize {
 }
 
 /// The peak growth of the server's memory during `work`.
+#[cfg(target_os = "linux")]
 async fn growth(server: &Server, work: impl Future<Output = ()>) -> u64 {
     let before = server.resident_bytes();
-    let (mut peak, mut samples) = (before, tokio::time::interval(Duration::from_millis(2)));
+    let (mut peak, mut samples) = (before, tokio::time::interval(std::time::Duration::from_millis(2)));
     let mut work = std::pin::pin!(work);
     loop {
         tokio::select! {
@@ -114,6 +113,7 @@ async fn spill_files_are_in_the_data_directory_and_do_not_outlive_a_crash() {
     assert_eq!(spill_files(&server), 0);
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: writes and spills gigabytes"]
 async fn extended_ten_times_the_budget_grows_the_server_by_at_most_twice_the_budget() {

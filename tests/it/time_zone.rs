@@ -1,7 +1,5 @@
 //! The server's time zone, and SET TIMEZONE.
 
-use client::Code;
-
 use crate::support::{Server, connect, number, query};
 
 /// 2025-03-01 09:00 in Tokyo.
@@ -50,7 +48,7 @@ fn a_node_with_another_zone_cannot_join() {
     let secret = Some(crate::support::SECRET);
     let first = Server::try_start(&["--timezone", "Asia/Tokyo"], secret).unwrap();
     let error = Server::try_start(&["--join", first.address()], secret).err().expect("the node is refused");
-    assert!(error.contains(&format!("{:#06x}", Code::InvalidConfig.number())), "{error}");
+    assert!(error.contains(&format!("{:#06x}", client::Code::InvalidConfig.number())), "{error}");
     assert!(error.contains("timezone=UTC") && error.contains("timezone=Asia/Tokyo"), "{error}");
     Server::try_start(&["--join", first.address(), "--timezone", "asia/tokyo"], secret).unwrap();
 }

@@ -3,7 +3,7 @@
 use client::{Code, Connection, Error, Value};
 
 use crate::rights::people::{PASSWORD, connect_as, refused};
-use crate::support::{Cluster, Server, connect, number, query};
+use crate::support::{Server, connect, number, query};
 
 const SETUP: [&str; 6] = [
     "CREATE DATABASE d VGROUPS 3 KEEP 36500",
@@ -209,9 +209,10 @@ fn views_keep_their_mode_across_restarts() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_of_a_cluster_has_the_views() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = crate::support::Cluster::start().await;
     let first = cluster.connect_to(2).await;
     run(&first, &SETUP).await;
     for id in cluster.up() {

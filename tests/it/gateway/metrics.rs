@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use crate::support::{Server, fetch, pytest_with};
+use crate::support::Server;
 
 fn get(server: &Server, path: &str) -> String {
     let mut socket = TcpStream::connect(server.http_address()).unwrap();
@@ -18,9 +18,12 @@ fn sample(scrape: &str, series: &str) -> Option<f64> {
     line.rsplit(' ').next()?.parse().ok()
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "real clients: needs Python and promtool; run tests/clients/run"]
 fn alert_rules() {
+    use crate::support::{fetch, pytest_with};
+
     let promtool = fetch(&["debian", "prometheus"]).join("usr/bin/promtool");
     pytest_with(&Server::start(), "test_alerts.py", &[("TIDEMARK_TEST_PROMTOOL", promtool.as_os_str())]);
 }

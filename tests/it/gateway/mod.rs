@@ -10,6 +10,9 @@ mod metrics;
 mod postgres;
 #[cfg(target_os = "linux")]
 mod readiness;
+#[cfg(target_os = "linux")]
 mod rest;
+#[cfg(target_os = "linux")]
 mod schemaless;
+#[cfg(target_os = "linux")]
 mod websocket;

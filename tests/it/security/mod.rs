@@ -3,10 +3,11 @@
 mod sessions;
 mod tls;
 
-use crate::support::{Server, pytest};
-
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "real clients: needs Python; run tests/clients/run"]
 fn logins_and_secrets() {
+    use crate::support::{Server, pytest};
+
     pytest(&Server::start(), "test_security.py");
 }

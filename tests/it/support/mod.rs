@@ -1,4 +1,8 @@
 //! Starts, kills and asks the real server.
+#![cfg_attr(
+    not(target_os = "linux"),
+    allow(unused_imports, reason = "only tests for Linux use some exports")
+)]
 
 mod binaries;
 #[cfg(target_os = "linux")]

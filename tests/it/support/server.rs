@@ -210,6 +210,7 @@ impl Server {
 
     /// Memory of its own that is resident (`RssAnon`), in bytes. Of it up to 38 MiB come and go with logins: two passwords are
     /// hashed at a time, in 19 MiB each.
+    #[cfg(target_os = "linux")]
     pub fn resident_bytes(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();

@@ -10,7 +10,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tempfile::TempDir;
 use wal::{Options, ReadMode, Version, Wal};
 
-use crate::{Against, filled, noise, timed};
+use crate::{Against, filled, noise};
 
 const BYTES: u64 = 512 << 20;
 
@@ -64,7 +64,7 @@ fn cold(paths: &[PathBuf], work: &dyn Fn()) -> Duration {
         let file = std::fs::File::open(path).unwrap();
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
     }
-    timed(work)
+    crate::timed(work)
 }
 
 pub(crate) fn sequential(c: &mut Criterion) {

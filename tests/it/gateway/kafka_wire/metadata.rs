@@ -5,7 +5,6 @@ use super::{
     FIND_COORDINATOR, METADATA, PASSWORD, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC, address, fetch, root,
     start,
 };
-use crate::support::{Cluster, ClusterOptions, SECRET, Server};
 
 const INVALID_TOPIC: i16 = 17;
 
@@ -114,8 +113,11 @@ fn admin_requests_change_nothing() {
     assert_eq!([configs.string(), configs.string()], ["retention.ms", "3600000"]);
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn the_only_listener_of_a_cluster_serves_every_vgroup() {
+    use crate::support::{Cluster, ClusterOptions, SECRET, Server};
+
     let options = ClusterOptions { nodes: 1, proxies: false, ..ClusterOptions::default() };
     let cluster = Cluster::start_with(options).await;
     let seed = cluster.node(1);

@@ -1,6 +1,7 @@
 //! The Kafka port, byte by byte: what real clients do not send or do not show.
 
 mod connections;
+#[cfg(target_os = "linux")]
 mod forwarding;
 mod metadata;
 pub(crate) mod raw;
