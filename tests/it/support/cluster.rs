@@ -6,12 +6,11 @@ use std::time::{Duration, Instant};
 
 use client::{ConnectOptions, Connection, Rows};
 use parking_lot::{Condvar, Mutex};
-use rcgen::{CertificateParams, KeyPair};
 use rustix::process::Signal;
 
 use super::ReservedPort;
 use super::proxy::Proxy;
-use super::{FakeClock, PATIENCE, Server, Variable};
+use super::{ClusterOptions, FakeClock, PATIENCE, Server};
 
 /// The secret of every test cluster.
 pub const SECRET: &str = "the secret of the test cluster";
@@ -23,53 +22,6 @@ const MNODES: usize = 3;
 const LOG_TAIL_LINES: usize = 30;
 
 static RUNNING: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
-
-#[derive(Clone)]
-pub struct ClusterOptions {
-    pub nodes: u32,
-    /// Further arguments of every node.
-    pub args: Vec<String>,
-    /// Environment variables of every node.
-    pub variables: Vec<Variable>,
-    /// Give each node a wall clock of its own, which [`Cluster::clock`] needs.
-    pub fake_clocks: bool,
-    /// Advertise each node through a proxy, which [`Cluster::cut`] needs.
-    pub proxies: bool,
-    /// The CA file with which [`Cluster::connect`] uses TLS.
-    pub ca_file: Option<String>,
-    /// Give each node a Kafka listener, which [`Cluster::kafka_servers`] needs.
-    pub kafka: bool,
-}
-
-impl Default for ClusterOptions {
-    fn default() -> Self {
-        Self {
-            nodes: 3,
-            args: Vec::new(),
-            variables: Vec::new(),
-            fake_clocks: false,
-            proxies: true,
-            ca_file: None,
-            kafka: false,
-        }
-    }
-}
-
-impl ClusterOptions {
-    /// All nodes share a self-signed certificate, which is written to `dir`.
-    pub fn with_tls(dir: &Path) -> Self {
-        let key = KeyPair::generate().unwrap();
-        let certificate =
-            CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
-        let [cert_file, key_file] =
-            [("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem())].map(|(name, pem)| {
-                std::fs::write(dir.join(name), pem).unwrap();
-                dir.join(name).display().to_string()
-            });
-        let args = ["--tls-cert", &cert_file, "--tls-key", &key_file].map(str::to_owned).into();
-        Self { args, ca_file: Some(cert_file), ..Self::default() }
-    }
-}
 
 /// A row of SHOW VNODES.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,6 +11,7 @@ mod by_hand;
 mod clients;
 #[cfg(target_os = "linux")]
 mod cluster;
+mod cluster_options;
 mod data;
 #[cfg(target_os = "linux")]
 mod fake_clock;
@@ -33,7 +34,8 @@ pub use binaries::{example_path, repository, tidemark_path};
 pub use by_hand::{ByHand, Held, patient, send};
 pub use clients::{fetch, node_test, pytest, pytest_in, pytest_in_browser, pytest_with, write_certificates};
 #[cfg(target_os = "linux")]
-pub use cluster::{Cluster, ClusterOptions, SECRET, Turn};
+pub use cluster::{Cluster, SECRET, Turn};
+pub use cluster_options::ClusterOptions;
 pub use data::{Csv, Dataset};
 #[cfg(target_os = "linux")]
 pub use fake_clock::FakeClock;
