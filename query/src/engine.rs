@@ -365,7 +365,7 @@ fn row_bytes_max(plan: &LogicalPlan) -> DfResult<usize> {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = source_as_provider(&scan.source)?.downcast_ref::<VnodeTable>()
         {
-            bytes = bytes.saturating_add(table.row_bytes(scan.projection.as_deref()));
+            bytes = bytes.saturating_add(table.row_bytes(scan.projection.as_deref())?);
         }
         Ok(TreeNodeRecursion::Continue)
     })?;

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use arrow_schema::ArrowError;
 use datafusion::common::DataFusionError;
-use model::{Code, Error};
+use model::{Code, Error, invariant};
 use regex::Regex;
 
 const CHECK_VALUES: &str = "check the values and the arguments in the query";
@@ -111,4 +111,49 @@ pub fn plain_text(message: &str) -> String {
 /// Wraps an error so that it passes through DataFusion.
 pub fn to_datafusion(error: Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
+}
+
+/// [`invariant::broken`] for code that returns DataFusion's errors. The user gets [`Code::Internal`].
+#[cold]
+#[inline(never)]
+#[track_caller]
+pub(crate) fn broken(expected: &str) -> DataFusionError {
+    to_datafusion(invariant::broken(expected))
+}
+
+/// [`invariant::ensure`] for such code.
+#[inline]
+#[track_caller]
+pub(crate) fn ensure(holds: bool, expected: &str) -> Result<(), DataFusionError> {
+    if holds { Ok(()) } else { Err(broken(expected)) }
+}
+
+/// [`invariant::Invariant`] for such code. Plans and states from other nodes are input, and get ordinary errors.
+pub(crate) trait Invariant<T> {
+    fn invariant(self, expected: &str) -> Result<T, DataFusionError>;
+}
+
+impl<T> Invariant<T> for Option<T> {
+    #[inline]
+    #[track_caller]
+    fn invariant(self, expected: &str) -> Result<T, DataFusionError> {
+        // A closure would hide the caller's location.
+        match self {
+            Some(value) => Ok(value),
+            None => Err(broken(expected)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic(expected = "broken invariant: a group has a state"))]
+    fn failed_lookup_panics_in_debug_and_is_an_internal_error_in_release() {
+        let error = from_datafusion(None::<u8>.invariant("a group has a state").unwrap_err());
+        assert_eq!(error.code(), Code::Internal);
+        assert!(error.message().contains(&format!("a group has a state at={}:", file!())), "{error}");
+    }
 }

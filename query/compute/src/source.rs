@@ -229,10 +229,9 @@ impl Relations {
         Self { known: self.known.iter().map(|(name, relation)| (name.clone(), bare(relation))).collect() }
     }
 
-    /// The vnodes of a relation, or of one child of it.
-    pub fn vnodes(&self, relation: TableUid, child: Option<TableUid>) -> Vec<Arc<dyn VnodeSource>> {
-        let found = self.known.iter().find_map(|(_, known)| known.vnodes_of((relation, child)));
-        found.map(<[_]>::to_vec).unwrap_or_default()
+    /// The vnodes of a relation, or of one child of it. `None` if the query does not read it.
+    pub fn vnodes(&self, relation: TableUid, child: Option<TableUid>) -> Option<&[Arc<dyn VnodeSource>]> {
+        self.known.iter().find_map(|(_, known)| known.vnodes_of((relation, child)))
     }
 
     /// Whether a plan for `self` is valid for `other`.

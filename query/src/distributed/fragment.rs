@@ -60,7 +60,7 @@ impl Fragment {
 
     /// A plan with one partition and fresh state, which reads `vnode`.
     pub(super) fn plan(&self, vnode: Arc<dyn VnodeSource>) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(self.scan.clone(), vnode));
+        let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(self.scan.clone(), vnode)?);
         for operator in &self.operators {
             let recompute = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
             plan = Arc::clone(operator).replace_children(vec![plan], recompute)?.reset_state()?;
@@ -101,7 +101,7 @@ impl Fragment {
             tag_ids: wire.tag_ids.into(),
             fetch: wire.fetch,
         };
-        let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(scan, vnode));
+        let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(scan, vnode)?);
         for (strategy, operator) in wire.operators {
             plan = decode_operator(&operator, plan, context)?;
             if let Some(strategy) = strategy {

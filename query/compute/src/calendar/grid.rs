@@ -282,9 +282,7 @@ impl Grid {
             }
             start = previous;
         }
-        if let Some(new) = into.get_mut(begin..) {
-            new.reverse();
-        }
+        into[begin..].reverse();
     }
 
     /// Start of the first window that holds `ticks`.

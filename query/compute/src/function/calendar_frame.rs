@@ -13,7 +13,7 @@ use arrow::datatypes::{
     IntervalMonthDayNano, TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType,
 };
 use arrow_schema::{DataType as Arrow, Field, FieldRef, Schema, SortOptions, TimeUnit};
-use datafusion::common::{DFSchema, Result as DfResult, ScalarValue, internal_datafusion_err};
+use datafusion::common::{DFSchema, Result as DfResult, ScalarValue, exec_err, internal_datafusion_err};
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
 use datafusion::logical_expr::{
@@ -26,6 +26,7 @@ use model::Zone;
 
 use super::conversion::shifted;
 use super::conversion::time::{DAY_NS, unit_ns};
+use crate::error::{Invariant as _, ensure};
 
 /// Rewrites `call` if it has such a frame. Its arguments must have their final types in `schema`.
 pub fn follow_calendar(call: &mut WindowFunction, schema: &DFSchema) -> DfResult<()> {
@@ -202,8 +203,9 @@ impl WindowUDFImpl for CalendarFrame {
                 has_filter: args.input_exprs().len() > self.arguments + 1,
             },
             Function::Value(udwf) => {
-                let exprs = args.input_exprs().get(..self.arguments).unwrap_or_default();
-                let fields = args.input_fields().get(..self.arguments).unwrap_or_default();
+                let exprs = args.input_exprs().get(..self.arguments).invariant("a call has its arguments")?;
+                let fields =
+                    args.input_fields().get(..self.arguments).invariant("an argument has a field")?;
                 let own = PartitionEvaluatorArgs::new(exprs, fields, false, args.ignore_nulls());
                 State::Value(udwf.partition_evaluator_factory(own)?)
             }
@@ -247,6 +249,7 @@ impl Evaluator {
             range.start
         };
         let index = first(0, &|rank| rank >= previous) + count;
+        ensure(index < keys.ticks.len(), "the current row is in the buffer")?;
         let (dropped, key) = (self.row.saturating_sub(index), keys.get(index));
         self.peers = (rank(index), if rank(index) == previous { count + 1 } else { 1 });
         self.row += 1;
@@ -281,7 +284,11 @@ impl PartitionEvaluator for Evaluator {
         match &mut self.state {
             State::Value(evaluator) => evaluator.evaluate(arguments, &buffered(self.frame.clone())),
             State::Aggregate { accumulator, empty, has_filter } => {
-                let filter = rest.get(1).filter(|_| *has_filter);
+                let filter = if *has_filter {
+                    Some(rest.get(1).invariant("the filter follows the key")?)
+                } else {
+                    None
+                };
                 if let Some(rows) = selected(arguments, filter, buffered(previous.end..self.frame.end))? {
                     accumulator.update_batch(&rows)?;
                 }
@@ -306,7 +313,12 @@ fn selected(
     let slice = |array: &ArrayRef| array.slice(rows.start, rows.len());
     let slices = arguments.iter().map(slice);
     let Some(mask) = filter.map(slice) else { return Ok(Some(slices.collect())) };
-    let Some(mask) = mask.as_boolean_opt().filter(|mask| mask.true_count() > 0) else { return Ok(None) };
+    // The filter has become an argument, so DataFusion has not checked its type.
+    let mask = match mask.as_boolean_opt() {
+        Some(mask) if mask.true_count() > 0 => mask,
+        None if !mask.data_type().is_null() => return exec_err!("FILTER needs a boolean condition"),
+        _ => return Ok(None),
+    };
     Ok(Some(slices.map(|array| arrow::compute::filter(&array, mask)).collect::<Result<_, _>>()?))
 }
 
@@ -330,7 +342,7 @@ impl<'a> Keys<'a> {
 
     /// In nanoseconds.
     fn get(&self, index: usize) -> Option<i128> {
-        let ticks = self.ticks.get(index).filter(|_| self.nulls.is_none_or(|nulls| nulls.is_valid(index)))?;
-        Some(i128::from(*ticks) * self.tick_ns)
+        let is_valid = self.nulls.is_none_or(|nulls| nulls.is_valid(index));
+        is_valid.then(|| i128::from(self.ticks[index]) * self.tick_ns)
     }
 }

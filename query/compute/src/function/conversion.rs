@@ -175,10 +175,12 @@ impl Conversion {
                 let rounded: Float64Array = doubles.as_primitive::<Float64Type>().unary(round_ties_even);
                 Ok(Arc::new(rounded))
             }
-            Target::OnlyRow => match last.as_primitive_opt::<Int64Type>().and_then(arrow::compute::max) {
-                Some(2..) => exec_err!("a scalar subquery returned more than one row"),
-                _ => Ok(Arc::clone(input)),
-            },
+            Target::OnlyRow => {
+                match arrow::compute::max(cast(last, &Arrow::Int64)?.as_primitive::<Int64Type>()) {
+                    Some(2..) => exec_err!("a scalar subquery returned more than one row"),
+                    _ => Ok(Arc::clone(input)),
+                }
+            }
             Target::Later => interval::shift(input, last, 1, zone),
             Target::Earlier => interval::shift(input, last, -1, zone),
             Target::Opaque => Ok(Arc::clone(input)),

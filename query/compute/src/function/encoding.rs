@@ -13,7 +13,7 @@ use super::cast::cast;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
 use super::string::{self, bind_text};
-use super::text_rows::texts;
+use super::text_rows::{Required, texts};
 use crate::expr::{Ty, Typed};
 
 /// RFC 4648 with mandatory padding. Unused bits in the last symbol are ignored.
@@ -23,10 +23,10 @@ pub(super) const BASE64: GeneralPurpose =
 pub(super) fn register(registry: &mut Registry) {
     registry.scalar("char", 1..=usize::MAX, bind_char, |(), args| characters(args));
     registry.scalar("to_base64", 1..=1, bind_to_base64, |(), args| {
-        texts(args, |s, _| Some(BASE64.encode(s.first()?)))
+        texts(args, Required::strings(1), |s, _| Some(BASE64.encode(s[0])))
     });
     registry.scalar("from_base64", 1..=1, bind_text::<1>, |(), args| {
-        texts(args, |s, _| String::from_utf8(BASE64.decode(s.first()?).ok()?).ok())
+        texts(args, Required::strings(1), |s, _| String::from_utf8(BASE64.decode(s[0]).ok()?).ok())
     });
     registry.scalar("crc32", 1..=1, bind_crc32, |(), args| {
         args.map_strings::<UInt32Array, _>(|text| Some(crc32fast::hash(text.as_bytes())))

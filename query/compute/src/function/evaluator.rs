@@ -19,6 +19,7 @@ use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::physical_expr::PhysicalExpr;
 
 use super::vector::{Operand, bits};
+use crate::error::Invariant as _;
 use compile::Compiler;
 pub use compiled::Compiled;
 use shortcut::Shortcut;
@@ -193,9 +194,11 @@ impl Apply {
         let rows = batch.num_rows();
         if let Some(shortcut) = &self.shortcut {
             let mut arrays = columns.iter().cloned();
-            let operands = self.inputs.iter().filter_map(|input| match input {
-                Input::Step(_) => arrays.next().map(Operand::column).map(Ok),
-                Input::Constant(expr) => Some(expr.evaluate(batch).and_then(Operand::new)),
+            let operands = self.inputs.iter().map(|input| match input {
+                Input::Step(_) => {
+                    arrays.next().map(Operand::column).invariant("each input step has a result")
+                }
+                Input::Constant(expr) => expr.evaluate(batch).and_then(Operand::new),
             });
             if let Some(result) = shortcut.evaluate(&operands.collect::<DfResult<Vec<_>>>()?, rows) {
                 return Ok(result);

@@ -174,7 +174,8 @@ impl GroupsAccumulator for FloatGroups {
         let ranks = self.ranks.as_mut_slice();
         let mut add = |group: usize, value: f64| {
             let rank = ordinal(one_nan(value)) ^ reversal;
-            if let Some(best) = ranks.get_mut(group).filter(|best| rank > **best) {
+            let best = &mut ranks[group];
+            if rank > *best {
                 *best = rank;
             }
         };

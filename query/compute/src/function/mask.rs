@@ -7,13 +7,16 @@ use super::coerce::checked_bigint;
 use super::kernel::Kernel;
 use super::registry::Registry;
 use super::string::{self, bytes_max};
-use super::text_rows::texts;
+use super::text_rows::{Required, texts};
 use crate::expr::{Ty, Typed};
 
 pub(super) fn register(registry: &mut Registry) {
-    registry
-        .scalar("mask_full", 2..=2, bind_full, |(), args| texts(args, |s, _| Some((*s.get(1)?).to_owned())));
-    registry.scalar("mask_partial", 4..=4, bind_partial, |(), args| texts(args, partial_row));
+    registry.scalar("mask_full", 2..=2, bind_full, |(), args| {
+        texts(args, Required::strings(2), |s, _| Some(s[1].to_owned()))
+    });
+    registry.scalar("mask_partial", 4..=4, bind_partial, |(), args| {
+        texts(args, Required::strings(2).integers(2), partial_row)
+    });
     registry.rewrite("mask_none", 1..=1, |call| {
         let value = call.string(0)?;
         Ok(Typed::new(value.expr.clone(), Ty::plain(DataType::Varchar(bytes_max(value.ty)))))
@@ -44,7 +47,7 @@ fn bind_partial(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
 
 /// A negative count or an empty mask gives NULL rather than the unmasked value.
 fn partial_row(strings: &[&str], counts: &[i64]) -> Option<String> {
-    let ([text, mask], &[prefix, suffix]) = (strings, counts) else { return None };
+    let (text, mask, prefix, suffix) = (strings[0], strings[1], counts[0], counts[1]);
     let mask = mask.chars().next()?;
     let visible =
         usize::try_from(prefix).ok()?..text.chars().count().saturating_sub(usize::try_from(suffix).ok()?);

@@ -34,19 +34,19 @@ pub(crate) fn number_prefix(text: &str) -> &str {
             end = exponent;
         }
     }
-    text.get(..end).unwrap_or("0")
+    &text[..end]
 }
 
 /// The integer that `text` begins with, 0 where it begins with none; clipped to 64 bits.
 pub(crate) fn prefix_integer(text: &str) -> i64 {
     let text = text.trim_start();
     let (negative, digits) = match text.as_bytes().first() {
-        Some(b'-') => (true, text.get(1..)),
-        Some(b'+') => (false, text.get(1..)),
-        _ => (false, Some(text)),
+        Some(b'-') => (true, &text[1..]),
+        Some(b'+') => (false, &text[1..]),
+        _ => (false, text),
     };
     let mut value: i64 = 0;
-    for byte in digits.unwrap_or_default().bytes().take_while(u8::is_ascii_digit) {
+    for byte in digits.bytes().take_while(u8::is_ascii_digit) {
         let digit = i64::from(byte - b'0');
         value = value.saturating_mul(10);
         value = if negative { value.saturating_sub(digit) } else { value.saturating_add(digit) };
@@ -58,12 +58,12 @@ pub(crate) fn prefix_integer(text: &str) -> i64 {
 pub(crate) fn prefix_unsigned(text: &str) -> u64 {
     let text = text.trim_start();
     let (negative, digits) = match text.as_bytes().first() {
-        Some(b'-') => (true, text.get(1..)),
-        Some(b'+') => (false, text.get(1..)),
-        _ => (false, Some(text)),
+        Some(b'-') => (true, &text[1..]),
+        Some(b'+') => (false, &text[1..]),
+        _ => (false, text),
     };
     let mut value: u64 = 0;
-    for byte in digits.unwrap_or_default().bytes().take_while(u8::is_ascii_digit) {
+    for byte in digits.bytes().take_while(u8::is_ascii_digit) {
         value = value.saturating_mul(10).saturating_add(u64::from(byte - b'0'));
     }
     if negative { value.wrapping_neg() } else { value }

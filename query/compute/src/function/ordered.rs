@@ -147,9 +147,9 @@ where
     let edges = if args.operands.len() > 1 { Some((args.integers(1)?, args.integers(2)?)) } else { None };
     let results = summaries.iter().enumerate().map(|(row, bytes)| {
         let edges = edges.map(|(starts, ends)| Edges { start: starts.value(row), end: ends.value(row) });
-        f(&Group::decode(bytes), edges)
+        Ok(f(&Group::decode(bytes)?, edges))
     });
-    Ok(Arc::new(results.collect::<A>()))
+    Ok(Arc::new(results.collect::<DfResult<A>>()?))
 }
 
 fn line_text(points: &Summary, start: f64, step: f64) -> Option<String> {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::call::Call;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
-use super::text_rows::map_rows;
+use super::text_rows::{Required, map_rows};
 use super::vector::like::{Like, LikeOptions};
 use super::{json, string};
 use crate::error::to_datafusion;
@@ -181,8 +181,8 @@ fn bind_in_set(call: &Call<'_>, kernel: &Kernel<Matcher>, syntax: Syntax) -> Res
 /// The position of the first item of a list that matches a pattern, or 0.
 fn position_in_set(matcher: &Matcher, args: &Args<'_>) -> Output {
     let mut last = LastPattern::default();
-    let positions = map_rows(args, |row, _| {
-        let (pattern, list) = (row.first()?, row.get(1)?);
+    let positions = map_rows(args, Required::strings(2), |row, _| {
+        let (pattern, list) = (row[0], row[1]);
         let mut items = list.split(row.get(2).copied().unwrap_or(","));
         let found =
             last.compile(*matcher, pattern).map(|search| items.position(|item| search.is_match(item)));
@@ -247,11 +247,11 @@ impl Replacer {
             if text.get(found.start()).is_some_and(|byte| (0x80..0xC0).contains(byte)) {
                 continue;
             }
-            result.extend(text.get(end..found.start()).unwrap_or_default());
+            result.extend_from_slice(&text[end..found.start()]);
             captures.expand(self.template.as_bytes(), &mut result);
             end = found.end();
         }
-        result.extend(text.get(end..).unwrap_or_default());
+        result.extend_from_slice(&text[end..]);
         String::from_utf8_lossy(&result).into_owned()
     }
 }

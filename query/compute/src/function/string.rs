@@ -11,7 +11,7 @@ use super::call::{Call, count_error, type_error, value_error};
 use super::coerce::checked_bigint;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
-use super::text_rows::{map_rows, write_texts};
+use super::text_rows::{Required, map_rows, write_texts};
 use super::vector::{text, widen};
 use crate::expr::{Ty, Typed};
 
@@ -35,19 +35,34 @@ pub(super) fn register(registry: &mut Registry) {
     registry.scalar("ltrim", 1..=1, bind_unary, |(), args| parts(args, |s| s.trim_start_matches(' ')));
     registry.scalar("rtrim", 1..=1, bind_unary, |(), args| parts(args, |s| s.trim_end_matches(' ')));
     registry.scalar("trim", 1..=3, bind_trim, |(), args| trim_rows(args));
-    registry.scalar("concat", 2..=8, |c, k| bind_concat(c, k, 1), |(), args| write_texts(args, concat_row));
-    registry.scalar("concat_ws", 3..=9, bind_concat_ws, |(), args| write_texts(args, concat_ws_row));
+    registry.scalar(
+        "concat",
+        2..=8,
+        |c, k| bind_concat(c, k, 1),
+        |(), args| write_texts(args, Required::strings(2), concat_row),
+    );
+    registry.scalar("concat_ws", 3..=9, bind_concat_ws, |(), args| {
+        write_texts(args, Required::strings(2), concat_ws_row)
+    });
     registry.scalar("substr", 2..=3, bind_substr, |(), args| substr_rows(args));
     registry.scalar("substring", 2..=3, bind_substr, |(), args| substr_rows(args));
     registry.scalar("substring_index", 3..=3, bind_text::<2>, |(), args| {
-        write_texts(args, |s, n, out| push(out, substring_index(s.first()?, s.get(1)?, *n.first()?)))
+        write_texts(args, Required::strings(2).integers(1), |s, n, out| {
+            push(out, substring_index(s[0], s[1], n[0]))
+        })
     });
-    registry.scalar("replace", 3..=3, bind_replace, |(), args| write_texts(args, replace_row));
-    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| write_texts(args, repeat_row));
+    registry.scalar("replace", 3..=3, bind_replace, |(), args| {
+        write_texts(args, Required::strings(3), replace_row)
+    });
+    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| {
+        write_texts(args, Required::strings(1).integers(1), repeat_row)
+    });
     registry.scalar("position", 2..=2, bind_bigint, |(), args| {
-        integers(args, |s| Some(position(s.first()?, s.get(1)?)))
+        integers(args, Required::strings(2), |s| Some(position(s[0], s[1])))
     });
-    registry.scalar("find_in_set", 2..=3, bind_find_in_set, |(), args| integers(args, find_in_set_row));
+    registry.scalar("find_in_set", 2..=3, bind_find_in_set, |(), args| {
+        integers(args, Required::strings(2), find_in_set_row)
+    });
 }
 
 /// Binds a call whose first `strings` arguments are strings and whose other arguments are integers.
@@ -162,8 +177,8 @@ fn bind_concat(call: &Call<'_>, kernel: &Kernel, first_times: u16) -> Result<Typ
     )
 }
 
-fn integers(args: &Args<'_>, f: impl Fn(&[&str]) -> Option<i64>) -> Output {
-    Ok(Arc::new(Int64Array::from(map_rows(args, |strings, _| f(strings))?)))
+fn integers(args: &Args<'_>, required: Required, f: impl Fn(&[&str]) -> Option<i64>) -> Output {
+    Ok(Arc::new(Int64Array::from(map_rows(args, required, |strings, _| f(strings))?)))
 }
 
 fn parts(args: &Args<'_>, f: impl Fn(&str) -> &str) -> Output {
@@ -183,7 +198,7 @@ fn trim_rows(args: &Args<'_>) -> Output {
     if args.operands.len() == 1 {
         return parts(args, |text| text.trim_matches(' '));
     }
-    write_texts(args, |s, _, out| push(out, trim(s.first()?, s.get(1)?, s.get(2)?)))
+    write_texts(args, Required::strings(3), |s, _, out| push(out, trim(s[0], s[1], s[2])))
 }
 
 fn concat_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
@@ -191,9 +206,9 @@ fn concat_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
 }
 
 fn concat_ws_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
-    let [separator, first, others @ ..] = strings else { return None };
+    let (separator, first, others) = (strings[0], strings[1], &strings[2..]);
     out.push_str(first);
-    others.iter().for_each(|part| out.extend([*separator, *part]));
+    others.iter().for_each(|part| out.extend([separator, *part]));
     Some(())
 }
 
@@ -202,32 +217,33 @@ fn substr_rows(args: &Args<'_>) -> Output {
         (Some(start), length) if length.is_some() || args.operands.len() == 2 => {
             parts(args, |text| substr(text, start, length))
         }
-        _ => write_texts(args, |s, n, out| push(out, substr(s.first()?, *n.first()?, n.get(1).copied()))),
+        _ => write_texts(args, Required::strings(1).integers(1), |s, n, out| {
+            push(out, substr(s[0], n[0], n.get(1).copied()))
+        }),
     }
 }
 
 fn replace_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
-    let [text, from, to] = strings else { return None };
-    let mut copied = 0;
-    while let Some(at) = text::find(text.get(copied..)?, from).filter(|_| !from.is_empty()) {
-        out.extend([text.get(copied..copied + at)?, *to]);
-        copied += at + from.len();
+    let (mut rest, from, to) = (strings[0], strings[1], strings[2]);
+    while let Some(at) = text::find(rest, from).filter(|_| !from.is_empty()) {
+        out.extend([&rest[..at], to]);
+        rest = &rest[at + from.len()..];
     }
-    push(out, text.get(copied..)?)
+    push(out, rest)
 }
 
 /// The result is limited to the size of the widest possible column.
 fn repeat_row(strings: &[&str], numbers: &[i64], out: &mut String) -> Option<()> {
-    let (text, times) = (*strings.first()?, usize::try_from(*numbers.first()?).unwrap_or(0));
+    let (text, times) = (strings[0], usize::try_from(numbers[0]).unwrap_or(0));
     let times_max = usize::from(u16::MAX).checked_div(text.len()).unwrap_or(0);
     out.extend(std::iter::repeat_n(text, times.min(times_max)));
     Some(())
 }
 
 fn find_in_set_row(strings: &[&str]) -> Option<i64> {
-    let (needle, list) = (strings.first()?, strings.get(1)?);
+    let (needle, list) = (strings[0], strings[1]);
     let separator = strings.get(2).copied().unwrap_or(",");
-    let index = list.split(separator).position(|item| item == *needle);
+    let index = list.split(separator).position(|item| item == needle);
     i64::try_from(index.map_or(0, |index| index + 1)).ok()
 }
 
@@ -238,10 +254,10 @@ fn substring_index<'t>(text: &'t str, delimiter: &str, count: i64) -> &'t str {
     }
     let nth = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX) - 1;
     if count > 0 {
-        text.match_indices(delimiter).nth(nth).and_then(|(at, _)| text.get(..at)).unwrap_or(text)
+        text.match_indices(delimiter).nth(nth).map_or(text, |(at, _)| &text[..at])
     } else {
         let found = text.rmatch_indices(delimiter).nth(nth);
-        found.and_then(|(at, _)| text.get(at + delimiter.len()..)).unwrap_or(text)
+        found.map_or(text, |(at, _)| &text[at + delimiter.len()..])
     }
 }
 
@@ -283,7 +299,7 @@ fn position(needle: &str, text: &str) -> i64 {
     match text::find(text, needle) {
         None => 0,
         Some(at) => {
-            let before = text.get(..at).map_or(0, |t| t.chars().count());
+            let before = text[..at].chars().count();
             i64::try_from(before).unwrap_or(i64::MAX).saturating_add(1)
         }
     }

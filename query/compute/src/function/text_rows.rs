@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray as _, StringBuilder};
 use arrow::datatypes::Int64Type;
-use datafusion::common::{Result as DfResult, resources_err};
+use datafusion::common::{Result as DfResult, internal_err, resources_err};
 
 use super::kernel::{Args, Output};
 
@@ -14,14 +14,34 @@ const TEXT_BYTES_MAX: usize = 256 << 20;
 /// The string and the integer arguments of a row. `None` if any is NULL.
 type Row<'r> = Option<(&'r [&'r str], &'r [i64])>;
 
+/// The fewest arguments that a function takes. They are counted once for each batch, so the function may index them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Required {
+    strings: usize,
+    integers: usize,
+}
+
+impl Required {
+    pub(super) const fn strings(strings: usize) -> Self {
+        Self { strings, integers: 0 }
+    }
+
+    pub(super) const fn integers(self, integers: usize) -> Self {
+        Self { integers, ..self }
+    }
+}
+
 /// The strings come first among the arguments.
-fn for_each_row(args: &Args<'_>, mut f: impl FnMut(Row<'_>)) -> DfResult<()> {
+fn for_each_row(args: &Args<'_>, required: Required, mut f: impl FnMut(Row<'_>)) -> DfResult<()> {
     let (mut texts, mut integers) = (Vec::new(), Vec::new());
     for (index, operand) in args.operands.iter().enumerate() {
         match operand.array.as_string_opt::<i32>().filter(|_| integers.is_empty()) {
             Some(array) => texts.push((operand, array)),
             None => integers.push((operand, args.values::<Int64Type>(index)?)),
         }
+    }
+    if texts.len() < required.strings || integers.len() < required.integers {
+        return internal_err!("missing or mistyped argument: function={}", args.name);
     }
     let (mut strings, mut numbers, nulls) = (vec![""; texts.len()], vec![0; integers.len()], args.nulls());
     for row in 0..args.rows {
@@ -43,23 +63,32 @@ fn for_each_row(args: &Args<'_>, mut f: impl FnMut(Row<'_>)) -> DfResult<()> {
 /// Calls `f` with the string and integer arguments of each row. Rows with a NULL give NULL.
 pub(super) fn map_rows<R>(
     args: &Args<'_>,
+    required: Required,
     mut f: impl FnMut(&[&str], &[i64]) -> Option<R>,
 ) -> DfResult<Vec<Option<R>>> {
     let mut results = Vec::with_capacity(args.rows);
-    for_each_row(args, |row| results.push(row.and_then(|(strings, numbers)| f(strings, numbers))))?;
+    for_each_row(args, required, |row| results.push(row.and_then(|(strings, numbers)| f(strings, numbers))))?;
     Ok(results)
 }
 
 /// Evaluates a function that returns text, within [`TEXT_BYTES_MAX`].
-pub(super) fn texts(args: &Args<'_>, f: impl Fn(&[&str], &[i64]) -> Option<String>) -> Output {
-    write_texts(args, |strings, numbers, out| f(strings, numbers).map(|text| *out = text))
+pub(super) fn texts(
+    args: &Args<'_>,
+    required: Required,
+    mut f: impl FnMut(&[&str], &[i64]) -> Option<String>,
+) -> Output {
+    write_texts(args, required, |strings, numbers, out| f(strings, numbers).map(|text| *out = text))
 }
 
 /// Like [`texts`], without an allocation for each row: `f` appends to an empty string.
-pub(super) fn write_texts(args: &Args<'_>, f: impl Fn(&[&str], &[i64], &mut String) -> Option<()>) -> Output {
+pub(super) fn write_texts(
+    args: &Args<'_>,
+    required: Required,
+    mut f: impl FnMut(&[&str], &[i64], &mut String) -> Option<()>,
+) -> Output {
     let (mut texts, mut text) = (StringBuilder::with_capacity(args.rows, 16 * args.rows), String::new());
     let mut budget = TextBudget::default();
-    for_each_row(args, |row| {
+    for_each_row(args, required, |row| {
         text.clear();
         let row = row.filter(|_| budget.has_room());
         let is_valid = row.and_then(|(strings, numbers)| f(strings, numbers, &mut text)).is_some();

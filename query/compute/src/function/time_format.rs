@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Int64Array, StringArray};
 use chrono::{Datelike, Days, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
+use model::invariant::Invariant as _;
 use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use super::call::{Call, type_error};
@@ -61,7 +62,7 @@ fn pieces(format: &str) -> Vec<Piece> {
             continue;
         }
         literal.push(c);
-        rest = rest.get(c.len_utf8()..).unwrap_or_default();
+        rest = &rest[c.len_utf8()..];
     }
     if !literal.is_empty() {
         pieces.push(Piece::Text(literal));
@@ -199,14 +200,14 @@ pub(super) fn write_code(
 
 /// The fields that are not plain digits.
 fn other_code(code: &str, word: &str, t: NaiveDateTime, offset: &dyn Fn() -> i32) -> String {
-    let month = MONTHS.get(t.month0() as usize).copied().unwrap_or_default();
-    let day = DAYS.get(t.weekday().num_days_from_sunday() as usize).copied().unwrap_or_default();
+    let month = MONTHS[t.month0() as usize];
+    let day = DAYS[t.weekday().num_days_from_sunday() as usize];
     match code {
         "yyyy" => format!("{:04}", t.year()),
         "month" => format!("{:<9}", cased(month, word)),
-        "mon" => cased(month.get(..3).unwrap_or(month), word),
+        "mon" => cased(&month[..3], word),
         "day" => format!("{:<9}", cased(day, word)),
-        "dy" => cased(day.get(..3).unwrap_or(day), word),
+        "dy" => cased(&day[..3], word),
         "tzh" => format!("{}{:02}", if offset() < 0 { '-' } else { '+' }, offset().abs() / 3_600),
         _ => {
             let [morning, afternoon] = if code.contains('.') { ["a.m.", "p.m."] } else { ["am", "pm"] };
@@ -317,8 +318,8 @@ fn skip(text: &str, expected: char) -> &str {
 
 fn digits(text: &str, most: usize) -> Option<(i64, usize, &str)> {
     let count = text.bytes().take(most).take_while(u8::is_ascii_digit).count();
-    let number = text.get(..count)?.parse().ok()?;
-    Some((number, count, text.get(count..)?))
+    let (number, rest) = text.split_at(count);
+    Some((number.parse().ok()?, count, rest))
 }
 
 fn read_code<'t>(
@@ -327,10 +328,12 @@ fn read_code<'t>(
     is_delimited: bool,
     fields: &mut Fields,
 ) -> Result<Option<&'t str>> {
+    // The index of the name whose first `length` letters begin the text, and the text after them.
     let prefix = |names: &[&str], length: usize| {
-        names.iter().position(|n| {
-            let name = n.get(..length.min(n.len())).unwrap_or(n);
-            text.get(..name.len()).is_some_and(|t| t.eq_ignore_ascii_case(name))
+        names.iter().enumerate().find_map(|(index, name)| {
+            let name = &name[..length.min(name.len())];
+            let (start, rest) = text.split_at_checked(name.len())?;
+            start.eq_ignore_ascii_case(name).then_some((index, rest))
         })
     };
     if code == "ddd" {
@@ -348,21 +351,19 @@ fn read_code<'t>(
     Ok(match code {
         "month" | "mon" => {
             let length = if code == "mon" { 3 } else { 9 };
-            let Some(index) = prefix(&MONTHS, length) else { return Ok(None) };
+            let Some((index, rest)) = prefix(&MONTHS, length) else { return Ok(None) };
             fields.month = i64::try_from(index).ok().map(|i| i + 1);
-            let length = MONTHS.get(index).map_or(0, |n| n.len().min(length));
-            text.get(length..)
+            Some(rest)
         }
         "day" | "dy" => {
             let length = if code == "dy" { 3 } else { 9 };
-            let Some(index) = prefix(&DAYS, length) else { return Ok(None) };
-            text.get(DAYS.get(index).map_or(0, |n| n.len().min(length))..)
+            prefix(&DAYS, length).map(|(_, rest)| rest)
         }
         "am" | "pm" | "a.m." | "p.m." => {
             let halves = ["a.m.", "p.m.", "am", "pm"];
-            let Some(index) = prefix(&halves, 4) else { return Ok(None) };
+            let Some((index, rest)) = prefix(&halves, 4) else { return Ok(None) };
             fields.afternoon = Some(index % 2 == 1);
-            text.get(halves.get(index).map_or(0, |h| h.len())..)
+            Some(rest)
         }
         "tzh" => {
             let (sign, unsigned) = match text.strip_prefix('-') {
@@ -375,20 +376,18 @@ fn read_code<'t>(
         }
         _ => {
             let Some((number, count, rest)) = digits(text, most) else { return Ok(None) };
-            set(code, number, count, most, fields);
+            set(code, number, count, most, fields)?;
             Some(rest)
         }
     })
 }
 
-fn set(code: &str, number: i64, count: usize, most: usize, fields: &mut Fields) {
+fn set(code: &str, number: i64, count: usize, most: usize, fields: &mut Fields) -> Result<()> {
     // `.5` as milliseconds is 500: a fraction counts from its left.
-    let scaled = |unit: i64| {
-        let missing = u32::try_from(most.saturating_sub(count)).unwrap_or(0);
-        number * 10_i64.pow(missing) * unit
-    };
+    let scaled = |unit: i64| (count..most).fold(number * unit, |nanos, _| nanos * 10);
+    let year = |year: i64| i32::try_from(year).ok().invariant("a year has at most four digits");
     match code {
-        "yyyy" => fields.year = i32::try_from(number).unwrap_or(0),
+        "yyyy" => fields.year = year(number)?,
         "yyy" | "yy" | "y" => {
             let missing = match (code, number) {
                 _ if count == 4 => 0,
@@ -396,7 +395,7 @@ fn set(code: &str, number: i64, count: usize, most: usize, fields: &mut Fields) 
                 ("y" | "yy", 70..100) => 1900,
                 _ => 2000,
             };
-            fields.year = i32::try_from(number + missing).unwrap_or(0);
+            fields.year = year(number + missing)?;
         }
         "mm" => fields.month = Some(number),
         "dd" => fields.day = Some(number),
@@ -412,6 +411,7 @@ fn set(code: &str, number: i64, count: usize, most: usize, fields: &mut Fields) 
         "ns" => fields.nanos += scaled(1),
         _ => {}
     }
+    Ok(())
 }
 
 fn assemble(fields: &Fields, precision: Precision, zone: Zone) -> Result<i64> {
@@ -445,7 +445,7 @@ fn assemble(fields: &Fields, precision: Precision, zone: Zone) -> Result<i64> {
     };
     let time = time().ok_or_else(wrong)?;
     let zone = match fields.offset_h {
-        Some(hours) => Zone::Fixed(i32::try_from(hours * 3_600).unwrap_or(0)),
+        Some(hours) => Zone::Fixed(i32::try_from(hours * 3_600).ok().invariant("an offset has two digits")?),
         None => zone,
     };
     let seconds = zone.to_unix_s(time);

@@ -20,7 +20,7 @@ use futures::future::{BoxFuture, Shared, try_join_all};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use proto::size::batch_bytes;
 
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::memory::{QueryMemory, Reservation};
 use crate::operator::scan::VnodeScan;
 use crate::tree::Tree as _;
@@ -193,9 +193,11 @@ impl ExecutionPlan for GuardExec {
                 let start = || record(Arc::clone(&self.input), context).map(|rows| rows.map_err(Arc::new));
                 let replayed =
                     recorder.get_or_init(|| start().boxed().shared()).clone().map(move |recording| {
-                        let batches = recording.map_err(DataFusionError::Shared)?.0.get(partition).cloned();
+                        let recording = recording.map_err(DataFusionError::Shared)?;
+                        let batches =
+                            recording.0.get(partition).cloned().invariant("each partition is recorded")?;
                         Ok::<_, DataFusionError>(stream::iter(
-                            batches.into_iter().flatten().map(Ok::<_, DataFusionError>),
+                            batches.into_iter().map(Ok::<_, DataFusionError>),
                         ))
                     });
                 stream::once(replayed).try_flatten().boxed()

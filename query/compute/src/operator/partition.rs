@@ -9,6 +9,7 @@ use arrow::record_batch::RecordBatch;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use sql::ast::Limit;
 
+use crate::error::Invariant as _;
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 
@@ -91,10 +92,8 @@ impl Running for Run {
             }
             let (from, to) = (first.max(self.limit.first), next.min(self.limit.next));
             if from < to {
-                // Both lie inside this batch, so they fit.
-                let skip = usize::try_from(from - first).unwrap_or(0);
-                let take = usize::try_from(to - from).unwrap_or(0);
-                output.push(batch.slice(start + skip, take));
+                let count = |rows: u64| usize::try_from(rows).ok().invariant("the rows lie within a batch");
+                output.push(batch.slice(start + count(from - first)?, count(to - from)?));
             }
         }
         Ok(output)
@@ -131,7 +130,7 @@ pub(crate) fn equal_ranges(columns: &[ArrayRef]) -> DfResult<Vec<Range<usize>>> 
     let firsts = UInt64Array::from_iter_values(ranges.iter().map(|range| range.start as u64));
     let equal = partition(&take_arrays(columns, &firsts, None)?)?.ranges();
     let joined = |equal: Range<usize>| Some(ranges.get(equal.start)?.start..ranges.get(equal.end - 1)?.end);
-    Ok(equal.into_iter().filter_map(joined).collect())
+    equal.into_iter().map(|equal| joined(equal).invariant("only known ranges are joined")).collect()
 }
 
 /// The array to compare for run boundaries. Dictionary indices are cheaper to compare than text, and a

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::table::VnodeTable;
 pub use self::tag_values::TagValues;
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::memory::QueryMemory;
 use crate::operator::stored_time::{has_zone, with_zones};
 use crate::operator::values;
@@ -101,17 +101,10 @@ impl VnodeScan {
         request: ScanRequest,
         output: SchemaRef,
         reading: Reading,
-        ordering: Vec<usize>,
+        ordering: Vec<PhysicalSortExpr>,
         tag_ids: Arc<[ColumnId]>,
     ) -> Self {
         let mut equivalence = EquivalenceProperties::new(Arc::clone(&output));
-        let ordering = ordering.into_iter().filter_map(|index| {
-            let column = Arc::new(expressions::Column::new(output.fields().get(index)?.name(), index));
-            // The primary key is never NULL, so where NULLs would go does not matter; both spellings are offered.
-            let options = SortOptions { descending: false, nulls_first: true };
-            Some(PhysicalSortExpr { expr: column, options })
-        });
-        let ordering: Vec<_> = ordering.collect();
         if !ordering.is_empty() {
             equivalence.add_ordering(ordering);
         }
@@ -133,10 +126,11 @@ impl VnodeScan {
         }
     }
 
-    /// A scan of one vnode.
-    pub fn from_parts(parts: ScanParts, vnode: Arc<dyn VnodeSource>) -> Self {
+    /// A scan of one vnode. `parts` may come from another node.
+    pub fn from_parts(parts: ScanParts, vnode: Arc<dyn VnodeSource>) -> DfResult<Self> {
         let ScanParts { request, output, reading, ordering, tag_ids, fetch } = parts;
-        Self { fetch, ..Self::new(vec![vnode], request, output, reading, ordering, tag_ids) }
+        let ordering = ascending(&output, &ordering)?;
+        Ok(Self { fetch, ..Self::new(vec![vnode], request, output, reading, ordering, tag_ids) })
     }
 
     /// The description from which [`Self::from_parts`] rebuilds the scan.
@@ -177,7 +171,8 @@ impl VnodeScan {
             request.time = request.time.intersect(parameters.time);
         }
         let vnodes = relations.vnodes(request.relation, request.child);
-        let vnodes = if request.time.is_empty() { Vec::new() } else { vnodes };
+        let vnodes = vnodes.invariant("a cached plan scans only the tables of its query")?;
+        let vnodes = if request.time.is_empty() { Vec::new() } else { vnodes.to_vec() };
         Ok(Self { vnodes, ..self.with_request(request) })
     }
 
@@ -282,10 +277,18 @@ impl VnodeScan {
         summary: &Summary,
         context: &TaskContext,
     ) -> DfResult<Option<SummedScan>> {
-        let Some(vnode) = self.vnodes.get(partition) else { return Ok(None) };
+        let Some(vnode) = self.vnode(partition)? else { return Ok(None) };
         let request = self.request(context);
         let scanned = vnode.scan_summed(request, summary).map_err(to_datafusion)?;
         Ok(Some(SummedScan { rows: self.rows(partition, scanned.rows), ..scanned }))
+    }
+
+    /// `None` for a scan without vnodes, which still has one partition.
+    fn vnode(&self, partition: usize) -> DfResult<Option<&Arc<dyn VnodeSource>>> {
+        if self.vnodes.is_empty() {
+            return Ok(None);
+        }
+        self.vnodes.get(partition).invariant("each partition of a scan has a vnode").map(Some)
     }
 
     fn request(&self, context: &TaskContext) -> ScanRequest {
@@ -415,7 +418,7 @@ impl ExecutionPlan for VnodeScan {
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
         let schema = self.schema();
-        let Some(vnode) = self.vnodes.get(partition) else {
+        let Some(vnode) = self.vnode(partition)? else {
             let empty = futures::stream::empty();
             return Ok(Box::pin(RecordBatchStreamAdapter::new(schema, empty)));
         };
@@ -425,6 +428,19 @@ impl ExecutionPlan for VnodeScan {
         let rows = vnode.scan(self.request(&context)).map_err(to_datafusion)?;
         Ok(truncated(self.rows(partition, rows), self.fetch))
     }
+}
+
+/// The ascending order of these columns of `schema`.
+fn ascending(schema: &Schema, columns: &[usize]) -> DfResult<Vec<PhysicalSortExpr>> {
+    // The primary key is never NULL, so where NULLs would go does not matter; both spellings are offered.
+    let options = SortOptions { descending: false, nulls_first: true };
+    let sort = |&index: &usize| match schema.fields().get(index) {
+        Some(field) => {
+            Ok(PhysicalSortExpr { expr: Arc::new(expressions::Column::new(field.name(), index)), options })
+        }
+        None => internal_err!("a scan is sorted by a missing column: index={index}"),
+    };
+    columns.iter().map(sort).collect()
 }
 
 /// Ends a stream after so many rows: a vnode may give more than the limit that it was told.
@@ -469,11 +485,10 @@ pub fn table_batch(
                 arrow::compute::cast(&names, field.data_type())?
             }
             ScanColumn::Tag(id) => {
-                let place = tag_ids.iter().position(|t| t == id);
-                let values = tables.iter().map(|t| {
-                    let value = place.and_then(|place| t.tags.get(place));
-                    value.unwrap_or(&Value::Null)
-                });
+                let Some(place) = tag_ids.iter().position(|t| t == id) else {
+                    return internal_err!("a scan reads a tag that its table lacks: id={id:?}");
+                };
+                let values = tables.iter().map(|t| t.tags.get(place).unwrap_or(&Value::Null));
                 values::array(values, field.data_type())?
             }
             ScanColumn::Column(_) => return internal_err!("a child has no column values"),

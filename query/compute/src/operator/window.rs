@@ -20,7 +20,7 @@ use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType as Arrow, Field};
 use datafusion::common::{Result as DfResult, ScalarValue, internal_datafusion_err};
 
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 use crate::operator::partition::{row_key, runs};
@@ -198,7 +198,8 @@ impl Running for Run {
                 self.splitter.end_partition(rows.start, &mut self.spans)?;
                 self.spans.next_window();
             }
-            let times = times.values().get(in_batch.clone()).unwrap_or_default();
+            let times =
+                times.values().get(in_batch.clone()).invariant("a partition lies within its batch")?;
             self.splitter.push(&Part { batch: &batch, in_batch, rows, times }, &mut self.spans)?;
             // With overlapping windows, each partition can add many more spans than it has rows.
             if self.spans.len() > batch.num_rows() {

@@ -12,6 +12,7 @@ use model::{DataType, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{bins, list_type, lists};
+use crate::error::Invariant as _;
 use crate::expr::{Ty, Typed};
 use crate::function::call::{Call, type_error};
 use crate::function::coerce::to_double;
@@ -80,8 +81,8 @@ impl Reduction for Histogram {
     /// The counts of the bins that are not empty.
     type State = BTreeMap<usize, u64>;
 
-    fn result_type(&self, _arguments: &[Arrow]) -> Arrow {
-        list_type(fields())
+    fn result_type(&self, _arguments: &[Arrow]) -> DfResult<Arrow> {
+        Ok(list_type(fields()))
     }
 
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [Self::State]) -> DfResult<()> {
@@ -91,7 +92,8 @@ impl Reduction for Histogram {
         let edges = self.edges();
         let ascends = edges.first() < edges.last();
         for (value, group) in values.iter().zip(groups) {
-            let (Some(value), Some(state)) = (value, states.get_mut(*group)) else { continue };
+            let Some(value) = value else { continue };
+            let state = states.get_mut(*group).invariant("a group has a state")?;
             let next_edge =
                 edges.partition_point(|edge| if ascends { *edge < value } else { *edge >= value });
             if (1..edges.len()).contains(&next_edge) {

@@ -13,9 +13,10 @@ use datafusion::common::{Result as DfResult, internal_err};
 use serde::{Deserialize, Serialize};
 
 use super::{list_type, lists};
+use crate::error::Invariant as _;
 use crate::float_order;
 use crate::function::statistics::reduction::Reduction;
-use crate::function::statistics::row_codec::{decode, encode, value_fields};
+use crate::function::statistics::row_codec::{decode, encode, value_fields, value_types};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) enum Ranking {
@@ -101,8 +102,8 @@ impl Reduction for TopRows {
     const NAME: &'static str = "top_rows";
     type State = BestRows;
 
-    fn result_type(&self, arguments: &[Arrow]) -> Arrow {
-        list_type(value_fields(arguments.get(self.heads..).unwrap_or_default()))
+    fn result_type(&self, arguments: &[Arrow]) -> DfResult<Arrow> {
+        Ok(list_type(value_fields(value_types(arguments, self.heads)?)))
     }
 
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [BestRows]) -> DfResult<()> {
@@ -114,9 +115,10 @@ impl Reduction for TopRows {
         let mut encoded: Option<Rows> = None;
         for (row, group) in groups.iter().enumerate() {
             let rank = ranks.row(row).data();
-            let Some(state) = states.get_mut(*group).filter(|state| self.admits(state, rank)) else {
+            let state = states.get_mut(*group).invariant("a group has a state")?;
+            if !self.admits(state, rank) {
                 continue;
-            };
+            }
             let rows = match &mut encoded {
                 Some(rows) => rows,
                 empty => empty.insert(encode(values)?),
@@ -140,7 +142,7 @@ impl Reduction for TopRows {
     }
 
     fn finish(&self, states: &[BestRows], arguments: &[Arrow]) -> DfResult<ArrayRef> {
-        let types = arguments.get(self.heads..).unwrap_or_default();
+        let types = value_types(arguments, self.heads)?;
         let results: Vec<Vec<&Candidate>> = states.iter().map(BestRows::result).collect();
         let columns = decode(types, results.iter().flatten().map(|row| Some(row.values.as_slice())))?;
         lists(value_fields(types), columns, &results.iter().map(Vec::len).collect::<Vec<_>>())

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 use serde::{Deserialize, Serialize};
 
 use super::summary::{Group, Linked, Point, Summary};
+use crate::error::Invariant as _;
 
 pub(super) const NAME: &str = "series_summary";
 
@@ -66,7 +67,9 @@ impl Accumulator for Group {
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> DfResult<()> {
-        decode(states)?.for_each(|state| self.merge(state));
+        for state in decode(states)? {
+            self.merge(state?);
+        }
         Ok(())
     }
 
@@ -86,13 +89,13 @@ impl Accumulator for Group {
 struct Groups(Vec<Group>);
 
 impl Groups {
-    fn merge(&mut self, states: impl Iterator<Item = Group>, groups: &[usize], total_groups: usize) {
+    fn grow(&mut self, total_groups: usize) {
         self.0.resize(total_groups.max(self.0.len()), Group::Empty);
-        for (state, group) in states.zip(groups) {
-            if let Some(group) = self.0.get_mut(*group) {
-                group.merge(state);
-            }
-        }
+    }
+
+    #[inline]
+    fn group(&mut self, group: usize) -> DfResult<&mut Group> {
+        self.0.get_mut(group).invariant("a group has a state")
     }
 }
 
@@ -104,12 +107,18 @@ impl GroupsAccumulator for Groups {
         filter: Option<&BooleanArray>,
         total_groups: usize,
     ) -> DfResult<()> {
-        self.merge(rows(values, filter)?, groups, total_groups);
+        self.grow(total_groups);
+        for (state, group) in rows(values, filter)?.zip(groups) {
+            self.group(*group)?.merge(state);
+        }
         Ok(())
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], total_groups: usize) -> DfResult<()> {
-        self.merge(decode(states)?, groups, total_groups);
+        self.grow(total_groups);
+        for (state, group) in decode(states)?.zip(groups) {
+            self.group(*group)?.merge(state?);
+        }
         Ok(())
     }
 
@@ -183,6 +192,6 @@ fn encode(groups: impl Iterator<Item = Group>) -> ArrayRef {
     Arc::new(groups.map(|group| group.encode()).collect::<BinaryArray>())
 }
 
-fn decode(states: &[ArrayRef]) -> DfResult<impl Iterator<Item = Group>> {
+fn decode(states: &[ArrayRef]) -> DfResult<impl Iterator<Item = DfResult<Group>>> {
     Ok(argument::<BinaryArray>(states, 0)?.iter().map(Group::decode))
 }

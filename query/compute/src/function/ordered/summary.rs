@@ -1,5 +1,10 @@
 //! The mergeable state of the aggregates that depend on time order.
 
+use datafusion::common::{Result as DfResult, internal_err};
+
+/// The bytes of an encoded [`Summary`]: three sums, and for both ends a rank and three points.
+const SUMMARY_BYTES: usize = 8 * (3 + 2 * (1 + 3 * 3));
+
 /// A value and its time in ticks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Point {
@@ -154,8 +159,14 @@ impl Group {
         Some(bytes)
     }
 
-    pub(super) fn decode(bytes: Option<&[u8]>) -> Self {
-        bytes.map_or(Self::Empty, |bytes| Reader(bytes).summary().map_or(Self::OnlyNulls, Self::Points))
+    /// The bytes may come from another node.
+    pub(super) fn decode(bytes: Option<&[u8]>) -> DfResult<Self> {
+        let Some(bytes) = bytes else { return Ok(Self::Empty) };
+        match Reader(bytes).summary() {
+            Some(summary) if bytes.len() == SUMMARY_BYTES => Ok(Self::Points(summary)),
+            None if bytes.is_empty() => Ok(Self::OnlyNulls),
+            _ => internal_err!("cannot decode a summary: bytes={}", bytes.len()),
+        }
     }
 }
 
@@ -194,5 +205,22 @@ impl Reader<'_> {
     fn summary(&mut self) -> Option<Summary> {
         let (area, sum, moment) = (self.float()?, self.float()?, self.float()?);
         Some(Summary { area, sum, moment, first: self.linked()?, last: self.linked()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn truncated_summary_is_an_error() {
+        let point = Point { time: 5, value: 1.5 };
+        let group = Group::Points(Summary::of(Linked { point, rank: 1, previous: None, next: Some(point) }));
+        for group in [Group::Empty, Group::OnlyNulls, group] {
+            assert_eq!(Group::decode(group.encode().as_deref()).unwrap().encode(), group.encode());
+        }
+        for length in 1..SUMMARY_BYTES {
+            assert!(Group::decode(Some(&[1; SUMMARY_BYTES][..length])).is_err(), "{length}");
+        }
     }
 }

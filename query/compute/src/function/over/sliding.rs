@@ -14,6 +14,7 @@ use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
 
 use super::queue::AggregateQueue;
+use crate::error::{Invariant as _, ensure};
 use crate::float_order::{from_ordinal, one_nan, ordinal};
 use crate::function::comoments::{Comoments, Statistic, statistic};
 use crate::function::percentile::interpolate;
@@ -236,9 +237,10 @@ impl Frame for Percentile {
     fn leave(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
         for value in doubles(arguments)?.iter().flatten() {
             let entry = (ordinal(one_nan(value)), self.left);
-            if !self.lower.remove(&entry) {
-                self.upper.remove(&entry);
-            }
+            ensure(
+                self.lower.remove(&entry) || self.upper.remove(&entry),
+                "a value that leaves a frame is in it",
+            )?;
             self.left += 1;
         }
         Ok(())
@@ -301,7 +303,7 @@ impl Frame for ByTime {
     }
 
     fn leave(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
-        self.left += arguments.first().map_or(0, |values| values.len());
+        self.left += arguments.first().invariant("a selector has a value")?.len();
         while self.candidates.front().is_some_and(|(row, ..)| *row < self.left) {
             self.candidates.pop_front();
         }

@@ -9,6 +9,7 @@ use datafusion::common::{Result as DfResult, ScalarValue, internal_err};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 
 use super::rank::{Rank, Ranker, RowOrder};
+use crate::error::Invariant as _;
 
 /// Superseded rows that may accumulate, beyond two rows per group, before compaction.
 const REPLACED_ROWS_MAX: usize = 1_024;
@@ -80,7 +81,7 @@ impl SelectorGroups {
             if counts.is_some_and(|counts| !counts.is_valid(row) || !counts.value(row)) {
                 continue;
             }
-            let Some(chosen) = self.chosen.get_mut(*group) else { continue };
+            let chosen = self.chosen.get_mut(*group).invariant("a group has a state")?;
             let is_of_batch = chosen.place.0 == chunk;
             let is_better = match &chosen.rank {
                 _ if is_of_batch => ranks.beats(row, chosen.place.1),
@@ -99,7 +100,7 @@ impl SelectorGroups {
         }
         let mut rows = Vec::with_capacity(changed.len());
         for (at, group) in changed.into_iter().enumerate() {
-            let Some(chosen) = self.chosen.get_mut(group) else { continue };
+            let chosen = self.chosen.get_mut(group).invariant("a group has a state")?;
             let (row, rank) = (chosen.place.1, ranks.rank(chosen.place.1));
             self.rank_bytes += rank.owned_bytes();
             self.rank_bytes -= chosen.rank.replace(rank).map_or(0, |rank| rank.owned_bytes());

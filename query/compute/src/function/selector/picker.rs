@@ -8,6 +8,7 @@ use datafusion::logical_expr::AggregateUDF;
 use super::SelectorUdaf;
 use super::accumulator::heads;
 use super::rank::{Numbers, Ranker, Ranks, RowOrder};
+use crate::error::Invariant as _;
 
 /// Takes the key, the time and perhaps the composite key of each row. Of equal rows it picks the first.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,9 +61,9 @@ impl RowPicker {
             let rows = (start..*end).zip(&ranks.keys.values()[start..*end]);
             self.visit(rows, |(row, key)| best.offer(&ranks, row, *key));
             start = *end;
-            best.row.unwrap_or_default()
+            best.row.invariant("a run has a row")
         };
-        Ok(ends.iter().map(pick).collect())
+        ends.iter().map(pick).collect()
     }
 
     /// The best row of each of `count` groups, given the group of each row. No group is empty.
@@ -70,7 +71,7 @@ impl RowPicker {
         let (ranks, mut best) = (self.ranks(heads)?, vec![Best::NONE; count]);
         let rows = groups.iter().zip(ranks.keys.values().iter()).enumerate();
         self.visit(rows, |(row, (group, key))| best[usize::from(*group)].offer(&ranks, row, *key));
-        Ok(best.iter().map(|best| best.row.unwrap_or_default()).collect())
+        best.iter().map(|best| best.row.invariant("a group has a row")).collect()
     }
 
     /// Rows are mostly in time order, so this meets the best one early.

@@ -70,7 +70,7 @@ impl<'a> Formatter<'a> {
             Some('I') => quoted_name(value.ok_or_else(|| self.args.invalid("%I cannot format NULL"))?),
             _ => return Err(self.invalid("unknown placeholder")),
         };
-        self.rest = self.rest.get(1..).unwrap_or_default();
+        self.rest = &self.rest[1..];
         let spaces =
             usize::try_from(width.unsigned_abs()).unwrap_or(usize::MAX).saturating_sub(text.chars().count());
         self.args.check_length((out.len() + text.len()).saturating_add(spaces))?;

@@ -12,7 +12,7 @@ use hashbrown::DefaultHashBuilder;
 use model::{Code, Error};
 use serde::{Deserialize, Serialize};
 
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::float_order;
 use crate::function::statistics::reduction::{Reduction, ReductionUdaf};
 use crate::function::statistics::row_codec::{decode, encode, value_fields};
@@ -76,8 +76,9 @@ impl Reduction for OrderedSet {
     const WITHIN_GROUP: bool = true;
     type State = Counts;
 
-    fn result_type(&self, arguments: &[Arrow]) -> Arrow {
-        value_fields(arguments).first().map_or(Arrow::Null, |field| field.data_type().clone())
+    fn result_type(&self, arguments: &[Arrow]) -> DfResult<Arrow> {
+        let value = value_fields(arguments).first().map(|field| field.data_type().clone());
+        value.ok_or_else(|| internal_datafusion_err!("a value expected"))
     }
 
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [Counts]) -> DfResult<()> {
@@ -92,8 +93,8 @@ impl Reduction for OrderedSet {
         }
         let (nulls, rows) = (values.logical_nulls(), encode(&[float_order::keys(values)])?);
         for (row, group) in groups.iter().enumerate() {
-            let is_valid = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
-            if let Some(state) = states.get_mut(*group).filter(|_| is_valid) {
+            if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
+                let state = states.get_mut(*group).invariant("a group has a state")?;
                 state.add(rows.row(row).data(), 1);
                 state.fraction = fractions.filter(|all| all.is_valid(row)).map(|all| all.value(row));
             }
@@ -108,8 +109,8 @@ impl Reduction for OrderedSet {
     }
 
     fn finish(&self, states: &[Counts], arguments: &[Arrow]) -> DfResult<ArrayRef> {
-        let mut columns =
-            decode(arguments.get(..1).unwrap_or_default(), states.iter().map(|state| self.pick(state)))?;
+        let Some(types) = arguments.get(..1) else { return internal_err!("a value expected") };
+        let mut columns = decode(types, states.iter().map(|state| self.pick(state)))?;
         columns.pop().ok_or_else(|| internal_datafusion_err!("a value expected"))
     }
 

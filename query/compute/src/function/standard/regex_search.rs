@@ -77,9 +77,7 @@ impl Pattern {
             let found =
                 self.longest.as_ref().and_then(|longest| longest.search(&from_there)).unwrap_or(first);
             next = match found.is_empty() {
-                true => {
-                    text.get(found.end()..)?.chars().next().map(|skipped| found.end() + skipped.len_utf8())
-                }
+                true => (found.end() + 1..=text.len()).find(|at| text.is_char_boundary(*at)),
                 false => Some(found.end()),
             };
             Some(found.range())

@@ -109,9 +109,9 @@ fn replace(args: &Arguments<'_>) -> Result<ArrayRef> {
         while let Some(at) =
             find(rest, from).filter(|_| !from.is_empty() && args.check_length(out.len()).is_ok())
         {
-            out.extend_from_slice(rest.get(..at)?.as_bytes());
+            out.extend_from_slice(&rest.as_bytes()[..at]);
             out.extend_from_slice(to.as_bytes());
-            rest = rest.get(at + from.len()..)?;
+            rest = &rest[at + from.len()..];
         }
         out.extend_from_slice(rest.as_bytes());
         Some(Ok(()))

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::reduction::Reduction;
 use super::row_codec::encode;
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::expr::{Ty, Typed};
 use crate::function::call::{Aggregation, Call, count_error, type_error};
 
@@ -91,8 +91,8 @@ impl Reduction for GroupConcat {
     const NAME: &'static str = "group_concat";
     type State = Pieces;
 
-    fn result_type(&self, _arguments: &[Arrow]) -> Arrow {
-        Arrow::Utf8
+    fn result_type(&self, _arguments: &[Arrow]) -> DfResult<Arrow> {
+        Ok(Arrow::Utf8)
     }
 
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [Pieces]) -> DfResult<()> {
@@ -104,7 +104,8 @@ impl Reduction for GroupConcat {
         for (row, group) in groups.iter().enumerate() {
             let texts =
                 parts.iter().map(|part| part.is_valid(row).then(|| part.as_string::<i32>().value(row)));
-            if let (Some(text), Some(state)) = (texts.collect::<Option<String>>(), states.get_mut(*group)) {
+            if let Some(text) = texts.collect::<Option<String>>() {
+                let state = states.get_mut(*group).invariant("a group has a state")?;
                 self.add(state, keys.row(row).data().to_vec(), text)?;
             }
         }

@@ -11,7 +11,8 @@ use hashbrown::DefaultHashBuilder;
 use serde::{Deserialize, Serialize};
 
 use super::reduction::Reduction;
-use super::row_codec::{decode, encode, value_fields};
+use super::row_codec::{decode, encode, value_fields, value_types};
+use crate::error::Invariant as _;
 use crate::float_order;
 use crate::function::selector::{is_number, numbers};
 
@@ -100,7 +101,7 @@ impl Mode {
         let nulls = key.logical_nulls();
         let (keys, times, values) = (encode(&[float_order::keys(key)])?, encode(time)?, encode(values)?);
         for (row, (group, weight)) in rows.enumerate() {
-            let Some(state) = states.get_mut(group) else { continue };
+            let state = states.get_mut(group).invariant("a group has a state")?;
             let count = if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) { weight } else { 0 };
             state.add(keys.row(row).data(), count, times.row(row).data(), values.row(row).data());
         }
@@ -112,8 +113,8 @@ impl Reduction for Mode {
     const NAME: &'static str = "mode";
     type State = Frequencies;
 
-    fn result_type(&self, arguments: &[Arrow]) -> Arrow {
-        Arrow::Struct(value_fields(arguments.get(self.heads..).unwrap_or_default()).into())
+    fn result_type(&self, arguments: &[Arrow]) -> DfResult<Arrow> {
+        Ok(Arrow::Struct(value_fields(value_types(arguments, self.heads)?).into()))
     }
 
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [Frequencies]) -> DfResult<()> {
@@ -140,7 +141,7 @@ impl Reduction for Mode {
     }
 
     fn finish(&self, states: &[Frequencies], arguments: &[Arrow]) -> DfResult<ArrayRef> {
-        let types = arguments.get(self.heads..).unwrap_or_default();
+        let types = value_types(arguments, self.heads)?;
         let rows = states.iter().map(|state| state.by_key.values().max().map(|best| best.values.as_slice()));
         Ok(Arc::new(StructArray::try_new(value_fields(types).into(), decode(types, rows)?, None)?))
     }

@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::error::Invariant as _;
 use crate::function::kernel::{Params, to_json};
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
@@ -31,7 +32,7 @@ pub(in crate::function) trait Reduction: Params + Clone + Debug + Eq + Hash {
     /// What is known of one group. The default is a group without rows.
     type State: Default + Debug + Serialize + DeserializeOwned + Send + Sync + 'static;
 
-    fn result_type(&self, arguments: &[Arrow]) -> Arrow;
+    fn result_type(&self, arguments: &[Arrow]) -> DfResult<Arrow>;
 
     /// Adds each row to the state of its group.
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [Self::State]) -> DfResult<()>;
@@ -99,7 +100,7 @@ impl<R: Reduction> AggregateUDFImpl for ReductionUdaf<R> {
     }
 
     fn return_type(&self, arguments: &[Arrow]) -> DfResult<Arrow> {
-        Ok(self.reduction.result_type(arguments))
+        self.reduction.result_type(arguments)
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> DfResult<Box<dyn Accumulator>> {
@@ -158,12 +159,15 @@ impl<R: Reduction> States<R> {
             touched.sort_unstable();
             touched.dedup();
         }
-        let bytes = |states: &[R::State]| -> usize {
-            touched.iter().filter_map(|group| states.get(*group)).map(R::heap_bytes).sum()
+        let bytes = |states: &[R::State]| -> DfResult<usize> {
+            touched
+                .iter()
+                .map(|group| states.get(*group).map(R::heap_bytes).invariant("a group has a state"))
+                .sum()
         };
-        self.heap_bytes = self.heap_bytes.saturating_sub(bytes(&self.groups));
+        self.heap_bytes = self.heap_bytes.saturating_sub(bytes(&self.groups)?);
         self.reduction.update(arguments, groups, &mut self.groups)?;
-        self.heap_bytes += bytes(&self.groups);
+        self.heap_bytes += bytes(&self.groups)?;
         Ok(())
     }
 
@@ -200,7 +204,8 @@ impl<R: Reduction> GroupsAccumulator for States<R> {
             return internal_err!("binary states expected: function={}", R::NAME);
         };
         for (bytes, group) in encoded.iter().zip(groups) {
-            let (Some(bytes), Some(state)) = (bytes, self.groups.get_mut(*group)) else { continue };
+            let Some(bytes) = bytes else { continue };
+            let state = self.groups.get_mut(*group).invariant("a group has a state")?;
             let other = postcard::from_bytes(bytes)
                 .map_err(|error| internal_datafusion_err!("cannot decode a state: {error}"))?;
             self.heap_bytes = self.heap_bytes.saturating_sub(R::heap_bytes(state));

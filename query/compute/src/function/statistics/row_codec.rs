@@ -4,9 +4,14 @@ use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::cast;
 use arrow::row::{RowConverter, Rows, SortField};
 use arrow_schema::{DataType as Arrow, Field, Fields};
-use datafusion::common::Result as DfResult;
+use datafusion::common::{Result as DfResult, internal_datafusion_err};
 
 use crate::function::selector;
+
+/// The types of the arguments after the first `heads`. That number may come from another node's plan.
+pub(in crate::function) fn value_types(arguments: &[Arrow], heads: usize) -> DfResult<&[Arrow]> {
+    arguments.get(heads..).ok_or_else(|| internal_datafusion_err!("a key and a time expected"))
+}
 
 /// The fields of the struct that returns values of these types. Dictionaries become plain values.
 pub(in crate::function) fn value_fields(types: &[Arrow]) -> Vec<Field> {

@@ -100,7 +100,7 @@ impl Like {
             && let (&[word], 0) = (prefix.words.as_slice(), last.len())
         {
             let len = prefix.len();
-            return pack_pairs(offsets, offsets.get(1..).unwrap_or_default(), move |start, end| {
+            return pack_pairs(offsets, &offsets[1..], move |start, end| {
                 let (start, end) = (start.cast_unsigned() as usize, end.cast_unsigned() as usize);
                 (start + len <= end) & word.is_at(data, start)
             });
@@ -155,7 +155,7 @@ impl Like {
 
     /// Matches text in which `_` may be several bytes.
     fn matches_characters(&self, text: &str) -> Option<()> {
-        let (first, others) = self.parts.split_first()?;
+        let (first, others) = (&self.parts[0], &self.parts[1..]);
         let from = first.end_in(text, 0)?;
         let Some((last, inner)) = others.split_last() else { return (from == text.len()).then_some(()) };
         let starts = |from: usize| (from..=text.len()).filter(|at| text.is_char_boundary(*at));

@@ -12,6 +12,7 @@ use datafusion::physical_plan::PhysicalExpr;
 use model::ColumnId;
 
 use super::lineage::{data_column, is_constant_per_table, is_time, non_null_operand};
+use crate::error::Invariant as _;
 use crate::function::selector;
 use crate::source::{BlockSum, ScanColumn, Summand, SummedBlocks, TimeRange};
 
@@ -214,22 +215,22 @@ impl State {
     pub(super) fn array(&self, blocks: &SummedBlocks, summands: &[Summand]) -> DfResult<ArrayRef> {
         let column = |id: ColumnId| {
             let at = summands.iter().position(|held| held.column == id);
-            at.and_then(|at| blocks.sums.get(at)).map(Vec::as_slice).unwrap_or_default()
+            at.and_then(|at| blocks.sums.get(at)).map(Vec::as_slice).invariant("a summand has sums")
         };
         let counts = |numbers: &mut dyn Iterator<Item = u64>| -> ArrayRef {
             Arc::new(numbers.map(|n| i64::try_from(n).unwrap_or(i64::MAX)).collect::<Int64Array>())
         };
         let array = match &self.statistic {
             Statistic::Rows => counts(&mut blocks.rows.iter().copied()),
-            Statistic::Count(id) => counts(&mut column(*id).iter().map(|sum| sum.count)),
+            Statistic::Count(id) => counts(&mut column(*id)?.iter().map(|sum| sum.count)),
             Statistic::Divisor(id) => Arc::new(
-                column(*id).iter().map(|sum| (sum.count > 0).then_some(sum.count)).collect::<UInt64Array>(),
+                column(*id)?.iter().map(|sum| (sum.count > 0).then_some(sum.count)).collect::<UInt64Array>(),
             ),
-            Statistic::Sum(id) => self.values(column(*id), |sum| sum.sum),
-            Statistic::Min(id) => self.values(column(*id), |sum| sum.min),
-            Statistic::Max(id) => self.values(column(*id), |sum| sum.max),
-            Statistic::Selected { column: id, last: true } => self.values(column(*id), |sum| sum.last),
-            Statistic::Selected { column: id, last: false } => self.values(column(*id), |sum| sum.first),
+            Statistic::Sum(id) => self.values(column(*id)?, |sum| sum.sum),
+            Statistic::Min(id) => self.values(column(*id)?, |sum| sum.min),
+            Statistic::Max(id) => self.values(column(*id)?, |sum| sum.max),
+            Statistic::Selected { column: id, last: true } => self.values(column(*id)?, |sum| sum.last),
+            Statistic::Selected { column: id, last: false } => self.values(column(*id)?, |sum| sum.first),
             Statistic::Time { last } | Statistic::TimeOf { last, .. } => {
                 let tick = |time: &TimeRange| if *last { time.last_inclusive } else { time.first };
                 Arc::new(blocks.times.iter().map(tick).collect::<Int64Array>())

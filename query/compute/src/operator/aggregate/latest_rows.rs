@@ -13,6 +13,7 @@ use model::ColumnId;
 
 use super::exec::evaluate_all;
 use super::lineage::{data_column, is_constant_per_table, is_time, non_null_operand};
+use crate::error::Invariant as _;
 use crate::function::selector;
 use crate::source::{LatestRow, LatestRows, ScanColumn};
 
@@ -29,9 +30,9 @@ struct Call {
 
 impl Latest {
     /// `None` if some call wants other rows.
-    pub(super) fn of(calls: &[Arc<AggregateFunctionExpr>], columns: &[ScanColumn]) -> Option<Self> {
-        let calls: Option<Vec<Call>> = calls.iter().map(|call| Call::of(call, columns)).collect();
-        calls.filter(|calls| !calls.is_empty()).map(Self)
+    pub(super) fn of(calls: &[Arc<AggregateFunctionExpr>], columns: &[ScanColumn]) -> DfResult<Option<Self>> {
+        let calls: DfResult<Option<Vec<Call>>> = calls.iter().map(|call| Call::of(call, columns)).collect();
+        Ok(calls?.filter(|calls| !calls.is_empty()).map(Self))
     }
 
     /// The rows that it needs of each table.
@@ -59,30 +60,33 @@ impl Latest {
 }
 
 impl Call {
-    fn of(call: &AggregateFunctionExpr, columns: &[ScanColumn]) -> Option<Self> {
+    fn of(call: &AggregateFunctionExpr, columns: &[ScanColumn]) -> DfResult<Option<Self>> {
         if call.is_distinct() || !call.order_bys().is_empty() || !selector::is_last(call.fun()) {
-            return None;
+            return Ok(None);
         }
         let arguments = call.expressions();
-        let [key, time, ..] = arguments.as_slice() else { return None };
+        let [key, time, ..] = arguments.as_slice() else { return Ok(None) };
         if !is_time(time, columns) {
-            return None;
+            return Ok(None);
         }
         let with_value_of = match non_null_operand(key, time) {
             None if is_time(key, columns) => None,
             Some(known) if is_constant_per_table(known, columns) => None,
-            Some(known) => Some(data_column(known, columns)?.0),
-            None => return None,
+            Some(known) => match data_column(known, columns) {
+                Some((id, _)) => Some(id),
+                None => return Ok(None),
+            },
+            None => return Ok(None),
         };
-        let read =
-            arguments.iter().flat_map(collect_columns).filter_map(|column| columns.get(column.index()));
-        let read = read.filter_map(|column| match column {
-            ScanColumn::Column(id) => Some(*id),
-            ScanColumn::Tag(_) | ScanColumn::Tbname => None,
-        });
-        let mut read: Vec<ColumnId> = read.collect();
+        let mut read: Vec<ColumnId> = Vec::new();
+        for column in arguments.iter().flat_map(collect_columns) {
+            match columns.get(column.index()).invariant("an argument reads columns of the scan")? {
+                ScanColumn::Column(id) => read.push(*id),
+                ScanColumn::Tag(_) | ScanColumn::Tbname => {}
+            }
+        }
         read.sort_unstable();
         read.dedup();
-        Some(Self { row: LatestRow { with_value_of, columns: read }, arguments })
+        Ok(Some(Self { row: LatestRow { with_value_of, columns: read }, arguments }))
     }
 }

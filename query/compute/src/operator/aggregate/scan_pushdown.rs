@@ -20,6 +20,7 @@ use super::latest_rows::Latest;
 use super::lineage::is_constant_per_table;
 use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_partial_stage};
 use super::run_length::{decoded, states_of_rows};
+use crate::error::ensure;
 use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
 use crate::operator::stored_time::with_zones;
@@ -44,7 +45,7 @@ fn rewrite(aggregate: &AggregateExec) -> Replacement {
     let states: Option<Vec<Vec<State>>> =
         aggregate.aggr_expr().iter().map(|call| State::of(call, columns, &schema)).collect();
     let states = states.map(|states| states.into_iter().flatten().collect());
-    let latest = Latest::of(aggregate.aggr_expr(), columns);
+    let latest = Latest::of(aggregate.aggr_expr(), columns)?;
     if states.is_none() && latest.is_none() {
         return Ok(None);
     }
@@ -157,6 +158,8 @@ impl Strategy for ScanPushdown {
             for some in &mut rows {
                 some.rows = with_zones(some.rows.clone(), &planned)?;
             }
+            ensure(states.is_some() || blocks.is_empty(), "a vnode returns block sums only on request")?;
+            ensure(latest.is_some() || rows.is_empty(), "a vnode returns latest rows only on request")?;
             let (states, summands) = (states.unwrap_or_default(), summary.summands.unwrap_or_default());
             let of_blocks = blocks.iter().map(|some| states_of(&target, some, &keys, &states, &summands));
             let of_rows =

@@ -12,6 +12,7 @@ use proto::size::rows_bytes;
 use super::linear::{Share, interpolate};
 use super::series::{Position, Sample, Series};
 use super::{FillMode, FillOperator};
+use crate::error::Invariant as _;
 
 /// The default is the first array of a column.
 const DEFAULT: Position = (0, 0);
@@ -84,12 +85,11 @@ impl ValueColumn {
             ends.reserve(points.len());
             shares.reserve(points.len());
         }
-        let mut found = found.iter_mut();
+        let mut row = 0;
         series.visit(points, arrays, |point, previous, next| {
             let source = Source::of(point, previous, next, operator);
-            if let Some(found) = found.next() {
-                found.add(source, point);
-            }
+            found[row].add(source, point);
+            row += 1;
             let (from, to, share) = match source {
                 Source::Sample(sample) => (sample.position, sample.position, Share::START),
                 Source::Between(from, to) if line.is_some() => {
@@ -165,7 +165,7 @@ impl<'a> Output<'a> {
         self.times.extend(points);
         self.partitions.push((keys.to_vec(), self.times.len()));
         self.found.resize(self.times.len(), Found::default());
-        let found = self.found.get_mut(first..).unwrap_or_default();
+        let found = &mut self.found[first..];
         for (column, series) in self.columns.iter_mut().zip(series) {
             column.extend(series, points, found, self.operator);
         }
@@ -178,9 +178,11 @@ impl<'a> Output<'a> {
             partitions.resize(*end, partition);
         }
         let partitions = UInt32Array::from(partitions);
-        let column = |key: usize| {
-            let values = self.partitions.iter().filter_map(|(keys, _)| keys.get(key));
-            let values: Vec<&dyn Array> = values.map(AsRef::as_ref).collect();
+        let column = |key: usize| -> DfResult<ArrayRef> {
+            let values: Option<Vec<&ArrayRef>> =
+                self.partitions.iter().map(|(keys, _)| keys.get(key)).collect();
+            let values = values.invariant("a partition has all keys")?;
+            let values: Vec<&dyn Array> = values.into_iter().map(AsRef::as_ref).collect();
             Ok(take(&concat(&values)?, &partitions, None)?)
         };
         (0..self.operator.keys).map(column).collect()
@@ -201,7 +203,7 @@ impl<'a> Output<'a> {
         let sort_only = schema.fields().iter().skip(arrays.len());
         arrays.extend(sort_only.map(|field| new_null_array(field.data_type(), times.len())));
         if !pseudo_columns.is_empty() {
-            let is_filled = mask(&found, |row, found| found.origin != times.values().get(row).copied());
+            let is_filled = mask(&found, |row, found| found.origin != Some(times.value(row)));
             arrays.push(Arc::new(BooleanArray::new(is_filled, None)));
             let origins: Vec<i64> = found.iter().map(|found| found.origin.unwrap_or_default()).collect();
             let nulls = NullBuffer::new(mask(&found, |_, found| found.origin.is_some()));
@@ -216,5 +218,5 @@ impl<'a> Output<'a> {
 }
 
 fn mask(found: &[Found], is_set: impl Fn(usize, &Found) -> bool) -> BooleanBuffer {
-    BooleanBuffer::collect_bool(found.len(), |row| found.get(row).is_some_and(|found| is_set(row, found)))
+    BooleanBuffer::collect_bool(found.len(), |row| is_set(row, &found[row]))
 }

@@ -9,6 +9,7 @@ use datafusion::common::Result as DfResult;
 use proto::size::rows_bytes;
 
 use super::Points;
+use crate::error::Invariant as _;
 
 /// An index into a list of arrays, and a row.
 pub(super) type Position = (usize, usize);
@@ -53,7 +54,8 @@ impl Series {
         // The latest sample, if it is needed only when a point follows it.
         let mut candidate = None;
         let mut next_point = i64::MIN;
-        for (row, &time) in rows.clone().zip(times.values().get(rows).unwrap_or_default()) {
+        let ticks = times.values().get(rows.clone()).invariant("a partition lies within its batch")?;
+        for (row, &time) in rows.zip(ticks) {
             if latest == Some(time) || nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
                 continue;
             }

@@ -12,7 +12,7 @@ use proto::size::rows_bytes;
 use super::GapValue;
 use super::line::interpolate;
 use super::slots::{Slot, Slots};
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::function::standard::gap_fill::GAPFILL;
 use crate::memory::Reservation;
 use crate::operator::node::Running;
@@ -63,7 +63,8 @@ impl Running for Run {
         let (rows, allowed_nulls) = match self.rows.take() {
             Some(earlier) => {
                 let last = self.last_row(&earlier)?;
-                let nulls = last.columns().get(self.keys).map_or(0, |time| time.null_count());
+                let nulls =
+                    last.columns().get(self.keys).invariant("the bucket follows the keys")?.null_count();
                 (concat_batches(&batch.schema(), [&last, &batch])?, nulls)
             }
             None => (batch, usize::from(self.keys == 0)),
@@ -100,7 +101,8 @@ impl Running for Run {
             slots.iter().map(|slot| slot.gap.is_none().then_some(slot.row as u64)).collect();
         let mut columns = Vec::with_capacity(rows.num_columns());
         for (index, column) in rows.columns().iter().enumerate() {
-            let value = index.checked_sub(self.keys + 1).and_then(|index| self.values.get_mut(index));
+            let value = index.checked_sub(self.keys + 1).map(|index| self.values.get_mut(index));
+            let value = value.map(|value| value.invariant("each value has a method")).transpose()?;
             columns.push(match value {
                 None if index < self.keys => take(column, &of_group, None)?,
                 None => cast(
@@ -122,7 +124,7 @@ impl Running for Run {
 }
 
 fn columns_from(rows: &RecordBatch, index: usize) -> &[ArrayRef] {
-    rows.columns().get(index..).unwrap_or_default()
+    &rows.columns()[index..]
 }
 
 fn value_bytes_max(column: &dyn Array) -> usize {

@@ -96,10 +96,14 @@ impl Cursor {
         Some((Some(runs.keys.row(runs.current)), *runs.ends.get(runs.current)?))
     }
 
-    /// The times from the current row up to `end`. Empty if the batch has a NULL time or key.
+    /// The times from the current row up to `end`. Empty if that row is not before `end`, or the batch has a NULL
+    /// time or key.
     pub(super) fn times_before(&self, end: usize) -> &[i64] {
         let has_nulls = self.nulls.as_ref().is_some_and(|nulls| nulls.null_count() > 0);
-        self.times.get(self.row..end).filter(|_| !has_nulls).unwrap_or_default()
+        if has_nulls || end <= self.row {
+            return &[];
+        }
+        &self.times[self.row..end]
     }
 
     /// Whether the time or a key of the current row is NULL.

@@ -8,6 +8,7 @@ use super::Matching;
 use super::input::{Cursor, Input};
 use super::output::Output;
 use super::window::Window;
+use crate::error::Invariant as _;
 use crate::memory::Reservation;
 
 /// Why the merge has stopped.
@@ -48,7 +49,7 @@ impl Merge {
     /// The next output batch.
     pub(super) async fn next(&mut self) -> DfResult<Option<RecordBatch>> {
         loop {
-            let pause = self.pair_rows();
+            let pause = self.pair_rows()?;
             // Pairs refer to the current batches, so they are written before either input advances.
             if let Some(cursor) = &self.cursor
                 && !self.output.is_empty()
@@ -72,23 +73,22 @@ impl Merge {
         }
     }
 
-    fn pair_rows(&mut self) -> Pause {
-        let Some(cursor) = &mut self.cursor else { return Pause::NeedsDriving };
+    fn pair_rows(&mut self) -> DfResult<Pause> {
+        let Some(cursor) = &mut self.cursor else { return Ok(Pause::NeedsDriving) };
         let mut run_end = cursor.row;
         while let Some(time) = cursor.time() {
             if !cursor.has_null() {
-                if cursor.row >= run_end
-                    && let Some((key, end)) = cursor.run()
-                {
+                if cursor.row >= run_end {
+                    let (key, end) = cursor.run().invariant("each row is in a run of keys")?;
                     self.window.set_group(key);
                     run_end = end;
                 }
                 if !self.window.slide_to(time) {
-                    return Pause::NeedsOther;
+                    return Ok(Pause::NeedsOther);
                 }
                 while let Some(position) = self.window.position(self.emitted) {
                     if self.output.is_full() {
-                        return Pause::OutputFull;
+                        return Ok(Pause::OutputFull);
                     }
                     self.output.push(cursor.row, Some(position));
                     self.emitted += 1;
@@ -96,7 +96,7 @@ impl Merge {
             }
             if self.emitted == 0 && !self.is_semi {
                 if self.output.is_full() {
-                    return Pause::OutputFull;
+                    return Ok(Pause::OutputFull);
                 }
                 self.output.push(cursor.row, None);
             }
@@ -110,6 +110,6 @@ impl Merge {
             });
             cursor.row = row;
         }
-        Pause::NeedsDriving
+        Ok(Pause::NeedsDriving)
     }
 }

@@ -11,6 +11,7 @@ use datafusion::common::cast::as_boolean_array;
 use datafusion::physical_plan::PhysicalExpr;
 
 use super::window::Window;
+use crate::error::Invariant as _;
 
 /// The position of the row of NULLs, which precedes the batches of the window.
 const NO_MATCH: (usize, usize) = (0, 0);
@@ -76,7 +77,9 @@ impl Output {
         let null_rows = usize::from(self.other.contains(&NO_MATCH));
         for (index, field) in fields.skip(driving.num_columns()).enumerate() {
             let null = new_null_array(field.data_type(), null_rows);
-            let held = window.batches().filter_map(|batch| batch.columns().get(index));
+            let held: Option<Vec<&ArrayRef>> =
+                window.batches().map(|batch| batch.columns().get(index)).collect();
+            let held = held.invariant("a batch of the other input has all columns")?;
             let sources: Vec<&dyn Array> = [&null].into_iter().chain(held).map(AsRef::as_ref).collect();
             columns.push(interleave(&sources, &self.other)?);
         }

@@ -19,6 +19,7 @@ use datafusion::physical_expr::PhysicalSortExpr;
 use datafusion::physical_plan::PhysicalExpr;
 use proto::size::batch_bytes;
 
+use crate::error::Invariant as _;
 use crate::operator::partition::equal_ranges;
 
 /// A range of at least this many rows is output as a slice. Shorter ones are copied into one batch.
@@ -98,9 +99,9 @@ impl RunBuffer {
                 BinaryHeap::new()
             });
             let mut start = range.start;
-            for ascending in times.get(range).unwrap_or_default().chunk_by(|earlier, later| earlier <= later)
-            {
-                let (time, end) = (ascending.first().copied().unwrap_or_default(), start + ascending.len());
+            let of_key = times.get(range).invariant("the rows of a key lie within their batch")?;
+            for ascending in of_key.chunk_by(|earlier, later| earlier <= later) {
+                let (time, end) = (ascending[0], start + ascending.len());
                 runs.push(Reverse(Run { time, partition, batch: self.batches.len(), start, end }));
                 bytes += size_of::<Run>();
                 start = end;
@@ -143,7 +144,7 @@ impl RunBuffer {
         let runs = entry.get_mut();
         let Some(Reverse(run)) = runs.pop() else { return internal_err!("a sort key has no rows") };
         let held = self.batches.get(run.batch).and_then(Option::as_ref).ok_or_else(released)?;
-        let times = held.times.get(run.start..run.end).unwrap_or_default();
+        let times = held.times.get(run.start..run.end).invariant("a run lies within its batch")?;
         let precedes =
             |time: &&i64| runs.peek().is_none_or(|Reverse(next)| Run { time: **time, ..run } < *next);
         let count = match times.last() {
@@ -164,15 +165,13 @@ impl RunBuffer {
         let mut sources: Vec<(usize, usize)> = Vec::new();
         let mut indices = HashMap::new();
         for adjacent in rows.chunk_by_mut(|one, next| one.0 == next.0) {
-            let batch = adjacent.first().map_or(0, |row| row.0);
+            let batch = adjacent[0].0;
             let index = *indices.entry(batch).or_insert_with(|| {
                 sources.push((batch, 0));
                 sources.len() - 1
             });
             adjacent.iter_mut().for_each(|row| row.0 = index);
-            if let Some((_, count)) = sources.get_mut(index) {
-                *count += adjacent.len();
-            }
+            sources[index].1 += adjacent.len();
         }
         let held = sources.iter().map(|(batch, _)| self.held(*batch)).collect::<DfResult<Vec<_>>>()?;
         let mut columns = Vec::with_capacity(self.schema.fields().len());
@@ -197,7 +196,7 @@ impl RunBuffer {
             held.remaining -= rows;
             held.remaining == 0
         };
-        if let Some(held) = self.batches.get_mut(batch).and_then(|held| held.take_if(is_output)) {
+        if let Some(held) = self.batches[batch].take_if(is_output) {
             self.bytes -= held.bytes;
         }
     }

@@ -10,7 +10,8 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use model::{ColumnId, TableUid};
 
-use super::{Reading, VnodeScan};
+use super::{Reading, VnodeScan, ascending};
+use crate::error::Invariant as _;
 use crate::expr::{all_of, conjuncts, physical_expr};
 use crate::memory::QueryMemory;
 use crate::operator::pushdown::{self, Pushed, can_fail, is_self_contained};
@@ -49,20 +50,21 @@ impl VnodeTable {
         self.columns.iter().position(|c| *c == ScanColumn::Column(ColumnId::TIMESTAMP))
     }
 
+    fn column(&self, index: usize) -> DfResult<ScanColumn> {
+        self.columns.get(index).copied().invariant("each field of a table is a column")
+    }
+
     fn is_column(&self, index: usize, id: ColumnId) -> bool {
         self.columns.get(index) == Some(&ScanColumn::Column(id))
     }
 
     /// Bytes that a row of these columns may have at most, by what they are declared with.
-    pub fn row_bytes(&self, projection: Option<&[usize]>) -> usize {
-        let width = |width: &u32| *width as usize;
-        match projection {
-            None => self.widths.iter().map(width).fold(0, usize::saturating_add),
-            Some(indices) => {
-                let widths = indices.iter().filter_map(|index| self.widths.get(*index));
-                widths.map(width).fold(0, usize::saturating_add)
-            }
-        }
+    pub fn row_bytes(&self, projection: Option<&[usize]>) -> DfResult<usize> {
+        let add = |bytes: usize, width: &u32| bytes.saturating_add(*width as usize);
+        let Some(indices) = projection else { return Ok(self.widths.iter().fold(0, add)) };
+        indices.iter().try_fold(0, |bytes, index| {
+            self.widths.get(*index).map(|width| add(bytes, width)).invariant("each column has a width")
+        })
     }
 
     fn time_name(&self) -> Option<&str> {
@@ -247,14 +249,13 @@ impl TableProvider for VnodeTable {
             Some(indices) => (Arc::new(self.schema.project(indices)?), indices.clone()),
             None => (Arc::clone(&self.schema), (0..self.columns.len()).collect()),
         };
-        let columns: Vec<_> = indices.iter().filter_map(|index| self.columns.get(*index).copied()).collect();
+        let columns = indices.iter().map(|index| self.column(*index)).collect::<DfResult<Vec<_>>>()?;
         let row_filters = pushed.rows.iter().filter_map(|filter| self.row_filter(filter).transpose());
         let row_filters: Vec<RowFilter> = row_filters.collect::<DfResult<_>>()?;
         // Block sums and the last cache need some column: the timestamp stands in and is dropped again.
         let (request_columns, schema) = if columns.is_empty() && row_filters.is_empty() {
             let index = self.time_index().unwrap_or(0);
-            let column = self.columns.get(index).copied().unwrap_or(ScanColumn::Tbname);
-            (vec![column], Arc::new(self.schema.project(&[index])?))
+            (vec![self.column(index)?], Arc::new(self.schema.project(&[index])?))
         } else {
             (columns, Arc::clone(&output))
         };
@@ -281,6 +282,7 @@ impl TableProvider for VnodeTable {
         }
         let vnodes = if request.time.is_empty() { Vec::new() } else { self.vnodes.clone() };
         let tag_ids = Arc::clone(&self.tag_ids);
+        let ordering = ascending(&output, &ordering)?;
         let scan = VnodeScan::new(vnodes, request, output, self.reading, ordering, tag_ids);
         Ok(Arc::new(VnodeScan { key: self.key, ..scan }))
     }

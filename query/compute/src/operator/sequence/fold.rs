@@ -145,7 +145,9 @@ impl Run {
         let is_first: Vec<bool> = times.iter().zip(starts).map(is_new).collect();
         if let EqualTimes::KeepFirst { table: Some(table) } = self.operator.equal_times {
             let names = cast(column(batch, table)?, &DataType::Utf8)?;
-            for (name, &is_first) in names.as_string::<i32>().iter().flatten().zip(&is_first) {
+            for (name, &is_first) in names.as_string::<i32>().iter().zip(&is_first) {
+                // No table has an empty name.
+                let name = name.unwrap_or_default();
                 if is_first {
                     name.clone_into(&mut self.last_table);
                 } else if name != self.last_table {

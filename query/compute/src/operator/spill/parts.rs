@@ -64,10 +64,8 @@ impl RowWidths {
 
     fn add(&mut self, offsets: &[i32], item_bytes: usize) {
         let bytes = |items: i32| usize::try_from(items).unwrap_or_default().saturating_mul(item_bytes);
-        let (Some(first), Some(last), Some(ends)) = (offsets.first(), offsets.last(), offsets.get(1..))
-        else {
-            return;
-        };
+        // An array has one more offset than rows.
+        let (first, last, ends) = (offsets[0], offsets[offsets.len() - 1], &offsets[1..]);
         let lengths = || offsets.iter().zip(ends).map(|(start, end)| end - start);
         let mean = bytes(last - first) / ends.len().max(1);
         self.common += size_of::<i32>();

@@ -8,6 +8,7 @@ use arrow::record_batch::RecordBatch;
 use datafusion::common::Result as DfResult;
 
 use super::{Part, Spans, Splitter, batch_bytes, column, ticks};
+use crate::error::Invariant as _;
 
 pub(super) struct External {
     end: usize,
@@ -110,11 +111,10 @@ impl Splitter for External {
     }
 
     fn complete(&self, columns: &mut [ArrayRef], marks: &Int64Array) -> DfResult<()> {
-        let Some(definitions) = self.definitions.first() else { return Ok(()) };
+        let definitions = self.definitions.first().invariant("a window has a definition")?;
         for (index, attribute) in self.attributes.iter().enumerate() {
-            if let Some(target) = columns.get_mut(*attribute) {
-                *target = take(column(definitions, index)?, marks, None)?;
-            }
+            let target = columns.get_mut(*attribute).invariant("an attribute is a column of the input")?;
+            *target = take(column(definitions, index)?, marks, None)?;
         }
         Ok(())
     }

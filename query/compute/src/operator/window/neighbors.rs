@@ -13,7 +13,7 @@ use datafusion::common::{Result as DfResult, internal_err};
 use model::{Code, Error};
 
 use super::{Partitions, batch_bytes, column, ticks, unnamed_batch};
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 
@@ -173,18 +173,19 @@ impl Run {
                 if cursor.series.looks_ahead
                     && let Some((earlier, earlier_row)) = cursor.waiting.replace((number, row))
                 {
-                    let earlier = match self.pending.get_mut(earlier - self.released) {
-                        Some(pending) => pending.links.get_mut(series),
-                        None => Some(&mut links),
+                    let earlier = if earlier == number {
+                        Some(&mut links)
+                    } else {
+                        self.pending
+                            .get_mut(earlier - self.released)
+                            .and_then(|held| held.links.get_mut(series))
                     };
-                    if let Some(link) = earlier.and_then(|links| links.get_mut(earlier_row)) {
-                        link.next = Some(point);
-                    }
+                    let link = earlier.and_then(|links| links.get_mut(earlier_row));
+                    link.invariant("a point that waits for its successor is held")?.next = Some(point);
                 }
                 cursor.rank += 1;
-                if let Some(link) = links.get_mut(row) {
-                    (link.rank, link.previous) = (Some(cursor.rank), cursor.last_point.replace(point));
-                }
+                let link = links.get_mut(row).invariant("each row has a link")?;
+                (link.rank, link.previous) = (Some(cursor.rank), cursor.last_point.replace(point));
             }
         }
         Ok(links)

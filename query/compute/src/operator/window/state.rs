@@ -8,6 +8,7 @@ use arrow::compute::{SortOptions, partition};
 use datafusion::common::Result as DfResult;
 
 use super::{Part, Spans, Splitter};
+use crate::error::Invariant as _;
 
 /// Which window covers the time between two different states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +65,7 @@ impl Splitter for States {
         let nulls = states.logical_nulls();
         let compare = |earlier: &ArrayRef| make_comparator(earlier, &states, SortOptions::default());
         let (with_current, with_row) = (self.current.as_ref().map(compare).transpose()?, compare(&states)?);
-        let time = |row: usize| part.times.get(row).copied().unwrap_or_default();
+        let time = |row: usize| part.times.get(row).copied().invariant("each row has a time");
         let mut last_state = None;
         for run in partition(std::slice::from_ref(&states))?.ranges() {
             if nulls.as_ref().is_some_and(|nulls| nulls.is_null(run.start)) {
@@ -78,9 +79,9 @@ impl Splitter for States {
                 None => with_current.as_ref().is_some_and(|compare| compare(0, run.start).is_ne()),
             };
             let first = part.rows.start + run.start;
-            let mark = if differs { self.change_state(first, time(run.start), spans) } else { None };
+            let mark = if differs { self.change_state(first, time(run.start)?, spans) } else { None };
             self.assign_before(part.rows.start + run.end, mark, spans);
-            (last_state, self.last_time) = (Some(run.start), time(run.end - 1));
+            (last_state, self.last_time) = (Some(run.start), time(run.end - 1)?);
         }
         if let Some(row) = last_state {
             self.current = Some(states.slice(row, 1));

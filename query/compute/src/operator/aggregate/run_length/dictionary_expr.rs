@@ -140,7 +140,7 @@ fn spread(results: &ArrayRef, keys: &Int32Array) -> Option<ArrayRef> {
     // Arrow takes booleans bit by bit.
     let bits = |of_entries: &BooleanBuffer| {
         let flags: Vec<bool> = of_entries.iter().collect();
-        pack(keys.values(), |key: i32| flags.get(key.cast_unsigned() as usize).copied().unwrap_or(false))
+        pack(keys.values(), |key: i32| flags[key.cast_unsigned() as usize])
     };
     let nulls = results.nulls().filter(|nulls| nulls.null_count() > 0);
     Some(Arc::new(BooleanArray::new(bits(results.values()), nulls.map(|nulls| bits(nulls.inner()).into()))))

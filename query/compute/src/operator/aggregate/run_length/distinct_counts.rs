@@ -18,6 +18,7 @@ use datafusion::physical_plan::aggregates::order::GroupOrdering;
 
 use super::dictionary_expr::decoded;
 use super::selection::mask_of;
+use crate::error::{Invariant as _, broken};
 
 pub(super) struct DistinctCounts {
     types: Types,
@@ -109,7 +110,8 @@ impl DistinctCounts {
             Some([groups, values]) => {
                 Pairs { groups: as_uint64_array(groups)?.clone(), values: Arc::clone(values) }
             }
-            _ => Pairs { groups: UInt64Array::new_null(0), values: new_empty_array(&self.types.stored) },
+            Some(_) => return Err(broken("a pair has a group and a value")),
+            None => Pairs { groups: UInt64Array::new_null(0), values: new_empty_array(&self.types.stored) },
         };
         let counts = emit_to.take_needed(&mut self.counts);
         if self.counts.is_empty() {
@@ -162,7 +164,7 @@ impl GroupsAccumulator for DistinctCounts {
         let [lists] = states else { return internal_err!("a distinct count has one state") };
         let lists = as_list_array(lists)?;
         let lengths = || lists.offsets().lengths();
-        let first = lists.offsets().first().and_then(|first| usize::try_from(*first).ok()).unwrap_or(0);
+        let first = usize::try_from(lists.value_offsets()[0]).ok().invariant("an offset is not negative")?;
         self.counts.resize(total_groups, 0);
         let groups = groups.iter().zip(lengths()).flat_map(|(group, length)| repeat_n(*group, length));
         self.add_rows(groups, &lists.values().slice(first, lengths().sum()), None)

@@ -10,6 +10,7 @@ use arrow::datatypes::ArrowNativeType;
 use arrow_schema::DataType as Arrow;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
+use super::local_groups::Layout;
 use super::moments::Dispersion;
 use super::runs::{bit_width, natives};
 use super::selection::{Selection, reduce_run};
@@ -148,31 +149,32 @@ struct Deviations {
 fn moments(values: &dyn Array, rows: &Selection<'_>) -> Option<Vec<ArrayRef>> {
     let values = (*values.data_type() == Arrow::Float64).then(|| natives::<f64>(values))?;
     let counts = rows.counts();
-    let deviations = if rows.is_scattered() {
-        let sums = rows.reduce(&values, 0.0, add, add);
-        let empty = |group: usize| Deviations {
-            center: sums[group] / counts[group].max(1) as f64,
-            sum: 0.0,
-            squares: 0.0,
-        };
-        let merge = |a: Deviations, b: Deviations| Deviations {
-            sum: a.sum + b.sum,
-            squares: a.squares + b.squares,
-            ..a
-        };
-        let add = |all: Deviations, value: f64| {
-            let deviation = value - all.center;
-            merge(all, Deviations { sum: deviation, squares: deviation * deviation, ..all })
-        };
-        rows.scatter(&values, empty, add, merge)
-    } else {
-        rows.map_runs(&values, |run| {
+    let deviations = match rows.layout() {
+        Layout::Scattered(groups) => {
+            let sums = rows.reduce(&values, 0.0, add, add);
+            let empty = |group: usize| Deviations {
+                center: sums[group] / counts[group].max(1) as f64,
+                sum: 0.0,
+                squares: 0.0,
+            };
+            let merge = |a: Deviations, b: Deviations| Deviations {
+                sum: a.sum + b.sum,
+                squares: a.squares + b.squares,
+                ..a
+            };
+            let add = |all: Deviations, value: f64| {
+                let deviation = value - all.center;
+                merge(all, Deviations { sum: deviation, squares: deviation * deviation, ..all })
+            };
+            rows.scatter(groups, &values, empty, add, merge)
+        }
+        Layout::Runs(ends) => rows.map_runs(ends, &values, |run| {
             let center = reduce_run(run, 0.0, add, add) / run.len().max(1) as f64;
             let sum = reduce_run(run, 0.0, move |sum, value| sum + (value - center), add);
             let squares =
                 reduce_run(run, 0.0, move |sum, value| sum + (value - center) * (value - center), add);
             Deviations { center, sum, squares }
-        })
+        }),
     };
     let corrected = deviations.iter().zip(counts).map(|(all, count)| {
         let error = all.sum / (*count).max(1) as f64;

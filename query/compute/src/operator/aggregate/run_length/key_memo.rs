@@ -61,7 +61,7 @@ impl KeyMemo {
             return Ok(false);
         }
         let Some(widths) = widths(columns) else { return Ok(false) };
-        let all = || (0..columns.first().map_or(0, |column| row_number(column.len()))).collect::<Vec<_>>();
+        let all = || (0..row_number(columns[0].len())).collect::<Vec<_>>();
         let rows = match sample {
             Some(sample) => sample,
             None => &all(),

@@ -15,6 +15,7 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::Literal;
 
 use super::selection::mask_of;
+use crate::error::Invariant as _;
 use crate::float_order::{from_ordinal, ordinal};
 
 const CHUNK_VALUES_MAX: usize = 8_192;
@@ -50,15 +51,15 @@ impl Quantile {
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "the rank is a whole number below the count")]
-    fn of_values(self, values: &Values) -> Option<f64> {
-        let last = values.count.checked_sub(1)?;
+    fn of_values(self, values: &Values) -> DfResult<Option<f64>> {
+        let Some(last) = values.count.checked_sub(1) else { return Ok(None) };
         let position = last as f64 * if let Self::Fraction(fraction) = self { fraction } else { 0.5 };
         let [lower, upper] = values.neighbors(position as usize)?;
-        Some(match self {
+        Ok(Some(match self {
             _ if position.fract() == 0.0 => lower,
             Self::Median => (lower + upper) / 2.0,
             Self::Fraction(_) => lower + (upper - lower) * position.fract(),
-        })
+        }))
     }
 }
 
@@ -90,15 +91,16 @@ impl Values {
     }
 
     /// The value of `rank` in ascending order, and the next one if there is any.
-    fn neighbors(&self, rank: usize) -> Option<[f64; 2]> {
+    fn neighbors(&self, rank: usize) -> DfResult<[f64; 2]> {
         let (below, mut keys) = self.around(rank).unwrap_or_else(|| {
             let mut keys = Vec::with_capacity(self.count);
             self.chunks.iter().for_each(|chunk| keys.extend(chunk.iter().copied().map(ordinal)));
             (0, keys)
         });
-        let index = rank.checked_sub(below).filter(|index| *index < keys.len())?;
+        let index = rank.checked_sub(below).filter(|index| *index < keys.len());
+        let index = index.invariant("the selected keys include the rank")?;
         let (_, &mut lower, above) = keys.select_nth_unstable(index);
-        Some([lower, above.iter().copied().min().unwrap_or(lower)].map(from_ordinal))
+        Ok([lower, above.iter().copied().min().unwrap_or(lower)].map(from_ordinal))
     }
 
     /// The keys in a narrow range that holds `rank` and the next, and the number of keys below it. `None` if the group
@@ -185,7 +187,8 @@ impl GroupsAccumulator for Quantiles {
 
     fn evaluate(&mut self, emit_to: EmitTo) -> DfResult<ArrayRef> {
         let groups = self.take(emit_to);
-        Ok(Arc::new(groups.iter().map(|values| self.quantile.of_values(values)).collect::<Float64Array>()))
+        let results = groups.iter().map(|values| self.quantile.of_values(values));
+        Ok(Arc::new(results.collect::<DfResult<Float64Array>>()?))
     }
 
     fn state(&mut self, emit_to: EmitTo) -> DfResult<Vec<ArrayRef>> {

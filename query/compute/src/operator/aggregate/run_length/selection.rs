@@ -43,14 +43,16 @@ impl<'a> Selection<'a> {
         }
     }
 
-    pub(super) fn is_scattered(&self) -> bool {
-        matches!(self.groups.layout, Layout::Scattered(_))
+    pub(super) fn layout(&self) -> &Layout {
+        &self.groups.layout
     }
 
     /// The selected rows in each group.
     pub(super) fn counts(&self) -> &[u64] {
         self.counts.get_or_init(|| match &self.groups.layout {
-            Layout::Scattered(groups) => self.scatter(groups, |_| 0, |count, _| count + 1, |a, b| a + b),
+            Layout::Scattered(groups) => {
+                self.scatter(groups, groups, |_| 0, |count, _| count + 1, |a, b| a + b)
+            }
             Layout::Runs(ends) => {
                 let runs = self.groups.firsts().iter().map(|first| *first as usize).zip(ends);
                 let count = |(start, end): (usize, &usize)| match &self.mask {
@@ -76,16 +78,19 @@ impl<'a> Selection<'a> {
         add: impl Fn(S, V) -> S + Copy,
         merge: impl Fn(S, S) -> S + Copy,
     ) -> Vec<S> {
-        if self.is_scattered() {
-            self.scatter(values, |_| empty, add, merge)
-        } else {
-            self.map_runs(values, |run| reduce_run(run, empty, add, merge))
+        match self.layout() {
+            Layout::Scattered(groups) => self.scatter(groups, values, |_| empty, add, merge),
+            Layout::Runs(ends) => self.map_runs(ends, values, |run| reduce_run(run, empty, add, merge)),
         }
     }
 
-    /// Maps the selected values of each run, in no particular order. Empty if the groups are scattered.
-    pub(super) fn map_runs<V: Copy, S>(&self, values: &[V], reduce: impl Fn(&[V]) -> S) -> Vec<S> {
-        let Layout::Runs(ends) = &self.groups.layout else { return Vec::new() };
+    /// Maps the selected values of each run, in no particular order. `ends` are those of [`Self::layout`].
+    pub(super) fn map_runs<V: Copy, S>(
+        &self,
+        ends: &[usize],
+        values: &[V],
+        reduce: impl Fn(&[V]) -> S,
+    ) -> Vec<S> {
         let minority = self.mask.as_ref().map(|mask| self.minority.get_or_init(|| Minority::of(mask)));
         let is_selected = minority.is_some_and(|minority| minority.is_selected);
         let mut listed = minority.map_or(&[][..], |minority| &minority.rows);
@@ -113,22 +118,22 @@ impl<'a> Selection<'a> {
         ends.iter().map(run).collect()
     }
 
-    /// Adds each value to the state of its group, which begins as `empty(group)`. Empty if the groups are runs.
+    /// Adds each value to the state of its group, which begins as `empty(group)`. `groups` are those of
+    /// [`Self::layout`].
     pub(super) fn scatter<V: Copy, S: Copy>(
         &self,
+        groups: &[u16],
         values: &[V],
         empty: impl Fn(usize) -> S,
         add: impl Fn(S, V) -> S,
         merge: impl Fn(S, S) -> S,
     ) -> Vec<S> {
-        let Layout::Scattered(groups) = &self.groups.layout else { return Vec::new() };
         let (count, lanes) = (self.groups.len(), usize::from(self.lanes()));
         let mut states = Vec::with_capacity((count + 1) * lanes);
         (0..count).chain([0]).for_each(|group| states.resize(states.len() + lanes, empty(group)));
         for (slot, value) in self.slots.get_or_init(|| self.slots_of(groups)).iter().zip(values) {
-            if let Some(state) = states.get_mut(usize::from(*slot)) {
-                *state = add(*state, *value);
-            }
+            let state = &mut states[usize::from(*slot)];
+            *state = add(*state, *value);
         }
         states.chunks(lanes).take(count).filter_map(|lanes| lanes.iter().copied().reduce(&merge)).collect()
     }

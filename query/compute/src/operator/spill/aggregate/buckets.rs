@@ -7,6 +7,7 @@ use arrow::compute::take_record_batch;
 use datafusion::common::Result as DfResult;
 use datafusion::common::hash_utils::{RandomState, create_hashes};
 
+use crate::error::Invariant as _;
 use crate::memory::{SpillFile, SpilledBatches};
 use crate::operator::spill::parts::BatchLimit;
 use crate::operator::spill::task::Resources;
@@ -81,7 +82,8 @@ impl Buckets {
         }
         for (bucket, rows) in self.buckets.iter_mut().zip(rows).filter(|(_, rows)| !rows.is_empty()) {
             let part = take_record_batch(states, &UInt64Array::from(rows))?;
-            let key = part.columns().get(..key_count).filter(|_| part.num_rows() == 1);
+            let key = part.columns().get(..key_count).invariant("states begin with their keys")?;
+            let key = (part.num_rows() == 1).then_some(key);
             if bucket.states.len() == 0 {
                 bucket.only_key = key.map(<[_]>::to_vec);
             } else if bucket.only_key.as_deref() != key {

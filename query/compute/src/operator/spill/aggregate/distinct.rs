@@ -11,6 +11,7 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use super::Aggregation;
 use super::buckets::Bucket;
 use super::table::{Definition, Table};
+use crate::error::ensure;
 use crate::operator::spill::parts::Parts;
 use crate::operator::spill::task::{Resources, Step, Task as _};
 
@@ -63,7 +64,7 @@ impl DistinctCounts {
     }
 
     fn finish(&mut self, call: usize, table: &mut Table) -> DfResult<bool> {
-        table.set_count(call, std::mem::take(&mut self.pass).count);
+        table.set_count(call, std::mem::take(&mut self.pass).count)?;
         self.calls.pop();
         Ok(true)
     }
@@ -76,7 +77,7 @@ impl DistinctCounts {
             self.pass.values = None;
             let Some(states) = self.bucket.states.get(self.pass.next_batch)? else { return Ok(None) };
             self.pass.next_batch += 1;
-            // Each batch of the bucket has one row.
+            ensure(states.num_rows() == 1, "each batch in the bucket of one group has one row")?;
             let list = states.column(column).as_list_opt::<i32>();
             let list =
                 list.ok_or_else(|| internal_datafusion_err!("the state of a distinct count is no list"))?;

@@ -22,7 +22,7 @@ use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode, PhysicalExpr
 
 use super::parts::Parts;
 use super::task::{self, Resources, Step, Task};
-use crate::error::to_datafusion;
+use crate::error::{Invariant as _, to_datafusion};
 use crate::memory::{Reservation, Spillable};
 use crate::operator::aggregate::is_large_per_group;
 use buckets::{Bucket, Buckets};
@@ -223,7 +223,8 @@ impl Aggregation {
                 }
             }
             (Some(Outgoing::Spill(parts)), buckets) => {
-                if let (Some(states), Some(buckets)) = (parts.next_slice(), buckets) {
+                if let Some(states) = parts.next_slice() {
+                    let buckets = buckets.as_mut().invariant("spilled states have buckets")?;
                     buckets.add(&states, self.definition.key_count(), &self.resources)?;
                     return Ok(Some(Step::Worked));
                 }
@@ -235,9 +236,7 @@ impl Aggregation {
     }
 
     fn read(&mut self, bucket: Bucket, index: usize) -> DfResult<()> {
-        if let Some(states) = bucket.states.get(index)? {
-            self.add_states(states.columns())?;
-        }
+        self.add_states(bucket.states.get(index)?.invariant("a bucket has the batch to read")?.columns())?;
         let fits = self.reserve()?;
         if index + 1 >= bucket.states.len() {
             return self.finish();

@@ -15,6 +15,7 @@ use hashbrown::HashSet;
 
 use super::Aggregation;
 use super::buckets::{BUCKETS, bucket_of};
+use crate::error::Invariant as _;
 use crate::memory::Spillable;
 use crate::operator::spill::task::{Step, Task};
 
@@ -88,7 +89,7 @@ impl Partitions {
     }
 
     fn hold(&mut self, columns: &[ArrayRef]) -> DfResult<()> {
-        let mut hashes = vec![0; columns.first().map_or(0, |column| column.len())];
+        let mut hashes = vec![0; columns.first().invariant("held states have keys")?.len()];
         let keys = columns.iter().take(self.aggregation.definition.key_count());
         create_hashes(keys, &RandomState::with_seed(SEED), &mut hashes)?;
         let mut starts = [0; BUCKETS + 1];

@@ -19,6 +19,7 @@ use datafusion::physical_plan::aggregates::{
 use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode};
 
 use super::distinct::is_distinct_count;
+use crate::error::Invariant as _;
 use crate::operator::aggregate::{group_values, groups_accumulator};
 
 /// An array holds at most 2 GiB of text.
@@ -149,10 +150,10 @@ impl Table {
     }
 
     /// Fixes the result of a call, whose states are then ignored. The table must get only one group.
-    pub(super) fn set_count(&mut self, call: usize, count: usize) {
-        if let Some((state, _)) = self.states.get_mut(call) {
-            *state = State::Counted(i64::try_from(count).unwrap_or(i64::MAX));
-        }
+    pub(super) fn set_count(&mut self, call: usize, count: usize) -> DfResult<()> {
+        let (state, _) = self.states.get_mut(call).invariant("each call has a state")?;
+        *state = State::Counted(i64::try_from(count).unwrap_or(i64::MAX));
+        Ok(())
     }
 
     /// Looks up the groups of a batch, and returns the number of all groups.

@@ -9,6 +9,7 @@ use datafusion::common::Result as DfResult;
 use proto::size::batch_bytes;
 
 use super::layout::Layout;
+use crate::error::Invariant as _;
 use crate::operator::spill::parts::{BatchLimit, RowWidths, copy};
 
 /// Twelve bytes of a row's key, then 16 bits each for its batch and its position there. Equal keys thus stay in order.
@@ -110,7 +111,7 @@ const fn place(entry: Entry) -> (usize, usize) {
 fn sorted_entries(keys: &[Rows]) -> Vec<Entry> {
     let key = |entry: Entry| {
         let (batch, row) = place(entry);
-        keys.get(batch).map_or(&[][..], |keys| keys.row(row).data())
+        keys[batch].row(row).data()
     };
     let mut entries = Vec::with_capacity(keys.iter().map(Rows::num_rows).sum());
     for (batch, keys) in keys.iter().enumerate() {
@@ -122,7 +123,7 @@ fn sorted_entries(keys: &[Rows]) -> Vec<Entry> {
     tied.push((0..entries.len(), depth));
     while let Some((range, depth)) = tied.pop() {
         let mut start = range.start;
-        let rest = entries.get_mut(range.clone()).unwrap_or_default();
+        let rest = &mut entries[range.clone()];
         for ties in rest.chunk_by_mut(|one, next| one >> PLACE_BITS == next >> PLACE_BITS) {
             let own = start..start + ties.len();
             start = own.end;
@@ -141,7 +142,7 @@ fn sorted_entries(keys: &[Rows]) -> Vec<Entry> {
 
 /// Sorts entries whose keys agree in `depth` bytes by the next bytes that differ. Returns where those bytes end.
 fn sort_by_prefix<'a>(entries: &mut [Entry], depth: usize, key: impl Fn(Entry) -> &'a [u8]) -> usize {
-    let rest = |entry: Entry, depth: usize| key(entry).get(depth..).unwrap_or_default();
+    let rest = |entry: Entry, depth: usize| &key(entry)[depth..];
     let mut common = entries.first().map_or(&[][..], |first| rest(*first, depth));
     if common.len() <= PREFIX_BYTES {
         common = &[];
@@ -153,7 +154,7 @@ fn sort_by_prefix<'a>(entries: &mut [Entry], depth: usize, key: impl Fn(Entry) -
         let other = rest(*entry, depth);
         if !other.starts_with(common) {
             let equal = common.iter().zip(other).take_while(|(one, other)| one == other).count();
-            common = common.get(..equal).unwrap_or_default();
+            common = &common[..equal];
         }
     }
     let depth = depth + common.len();
@@ -195,7 +196,7 @@ impl Sorted {
             && bytes < limit.bytes
             && let Some((batch, row)) = self.order.next().map(place)
         {
-            bytes += self.widths.get(batch).map_or(0, |widths| widths.get(row));
+            bytes += self.widths.get(batch).invariant("each batch has its widths")?.get(row);
             rows.push((batch, row));
         }
         layout.gather(&self.batches, &rows)

@@ -6,6 +6,7 @@ use datafusion::common::Result as DfResult;
 
 use super::buffer::prefix;
 use super::layout::Layout;
+use crate::error::Invariant as _;
 use crate::memory::SpilledBatches;
 use crate::operator::spill::parts::{BatchLimit, RowWidths};
 
@@ -75,8 +76,8 @@ impl Merge {
         while rows.len() < limit.rows
             && bytes < limit.bytes
             && let Some(head) = self.heap.first_mut()
-            && let Some(cursor) = self.cursors.get_mut(head.cursor)
         {
+            let cursor = self.cursors.get_mut(head.cursor).invariant("each head has a cursor")?;
             let source = *cursor.source.get_or_insert_with(|| {
                 sources.push(cursor.batch.clone());
                 sources.len() - 1
@@ -97,7 +98,7 @@ impl Merge {
         if one.prefix != other.prefix {
             return one.prefix < other.prefix;
         }
-        let key = |head: &Head| (self.cursors.get(head.cursor).map(Cursor::key), head.cursor);
+        let key = |head: &Head| (self.cursors[head.cursor].key(), head.cursor);
         key(one) < key(other)
     }
 
