@@ -1,9 +1,12 @@
-//! RFC 4180 lines that `tidemark import` reads back unchanged.
+//! Writes RFC 4180 lines that `tidemark import` reads back unchanged, and splits CSV of several dialects.
+
+mod splitter;
 
 use std::io::{self, Write};
 
 use model::{DataType, Precision, Value, Zone};
 
+pub use self::splitter::{Dialect, Field, Quoting, Record, Splitter, Stop};
 use crate::{Style, cell, formula};
 
 /// One value as a field. NULL is empty.
