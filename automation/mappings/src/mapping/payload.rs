@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 
-use csv::{ByteRecord, ReaderBuilder};
 use ingest::Datum;
 use ingest::messages::{JsonTree, MESSAGE_ROWS_MAX, Rejections, bad_payload, check_size};
 use model::source::PayloadFormat;
+use text::csv::{self, Dialect, Quoting, Splitter, Stop};
 
 use super::path::Path;
 
@@ -20,7 +20,7 @@ pub enum Record<'a> {
         /// Without its line break.
         line: &'a [u8],
         /// Without their quotes.
-        cells: ByteRecord,
+        cells: csv::Record,
     },
 }
 
@@ -93,19 +93,23 @@ fn json_records<'a>(payload: &'a [u8], reads_arrays: bool, rejected: &mut Reject
 /// Splits by RFC 4180, and skips empty lines. It stops one record past the limit, because a record takes far more memory
 /// than a short line.
 fn csv_records<'a>(payload: &'a [u8], rejected: &mut Rejections) -> Vec<Record<'a>> {
-    let mut text = payload;
-    while let Some(rest) = text.strip_prefix("\u{feff}".as_bytes()) {
-        text = rest;
+    let mut rest = payload;
+    while let Some(after) = rest.strip_prefix("\u{feff}".as_bytes()) {
+        rest = after;
     }
-    let mut reader = ReaderBuilder::new().has_headers(false).flexible(true).from_reader(text);
-    let (mut records, mut cells, mut start, mut number) = (Vec::new(), ByteRecord::new(), 0, 0);
-    // A flexible reader of bytes in memory has no errors.
-    while records.len() <= MESSAGE_ROWS_MAX && reader.read_byte_record(&mut cells).unwrap_or(false) {
-        let end = usize::try_from(reader.position().byte()).unwrap_or(text.len());
-        let line = without_line_breaks(text.get(start..end).unwrap_or_default());
-        (start, number) = (end, number + 1);
-        if is_well_quoted(line, &cells) {
-            records.push(Record::Csv { line, cells: cells.iter().collect() });
+    let dialect = Dialect { delimiter: b',', quote: b'"', is_padded: false };
+    let mut splitter = Splitter::new(dialect, Quoting::Strict, usize::MAX);
+    let (mut records, mut number) = (Vec::new(), 0);
+    while records.len() <= MESSAGE_ROWS_MAX && !rest.is_empty() {
+        let before = rest;
+        let is_well_quoted = split_record(&mut splitter, &mut rest);
+        let line = without_line_breaks(before.split_at(before.len() - rest.len()).0);
+        if line.is_empty() {
+            continue;
+        }
+        number += 1;
+        if is_well_quoted {
+            records.push(Record::Csv { line, cells: splitter.record().clone() });
         } else {
             rejected.payload(line, bad_payload(format_args!("misplaced quote in CSV: record={number}")));
         }
@@ -113,29 +117,24 @@ fn csv_records<'a>(payload: &'a [u8], rejected: &mut Rejections) -> Vec<Record<'
     records
 }
 
+/// Consumes one record of `rest`. Returns `false` for an unclosed quote, or for text after a closing quote.
+fn split_record(splitter: &mut Splitter, rest: &mut &[u8]) -> bool {
+    splitter.clear();
+    let mut is_well_quoted = true;
+    loop {
+        match splitter.split(rest) {
+            Stop::TextAfterQuote => is_well_quoted = false,
+            Stop::RecordEnd => return is_well_quoted,
+            Stop::InputEnd => return is_well_quoted && splitter.finish(),
+        }
+    }
+}
+
 fn without_line_breaks(mut line: &[u8]) -> &[u8] {
     while let [b'\r' | b'\n', rest @ ..] | [rest @ .., b'\r' | b'\n'] = line {
         line = rest;
     }
     line
-}
-
-/// Whether `line` spells `cells`. The reader also accepts an unclosed quote, and text after a closing quote.
-fn is_well_quoted(line: &[u8], cells: &ByteRecord) -> bool {
-    let rest = cells.iter().try_fold(line, |rest, cell| {
-        let after = match rest.strip_prefix(b"\"") {
-            Some(quoted) => {
-                let spelled = cell.iter().try_fold(quoted, |rest, byte| match byte {
-                    b'"' => rest.strip_prefix(b"\"\""),
-                    _ => rest.strip_prefix(&[*byte]),
-                });
-                spelled?.strip_prefix(b"\"")?
-            }
-            None => rest.strip_prefix(cell)?,
-        };
-        Some(after.strip_prefix(b",").unwrap_or(after))
-    });
-    rest.is_some_and(<[u8]>::is_empty)
 }
 
 /// An estimate of the memory that a payload takes as a document, as series and as rows together.

@@ -2,12 +2,13 @@
 
 use encoding_rs::Encoding;
 use model::{Code, Error, Result};
+use text::csv::Dialect;
 use text::formula;
 
 use super::header::{Sample, is_all_quoted};
 use super::header_shape;
 use crate::options::Options;
-use crate::read::csv::{CsvReader, Dialect};
+use crate::read::csv::CsvReader;
 use crate::read::csv_table::{CsvLayout, is_border};
 use crate::read::lines::Lines;
 use crate::read::record::{Kind, LINE_BYTES_MAX, Next, Record};

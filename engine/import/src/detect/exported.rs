@@ -1,13 +1,14 @@
 //! Opens a file of `tidemark export`, whose stored schema replaces detection.
 
 use model::{Code, Error, Result};
+use text::csv::Dialect;
 use text::formula;
 
 use super::format::is_parquet;
 use crate::export_schema::{ExportSchema, Role};
 use crate::message::{excerpt, list};
 use crate::options::Options;
-use crate::read::csv::{CsvReader, Dialect};
+use crate::read::csv::CsvReader;
 use crate::read::csv_table::CsvLayout;
 use crate::read::lines::Lines;
 use crate::read::parquet::ParquetReader;

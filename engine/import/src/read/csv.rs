@@ -1,42 +1,26 @@
-//! Splits delimited text into records.
-//!
-//! The `csv` crate is not used here because it accepts unbalanced quotes, does not report whether a cell was quoted
-//! (empty text against NULL), and does not bound the size of a record.
+//! Reads delimited text record by record, and resumes after a malformed one.
 
 use std::borrow::Cow;
 
 use model::{Error, Result};
+use text::csv::{Dialect, Quoting, Splitter, Stop};
 
 use super::lines::Lines;
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, Next, Record, too_many_cells};
 use crate::message::bad_line;
 
-/// How cells are separated and quoted. Both characters are ASCII.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dialect {
-    pub delimiter: u8,
-    pub quote: u8,
-    /// Whether blanks around a cell are padding and not part of its value.
-    pub is_padded: bool,
-}
-
 /// Yields every record, including titles, the header and blank lines.
 pub struct CsvReader {
     pub(super) lines: Lines,
-    dialect: Dialect,
-}
-
-/// The state at the end of a line.
-enum Split {
-    Complete,
-    /// In a quoted cell that starts at this offset of the record's text.
-    Open(usize),
-    TextAfterQuote,
+    splitter: Splitter,
+    quote: char,
 }
 
 impl CsvReader {
+    /// The delimiter and the quote of `dialect` are ASCII.
     pub fn new(lines: Lines, dialect: Dialect) -> Self {
-        Self { lines, dialect }
+        let splitter = Splitter::new(dialect, Quoting::Lenient, CELLS_MAX + 1);
+        Self { lines, splitter, quote: char::from(dialect.quote) }
     }
 
     /// The length of the last record in the file; for a malformed one, of its first line.
@@ -47,12 +31,8 @@ impl CsvReader {
     /// Rejects only the first line of the record, so that a stray quote does not swallow the lines after it.
     fn bad_quote(&mut self, line: u64, what: &str) -> Error {
         self.lines.rewind();
-        bad_line(
-            self.lines.file(),
-            line,
-            &format!("opens a quote ({}) that {what}", char::from(self.dialect.quote)),
-        )
-        .hint("close the quote at the end of the cell, and double any quote inside it")
+        bad_line(self.lines.file(), line, &format!("opens a quote ({}) that {what}", self.quote))
+            .hint("close the quote at the end of the cell, and double any quote inside it")
     }
 
     /// Reads the next record into `record`. An error ends the import, even with `--on-error skip`.
@@ -61,7 +41,20 @@ impl CsvReader {
             return Ok(Next::End);
         }
         record.start(self.lines.number());
-        let (mut open, mut quote_line, mut invalid) = (None, record.line, None);
+        self.splitter.clear();
+        let next = self.split_lines(record)?;
+        let split = self.splitter.record();
+        record.was_padded = split.was_padded;
+        record.text.push_str(str::from_utf8(&split.text).map_err(Error::internal)?);
+        record.spans.extend(split.fields.iter().map(|field| {
+            (field.range.clone(), if field.quote.is_some() { Kind::Quoted } else { Kind::Bare })
+        }));
+        Ok(next)
+    }
+
+    /// Passes the current line to the splitter, and the following ones while a quote is open.
+    fn split_lines(&mut self, record: &mut Record) -> Result<Next> {
+        let (mut quote_line, mut invalid) = (record.line, None);
         let fault = loop {
             let text = self.lines.text().map_or_else(
                 || {
@@ -70,22 +63,23 @@ impl CsvReader {
                 },
                 Cow::Borrowed,
             );
-            let cells_before = record.len();
-            let split = self.dialect.split(&text, open, record);
-            if record.len() > CELLS_MAX {
+            let cells_before = self.splitter.record().fields.len();
+            let is_malformed = self.splitter.split(&mut text.as_bytes()) == Stop::TextAfterQuote;
+            let is_complete = !is_malformed && self.splitter.finish();
+            let cells = self.splitter.record().fields.len();
+            if cells > CELLS_MAX {
                 return Err(too_many_cells(self.lines.file(), record.line));
             }
-            if record.len() > cells_before {
+            if is_complete {
+                return Ok(invalid.map_or(Next::Row, Next::Bad));
+            }
+            if cells > cells_before {
                 quote_line = self.lines.number();
             }
-            match split {
-                Split::Complete => return Ok(invalid.map_or(Next::Row, Next::Bad)),
-                Split::TextAfterQuote => {
-                    break format!("ends in the middle of a cell on line {}", self.lines.number());
-                }
-                Split::Open(start) => open = Some(start),
+            if is_malformed {
+                break format!("ends in the middle of a cell on line {}", self.lines.number());
             }
-            record.text.push_str(self.lines.line_end());
+            self.splitter.split(&mut self.lines.line_end().as_bytes());
             record.is_multiline = true;
             if !self.lines.continue_record()? {
                 break "is never closed".to_owned();
@@ -96,72 +90,6 @@ impl CsvReader {
         };
         Ok(Next::Bad(self.bad_quote(quote_line, &fault)))
     }
-}
-
-impl Dialect {
-    /// Appends the cells of one line, stopping one past [`CELLS_MAX`].
-    fn split(self, line: &str, mut open: Option<usize>, record: &mut Record) -> Split {
-        if open.is_none() && !self.is_padded && memchr::memchr(self.quote, line.as_bytes()).is_none() {
-            self.split_unquoted(line, record);
-            return Split::Complete;
-        }
-        let (delimiter, quote) = (char::from(self.delimiter), char::from(self.quote));
-        let is_blank = |c: char| matches!(c, ' ' | '\t') && c != delimiter;
-        let mut rest = line;
-        while record.len() <= CELLS_MAX {
-            if open.is_none() && self.is_padded {
-                let trimmed = rest.trim_start_matches(|c| c == ' ' || is_blank(c));
-                record.was_padded |= trimmed.len() < rest.len();
-                rest = trimmed;
-            }
-            if open.is_none()
-                && let Some(inside) = rest.strip_prefix(quote)
-            {
-                (open, rest) = (Some(record.text.len()), inside);
-            }
-            if let Some(start) = open.take() {
-                let Some(after) = unquote(rest, quote, &mut record.text) else { return Split::Open(start) };
-                rest = after.trim_start_matches(is_blank);
-                if !rest.is_empty() && !rest.starts_with(delimiter) {
-                    return Split::TextAfterQuote;
-                }
-                record.spans.push((start..record.text.len(), Kind::Quoted));
-            } else {
-                let (cell, after) = rest.split_at(rest.find(delimiter).unwrap_or(rest.len()));
-                let value = if self.is_padded { cell.trim_end_matches(is_blank) } else { cell };
-                record.was_padded |= value.len() < cell.len();
-                record.set(record.len(), value, Kind::Bare);
-                rest = after;
-            }
-            let Some(next) = rest.strip_prefix(delimiter) else { break };
-            rest = next;
-        }
-        Split::Complete
-    }
-
-    fn split_unquoted(self, line: &str, record: &mut Record) {
-        record.text.push_str(line);
-        let mut start = 0;
-        for (at, byte) in line.as_bytes().iter().enumerate() {
-            if *byte == self.delimiter && record.len() < CELLS_MAX {
-                record.spans.push((start..at, Kind::Bare));
-                start = at + 1;
-            }
-        }
-        record.spans.push((start..line.len(), Kind::Bare));
-    }
-}
-
-/// Copies quoted text to `out` and returns what follows the closing quote, or `None` if the line ends first.
-fn unquote<'a>(mut rest: &'a str, quote: char, out: &mut String) -> Option<&'a str> {
-    while let Some((text, after)) = rest.split_once(quote) {
-        out.push_str(text);
-        let Some(after_doubled) = after.strip_prefix(quote) else { return Some(after) };
-        out.push(quote);
-        rest = after_doubled;
-    }
-    out.push_str(rest);
-    None
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@
 
 use std::ops::Range;
 
+use text::csv::Dialect;
+
 use super::block::{Block, Span};
-use super::csv::Dialect;
 use super::csv_table::CsvLayout;
 use super::record::{CELLS_MAX, Kind};
 

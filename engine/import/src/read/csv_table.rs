@@ -1,9 +1,10 @@
 //! The data rows of a CSV file, without titles, headers, comments and totals.
 
 use model::Result;
+use text::csv::Dialect;
 
 use super::block::Block;
-use super::csv::{CsvReader, Dialect};
+use super::csv::CsvReader;
 use super::csv_rows;
 use super::lines::{Lines, valid_text};
 use super::record::{Kind, Next, Record};

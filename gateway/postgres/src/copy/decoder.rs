@@ -85,7 +85,7 @@ impl Decoder {
 
     /// An upper bound on the memory in use.
     pub fn bytes(&self) -> usize {
-        self.input.capacity() + 2 * self.batch_bytes
+        self.input.capacity() + self.split.buffer_bytes() + 2 * self.batch_bytes
     }
 
     /// Decodes the input until the batch is full, and returns whether it is.

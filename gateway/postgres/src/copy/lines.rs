@@ -2,7 +2,8 @@
 
 use std::mem::take;
 
-use memchr::{memchr_iter, memchr2, memchr3};
+use memchr::{memchr_iter, memchr3};
+use text::csv::{Dialect, Quoting, Record, Splitter, Stop};
 
 use super::options::{Layout, Options};
 use super::split::{Field, Piece, Split};
@@ -12,10 +13,11 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads lines that end with LF, CR LF or CR.
 pub(super) struct Lines {
-    is_csv: bool,
+    /// Splits the rows of CSV that have a quote. `None` in the text format.
+    csv: Option<Splitter>,
     delimiter: u8,
-    quote: u8,
-    escape: u8,
+    /// The quote of CSV, or the backslash of the text format. Rows without it are split in place.
+    special: u8,
     null: Vec<u8>,
     /// For each column, whether the NULL string is NULL without quotes, and in quotes.
     null_rules: Vec<[bool; 2]>,
@@ -24,8 +26,7 @@ pub(super) struct Lines {
     follows_return: bool,
     /// How much of the current row has been searched for its end.
     scanned: usize,
-    is_in_quotes: bool,
-    /// Whether the current row has a quote or an escape.
+    /// Whether the current row has the special byte.
     has_special: bool,
 }
 
@@ -33,18 +34,19 @@ impl Lines {
     pub fn new(options: &Options, columns: &[&str]) -> PgResult<Self> {
         let forced =
             options.force_not_null.flags(columns)?.into_iter().zip(options.force_null.flags(columns)?);
+        let is_csv = options.layout == Layout::Csv;
+        let dialect = Dialect { delimiter: options.delimiter, quote: options.quote, is_padded: false };
+        let quoting = Quoting::Postgres { escape: options.escape };
         Ok(Self {
-            is_csv: options.layout == Layout::Csv,
+            csv: is_csv.then(|| Splitter::new(dialect, quoting, columns.len() + 1)),
             delimiter: options.delimiter,
-            quote: options.quote,
-            escape: options.escape,
+            special: if is_csv { options.quote } else { b'\\' },
             null: options.null.clone().into_bytes(),
             null_rules: forced.map(|(not_null, null)| [!not_null, null]).collect(),
             line: 1,
             has_begun: false,
             follows_return: false,
             scanned: 0,
-            is_in_quotes: false,
             has_special: false,
         })
     }
@@ -52,24 +54,27 @@ impl Lines {
     /// The position of the line end that ends the row. Without one, the next call continues where this one stopped.
     fn find_end(&mut self, input: &[u8]) -> Option<usize> {
         loop {
-            let rest = input.get(self.scanned..)?;
-            let found = match self.is_in_quotes {
-                true => memchr2(self.quote, self.escape, rest),
-                false => memchr3(b'\n', b'\r', if self.is_csv { self.quote } else { b'\\' }, rest),
-            };
-            self.scanned += found.unwrap_or(rest.len());
-            let byte = *input.get(self.scanned)?;
-            if matches!(byte, b'\n' | b'\r') {
+            let mut rest = input.get(self.scanned..)?;
+            if self.has_special
+                && let Some(csv) = &mut self.csv
+            {
+                let stop = csv.split(&mut rest);
+                self.scanned = input.len() - rest.len();
+                return if stop == Stop::RecordEnd { Some(self.scanned - 1) } else { None };
+            }
+            self.scanned += memchr3(b'\n', b'\r', self.special, rest).unwrap_or(rest.len());
+            if matches!(input.get(self.scanned)?, b'\n' | b'\r') {
                 return Some(self.scanned);
             }
             self.has_special = true;
-            if self.is_csv && byte == self.quote {
-                self.is_in_quotes = !self.is_in_quotes;
-            } else {
-                let next = *input.get(self.scanned + 1)?;
-                self.scanned += usize::from(!self.is_csv || next == self.quote || next == self.escape);
+            match &mut self.csv {
+                Some(csv) => {
+                    csv.clear();
+                    self.scanned = 0;
+                }
+                None if self.scanned + 1 < input.len() => self.scanned += 2,
+                None => return None,
             }
-            self.scanned += 1;
         }
     }
 
@@ -88,13 +93,20 @@ impl Lines {
         }
     }
 
-    fn split_special(&self, row: &mut [u8], fields: &mut Vec<Field>) {
+    /// Replaces the start of `row` with the text of its `record`.
+    fn split_quoted(&self, record: &Record, row: &mut [u8], fields: &mut Vec<Field>) {
+        row.iter_mut().zip(&record.text).for_each(|(place, byte)| *place = *byte);
+        fields.extend(record.fields.iter().enumerate().map(|(column, field)| {
+            let is_null =
+                record.get(column).is_some_and(|value| self.is_null(value, column, field.quote.is_some()));
+            (!is_null).then(|| field.range.clone())
+        }));
+    }
+
+    fn split_escaped(&self, row: &mut [u8], fields: &mut Vec<Field>) {
         let mut start = 0;
         while let Some(rest) = row.get_mut(start..).filter(|_| fields.len() <= self.null_rules.len()) {
-            let (read, length) = match self.is_csv {
-                true => self.csv_field(rest, fields.len()),
-                false => self.text_field(rest, fields.len()),
-            };
+            let (read, length) = self.text_field(rest, fields.len());
             fields.push(length.map(|length| start..start + length));
             start += read + 1;
         }
@@ -108,24 +120,6 @@ impl Lines {
         }
         let raw = rest.get_mut(..end).unwrap_or_default();
         (end, (!self.is_null(raw, column, false)).then(|| unescape(raw)))
-    }
-
-    /// As [`Self::text_field`].
-    fn csv_field(&self, rest: &mut [u8], column: usize) -> (usize, Option<usize>) {
-        let (mut read, mut written, mut is_in_quotes, mut has_quotes) = (0, 0, false, false);
-        while let Some(&(mut byte)) = rest.get(read).filter(|byte| is_in_quotes || **byte != self.delimiter) {
-            read += 1;
-            let escaped = rest.get(read).filter(|next| [self.quote, self.escape].contains(next));
-            if let Some(&next) = escaped.filter(|_| is_in_quotes && byte == self.escape) {
-                (byte, read) = (next, read + 1);
-            } else if byte == self.quote {
-                (is_in_quotes, has_quotes) = (!is_in_quotes, true);
-                continue;
-            }
-            put(rest, &mut written, byte);
-        }
-        let is_null = self.is_null(rest.get(..written).unwrap_or_default(), column, has_quotes);
-        (read, (!is_null).then_some(written))
     }
 }
 
@@ -146,11 +140,13 @@ impl Split for Lines {
         let end = match self.find_end(input) {
             Some(end) => end,
             None if !is_last => return Ok(Piece::Incomplete),
-            None if self.is_in_quotes => {
-                return Err(PgError::new("22P04", "unterminated CSV quoted field")
-                    .hint("close the quote, and double a quote that belongs to the text"));
+            None => {
+                if self.has_special && self.csv.as_mut().is_some_and(|csv| !csv.finish()) {
+                    return Err(PgError::new("22P04", "unterminated CSV quoted field")
+                        .hint("close the quote, and double a quote that belongs to the text"));
+                }
+                input.len()
             }
-            None => input.len(),
         };
         let length = input.len().min(end + 1);
         (self.scanned, self.follows_return) = (0, input.get(end) == Some(&b'\r'));
@@ -161,7 +157,10 @@ impl Split for Lines {
         }
         if take(&mut self.has_special) {
             self.line += memchr_iter(b'\n', row).count() as u64;
-            self.split_special(row, fields);
+            match &self.csv {
+                Some(csv) => self.split_quoted(csv.record(), row, fields),
+                None => self.split_escaped(row, fields),
+            }
         } else if !row.is_empty() {
             self.split_plain(row, fields);
         }
@@ -170,6 +169,10 @@ impl Split for Lines {
 
     fn line(&self) -> u64 {
         self.line
+    }
+
+    fn buffer_bytes(&self) -> usize {
+        self.csv.as_ref().map_or(0, |csv| csv.record().text.capacity())
     }
 }
 

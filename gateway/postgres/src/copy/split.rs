@@ -28,4 +28,9 @@ pub(super) trait Split: Send {
 
     /// The line at which the next piece begins, from 1. In the binary format, each row is a line.
     fn line(&self) -> u64;
+
+    /// The memory for its own copy of a row.
+    fn buffer_bytes(&self) -> usize {
+        0
+    }
 }

@@ -4,6 +4,7 @@
 //! quote, backslash and line break is escaped.
 
 use model::{Code, Error, Result};
+use text::csv::{Dialect, Quoting, Record, Splitter, Stop};
 
 /// As long as a statement may be by default. It bounds memory when a quote is never closed.
 const ROW_BYTES_MAX: usize = 1 << 20;
@@ -19,18 +20,6 @@ pub struct Row {
     pub(super) sql: String,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum State {
-    Unquoted,
-    Quoted(char),
-    /// After a backslash in single quotes.
-    Escaped,
-    /// After a quote that ends the field, unless it is doubled.
-    AfterQuote(char),
-    /// Between a quoted field and its comma.
-    Closed,
-}
-
 /// Takes the text of a file piece by piece, and collects its rows in chunks.
 #[derive(Debug)]
 pub struct RowParser {
@@ -39,11 +28,7 @@ pub struct RowParser {
     line: u32,
     is_after_cr: bool,
     row_line: u32,
-    state: State,
-    /// The row's values so far.
-    values: String,
-    /// The current field, if it has no quotes.
-    unquoted: String,
+    splitter: Splitter,
     chunk: Vec<Row>,
     chunk_bytes: usize,
 }
@@ -52,14 +37,13 @@ impl RowParser {
     /// `path` is for errors.
     #[must_use]
     pub fn new(path: &str) -> Self {
+        let dialect = Dialect { delimiter: b',', quote: b'"', is_padded: true };
         Self {
             path: path.to_owned(),
             line: 1,
             is_after_cr: false,
             row_line: 1,
-            state: State::Unquoted,
-            values: String::new(),
-            unquoted: String::new(),
+            splitter: Splitter::new(dialect, Quoting::Sql, usize::MAX),
             chunk: Vec::new(),
             chunk_bytes: 0,
         }
@@ -70,10 +54,20 @@ impl RowParser {
     /// # Errors
     /// [`Code::InsertSyntax`] for a malformed or overlong row.
     pub fn read(&mut self, text: &str) -> Result<Option<Vec<Row>>> {
-        for c in text.chars() {
-            let Some(row) = self.push(c)? else { continue };
-            self.chunk_bytes += row.sql.len() + 1;
-            self.chunk.push(row);
+        let mut rest = text.as_bytes();
+        while !rest.is_empty() {
+            let before = rest;
+            let stop = self.splitter.split(&mut rest);
+            self.count_lines(before.split_at(before.len() - rest.len()).0);
+            self.check_length(self.splitter.record().text.len())?;
+            match stop {
+                Stop::RecordEnd => self.end_row()?,
+                Stop::TextAfterQuote => {
+                    let hint = "separate values with commas, and double a quote inside a string";
+                    return Err(self.malformed("text after a closing quote", hint));
+                }
+                Stop::InputEnd => {}
+            }
         }
         if self.chunk_bytes < CHUNK_BYTES {
             return Ok(None);
@@ -82,63 +76,15 @@ impl RowParser {
         Ok(Some(std::mem::take(&mut self.chunk)))
     }
 
-    /// Returns the row that `c` ends.
-    fn push(&mut self, c: char) -> Result<Option<Row>> {
-        if self.values.len() + self.unquoted.len() > ROW_BYTES_MAX {
-            return Err(
-                self.malformed("the row is longer than 1 MiB", "check for a quote that is not closed")
-            );
-        }
-        if c == '\r' || (c == '\n' && !self.is_after_cr) {
-            self.line = self.line.saturating_add(1);
-        }
-        self.is_after_cr = c == '\r';
-        match (self.state, c) {
-            (State::Quoted(quote), _) if c == quote => self.state = State::AfterQuote(quote),
-            (State::Quoted('\''), '\\') => self.state = State::Escaped,
-            (State::Quoted(_), _) => push_escaped(&mut self.values, c),
-            (State::Escaped, _) => {
-                if c.is_ascii_graphic() {
-                    self.values.extend(['\\', c]);
-                } else {
-                    push_escaped(&mut self.values, c);
-                }
-                self.state = State::Quoted('\'');
-            }
-            (State::AfterQuote(quote), _) if c == quote => {
-                push_escaped(&mut self.values, c);
-                self.state = State::Quoted(quote);
-            }
-            (_, ',') => {
-                self.end_field();
-                self.values.push(',');
-            }
-            (_, '\n' | '\r') => return Ok(self.end_row()),
-            (State::AfterQuote(_) | State::Closed, ' ' | '\t') => self.state = State::Closed,
-            (State::AfterQuote(_) | State::Closed, _) => {
-                let hint = "separate values with commas, and double a quote inside a string";
-                return Err(self.malformed("text after a closing quote", hint));
-            }
-            (State::Unquoted, ' ' | '\t') if self.unquoted.is_empty() => {}
-            (State::Unquoted, '\'' | '"') if self.unquoted.is_empty() => {
-                self.values.push('\'');
-                self.state = State::Quoted(c);
-            }
-            (State::Unquoted, _) => self.unquoted.push(c),
-        }
-        Ok(None)
-    }
-
     /// Returns the remaining rows at the end of the file.
     ///
     /// # Errors
-    /// [`Code::InsertSyntax`] if a quote is open.
+    /// [`Code::InsertSyntax`] if a quote is open, or the last row is overlong.
     pub fn finish(&mut self) -> Result<Vec<Row>> {
-        if matches!(self.state, State::Quoted(_) | State::Escaped) {
+        if !self.splitter.finish() {
             return Err(self.malformed("a quote is not closed", "double a quote inside a string"));
         }
-        let last = self.end_row();
-        self.chunk.extend(last);
+        self.end_row()?;
         Ok(std::mem::take(&mut self.chunk))
     }
 
@@ -153,34 +99,69 @@ impl RowParser {
             .hint(hint)
     }
 
-    fn end_field(&mut self) {
-        let text = self.unquoted.trim_end_matches([' ', '\t']);
-        if !matches!(self.state, State::Unquoted) {
-            self.values.push('\'');
-        } else if text.is_empty() {
-            self.values.push_str("NULL");
-        } else if is_bare_literal(text) {
-            self.values.push_str(text);
-        } else {
-            self.values.push('\'');
-            text.chars().for_each(|c| push_escaped(&mut self.values, c));
-            self.values.push('\'');
+    fn check_length(&self, row_bytes: usize) -> Result<()> {
+        if row_bytes > ROW_BYTES_MAX {
+            return Err(
+                self.malformed("the row is longer than 1 MiB", "check for a quote that is not closed")
+            );
         }
-        self.unquoted.clear();
-        self.state = State::Unquoted;
+        Ok(())
     }
 
-    /// `None` for an empty line.
-    fn end_row(&mut self) -> Option<Row> {
-        let line = std::mem::replace(&mut self.row_line, self.line);
-        if self.values.is_empty() && self.unquoted.is_empty() {
-            return None;
+    fn count_lines(&mut self, bytes: &[u8]) {
+        for &byte in bytes {
+            if byte == b'\r' || (byte == b'\n' && !self.is_after_cr) {
+                self.line = self.line.saturating_add(1);
+            }
+            self.is_after_cr = byte == b'\r';
         }
-        self.end_field();
-        let sql = format!("({})", self.values);
-        self.values.clear();
-        Some(Row { line, sql })
     }
+
+    /// Adds the splitter's record to the chunk, unless it is an empty line.
+    fn end_row(&mut self) -> Result<()> {
+        let record = self.splitter.record();
+        if !matches!(record.fields.as_slice(), [only] if only.range.is_empty() && only.quote.is_none()) {
+            let values = values(record).ok_or_else(|| Error::internal("a field of the file is not UTF-8"))?;
+            self.check_length(values.len())?;
+            let sql = format!("({values})");
+            self.chunk_bytes += sql.len() + 1;
+            self.chunk.push(Row { line: self.row_line, sql });
+        }
+        self.row_line = self.line;
+        self.splitter.clear();
+        Ok(())
+    }
+}
+
+/// The literals of `record`, with commas between them.
+fn values(record: &Record) -> Option<String> {
+    let text = str::from_utf8(&record.text).ok()?;
+    let mut sql = String::with_capacity(text.len());
+    for field in &record.fields {
+        if !sql.is_empty() {
+            sql.push(',');
+        }
+        match (field.quote, text.get(field.range.clone())?) {
+            (None, "") => sql.push_str("NULL"),
+            (None, value) if is_bare_literal(value) => sql.push_str(value),
+            (quote, value) => push_string(&mut sql, value, quote == Some(b'\'')),
+        }
+    }
+    Some(sql)
+}
+
+/// With `has_escapes`, the backslashes of `value` already are those of an SQL string.
+fn push_string(sql: &mut String, value: &str, has_escapes: bool) {
+    sql.push('\'');
+    let mut chars = value.chars();
+    while let Some(c) = chars.next() {
+        let escaped = if has_escapes && c == '\\' { chars.next() } else { None };
+        match escaped {
+            Some(next) if next.is_ascii_graphic() => sql.extend(['\\', next]),
+            _ => push_escaped(sql, escaped.unwrap_or(c)),
+        }
+    }
+    sql.push('\'');
 }
 
 fn is_bare_literal(text: &str) -> bool {
@@ -194,5 +175,43 @@ fn push_escaped(sql: &mut String, c: char) {
         '\r' => sql.push_str("\\r"),
         '\'' | '\\' => sql.extend(['\\', c]),
         _ => sql.push(c),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each row as `line (values)`.
+    fn rows<'a>(pieces: impl IntoIterator<Item = &'a str>) -> Result<Vec<String>> {
+        let (mut parser, mut rows) = (RowParser::new("f"), Vec::<Row>::new());
+        for piece in pieces {
+            rows.extend(parser.read(piece)?.unwrap_or_default());
+        }
+        rows.extend(parser.finish()?);
+        Ok(rows.iter().map(|row| format!("{} {}", row.line, row.sql)).collect())
+    }
+
+    #[test]
+    fn fields_become_literals_wherever_a_piece_ends() {
+        let text = "1, true ,,'', it's\r\n \r\n'a''\\'\\t\\\n', \"ä\\\"\"\"\r2";
+        let expected = [r"1 (1,true,NULL,'','it\'s')", r#"3 ('a\'\'\t\n','ä\\"')"#, "5 (2)"];
+        assert_eq!(rows([text]).unwrap(), expected);
+        assert_eq!(rows(text.split_inclusive(|_| true)).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_malformed_row_is_named_by_its_first_line() {
+        let (endless, nulls) =
+            (format!("1\n'{}", "a\n".repeat(600_000)), format!("1\n{}", ",".repeat(300_000)));
+        for (text, problem) in [
+            ("1\n'a\nb'c", "text after a closing quote"),
+            ("1\n'a\n", "a quote is not closed"),
+            (endless.as_str(), "the row is longer than 1 MiB"),
+            (nulls.as_str(), "the row is longer than 1 MiB"),
+        ] {
+            let error = rows([text]).unwrap_err().to_string();
+            assert!(error.contains(&format!("{problem}: file=f line=2")), "{error}");
+        }
     }
 }
