@@ -22,7 +22,7 @@ mod web;
 use gateway_http::{Gateway, Mount};
 use std::sync::Arc;
 
-use axum::middleware::map_response;
+use axum::middleware::{from_fn, map_response};
 use axum::response::Redirect;
 use axum::routing::get;
 use axum::{Extension, Router};
@@ -47,6 +47,7 @@ fn routes() -> Router<Gateway> {
         .route("/console", home)
         .merge(web::assets::routes())
         .merge(pages::routes())
+        .layer(from_fn(web::fail_on_misread))
         .layer(map_response(web::secure))
 }
 

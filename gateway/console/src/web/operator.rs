@@ -9,12 +9,13 @@ use axum::response::{IntoResponse as _, Redirect, Response};
 use engine::{Engine, Outcome, Session, StatementContext};
 use gateway_http::{Gateway, Params, Peer, status_of};
 use maud::Markup;
+use model::invariant::Invariant as _;
 use model::{Code, Error, Result, Zone};
 use query::ast::Statement;
 use services::Services;
 
 use super::{Failure, cookies, fragment};
-use crate::rows::Rows;
+use crate::rows::{Misread, Rows};
 use crate::ui::{self, Frame, Section};
 
 /// The scripts send this header with every request. A foreign page cannot.
@@ -31,6 +32,7 @@ pub(crate) struct Operator {
     pub zone: Zone,
     csrf_token: String,
     theme: Option<String>,
+    misread: Misread,
 }
 
 impl FromRequestParts<Gateway> for Operator {
@@ -53,6 +55,8 @@ impl FromRequestParts<Gateway> for Operator {
             }
         }
         let zone = cookies::read(&parts.headers, "tidemark_zone").and_then(|name| Zone::parse(&name));
+        let misread =
+            parts.extensions.get::<Misread>().cloned().invariant("each request is checked for misreads");
         Ok(Self {
             engine: Arc::clone(&gateway.engine),
             services: Arc::clone(&gateway.services),
@@ -61,6 +65,7 @@ impl FromRequestParts<Gateway> for Operator {
             zone: zone.unwrap_or(gateway.engine.time_zone()),
             csrf_token,
             theme: cookies::read(&parts.headers, "tidemark_theme"),
+            misread: misread.map_err(|error| Failure::from(error).into_response())?,
         })
     }
 }
@@ -77,6 +82,7 @@ fn ask_to_log_in(parts: &Parts) -> Response {
 impl Operator {
     /// A whole page. An error takes the place of its content.
     pub fn page(&self, section: Section, title: &str, content: Result<Markup>) -> Response {
+        let content = self.misread.take().and(content);
         let status = content.as_ref().map_or_else(status_of, |_| StatusCode::OK);
         let content = content.unwrap_or_else(|error| ui::failed_page(title, &error));
         let frame = Frame {
@@ -94,14 +100,19 @@ impl Operator {
         self.engine.context(None, self.zone)
     }
 
-    /// Runs a statement. Names and values from a request belong in its syntax tree, never in SQL text.
+    /// Runs a statement. Names and values from a request belong in its syntax tree, or are quoted in SQL text.
     pub async fn execute(&self, statement: Statement) -> Result<Outcome> {
         self.engine.execute_parsed(&self.session, &self.context(), statement).await
     }
 
     /// Runs a statement and collects its rows.
     pub async fn rows(&self, statement: Statement) -> Result<Rows> {
-        Rows::collect(self.execute(statement).await?, self.zone).await
+        self.collect(self.execute(statement).await?, self.zone).await
+    }
+
+    /// The rows of `outcome`, with timestamps as text in `zone`.
+    pub async fn collect(&self, outcome: Outcome, zone: Zone) -> Result<Rows> {
+        Rows::collect(outcome, zone, &self.misread).await
     }
 
     /// The rows of a fixed statement, such as `SHOW TOPICS`.

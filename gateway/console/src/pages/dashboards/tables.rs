@@ -5,7 +5,7 @@ use model::{Result, Value};
 use query::ast::{ObjectName, Query, Statement, relations_named};
 use query::parser::is_system_database;
 
-use crate::rows::{Row, Rows};
+use crate::rows::Row;
 use crate::web::Operator;
 
 pub(super) const TBNAME: &str = "tbname";
@@ -49,7 +49,7 @@ impl Table {
         let described =
             operator.engine.execute_parsed(&operator.session, cx, Statement::Describe(name.clone()));
         let described = described.await.map_err(|error| error.or_at(name.at.0))?;
-        let rows = Rows::collect(described, operator.zone).await?.rows;
+        let rows = operator.collect(described, operator.zone).await?.rows;
         let is_view = rows.iter().any(|row| row.text("note") == "VIEW COL");
         let mut columns = Vec::from_iter(rows.iter().map(|row| column(row, is_view)));
         if !is_view && columns.iter().any(|column| column.is_tag) {

@@ -134,7 +134,7 @@ fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest_ms: Opti
 pub(super) async fn replace_token(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
     let statement = MqttStatement::SetToken { name: name.to_owned(), token: None };
-    let token = statements::token_of(statements::execute(&operator, statement).await?).await?;
+    let token = statements::token_of(&operator, statements::execute(&operator, statement).await?).await?;
     Ok(fragment(html! {
         div { p { "The new token of " strong { (name) } " is shown only once:" } pre.token { (token) } }
     }))

@@ -66,7 +66,7 @@ pub(super) async fn submit(operator: Operator, form: Form) -> Reply {
     let statement = parse(&sql(&form)?).map_err(|error| error.with_place(None))?;
     statements::ensure_database(&operator, form.required("database")?.trim()).await?;
     let outcome = operator.execute(statement).await.map_err(|error| error.with_place(None))?;
-    let token = statements::token_of(outcome).await?;
+    let token = statements::token_of(&operator, outcome).await?;
     let listeners = operator.services.mqtt.relay().listeners().await;
     let login = format!("-u '{}'", token.replace('\'', r"'\''"));
     let created = html! {

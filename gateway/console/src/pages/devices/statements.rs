@@ -10,7 +10,7 @@ use query::parser::parse;
 use crate::internal;
 use crate::pages::query::qualified;
 use crate::pages::rules::in_time;
-use crate::rows::{Row, Rows};
+use crate::rows::Row;
 use crate::web::Operator;
 
 /// A name with its qualifiers, quoted where the dialect needs it.
@@ -46,8 +46,8 @@ pub(super) async fn execute(operator: &Operator, statement: MqttStatement) -> Re
 }
 
 /// The token that a statement on a device has returned.
-pub(super) async fn token_of(outcome: Outcome) -> Result<String> {
-    let rows = Rows::collect(outcome, Zone::UTC).await?.rows;
+pub(super) async fn token_of(operator: &Operator, outcome: Outcome) -> Result<String> {
+    let rows = operator.collect(outcome, Zone::UTC).await?.rows;
     Ok(rows.first().map(|row| row.text("token").to_owned()).unwrap_or_default())
 }
 
@@ -63,7 +63,7 @@ pub(super) async fn query(operator: &Operator, sql: &str) -> Result<Option<Outco
 pub(super) async fn select(operator: &Operator, sql: &str) -> Result<Vec<Row>> {
     in_time(Box::pin(async {
         let Some(outcome) = query(operator, sql).await? else { return Ok(Vec::new()) };
-        Ok(Rows::collect(outcome, Zone::UTC).await?.rows)
+        Ok(operator.collect(outcome, Zone::UTC).await?.rows)
     }))
     .await
 }

@@ -8,7 +8,7 @@ use query::ast::Limit;
 use super::status::shorten;
 use super::stored::Stored;
 use super::{RETRY, direction_of};
-use crate::rows::{Row, Rows};
+use crate::rows::Row;
 use crate::ui::{self, Action, Pager, Tone, format};
 use crate::web::{Form, Operator, Reply, navigate};
 
@@ -69,7 +69,7 @@ async fn list(operator: &Operator, stored: &Stored, total: u64) -> Result<Markup
     let pager = Pager::new(&operator.params, "page", usize::try_from(total).unwrap_or(usize::MAX));
     let page = Limit { count: Some(pager.range().len() as u64), offset: pager.range().start as u64 };
     let outcome = operator.services.integrations.dead_letters(&operator.session, stored.id, page).await?;
-    let letters = Rows::collect(outcome, operator.zone).await?.rows;
+    let letters = operator.collect(outcome, operator.zone).await?.rows;
     let rows = html! { @for row in &letters { (entry(row)) } };
     let headings = if stored.direction == Direction::Source { &SOURCE_HEADINGS } else { &HEADINGS };
     Ok(html! { (ui::table("Dead letters", headings, rows)) (pager.links()) })

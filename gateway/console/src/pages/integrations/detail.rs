@@ -55,7 +55,7 @@ async fn content(
         (breadcrumb(direction))
         div #integration data-live {
             div.heading { h1 { (stored.name) } (State::of(row).badge()) (buttons(operator, direction, row)) }
-            (notices(row))
+            (notices(direction, row))
             (counters(direction, row))
         }
         nav.tabs aria-label="Details" {
@@ -92,8 +92,9 @@ fn buttons(operator: &Operator, direction: Direction, row: &Row) -> Markup {
     }
 }
 
-fn notices(row: &Row) -> Markup {
-    let (state, reason, expiry) = (State::of(row), row.text("reason"), row.text("backlog_expires"));
+fn notices(direction: Direction, row: &Row) -> Markup {
+    let (state, reason) = (State::of(row), row.text("reason"));
+    let expiry = if direction == Direction::Sink { row.text("backlog_expires") } else { "" };
     html! {
         div {
             @if !reason.is_empty() {
@@ -116,14 +117,16 @@ fn notices(row: &Row) -> Markup {
 
 fn counters(direction: Direction, row: &Row) -> Markup {
     let since = if row.count("processed").is_some() { "since it last started" } else { "not running" };
-    let (lag, backlog) = match (direction, row.count("lag_versions"), status::lag_age(row)) {
-        (Direction::Source, ..) => {
+    let (lag, backlog) = match direction {
+        Direction::Source => {
             let unit = if row.count("lag_records").is_some() { "records" } else { status::UNKNOWN_RECORDS };
             (status::lag_records(row), unit.to_owned())
         }
-        (_, None, _) => (status::lag(row), status::UNKNOWN_LAG.to_owned()),
-        (_, _, Some(age)) => (status::lag(row), format!("writes, the oldest {age} old")),
-        (_, _, None) => (status::lag(row), "writes".to_owned()),
+        Direction::Sink => match (row.count("lag_versions"), status::lag_age(row)) {
+            (None, _) => (status::lag(row), status::UNKNOWN_LAG.to_owned()),
+            (_, Some(age)) => (status::lag(row), format!("writes, the oldest {age} old")),
+            (_, None) => (status::lag(row), "writes".to_owned()),
+        },
     };
     html! {
         div.stats {

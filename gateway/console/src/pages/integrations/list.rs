@@ -133,8 +133,10 @@ fn entry(direction: Direction, flow: &[&str], row: &Row) -> Markup {
             }
             @for column in ["processed", "errors", "retries"] { td.number { (status::counter(row, column)) } }
             td.number {
-                @if direction == Direction::Source { (status::lag_records(row)) } @else { (status::lag(row)) }
-                @if let Some(age) = status::lag_age(row) { div.muted { (age) " old" } }
+                @if direction == Direction::Source { (status::lag_records(row)) } @else {
+                    (status::lag(row))
+                    @if let Some(age) = status::lag_age(row) { div.muted { (age) " old" } }
+                }
             }
             td.number { (status::switch(direction, row)) }
         }

@@ -86,7 +86,7 @@ pub(super) fn lag_records(row: &Row) -> Markup {
 pub(super) const UNKNOWN_RECORDS: &str = "Known only while a Kafka source runs";
 pub(super) const UNKNOWN_LAG: &str = "A vgroup is offline, or the backlog was dropped";
 
-/// The age of the oldest WAL record that is still to be read, if there is one.
+/// The age of the oldest WAL record that an integration has still to read, if there is one.
 pub(super) fn lag_age(row: &Row) -> Option<String> {
     row.count("lag_versions")
         .filter(|versions| *versions > 0)

@@ -89,7 +89,7 @@ impl Facts {
             cluster,
             groups,
             integrations: rows("integrations", integrations).iter().map(integration).collect(),
-            sources: rows("sources", sources).iter().map(integration).collect(),
+            sources: rows("sources", sources).iter().map(source_task).collect(),
             queues: rows("queues", queues).iter().map(queue).collect(),
             chains: rows("rule chains", chains)
                 .iter()
@@ -137,12 +137,13 @@ fn task(row: &Row, columns: [&str; 3]) -> Task {
     Task { name, state, reason, ..Task::default() }
 }
 
+fn source_task(row: &Row) -> Task {
+    Task { is_degraded: row.text("health") == "degraded", ..task(row, ["name", "state", "reason"]) }
+}
+
+/// An integration has the columns of a source that matter here, and the age of its backlog.
 fn integration(row: &Row) -> Task {
-    Task {
-        is_degraded: row.text("health") == "degraded",
-        oldest_ms: row.count("oldest_ms").unwrap_or(0),
-        ..task(row, ["name", "state", "reason"])
-    }
+    Task { oldest_ms: row.count("oldest_ms").unwrap_or(0), ..source_task(row) }
 }
 
 fn stream(row: &Row) -> Task {

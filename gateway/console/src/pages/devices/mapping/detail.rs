@@ -13,7 +13,6 @@ use super::{DROP, EDITOR};
 use crate::pages::devices::layout::{self, Tab};
 use crate::pages::devices::statements;
 use crate::pages::rules::in_time;
-use crate::rows::Rows;
 use crate::ui::{self, Action, Section, format};
 use crate::web::{Form, Operator, Reply, navigate};
 
@@ -75,7 +74,7 @@ async fn newest_rows(operator: &Operator, draft: &Draft, sql: &str) -> Result<Op
         later.sort_by_key(|name| draft.tags.iter().all(|(tag, _)| tag != name));
     }
     names.truncate(COLUMNS_MAX);
-    let rows = Rows::collect(Outcome::Rows(result), operator.zone).await?.rows;
+    let rows = operator.collect(Outcome::Rows(result), operator.zone).await?.rows;
     Ok((!rows.is_empty()).then(|| {
         html! {
             div.scroll role="region" aria-label="Newest rows" tabindex="0" {
