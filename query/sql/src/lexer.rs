@@ -116,6 +116,41 @@ pub(crate) fn blank_at(sql: &str, at: usize) -> Option<usize> {
     }
 }
 
+/// A comment at the start of a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Comment {
+    /// In bytes, without the line break that ends it.
+    pub length: usize,
+    /// `false` if the text ends before its `*/`.
+    pub is_closed: bool,
+}
+
+/// The comment that `text` begins with. Block comments nest only in the queries of standard mode.
+#[inline]
+#[must_use]
+pub fn leading_comment(text: &[u8], nests: bool) -> Option<Comment> {
+    match text {
+        [b'-', b'-', ..] => {
+            let length = text.iter().take_while(|byte| !matches!(byte, b'\n' | b'\r')).count();
+            Some(Comment { length, is_closed: true })
+        }
+        [b'/', b'*', ..] => Some(block_comment(text, nests)),
+        _ => None,
+    }
+}
+
+fn block_comment(text: &[u8], nests: bool) -> Comment {
+    let (mut length, mut depth) = (2, 1_usize);
+    while depth > 0 && length < text.len() {
+        match text.split_at(length).1 {
+            [b'*', b'/', ..] => (length, depth) = (length + 2, depth - 1),
+            [b'/', b'*', ..] if nests => (length, depth) = (length + 2, depth + 1),
+            _ => length += 1,
+        }
+    }
+    Comment { length, is_closed: depth == 0 }
+}
+
 /// Reads tokens from the left; blanks and comments (hints too) are passed over.
 #[derive(Clone, Debug)]
 pub struct Lexer<'a> {
@@ -215,20 +250,11 @@ impl<'a> Lexer<'a> {
             while let Some(length) = self.blank(0) {
                 self.at += length;
             }
-            match (self.peek(0), self.peek(1)) {
-                (Some(b'-'), Some(b'-')) => self.skip_while(|b| !matches!(b, b'\n' | b'\r')),
-                (Some(b'/'), Some(b'*')) => {
-                    let start = self.at;
-                    self.at += 2;
-                    while self.peek(0).is_some() && (self.peek(0), self.peek(1)) != (Some(b'*'), Some(b'/')) {
-                        self.at += 1;
-                    }
-                    if self.peek(0).is_none() {
-                        return Some(start);
-                    }
-                    self.at += 2;
-                }
-                _ => return None,
+            let start = self.at;
+            let comment = leading_comment(self.bytes.get(start..)?, false)?;
+            self.at += comment.length;
+            if !comment.is_closed {
+                return Some(start);
             }
         }
     }
@@ -466,6 +492,18 @@ mod tests {
             assert_eq!(kinds(text)[0], (TokenKind::Illegal, text));
         }
         assert_eq!(kinds("名 x")[0], (TokenKind::WideWord, "名"));
+    }
+
+    #[test]
+    fn block_comments_nest_only_on_request() {
+        let comment =
+            |text: &str, nests| leading_comment(text.as_bytes(), nests).map(|c| (c.length, c.is_closed));
+        assert_eq!(comment("/* /* */ */ a", false), Some((8, true)));
+        assert_eq!(comment("/* /* */ */ a", true), Some((11, true)));
+        assert_eq!(comment("/* /* */", true), Some((8, false)));
+        assert_eq!(comment("/*/", false), Some((3, false)));
+        assert_eq!(comment("-- a\rb", false), Some((4, true)));
+        assert_eq!(comment("- -", false), None);
     }
 
     #[test]

@@ -56,7 +56,7 @@ pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse
 pub use script::{split_statements, split_statements_in};
 pub use standard::{
     Inputs, Lexeme, LexemeKind, QueryTemplate, StandardLexer, StatementTemplate, bind_arguments,
-    parameter_index, parse_tree, texts_compared_with,
+    parameter_index, parse_tree, string_content, texts_compared_with,
 };
 pub use stream::parse_create_stream;
 pub use table::create_table;

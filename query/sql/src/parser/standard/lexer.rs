@@ -4,7 +4,7 @@
 
 use sqlparser::tokenizer::Token;
 
-use crate::lexer::{blank_at, is_word_byte};
+use crate::lexer::{blank_at, is_word_byte, leading_comment};
 
 /// Operators and punctuation. Each comes before any that is a prefix of it.
 static SYMBOLS: [(&str, Token); 38] = [
@@ -109,18 +109,15 @@ impl Iterator for Lexer<'_> {
                 self.at += length;
             }
             let start = self.at;
-            let kind = match (self.peek(0)?, self.peek(1)) {
-                (b'-', Some(b'-')) => {
-                    self.skip_while(|byte| !matches!(byte, b'\n' | b'\r'));
+            let kind = match leading_comment(self.sql.as_bytes().get(start..)?, true) {
+                Some(comment) if comment.is_closed => {
+                    self.at += comment.length;
                     continue;
                 }
-                (b'/', Some(b'*')) => {
-                    if self.skip_comment() {
-                        continue;
-                    }
-                    Kind::Illegal("close the comment with */; comments nest")
+                Some(comment) => {
+                    self.take(comment.length, Kind::Illegal("close the comment with */; comments nest"))
                 }
-                (first, second) => self.token(first, second),
+                None => self.token(self.peek(0)?, self.peek(1)),
             };
             return Some(Lexeme { kind, start, end: self.at });
         }
@@ -151,22 +148,6 @@ impl<'a> Lexer<'a> {
     fn take(&mut self, length: usize, kind: Kind) -> Kind {
         self.at += length;
         kind
-    }
-
-    /// Returns whether the comment ends.
-    fn skip_comment(&mut self) -> bool {
-        let mut depth = 0_usize;
-        while let Some(byte) = self.peek(0) {
-            match (byte, self.peek(1)) {
-                (b'/', Some(b'*')) => (depth, self.at) = (depth + 1, self.at + 2),
-                (b'*', Some(b'/')) => (depth, self.at) = (depth - 1, self.at + 2),
-                _ => self.at += 1,
-            }
-            if depth == 0 {
-                return true;
-            }
-        }
-        false
     }
 
     fn token(&mut self, first: u8, second: Option<u8>) -> Kind {

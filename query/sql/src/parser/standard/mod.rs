@@ -34,6 +34,7 @@ pub use lexer::{Kind as LexemeKind, Lexeme, Lexer as StandardLexer};
 pub use query_template::QueryTemplate;
 pub use statement_template::{Inputs, StatementTemplate};
 pub(super) use tokens::count_parameters;
+pub use tokens::string_content;
 pub use tree::{parse_tree, texts_compared_with};
 
 use super::Parser;

@@ -198,6 +198,15 @@ fn convert(kind: Kind, text: &str, numbering: &mut Numbering) -> Result<Token, &
     })
 }
 
+/// The content of the string `token` of standard mode. `None` for other tokens, `X'..'` and invalid escapes.
+#[must_use]
+pub fn string_content(kind: Kind, token: &str) -> Option<String> {
+    match convert(kind, token, &mut Numbering::default()) {
+        Ok(Token::SingleQuotedString(text)) => Some(text),
+        _ => None,
+    }
+}
+
 /// Every form of string but the hexadecimal one becomes an ordinary string.
 pub(super) fn special_text(text: &str) -> Option<Token> {
     if let Some(rest) = text.strip_prefix('$') {
