@@ -1,9 +1,11 @@
-//! Which quoting rules apply at the current point of a statement.
+//! Which of the server's lexers applies at the current point of a statement.
 //!
 //! In standard mode only queries have `E'..'`, `$$..$$` and nested comments, so the rules depend on the words that
 //! have been read so far.
 
 use model::SqlDialect;
+use sql::lexer::Lexer;
+use sql::parser::StandardLexer;
 
 /// The quoting rules of one statement.
 #[derive(Debug, Default)]
@@ -45,12 +47,12 @@ impl Quoting {
         self.is_standard_query
     }
 
-    /// Whether a backslash escapes the next character after `quote`, which directly follows the word `prefix`.
-    pub(super) fn has_escapes(&self, quote: char, prefix: &str) -> bool {
-        match quote {
-            '\'' | '"' if self.dialect == SqlDialect::Tdengine => true,
-            '\'' => self.is_standard_query && prefix.eq_ignore_ascii_case("e"),
-            _ => false,
+    /// The length of the token that `text` begins with. An unclosed quote reaches to its end.
+    pub(super) fn token_length(&self, text: &str) -> usize {
+        if self.is_standard_query {
+            StandardLexer::new(text, 0).next().map_or(text.len(), |token| token.end)
+        } else {
+            Lexer::in_dialect(text, self.dialect).next_token().end
         }
     }
 }

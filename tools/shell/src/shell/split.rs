@@ -2,11 +2,16 @@
 
 use model::limits::STATEMENT_BYTES_MAX;
 use model::{Place, SqlDialect};
-use sql::lexer::{Lexer, is_blank};
+use sql::lexer::{Lexer, is_blank, leading_comment};
 use sql::parser::{ParseOptions, parse_with};
 use tool_common::text_reader::Position;
 
 use super::quoting::Quoting;
+
+/// DOS tools end a file with it.
+const CTRL_Z: char = '\x1a';
+/// An unfinished token that is longer is read again only when a chunk may end it.
+const LONG_TOKEN_BYTES: usize = 4 << 10;
 
 /// A statement without its terminator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,63 +57,36 @@ fn dialect_after(statement: &str, dialect: SqlDialect) -> SqlDialect {
     dialect
 }
 
-fn is_word_char(c: char) -> bool {
-    c.is_alphanumeric() || c == '_'
-}
-
-/// Splits a script that arrives in chunks, which may end anywhere. Looks at each character once.
+/// Splits a script that arrives in chunks, which may end anywhere.
+///
+/// The server's lexers find the tokens and comments. The shell adds `\G`, `#` comments and the options of `subscribe`.
 #[derive(Debug, Default)]
 pub(super) struct Splitter {
     /// The unfinished statement, without the blanks and comments before it.
     pending: String,
+    /// What follows `pending`. It begins with a piece that the next chunk may continue, and has no terminator.
+    unread: String,
+    /// If there are any, `unread` stays unread until one of them arrives.
+    awaited: &'static [&'static str],
     start: Position,
+    /// Of `unread`.
     position: Position,
-    state: State,
     /// The current line has more than blanks so far.
     mid_line: bool,
     quoting: Quoting,
-    /// The length of the word at the end of `pending`. Only standard mode counts it.
-    word_bytes: usize,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-enum State {
-    #[default]
-    Code,
-    /// After the first character of what may become `--`, `/*` or `\G`.
-    After(char),
-    /// After `--` in a `subscribe` statement, where a letter makes it an option.
-    OptionOrComment,
-    Quoted(Quote),
-    /// After a backslash within these quotes.
-    Escaped(Quote),
-    /// After a closing quote, which may be the first of a doubled one.
-    Closed(Quote),
-    /// After the `$` at this offset of the statement, which may begin `$tag$`.
-    DollarTag(usize),
-    /// After the `$tag$` at these offsets of the statement.
-    DollarQuoted {
-        start: usize,
-        end: usize,
+/// What a piece of the script means for its statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Piece {
+    Token,
+    /// A blank or a comment. It is sent only within a statement.
+    Filler,
+    /// Never sent.
+    Ignored,
+    Terminator {
+        vertical: bool,
     },
-    /// `kept` if it is sent as a part of the statement.
-    LineComment {
-        kept: bool,
-    },
-    /// `leading` if it comes before the statement.
-    BlockComment {
-        leading: bool,
-        /// The comments around it.
-        depth: usize,
-        /// The last character, unless it completed `/*` or `*/`.
-        last: Option<char>,
-    },
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Quote {
-    mark: char,
-    has_escapes: bool,
 }
 
 impl Splitter {
@@ -119,22 +97,25 @@ impl Splitter {
 
     /// Returns the statements that end in `chunk`.
     pub(super) fn add(&mut self, chunk: &str) -> Vec<Statement> {
-        let mut found = Vec::new();
-        for c in chunk.chars() {
-            self.state = self.step(c, &mut found);
-            self.position.advance(c);
-            self.mid_line = !matches!(c, '\n' | '\r') && (self.mid_line || !is_blank(c));
+        // The text so far may end with all or half of what is awaited.
+        let searched = self.unread.floor_char_boundary(self.unread.len().saturating_sub(2));
+        self.unread.push_str(chunk);
+        let added = self.unread.split_at(searched).1;
+        if !self.awaited.is_empty() && !self.awaited.iter().any(|end| added.contains(*end)) {
+            return Vec::new();
         }
-        found
+        self.read(false)
     }
 
     /// Where the unfinished statement begins, if it is already longer than any server accepts.
     pub(super) fn overlong(&self) -> Option<Place> {
-        (self.pending.len() > STATEMENT_BYTES_MAX).then_some(self.start.place)
+        let start = if self.pending.is_empty() { self.position } else { self.start };
+        (self.pending.len() + self.unread.len() > STATEMENT_BYTES_MAX).then_some(start.place)
     }
 
     /// What has no terminator at the end of the script. An unclosed quote or comment is left for the server to report.
     pub(super) fn rest(&mut self) -> Option<Statement> {
+        self.read(true);
         self.take(false)
     }
 
@@ -146,108 +127,88 @@ impl Splitter {
         (!text.is_empty()).then_some(Statement { text, place: self.start.place, vertical, dialect })
     }
 
-    fn step(&mut self, c: char, found: &mut Vec<Statement>) -> State {
-        let next = match (self.state, c) {
-            (State::Quoted(quote), _) if c == quote.mark => State::Closed(quote),
-            (State::Quoted(quote), '\\') if quote.has_escapes => State::Escaped(quote),
-            (State::Quoted(quote) | State::Escaped(quote), _) => State::Quoted(quote),
-            (State::Closed(quote), _) if c == quote.mark => State::Quoted(quote),
-            (State::DollarTag(start), '$') => State::DollarQuoted { start, end: self.pending.len() + 1 },
-            (State::DollarTag(_), _) if is_word_char(c) => self.state,
-            (State::DollarQuoted { start, end }, '$') if self.repeats_tag(start, end) => State::Code,
-            (State::DollarQuoted { .. }, _) => self.state,
-            (State::LineComment { .. } | State::OptionOrComment, '\n' | '\r') => return self.code(c, found),
-            (State::LineComment { kept: false }, _) => return self.state,
-            (State::OptionOrComment, 'a'..='z' | 'A'..='Z') => State::Code,
-            (State::LineComment { .. } | State::OptionOrComment, _) => State::LineComment { kept: true },
-            (State::BlockComment { leading: true, depth: 0, last: Some('*') }, '/') => {
-                self.pending.clear();
-                return State::Code;
+    /// Reads `unread`. Its last piece stays, unless that is a terminator or the script ends with it.
+    fn read(&mut self, is_last: bool) -> Vec<Statement> {
+        let (unread, mut found) = (std::mem::take(&mut self.unread), Vec::new());
+        let mut rest = unread.as_str();
+        while let Some((piece, length)) = self.first_piece(rest) {
+            let (text, after) = rest.split_at(length);
+            if let Piece::Terminator { vertical } = piece {
+                found.extend(self.take(vertical));
+            } else if after.is_empty() && !is_last {
+                break;
+            } else if piece == Piece::Token || (piece == Piece::Filler && !self.pending.is_empty()) {
+                self.push(text);
             }
-            (State::BlockComment { depth: 0, last: Some('*'), .. }, '/') => State::Code,
-            (State::BlockComment { leading, depth, last: Some('*') }, '/') => {
-                State::BlockComment { leading, depth: depth - 1, last: None }
+            for c in text.chars() {
+                self.position.advance(c);
+                self.mid_line = !matches!(c, '\n' | '\r') && (self.mid_line || !is_blank(c));
             }
-            (State::BlockComment { leading, depth, last: Some('/') }, '*')
-                if self.nests_comments(leading) =>
-            {
-                State::BlockComment { leading, depth: depth + 1, last: None }
-            }
-            (State::BlockComment { leading, depth, .. }, _) => {
-                State::BlockComment { leading, depth, last: Some(c) }
-            }
-            (State::After('-'), '-') if self.pending == "-" => {
-                self.pending.clear();
-                return State::LineComment { kept: false };
-            }
-            (State::After('-'), '-') if self.is_subscribe() => State::OptionOrComment,
-            (State::After('-'), '-') => State::LineComment { kept: true },
-            (State::After('/'), '*') => {
-                State::BlockComment { leading: self.pending == "/", depth: 0, last: None }
-            }
-            (State::After('\\'), 'G') => {
-                self.pending.pop();
-                found.extend(self.take(true));
-                return State::Code;
-            }
-            (State::Code | State::After(_) | State::Closed(_) | State::DollarTag(_), _) => {
-                return self.code(c, found);
-            }
-        };
-        self.pending.push(c);
-        next
+            rest = after;
+        }
+        (self.unread, self.awaited) = (rest.to_owned(), possible_ends(rest));
+        found
     }
 
-    /// Takes a character outside quotes and comments.
-    fn code(&mut self, c: char, found: &mut Vec<Statement>) -> State {
-        /// DOS tools end a file with it.
-        const CTRL_Z: char = '\x1a';
-        let between = self.pending.is_empty();
-        let is_in_word = self.quoting.dialect == SqlDialect::Standard
-            && (is_word_char(c) || (c == '$' && self.word_bytes > 0));
-        let word = self.pending.get(self.pending.len().saturating_sub(self.word_bytes)..).unwrap_or_default();
-        if !is_in_word && !word.is_empty() {
-            self.quoting.add_word(word);
-        }
-        self.word_bytes = if is_in_word { self.word_bytes + c.len_utf8() } else { 0 };
-        let is_standard_query = self.quoting.is_standard_query();
-        let next = match c {
-            ';' => {
-                found.extend(self.take(false));
-                return State::Code;
-            }
+    /// The piece that `text` begins with, and its length.
+    fn first_piece(&self, text: &str) -> Option<(Piece, usize)> {
+        let first = text.chars().next()?;
+        let (between, is_standard_query) = (self.pending.is_empty(), self.quoting.is_standard_query());
+        let nests = is_standard_query || (between && self.quoting.dialect == SqlDialect::Standard);
+        Some(match text.as_bytes() {
+            [b';', ..] => (Piece::Terminator { vertical: false }, 1),
+            [b'\\', b'G', ..] => (Piece::Terminator { vertical: true }, 2),
             // Not in the middle of a line of SQL, where a stray `#` would silently cut off a condition.
             // In a standard query it is an operator.
-            '#' if between || !(self.mid_line || is_standard_query) => {
-                return State::LineComment { kept: false };
+            [b'#', ..] if between || !(self.mid_line || is_standard_query) => {
+                (Piece::Ignored, text.find(['\n', '\r']).unwrap_or(text.len()))
             }
-            _ if between && (is_blank(c) || c == CTRL_Z) => return State::Code,
-            '\'' | '"' | '`' => {
-                State::Quoted(Quote { mark: c, has_escapes: self.quoting.has_escapes(c, word) })
+            [b'-', b'-', letter, ..] if letter.is_ascii_alphabetic() && self.is_subscribe() => {
+                (Piece::Token, 2)
             }
-            '$' if is_standard_query && !is_in_word => State::DollarTag(self.pending.len()),
-            '-' | '/' | '\\' => State::After(c),
-            _ => State::Code,
-        };
-        if between {
+            _ if is_blank(first) || first == CTRL_Z => (Piece::Filler, first.len_utf8()),
+            bytes => match leading_comment(bytes, nests) {
+                Some(comment) => {
+                    (if comment.is_closed { Piece::Filler } else { Piece::Token }, comment.length)
+                }
+                None => (Piece::Token, self.quoting.token_length(text)),
+            },
+        })
+    }
+
+    /// Adds a piece to the statement.
+    fn push(&mut self, text: &str) {
+        if self.pending.is_empty() {
             self.start = self.position;
         }
-        self.pending.push(c);
-        next
-    }
-
-    /// Whether a `$` now would complete the same `$tag$` as that at `start..end`.
-    fn repeats_tag(&self, start: usize, end: usize) -> bool {
-        let (tag, content) = (self.pending.get(start..end - 1), self.pending.get(end..));
-        tag.zip(content).is_some_and(|(tag, content)| content.ends_with(tag))
-    }
-
-    fn nests_comments(&self, leading: bool) -> bool {
-        self.quoting.is_standard_query() || (leading && self.quoting.dialect == SqlDialect::Standard)
+        let is_word = text.starts_with(|c: char| c.is_alphanumeric() || c == '_');
+        if is_word && self.quoting.dialect == SqlDialect::Standard {
+            self.quoting.add_word(text);
+        }
+        self.pending.push_str(text);
     }
 
     fn is_subscribe(&self) -> bool {
         self.pending.get(.."subscribe".len()).is_some_and(|word| word.eq_ignore_ascii_case("subscribe"))
+    }
+}
+
+/// For a long unfinished piece, the texts of which one must come before its statement can end. To read it again for
+/// each chunk would take quadratic time.
+fn possible_ends(piece: &str) -> &'static [&'static str] {
+    if piece.len() <= LONG_TOKEN_BYTES {
+        return &[];
+    }
+    match piece.as_bytes() {
+        [b'/', b'*', ..] => &["*/"],
+        [b'#', ..] | [b'-', b'-', ..] => &["\n", "\r"],
+        [b'$', rest @ ..] if rest.contains(&b'$') => &["$"],
+        bytes => match bytes.iter().find(|byte| matches!(byte, b'\'' | b'"' | b'`')) {
+            Some(b'\'') => &["'"],
+            Some(b'"') => &["\""],
+            Some(_) => &["`"],
+            None => &[";", r"\G"],
+        },
     }
 }
 

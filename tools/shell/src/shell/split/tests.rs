@@ -90,3 +90,28 @@ fn set_changes_the_quoting_of_the_following_statements() {
     let standard = found.iter().filter(|statement| statement.dialect == SqlDialect::Standard);
     assert_eq!(Vec::from_iter(standard.map(|statement| statement.text.as_str())), script[2..8]);
 }
+
+#[test]
+fn a_statement_is_returned_with_the_chunk_that_ends_its_long_token() {
+    let (body, word) = ("a; ".repeat(LONG_TOKEN_BYTES), "a".repeat(2 * LONG_TOKEN_BYTES));
+    for token in [
+        format!("'{body}''{body}'"),
+        format!("E'{body}\\'{body}'"),
+        format!("\"{body}\""),
+        format!("`{body}`"),
+        format!("$x${body}$${body}$x$"),
+        format!("/* {body} /* */ {body} */"),
+        format!("-- {body}\n1"),
+        word,
+    ] {
+        let text = format!("select {token}");
+        let script = format!("{text}\\G");
+        for chunk_bytes in [1_000, text.len() - 1, text.len(), text.len() + 1] {
+            let mut splitter = Splitter::new(SqlDialect::Standard);
+            let chunks = script.as_bytes().chunks(chunk_bytes).map(|chunk| str::from_utf8(chunk).unwrap());
+            let found = Vec::from_iter(chunks.flat_map(|chunk| splitter.add(chunk)));
+            assert!(matches!(found.as_slice(), [only] if only.text == text), "{token:.8} {chunk_bytes}");
+            assert_eq!(splitter.rest(), None);
+        }
+    }
+}
