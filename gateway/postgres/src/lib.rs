@@ -7,7 +7,7 @@
 //! 2. `connection`: login, the simple and extended protocols, portals and cancellation.
 //! 3. `statements`: classifies and runs statements, and keeps the settings and the transaction status.
 //! 4. `copy`, `catalog`: COPY in both directions, and queries on `pg_catalog`.
-//! 5. `values`: PostgreSQL's types in text and binary.
+//! 5. `values`, `tokens`: PostgreSQL's types in text and binary, and the tokens of a script or statement.
 //! 6. `errors`: SQLSTATE codes, and the fields of an error or notice.
 
 mod catalog;
@@ -16,6 +16,7 @@ mod copy;
 mod errors;
 mod listener;
 mod statements;
+mod tokens;
 mod values;
 
 pub use self::listener::{Settings, serve};

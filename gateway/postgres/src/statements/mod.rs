@@ -8,7 +8,6 @@
 //! 4. `reply`, `reports`: the result of a statement.
 //! 5. `parse`: classifies statements.
 //! 6. `settings`: SET and SHOW.
-//! 7. `tokens`: splits scripts and statements.
 
 mod control;
 mod parse;
@@ -17,7 +16,6 @@ mod reply;
 mod reports;
 mod settings;
 mod state;
-mod tokens;
 
 pub(crate) use self::prepared::Prepared;
 pub(crate) use self::reply::Reply;

@@ -2,7 +2,7 @@
 //!
 //! The engine knows them only once the statement has run, but drivers such as asyncpg and pgx ask before.
 
-use super::tokens::Tokens;
+use crate::tokens::Tokens;
 use crate::values::Column;
 use crate::values::Type::{self, Int4, Int8, Varchar};
 

@@ -14,10 +14,10 @@ use super::prepared::{EngineTarget, Prepared, Rewritten, Target};
 use super::reply::Reply;
 use super::reports;
 use super::settings::{Login, zone_name};
-use super::tokens::split_first;
 use crate::catalog::{self, CatalogQuery, NamedTables, Route};
 use crate::copy::{CopyIn, CopyOut, CopyStatement};
 use crate::errors::{Notice, PgError, PgResult};
+use crate::tokens::split_first;
 use crate::values::{Column, Parameters, Rows, Style, parameter_type};
 
 /// A logged-in connection, without its socket, prepared statements and portals. Its futures may be dropped.

@@ -4,7 +4,7 @@ use model::{SqlDialect, Zone};
 use proptest::prelude::*;
 
 use super::*;
-use crate::statements::tokens::split_first;
+use crate::tokens::split_first;
 
 /// The user `ann`, who can use the databases `plant` and `lab`, and has logged in to the first.
 fn control() -> Control {

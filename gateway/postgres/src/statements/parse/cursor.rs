@@ -2,7 +2,7 @@
 
 use super::{Command, Declare};
 use crate::errors::{PgError, PgResult};
-use crate::statements::tokens::{Tokens, in_place};
+use crate::tokens::{Tokens, in_place};
 use crate::values::Format;
 
 /// psqlODBC appends it to the query.

@@ -6,9 +6,9 @@ mod transaction;
 
 use model::SqlDialect;
 
-use super::tokens::Tokens;
 use crate::copy::CopyStatement;
 use crate::errors::{PgError, PgResult};
+use crate::tokens::Tokens;
 use crate::values::Format;
 
 /// What a statement is.

@@ -9,7 +9,7 @@ use super::{Assignment, Command};
 use crate::catalog::quote_ident;
 use crate::errors::PgResult;
 use crate::statements::settings::{self, zone_name};
-use crate::statements::tokens::Tokens;
+use crate::tokens::Tokens;
 
 /// Settings that also have a name of several words.
 const PHRASES: [(&str, &str); 3] = [

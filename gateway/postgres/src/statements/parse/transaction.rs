@@ -2,7 +2,7 @@
 
 use super::{Assignment, Command, name_after};
 use crate::errors::PgResult;
-use crate::statements::tokens::Tokens;
+use crate::tokens::Tokens;
 
 /// The words of each mode, with its setting and value.
 const MODES: [(&str, &str, &str); 8] = [

@@ -3,7 +3,7 @@
 use model::Zone;
 use query::literal::posix_zone;
 
-use crate::statements::tokens::Tokens;
+use crate::tokens::Tokens;
 
 /// Milliseconds in each unit, largest first.
 const UNITS: [(&str, u32); 5] =

@@ -9,7 +9,7 @@ use sqlparser::tokenizer::{Token, Tokenizer};
 use crate::errors::{PgError, PgResult};
 
 /// The first statement of `script`, from its first token on, and the text behind it. `None` if it has no statement.
-pub(super) fn split_first(script: &str, dialect: SqlDialect) -> Option<(&str, &str)> {
+pub(crate) fn split_first(script: &str, dialect: SqlDialect) -> Option<(&str, &str)> {
     let start = marks(script, dialect).find(|token| !token.is_semicolon)?.start;
     let text = script.get(start..)?.trim_end();
     // Most scripts are one statement, which may be megabytes long.
@@ -24,7 +24,7 @@ pub(super) fn split_first(script: &str, dialect: SqlDialect) -> Option<(&str, &s
 }
 
 /// `statement` behind a blank for each character of `before`, so that its errors have their place in the whole text.
-pub(super) fn in_place(before: &str, statement: &str) -> String {
+pub(crate) fn in_place(before: &str, statement: &str) -> String {
     let blanks =
         before.chars().map(|character| if matches!(character, '\r' | '\n') { character } else { ' ' });
     String::from_iter(blanks) + statement
@@ -50,7 +50,7 @@ fn marks(script: &str, dialect: SqlDialect) -> impl Iterator<Item = Mark> {
 
 /// A position in a statement. Copy it to look ahead.
 #[derive(Clone, Copy)]
-pub(super) struct Tokens<'a> {
+pub(crate) struct Tokens<'a> {
     sql: &'a str,
     next: Option<Lexeme>,
 }
