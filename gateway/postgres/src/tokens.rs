@@ -2,9 +2,7 @@
 
 use model::{Code, Error, Place, SqlDialect};
 use query::lexer::{self, TokenKind, unquote_name};
-use query::parser::{Lexeme, LexemeKind, StandardLexer};
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer};
+use query::parser::{Lexeme, LexemeKind, StandardLexer, string_content};
 
 use crate::errors::{PgError, PgResult};
 
@@ -48,16 +46,24 @@ fn marks(script: &str, dialect: SqlDialect) -> impl Iterator<Item = Mark> {
     })
 }
 
+/// Words the syntax error at a token, which is empty at the end.
+type Describe = fn(token: &str, expected: &str) -> Error;
+
 /// A position in a statement. Copy it to look ahead.
 #[derive(Clone, Copy)]
 pub(crate) struct Tokens<'a> {
     sql: &'a str,
     next: Option<Lexeme>,
+    describe: Describe,
 }
 
 impl<'a> Tokens<'a> {
     pub fn new(sql: &'a str) -> Self {
-        Self { sql, next: StandardLexer::new(sql, 0).next() }
+        Self::with_errors(sql, syntax_error)
+    }
+
+    pub fn with_errors(sql: &'a str, describe: Describe) -> Self {
+        Self { sql, next: StandardLexer::new(sql, 0).next(), describe }
     }
 
     /// The byte at which the next token starts.
@@ -68,6 +74,11 @@ impl<'a> Tokens<'a> {
     /// The next token as it is written. Empty at the end.
     pub fn peek(&self) -> &'a str {
         self.next.and_then(|token| self.sql.get(token.start..token.end)).unwrap_or_default()
+    }
+
+    /// Whether the next token is the keyword or symbol `word`.
+    pub fn is(&self, word: &str) -> bool {
+        self.peek().eq_ignore_ascii_case(word)
     }
 
     pub fn is_at_end(&self) -> bool {
@@ -104,6 +115,15 @@ impl<'a> Tokens<'a> {
         }
     }
 
+    /// Identifiers with commas between them.
+    pub fn names(&mut self) -> PgResult<Vec<String>> {
+        let mut names = vec![self.name()?];
+        while self.take(",") {
+            names.push(self.name()?);
+        }
+        Ok(names)
+    }
+
     /// A number with its sign, if one is there.
     pub fn number(&mut self) -> Option<String> {
         let mut ahead = *self;
@@ -119,21 +139,11 @@ impl<'a> Tokens<'a> {
         if let Some(number) = self.number() {
             return Ok(number);
         }
-        if !self.next.is_some_and(|token| matches!(token.kind, LexemeKind::Text | LexemeKind::SpecialText)) {
+        let Some(kind @ (LexemeKind::Text | LexemeKind::SpecialText)) = self.next.map(|token| token.kind)
+        else {
             return self.name().map_err(|_| self.unexpected("a value"));
-        }
-        let text = match Tokenizer::new(&PostgreSqlDialect {}, self.peek()).tokenize().as_deref() {
-            Ok([Token::DollarQuotedString(quoted)]) => quoted.value.clone(),
-            Ok(
-                [
-                    Token::SingleQuotedString(text)
-                    | Token::EscapedStringLiteral(text)
-                    | Token::UnicodeStringLiteral(text)
-                    | Token::NationalStringLiteral(text),
-                ],
-            ) => text.clone(),
-            _ => return Err(self.unexpected("a string")),
         };
+        let text = string_content(kind, self.peek()).ok_or_else(|| self.unexpected("a string"))?;
         self.advance();
         Ok(text)
     }
@@ -148,13 +158,16 @@ impl<'a> Tokens<'a> {
 
     /// A syntax error at the next token.
     pub fn unexpected(&self, expected: &str) -> PgError {
-        let message = match self.peek() {
-            "" => "syntax error at end of input".to_owned(),
-            token => format!("syntax error at or near \"{token}\""),
-        };
-        let error = Error::text(Code::Syntax, message).at(Place::of(self.sql, self.offset()));
-        error.hint(format!("expected {expected}")).into()
+        (self.describe)(self.peek(), expected).at(Place::of(self.sql, self.offset())).into()
     }
+}
+
+fn syntax_error(token: &str, expected: &str) -> Error {
+    let message = match token {
+        "" => "syntax error at end of input".to_owned(),
+        _ => format!("syntax error at or near \"{token}\""),
+    };
+    Error::text(Code::Syntax, message).hint(format!("expected {expected}"))
 }
 
 #[cfg(test)]

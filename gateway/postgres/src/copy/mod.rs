@@ -8,7 +8,7 @@
 //! 4. `builder`: converts values to the type of their column.
 //! 5. `lines`, `tuples`, `split`: find the rows and fields of text and CSV, and of the binary format.
 //! 6. `table`: resolves the table and its columns.
-//! 7. `statement`, `options`, `tokens`: the syntax.
+//! 7. `statement`, `options`: the syntax.
 
 mod builder;
 mod decoder;
@@ -22,7 +22,6 @@ mod statement;
 mod table;
 #[cfg(test)]
 mod tests;
-mod tokens;
 mod tuples;
 mod writer;
 

@@ -1,7 +1,7 @@
 //! The options of COPY, in the list syntax and in the older one without parentheses.
 
-use super::tokens::Tokens;
 use crate::errors::{PgError, PgResult};
+use crate::tokens::Tokens;
 use crate::values::Format;
 
 /// How the rows are laid out.
@@ -115,7 +115,7 @@ impl Written {
     pub fn read(&mut self, tokens: &mut Tokens<'_>) -> PgResult<()> {
         if tokens.take("USING") || tokens.is("DELIMITERS") {
             tokens.expect("DELIMITERS")?;
-            self.add("delimiter", Value::Text(tokens.value()?))?;
+            self.add("delimiter", Value::Text(read_value(tokens)?))?;
         }
         tokens.take("WITH");
         if tokens.take("(") { self.read_list(tokens) } else { self.read_keywords(tokens) }
@@ -129,14 +129,14 @@ impl Written {
             } else if tokens.take("*") {
                 Value::Columns(Selection::All)
             } else if tokens.take("(") {
-                let mut names = vec![tokens.value()?];
+                let mut names = vec![read_value(tokens)?];
                 while tokens.take(",") {
-                    names.push(tokens.value()?);
+                    names.push(read_value(tokens)?);
                 }
                 tokens.expect(")")?;
                 Value::Columns(Selection::Named(names))
             } else {
-                Value::Text(tokens.value()?)
+                Value::Text(read_value(tokens)?)
             };
             self.add(&name, value)?;
             if !tokens.take(",") {
@@ -151,7 +151,7 @@ impl Written {
                 format @ ("binary" | "csv") => self.add_format(format)?,
                 name @ ("delimiter" | "null" | "quote" | "escape" | "encoding") => {
                     tokens.take("AS");
-                    self.add(name, Value::Text(tokens.value()?))?;
+                    self.add(name, Value::Text(read_value(tokens)?))?;
                 }
                 "force" => {
                     let not = if tokens.take("NOT") { "not_" } else { "" };
@@ -283,6 +283,13 @@ impl Options {
             Ok(())
         }
     }
+}
+
+/// The content of a string, or a number or word. Unlike SET, COPY takes neither a sign nor `N'..'`.
+fn read_value(tokens: &mut Tokens<'_>) -> PgResult<String> {
+    let is_refused = ["-", "+", "N'", "n'"].iter().any(|start| tokens.peek().starts_with(*start));
+    let value = if is_refused { None } else { tokens.value().ok() };
+    value.ok_or_else(|| tokens.unexpected("a string"))
 }
 
 fn invalid(name: &str, expected: &str) -> PgError {

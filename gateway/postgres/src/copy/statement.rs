@@ -1,10 +1,11 @@
 //! Parses COPY.
 
+use model::{Code, Error};
 use query::ast::ObjectName;
 
 use super::options::{Options, Written};
-use super::tokens::Tokens;
 use crate::errors::{PgError, PgResult};
+use crate::tokens::Tokens;
 
 /// A COPY statement.
 #[derive(Clone, Debug)]
@@ -44,7 +45,7 @@ pub(super) struct Table {
 impl CopyStatement {
     /// Parses one statement that begins with COPY.
     pub fn parse(sql: &str) -> PgResult<Self> {
-        let (mut tokens, mut written) = (Tokens::new(sql), Written::default());
+        let (mut tokens, mut written) = (Tokens::with_errors(sql, syntax_error), Written::default());
         tokens.expect("COPY")?;
         if tokens.take("BINARY") {
             written.add_format("binary")?;
@@ -59,7 +60,7 @@ impl CopyStatement {
                 true => PgError::new("42501", "COPY cannot use the server's files or programs").hint(
                     r"use FROM STDIN or TO STDOUT, or psql's \copy, which opens the file on the client",
                 ),
-                false => tokens.error(if is_from { "STDIN" } else { "STDOUT" }),
+                false => tokens.unexpected(if is_from { "STDIN" } else { "STDOUT" }),
             });
         }
         written.read(&mut tokens)?;
@@ -68,15 +69,21 @@ impl CopyStatement {
                 .hint("filter the rows before sending them, or write COPY (SELECT ..) TO STDOUT"));
         }
         while tokens.take(";") {}
-        if !tokens.peek().is_empty() {
-            return Err(tokens.error("the end of the statement"));
-        }
+        tokens.expect_end()?;
         let options = written.finish(is_from)?;
         Ok(match source {
             Source::Table(table) if is_from => Self::From(CopyFrom { table, options }),
             source => Self::To(CopyTo { source, options }),
         })
     }
+}
+
+fn syntax_error(token: &str, expected: &str) -> Error {
+    let message = match token {
+        "" => "syntax error at the end of COPY".to_owned(),
+        _ => format!("syntax error at or near \"{token:.64}\""),
+    };
+    Error::text(Code::Syntax, message).hint(format!("{expected} is expected"))
 }
 
 /// Reads `[[catalog.]database.]table [(columns)]`.
@@ -100,12 +107,12 @@ fn table(tokens: &mut Tokens<'_>) -> PgResult<Source> {
 /// Reads a query and its closing parenthesis.
 fn query(sql: &str, tokens: &mut Tokens<'_>) -> PgResult<Source> {
     if !["SELECT", "WITH", "VALUES", "TABLE", "("].iter().any(|first| tokens.is(first)) {
-        return Err(tokens.error("a query"));
+        return Err(tokens.unexpected("a query"));
     }
     let (start, mut depth) = (tokens.offset(), 0_usize);
     loop {
         match tokens.peek() {
-            "" | ";" => return Err(tokens.error(")")),
+            "" | ";" => return Err(tokens.unexpected(")")),
             ")" if depth == 0 => break,
             ")" => depth -= 1,
             "(" => depth += 1,
