@@ -16,11 +16,11 @@ use routing::{Components, MNODE_GROUP, SystemClock};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::common::volume::{Syncs, Volume};
 use crate::interfaces;
 use crate::network::{self, Boot, Network};
 use crate::oracle::{Oracle, Violation};
 use crate::schema::START_MS;
-use crate::volume::{Syncs, Volume};
 
 pub const DNODES: [DnodeId; 4] = [DnodeId(1), DnodeId(2), DnodeId(3), DnodeId(4)];
 const STORAGE_BYTES: usize = 256 << 20;

@@ -11,6 +11,8 @@
 
 mod client;
 mod cluster;
+#[path = "../common/mod.rs"]
+mod common;
 mod consumers;
 mod faults;
 mod interfaces;
@@ -18,7 +20,6 @@ mod network;
 mod oracle;
 mod scenarios;
 mod schema;
-mod volume;
 mod workload;
 mod world;
 

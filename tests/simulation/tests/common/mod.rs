@@ -1,0 +1,3 @@
+//! What both simulations use.
+
+pub mod volume;
