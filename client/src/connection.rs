@@ -331,10 +331,15 @@ mod tests {
 
     #[tokio::test]
     async fn nobody_there_is_told_at_once() {
-        let options = ConnectOptions { host: "127.0.0.1:1".into(), ..ConnectOptions::default() };
+        // A bound socket that does not listen keeps the port. Only Linux refuses connections to it at once.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let host = socket.local_addr().unwrap().to_string();
+        let _reserved = cfg!(target_os = "linux").then_some(socket);
+        let options = ConnectOptions { host: host.clone(), ..ConnectOptions::default() };
         let error = Connection::connect(options).await.unwrap_err();
         assert_eq!(error.code(), Code::Unreachable);
-        assert!(error.message().contains("127.0.0.1:1: connection refused"), "{error}");
+        assert!(error.message().contains(&format!("{host}: connection refused")), "{error}");
         assert!(error.help().contains("tidemark serve"), "{error}");
     }
 

@@ -8,6 +8,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from reserved_port import address, reserved_port
+
 
 class OwnServer:
     """Runs the binary of the shared test server. `settings` are those of the configuration file."""
@@ -15,7 +17,8 @@ class OwnServer:
     def __init__(self, data_dir: Path, **settings: int | str) -> None:
         self.data_dir = data_dir
         self.environment = os.environ | {f"TIDEMARK_{name.upper()}": str(value) for name, value in settings.items()}
-        self.http = "127.0.0.1:0"
+        self._ports = [reserved_port(), reserved_port()]
+        self.grpc, self.http = map(address, self._ports)
 
     def __enter__(self) -> "OwnServer":
         self.start()
@@ -23,17 +26,18 @@ class OwnServer:
 
     def __exit__(self, *_: object) -> None:
         self.stop(signal.SIGKILL)
+        for port in self._ports:
+            port.close()
 
     def start(self) -> None:
-        """A restart keeps the HTTP address."""
+        """A restart keeps the addresses."""
         binary = f"/proc/{os.environ['TIDEMARK_TEST_PID']}/exe"
-        command = [binary, "serve", "--data-dir", str(self.data_dir), "--grpc", "127.0.0.1:0", "--http", self.http]
+        command = [binary, "serve", "--data-dir", str(self.data_dir), "--grpc", self.grpc, "--http", self.http]
         # The server also ends if a timeout kills the test.
         command = ["setpriv", "--pdeathsig", "KILL", *command]
         self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
-        ready = self.process.stdout.readline()
-        self.http, self.grpc = (re.findall(rf"{name}=(\S+)", ready)[0] for name in ["http", "grpc"])
+        assert self.process.stdout.readline().startswith("ready ")
 
     def stop(self, how: signal.Signals) -> int:
         self.process.send_signal(how)

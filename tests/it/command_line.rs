@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
 use std::process::Stdio;
 
-use crate::support::{Server, tidemark};
+use crate::support::{ReservedPort, Server, tidemark};
 
 fn prepared() -> Server {
     let server = Server::start();
@@ -50,7 +50,9 @@ fn sql_stops_at_the_first_error_or_goes_on() {
     assert!(stdout(&went_on).ends_with("2\r\n2\r\n"), "{}", stdout(&went_on));
     let wrong_use = tidemark().args(["sql", "--nonsense"]).output().expect("it runs");
     assert_eq!(wrong_use.status.code(), Some(2));
-    let nobody = tidemark().args(["sql", "-h", "127.0.0.1:1", "-s", "SELECT 1"]).output().expect("it runs");
+    let closed = ReservedPort::new();
+    let host = closed.address.to_string();
+    let nobody = tidemark().args(["sql", "-h", &host, "-s", "SELECT 1"]).output().expect("it runs");
     assert_eq!(nobody.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&nobody.stderr).contains("error[0x000b]"));
 }

@@ -379,6 +379,19 @@ impl Writer for Fake {
     }
 }
 
+/// An address that no other test gets, also while its server is down.
+fn reserved_address() -> SocketAddr {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(ANY).unwrap();
+    let address = socket.local_addr().unwrap();
+    // The socket stays bound until the process ends. Only Linux lets a server listen there meanwhile.
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    address
+}
+
 /// A running server; aborting it breaks its connections.
 struct Run {
     address: SocketAddr,
@@ -396,6 +409,7 @@ impl Run {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let fake = Fake { disk: Arc::clone(disk), token: token.to_owned(), dnode };
+        let address = if address == ANY { reserved_address() } else { address };
         // The killed one may take a moment to let go of the address.
         let listener = loop {
             match std::net::TcpListener::bind(address) {

@@ -3,6 +3,8 @@
 import re
 import socket
 
+from reserved_port import reserved_port
+
 GRPC, HTTP, MQTT, WEBHOOK = 6030, 6041, 1883, 8080
 HOST = "127.0.0.1"
 NAMED = re.compile(r"(127\.0\.0\.1:|-p |--port |['\"]port['\"] ?[=:] ?['\"]?)(\d{2,5})\b")
@@ -13,11 +15,8 @@ class Ports:
         self.reserved: dict[int, socket.socket] = {}
 
     def __getitem__(self, port: int) -> int:
-        """A bound socket keeps the port from other tests. A server can still listen there, with SO_REUSEADDR."""
         if port not in self.reserved:
-            self.reserved[port] = socket.socket()
-            self.reserved[port].setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            self.reserved[port].bind((HOST, 0))
+            self.reserved[port] = reserved_port()
         return int(self.reserved[port].getsockname()[1])
 
     def move(self, text: str) -> str:

@@ -3,12 +3,12 @@
 import contextlib
 import os
 import signal
-import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from kafka_port.broker import HOST, PATIENCE_S, Broker, eventually
+from kafka_port.broker import PATIENCE_S, Broker, eventually
+from reserved_port import address, reserved_port
 
 KEYS = Path(os.environ["TIDEMARK_TEST_SCRATCH"])
 SECRET = "the secret of the test cluster"
@@ -21,7 +21,7 @@ class Node:
         directory.mkdir(exist_ok=True)
         self.data_dir, self.log = directory / "data", directory / "log"
         self._ports = [reserved_port() for _ in range(3)]
-        self.grpc, self.http, self.kafka = (f"{HOST}:{port.getsockname()[1]}" for port in self._ports)
+        self.grpc, self.http, self.kafka = map(address, self._ports)
         self.args = ["--grpc", self.grpc, "--http", self.http, "--kafka", self.kafka, *args]
         if tls:
             self.args += ["--tls-cert", str(KEYS / "server.pem"), "--tls-key", str(KEYS / "server.key")]
@@ -97,11 +97,3 @@ def start_cluster(directory: Path, **settings: int | str) -> Iterator[Cluster]:
         cluster = Cluster(nodes)
         cluster.await_healthy()
         yield cluster
-
-
-def reserved_port() -> socket.socket:
-    """A bound socket that does not listen. The server can share its port, and no other process is given it."""
-    port = socket.socket()
-    port.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    port.bind((HOST, 0))
-    return port

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import requests
 
-from kafka_port.broker import HOST, PATIENCE_S, Broker, eventually
-from kafka_port.nodes import reserved_port
+from kafka_port.broker import PATIENCE_S, Broker, eventually
 from kafka_port.ovens import Ovens
+from reserved_port import address, reserved_port
 
 # Burrow needs ZooKeeper only for notifications, so nothing listens at that address.
 CONFIG = """
@@ -44,7 +44,7 @@ def test_burrow_follows_the_end_offsets(broker: Broker, tmp_path: Path) -> None:
     ovens = Ovens(broker)
     ovens.write(broker, range(1000))
     with reserved_port() as first, reserved_port() as second:
-        api, zookeeper = (f"{HOST}:{port.getsockname()[1]}" for port in [first, second])
+        api, zookeeper = address(first), address(second)
         (tmp_path / "burrow.toml").write_text(CONFIG.format(zookeeper=zookeeper, api=api, kafka=broker.bootstrap))
         program = Path(os.environ["TIDEMARK_TEST_BURROW"]) / "usr/bin/Burrow"
         command = ["setpriv", "--pdeathsig", "KILL", program, "--config-dir", tmp_path]

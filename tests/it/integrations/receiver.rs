@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead as _, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -81,7 +81,7 @@ impl Receiver {
     }
 
     fn listen(&self, tls: Option<Arc<ServerConfig>>) {
-        let listener = TcpListener::bind(self.address()).expect("the reserved port");
+        let listener = self.port.listen();
         let state = Arc::clone(&self.state);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten().take_while(|_| !state.lock().is_dropped) {

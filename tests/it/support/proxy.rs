@@ -40,7 +40,7 @@ impl Proxy {
 
     pub fn open(&mut self) {
         self.close();
-        let listener = std::net::TcpListener::bind(self.port.address).expect("the reserved port");
+        let listener = self.port.listen();
         listener.set_nonblocking(true).expect("a non-blocking socket");
         let blocked = self.blocked.each_ref().map(watch::Sender::subscribe);
         self.listener = Some(RUNTIME.spawn(accept(listener, self.target, blocked)));

@@ -1,4 +1,4 @@
-//! A `tidemark serve` process of its own, on ports that the system chose, in a folder that goes with it.
+//! A `tidemark serve` process of its own, on reserved ports, in a folder that goes with it.
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -41,6 +41,10 @@ pub struct Server {
     variables: Vec<Variable>,
     /// Everything that it has written to stderr, over all starts.
     log: Log,
+    /// For gRPC and HTTP, unless the arguments name other addresses.
+    ports: [ReservedPort; 2],
+    /// The gRPC ports of earlier starts. Their clients go on reconnecting, and must not reach the server of another test.
+    former_ports: Vec<ReservedPort>,
 }
 
 /// An environment variable of a server.
@@ -70,9 +74,9 @@ impl Server {
     ) -> Result<Self, String> {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
-        let log = Log::new();
+        let (log, ports) = (Log::new(), [ReservedPort::new(), ReservedPort::new()]);
         let Spawned { child, grpc, http, listeners, said } =
-            spawn(&dir.path().join("data"), &args, None, secret, &variables, &log)?;
+            spawn(&dir.path().join("data"), &args, &ports, None, secret, &variables, &log)?;
         let secret = secret.map(str::to_owned);
         Ok(Self {
             child,
@@ -86,6 +90,8 @@ impl Server {
             secret,
             variables,
             log,
+            ports,
+            former_ports: Vec::new(),
         })
     }
 
@@ -247,22 +253,20 @@ impl Server {
     /// SIGKILL and a new start where the clients expect it, so that they find it again by themselves.
     pub fn kill_and_restart_on_the_same_port(&mut self) {
         self.kill();
-        let _ports =
-            [&self.grpc, &self.http].map(|address| ReservedPort::at(address.parse().expect("an address")));
-        let mut args = self.args.clone();
-        args.extend(["--grpc".to_owned(), self.grpc.clone(), "--http".to_owned(), self.http.clone()]);
-        self.spawn_again(&args).expect("the server starts again");
+        self.spawn_again().expect("the server starts again");
     }
 
     /// Like [`Self::start_again`], but hands back what it said when it does not start.
     pub fn try_start_again(&mut self) -> Result<(), String> {
-        self.spawn_again(&self.args.clone())
+        let [grpc, _] = std::mem::replace(&mut self.ports, [ReservedPort::new(), ReservedPort::new()]);
+        self.former_ports.push(grpc);
+        self.spawn_again()
     }
 
-    fn spawn_again(&mut self, args: &[String]) -> Result<(), String> {
+    fn spawn_again(&mut self) -> Result<(), String> {
         let (ulimit, secret) = (self.ulimit.as_deref(), self.secret.as_deref());
         let Spawned { child, grpc, http, listeners, said } =
-            spawn(&self.data_dir(), args, ulimit, secret, &self.variables, &self.log)?;
+            spawn(&self.data_dir(), &self.args, &self.ports, ulimit, secret, &self.variables, &self.log)?;
         (self.child, self.grpc, self.http, self.said) = (child, grpc, http, Mutex::new(said));
         self.listeners = listeners;
         Ok(())
@@ -324,17 +328,16 @@ struct Spawned {
 fn spawn(
     data_dir: &Path,
     args: &[String],
+    ports: &[ReservedPort; 2],
     ulimit: Option<&str>,
     secret: Option<&str>,
     variables: &[Variable],
     log: &Log,
 ) -> Result<Spawned, String> {
-    let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", "127.0.0.1:0"] };
-    let http: &[&str] = if args.iter().any(|a| a == "--http" || a == DEFAULT_HTTP) {
-        &[]
-    } else {
-        &["--http", "127.0.0.1:0"]
-    };
+    let [grpc, http] = ports.each_ref().map(|port| port.address.to_string());
+    let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", &grpc] };
+    let http: &[&str] =
+        if args.iter().any(|a| a == "--http" || a == DEFAULT_HTTP) { &[] } else { &["--http", &http] };
     let mut command = match ulimit {
         None => tidemark(),
         Some(arguments) => {

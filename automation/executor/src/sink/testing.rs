@@ -1,8 +1,8 @@
 //! Loopback servers and certificates for the sinks' tests.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +15,7 @@ use model::integration::{IntegrationId, SecretJson, SinkType};
 use pkcs8::pkcs5::pbes2::Parameters;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -50,7 +50,13 @@ pub(crate) async fn sent(sink: &dyn Sink, items: &[Item]) -> Vec<model::Result<(
 
 /// A loopback address that refuses connections.
 pub(crate) fn closed_address() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    // A bound socket that does not listen keeps the port from other tests. Only Linux refuses connections to it at once.
+    static CLOSED: LazyLock<(SocketAddr, Option<TcpSocket>)> = LazyLock::new(|| {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        (socket.local_addr().unwrap(), cfg!(target_os = "linux").then_some(socket))
+    });
+    CLOSED.0
 }
 
 /// An HTTP server whose requests the test answers.

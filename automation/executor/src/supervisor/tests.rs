@@ -7,6 +7,7 @@ use model::source_pack::{Outcome, Pack, WalEpoch};
 use tokio::sync::watch;
 
 use super::*;
+use crate::sink::testing::closed_address;
 
 const ID: IntegrationId = IntegrationId([1; 16]);
 
@@ -127,9 +128,9 @@ impl Server {
     }
 }
 
-/// Names a loopback port that was bound and closed.
+/// Names a loopback port that refuses connections.
 fn valid() -> SecretJson {
-    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let address = closed_address();
     SecretJson(format!(r#"{{"clientConfiguration": {{"restEndpointUrl": "http://{address}/"}}}}"#))
 }
 
