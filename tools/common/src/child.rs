@@ -2,6 +2,7 @@
 //! memory can be measured separately.
 
 use std::io::{BufRead as _, BufReader};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::sync_channel;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use model::{Code, Error, Result};
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::net::TcpSocket;
 
 use crate::report::io_error;
 
@@ -104,6 +106,8 @@ pub struct ServerProcess {
     pub postgres_address: Option<String>,
     /// Likewise, if it was started with `--kafka`.
     pub kafka_address: Option<String>,
+    /// Keeps the gRPC port while the process is dead, so that its successor can listen there.
+    _reservation: Option<TcpSocket>,
 }
 
 impl ServerProcess {
@@ -121,6 +125,8 @@ impl ServerProcess {
     ) -> Result<Self> {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log_path);
         let log = log.map_err(|e| io_error("cannot open the server's log", e))?;
+        let (reservation, reserved) = reserve(address).unzip();
+        let address = reserved.as_deref().unwrap_or(address);
         let mut command = tidemark()?;
         command.args(["serve", "--grpc", address, "--stop-with-parent", "--data-dir"]).arg(data_dir);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
@@ -145,8 +151,20 @@ impl ServerProcess {
             http_address: http_address.to_owned(),
             postgres_address,
             kafka_address: field("kafka=").map(str::to_owned),
+            _reservation: reservation,
         })
     }
+}
+
+/// Binds `address` without listening, and returns the socket and its address. Linux then gives the port to no other program
+/// that asks for a free one, but lets the server listen there. If this fails, the server reports what is wrong.
+fn reserve(address: &str) -> Option<(TcpSocket, String)> {
+    let address: SocketAddr = address.parse().ok().filter(|_| cfg!(target_os = "linux"))?;
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.ok()?;
+    socket.set_reuseaddr(true).ok()?;
+    socket.bind(address).ok()?;
+    let bound = socket.local_addr().ok()?;
+    Some((socket, bound.to_string()))
 }
 
 /// Quotes the error with which the server exited, if there is one.

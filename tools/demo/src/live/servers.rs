@@ -41,7 +41,8 @@ impl Servers {
         let mut old = Self { nodes: self.nodes.drain(..1).collect(), dir: self.dir.clone(), secret: None };
         let address = args.cluster.then(|| old.grpc());
         old.stop().await;
-        drop(old);
+        // Dropping `old` would kill it too, but would also release its port.
+        old.nodes.iter_mut().try_for_each(|node| node.process.kill())?;
         let node = self.start_node(args, 1, address)?;
         self.nodes.insert(0, node);
         Ok(())
