@@ -20,8 +20,8 @@ static BROWSER: Mutex<()> = Mutex::new(());
 pub fn fetch(arguments: &[&str]) -> PathBuf {
     assert!(
         std::env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored"),
-        "this test needs {arguments:?}, but `cargo test` must need no foreign program: mark it with \
-         #[ignore = \"real clients: needs PROGRAMS; run tests/clients/run\"]"
+        "this test needs {arguments:?}, but `cargo test` must need no foreign program: \
+         mark it with #[ignore = \"real clients: needs PROGRAMS; run tests/clients/run\"]"
     );
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("clients");
     let output = Command::new(format!("{SCRIPTS}/fetch")).arg(dir).args(arguments).output().unwrap();
