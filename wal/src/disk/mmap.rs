@@ -1,4 +1,4 @@
-//! Memory mappings of sealed files. This is the only module of the product that uses `unsafe`.
+//! Memory mappings of sealed files. This is the only module of this crate that uses `unsafe`.
 //! `docs/decisions/0017-mapped-wal-reads.md` describes the risk that remains.
 
 use std::fs::File;
