@@ -1,5 +1,7 @@
 //! Scans a segment for recovery and `verify`, and distinguishes a torn tail from damage.
 
+use model::invariant::Invariant as _;
+
 use crate::cursor::{CursorError, Start};
 use crate::disk::DiskFile;
 use crate::error::{Damage, Fault, Result, WalError};
@@ -171,8 +173,9 @@ pub(crate) fn find_trailing_blocks(
 /// Whether the header at `from` is all zeros, or the part of any sector within `from..to` is.
 fn has_zeroed_sector(file: &dyn DiskFile, from: u64, to: u64) -> std::io::Result<bool> {
     let mut buf = [0; SECTOR];
-    let mut is_zero = |from: u64, to: u64| {
-        let part = &mut buf[..usize::try_from(to - from).unwrap_or(0)];
+    let mut is_zero = |from: u64, to: u64| -> std::io::Result<bool> {
+        let part = buf.get_mut(..usize::try_from(to - from).unwrap_or(usize::MAX));
+        let part = part.invariant("a part lies within one sector").map_err(std::io::Error::other)?;
         file.read_at(part, from).map(|()| part.iter().all(|b| *b == 0))
     };
     if from < to && is_zero(from, from + ALIGN as u64)? {

@@ -94,6 +94,7 @@ impl Shared {
     }
 
     pub(crate) fn raise_durable(&self, next: Version) {
+        debug_assert!(next <= self.next(), "durable_next={next} next={}", self.next());
         self.durable_next.fetch_max(next.0, Ordering::AcqRel);
     }
 
