@@ -7,6 +7,10 @@ use super::*;
 #[test]
 fn pruned_scans_return_the_rows_that_pass() {
     in_every_layout(&mut ChaCha8Rng::seed_from_u64(1), |fixture, rng| {
+        // The first file alone has this many rows, and later writes add more than the deletes remove.
+        let stored = scan(fixture, &plan(fixture, &["i"])).num_rows();
+        assert!(stored >= 3 * 9_999 + 96 * 200, "{stored} rows");
+        let mut selective = 0;
         for _ in 0..20 {
             let mut plan = random_plan(fixture, rng);
             let all = scan(fixture, &plan);
@@ -23,8 +27,10 @@ fn pruned_scans_return_the_rows_that_pass() {
                     found.len(),
                     expected.len()
                 );
+                selective += usize::from(!found.is_empty() && found.len() < all.num_rows());
             }
         }
+        assert!(selective >= 12, "only {selective} filters kept some rows and rejected others");
     });
 }
 
