@@ -33,6 +33,14 @@ async fn writes_and_reads_survive_encoding_and_malformed_ones_are_refused() {
     let caught_up = Read::decode(reader.read(i64::MAX).unwrap().encode().unwrap());
     assert!(matches!(caught_up, Ok(Read::CaughtUp(range)) if range == sent.range));
 
+    let mut cut = sent.clone();
+    let tables = &mut cut.blocks[0].tables;
+    tables.names = "é".to_owned();
+    tables.name_bytes.fill(0);
+    tables.name_bytes[..2].fill(1);
+    let refused = Read::decode(Read::Batch(cut).encode().unwrap());
+    assert!(refused.is_err(), "a table name ends within a character");
+
     assert!((0..write.len()).all(|len| WriteRequest::decode(write.slice(..len)).is_err()));
     assert!((0..read.len()).all(|len| Read::decode(read.slice(..len)).is_err()));
     // A changed byte may give another valid message, but never a panic.
