@@ -145,7 +145,7 @@ fn measure(dir: &Path, level: i32, rows: &Rows, names: &Names) {
     for part in rows.blocks.chunks(rows.blocks.len().div_ceil(FLUSHES)) {
         for block in part {
             version += 1;
-            store.apply(Version(version), block.clone());
+            store.apply(Version(version), block.clone()).unwrap();
         }
         let job = store.freeze().unwrap();
         let start = Instant::now();

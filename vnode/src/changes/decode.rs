@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::invariant::Invariant as _;
 use model::{Error, Result, TableUid};
 use parking_lot::RwLock;
 use query::source::TimeRange;
@@ -84,7 +85,9 @@ impl<'a> Decoder<'a> {
         let mut start = 0;
         for run in &block.runs {
             let end = run.end as usize;
-            let run_times = times.get(std::mem::replace(&mut start, end)..end).unwrap_or_default();
+            let run_times = times
+                .get(std::mem::replace(&mut start, end)..end)
+                .invariant("a run lies within its block")?;
             if !self.follows(block.owner, run.table) {
                 continue;
             }

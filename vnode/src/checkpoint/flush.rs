@@ -152,6 +152,7 @@ impl Checkpoints {
         let mut snapshot = Snapshot::default();
         {
             let state = replica.state.read();
+            debug_assert!(applied <= state.applied(), "checkpoint={applied} applied={}", state.applied());
             header.manifest = state.store.manifest_at(applied, header.manifest);
             // Whether the rows are released must be saved together with the manifest.
             if state.sealed_at().is_some_and(|sealed_at| sealed_at <= applied) {

@@ -7,6 +7,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use model::invariant::Invariant as _;
 use parking_lot::RwLock;
 use redb::StorageBackend;
 use wal::disk::DiskFile;
@@ -64,9 +65,10 @@ impl StorageBackend for OverlayFile {
         for (at, bytes) in &changes.writes {
             let target = indexes(*at..at + bytes.len() as u64, offset, len);
             let source = indexes(offset..offset + len as u64, *at, bytes.len());
-            if let Some((target, source)) = out.get_mut(target).zip(bytes.get(source)) {
-                target.copy_from_slice(source);
-            }
+            let shared = out.get_mut(target).zip(bytes.get(source));
+            let (target, source) =
+                shared.invariant("an overlap lies within both buffers").map_err(io::Error::other)?;
+            target.copy_from_slice(source);
         }
         Ok(())
     }

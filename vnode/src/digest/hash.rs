@@ -4,7 +4,7 @@ use arrow_array::cast::AsArray as _;
 use arrow_array::types::{Float32Type, Float64Type};
 use arrow_array::{Array as _, ArrayRef};
 use arrow_schema::DataType;
-use model::{Error, Precision, Result, TableSchema};
+use model::{Error, Precision, Result, TableSchema, invariant};
 use serde::Serialize;
 
 use crate::block::RowBlock;
@@ -16,6 +16,7 @@ pub(super) fn of_value(value: &impl Serialize) -> Result<u64> {
 
 /// The sum of the hashes of a block's rows. The block has all columns of `schema`, in its order.
 pub(super) fn of_rows(block: &RowBlock, schema: &TableSchema, precision: Precision) -> Result<u64> {
+    invariant::ensure(block.columns.len() == schema.columns.len(), "a digest reads all columns")?;
     let mut hashes = Vec::with_capacity(block.rows());
     for run in &block.runs {
         hashes.resize(run.end as usize, mix(0, run.table.0));
@@ -31,6 +32,7 @@ pub(super) fn of_rows(block: &RowBlock, schema: &TableSchema, precision: Precisi
 
 /// Mixes each value into the hash of its row.
 fn mix_column(hashes: &mut [u64], values: &ArrayRef) -> Result<()> {
+    invariant::ensure(hashes.len() == values.len(), "the runs of a block cover its rows")?;
     // All NaNs are one value.
     let float = |value: f64| if value.is_nan() { f64::NAN } else { value }.to_le_bytes();
     match values.data_type() {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hashbrown::HashSet;
+use model::invariant::Invariant as _;
 use model::{
     Code, ColumnDef, ColumnId, ColumnStorage, DataType, Error, Result, SchemaVersion, TableKind, TableSchema,
     TableUid, limits,
@@ -206,9 +207,7 @@ fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchem
         TableChange::ModifyStorage { name, storage } => {
             let (at, column) = schema.column(&name).ok_or_else(|| missing(&name))?;
             storage.check(column.data_type)?;
-            if let Some(column) = new.columns.get_mut(at) {
-                storage.apply(column);
-            }
+            storage.apply(new.columns.get_mut(at).invariant("a copy of a schema has its columns")?);
             let ColumnStorage { encoding, compression, level } = storage;
             SchemaChange::Storage { name, encoding, compression, level }
         }
@@ -217,9 +216,11 @@ fn apply_change(schema: &TableSchema, change: TableChange) -> Result<(TableSchem
             if schema.column(&new_name).is_some() {
                 return Err(Error::with(Code::DuplicateColumn, &new_name));
             }
-            if let Some(column) = new.columns.get_mut(at) {
-                column.name.clone_from(&new_name);
-            }
+            new.columns
+                .get_mut(at)
+                .invariant("a copy of a schema has its columns")?
+                .name
+                .clone_from(&new_name);
             SchemaChange::RenameColumn { name, new_name }
         }
         TableChange::SetTags(_) | TableChange::Options { .. } | TableChange::Extend(_) => {

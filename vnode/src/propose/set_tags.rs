@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use model::invariant::Invariant as _;
 use model::{Code, Error, Result, TableKind, Value};
 
 use super::{ChildTags, no_stable, tags};
@@ -50,9 +51,7 @@ fn updated(state: &VnodeState, entry: &TableEntry, values: Vec<(String, Value)>)
     for (name, value) in values {
         let (at, tag) = found.schema.tag(&name).ok_or_else(|| Error::with(Code::InvalidAlter, &name))?;
         tags::check(tag, &value)?;
-        if let Some(place) = tags.get_mut(at) {
-            *place = value.clone();
-        }
+        tags.get_mut(at).invariant("a child has a value for each tag")?.clone_from(&value);
         changes.push(TagChange { id: tag.id, name, data_type: tag.data_type, value });
     }
     tags::check_all(&found.schema, &tags)?;

@@ -1,5 +1,6 @@
 //! Validates tag values against their declared types. They come from other processes and are stored unchanged.
 
+use model::invariant::Invariant as _;
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, TableUid, Value};
 
 use crate::record::NewTableKind;
@@ -20,7 +21,8 @@ pub(super) fn child_with(
         // Ids ascend, because a new tag is appended.
         let found = schema.tags.binary_search_by_key(id, |tag| tag.id).ok();
         let Some(at) = found.or_else(|| schema.tags.iter().position(|tag| tag.id == *id)) else { continue };
-        let (Some(tag), Ok(at)) = (schema.tags.get(at), u16::try_from(at)) else { continue };
+        let placed = schema.tags.get(at).zip(u16::try_from(at).ok());
+        let (tag, at) = placed.invariant("a schema has the tag that it found")?;
         check(tag, value)?;
         bytes += model::limits::value_bytes(tag.data_type, value);
         tags.push((at, value.clone()));

@@ -4,6 +4,7 @@
 //! timestamp, so these are unique and in the order of the WAL, whichever nodes and clocks the rows came through.
 
 use arrow_array::Int64Array;
+use model::invariant::Invariant as _;
 use model::{Error, Precision, Result};
 use wal::Kind;
 
@@ -36,9 +37,11 @@ impl Assigner<'_> {
         for (index, (sent, block)) in request.blocks.iter().zip(&mut write.blocks).enumerate() {
             let column = block.columns.first_mut().filter(|_| request.is_generated(index));
             let Some((_, column)) = column else { continue };
-            let (mut assigned, mut start) = (ticks(column).unwrap_or_default().to_vec(), 0);
+            let (mut assigned, mut start) =
+                (ticks(column).invariant("a block begins with its timestamps")?.to_vec(), 0);
             for run in &sent.runs {
-                let rows = assigned.get_mut(start..run.end as usize).unwrap_or_default();
+                let rows =
+                    assigned.get_mut(start..run.end as usize).invariant("a run lies within its block")?;
                 self.assign(&run.table.name, sender_ns, rows);
                 start = run.end as usize;
             }

@@ -22,6 +22,7 @@ use std::ops::Range;
 
 use arrow_array::ArrayRef;
 use bytes::Bytes;
+use model::invariant::Invariant as _;
 use model::varint::{self, zigzag};
 use model::{ColumnId, SchemaVersion, TableUid};
 use proto::frame;
@@ -169,9 +170,8 @@ impl DataRecord {
             frame::encode(&columns, &mut out)?;
             let len =
                 u32::try_from(out.len() - start).map_err(|_| RecordError::Invalid("frame exceeds 4 GiB"))?;
-            if let Some(slot) = out.get_mut(at..at + 4) {
-                slot.copy_from_slice(&len.to_le_bytes());
-            }
+            let slot = out.get_mut(at..at + 4).invariant("a frame length has its place");
+            slot.map_err(RecordError::internal)?.copy_from_slice(&len.to_le_bytes());
         }
         Ok(Bytes::from(out))
     }

@@ -24,10 +24,22 @@ pub enum RecordError {
     /// An invalid postcard body.
     #[error("cannot decode record body: {0}")]
     Small(#[from] postcard::Error),
+    /// A broken invariant, which says nothing about the bytes. Boxed, so that the results of decoders stay small.
+    #[error(transparent)]
+    Internal(Box<model::Error>),
+}
+
+impl RecordError {
+    pub(crate) fn internal(error: model::Error) -> Self {
+        Self::Internal(Box::new(error))
+    }
 }
 
 impl From<RecordError> for model::Error {
     fn from(e: RecordError) -> Self {
-        Self::with(model::Code::Damaged, &e).caused_by(e)
+        match e {
+            RecordError::Internal(error) => *error,
+            e => Self::with(model::Code::Damaged, &e).caused_by(e),
+        }
     }
 }

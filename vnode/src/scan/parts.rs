@@ -114,7 +114,7 @@ impl VnodeSource for Part {
             return self.planner.scan_summed(self.undivided(request), summary);
         }
         let (snapshot, plan) = self.plan(request)?;
-        Ok(snapshot.scan_summed(plan, summary, None))
+        snapshot.scan_summed(plan, summary, None)
     }
 
     fn size(&self, relation: TableUid) -> Option<RelationSize> {

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use arrow_schema::DataType as Arrow;
-use model::{ColumnId, DataType, Precision, TableSchema, VARCHAR_BYTES_MAX};
+use model::invariant::Invariant as _;
+use model::{ColumnId, DataType, Precision, Result, TableSchema, VARCHAR_BYTES_MAX};
 use query::source::{ScanColumn, ScanRequest};
 
 use crate::conversion::{are_related, number_type};
@@ -16,7 +17,7 @@ pub(super) fn planned_schema(
     schema: &TableSchema,
     request: &ScanRequest,
     precision: Precision,
-) -> Option<Arc<TableSchema>> {
+) -> Result<Option<Arc<TableSchema>>> {
     let output =
         request.columns.iter().zip(request.schema.fields()).filter_map(|(column, field)| match column {
             ScanColumn::Column(id) => Some((id, field)),
@@ -27,10 +28,11 @@ pub(super) fn planned_schema(
     let mut planned: Option<TableSchema> = None;
     for (id, field) in output.chain(filtered) {
         if let Some((at, data_type)) = other_type(schema, *id, field.data_type(), precision) {
-            planned.get_or_insert_with(|| schema.clone()).columns.get_mut(at)?.data_type = data_type;
+            let columns = &mut planned.get_or_insert_with(|| schema.clone()).columns;
+            columns.get_mut(at).invariant("a schema has the column that it found")?.data_type = data_type;
         }
     }
-    planned.map(Arc::new)
+    Ok(planned.map(Arc::new))
 }
 
 /// The position of a column that does not have the type `expected`, and that type.

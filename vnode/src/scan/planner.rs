@@ -92,7 +92,7 @@ impl ScanPlanner {
 
     pub(crate) fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
         let (snapshot, plan, last) = self.plan_scan(request, summary.latest.is_some())?;
-        Ok(snapshot.scan_summed(plan, summary, last))
+        snapshot.scan_summed(plan, summary, last)
     }
 
     /// Plans a scan. If `latest` is set and the last cache can help, also returns the cached rows.
@@ -114,7 +114,7 @@ impl ScanPlanner {
                 state.current_schema(request.relation).ok_or_else(|| table_dropped(request.relation))?;
             let directory = Directory::new(&self.replica.state, &state, request.relation);
             let mut tables = select(&state, &request, &directory)?;
-            let planned = planned_schema(schema, &request, precision);
+            let planned = planned_schema(schema, &request, precision)?;
             // The last cache has the current types.
             let last = if latest && planned.is_none() {
                 self.last_rows(&state, request.relation, &directory, &mut tables)?

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow_schema::{ArrowError, SchemaRef};
 use arrow_select::filter::filter_record_batch;
+use model::invariant::{self, Invariant as _};
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::{ScanColumn, SelectedTable, TableBatches, TableFilter, TagCondition};
@@ -53,56 +54,58 @@ impl Directory {
         uids: &mut &'a [Option<TableUid>],
         places: &[usize],
         found: &mut FoundTables,
-    ) -> &'a [Option<TableUid>] {
+    ) -> Result<&'a [Option<TableUid>]> {
         let (all, tables) = (*uids, &state.tables);
         let zone = all.first().and_then(|uid| tables.zone_with(self.stable, (*uid)?));
         let unchanged = all.iter().map_while(|uid| uid.filter(|uid| !tables.has_history(*uid)));
         let positions = zone.map(|zone| zone.positions(unchanged)).unwrap_or_default();
-        let taken = uids.split_off(..positions.len().max(1)).unwrap_or_default();
+        let taken = uids.split_off(..positions.len().max(1)).invariant("each position has a uid")?;
         let keyed = places.iter().map(|place| {
             let tags = (positions.len() >= KEYED_TABLES_MIN).then(|| tables.raw_tags());
             let (keyed, created_at) = zone?.keyed(self.schema, *place, tags)?;
             (created_at <= self.version && !positions.is_empty()).then_some(keyed)
         });
-        let Some(keyed) = keyed.collect::<Option<Vec<_>>>() else { return taken };
-        found.push_keyed(&positions, &keyed);
-        &[]
+        let Some(keyed) = keyed.collect::<Option<Vec<_>>>() else { return Ok(taken) };
+        found.push_keyed(&positions, &keyed)?;
+        Ok(&[])
     }
 }
 
 impl TableDirectory for Directory {
-    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) {
+    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) -> Result<()> {
         let places = found.keyed_places();
         for mut chunk in uids.chunks(TABLES_PER_LOCK) {
             let state = self.state.read();
             let mut tags = state.tables.raw_tags();
-            let mut push = |uid: TableUid, found: &mut FoundTables| {
-                if !found.has_tags() {
-                    found.push(state.tables.name_at(uid, self.version)?, &[]);
+            // Returns `None` if the table did not exist.
+            let mut push = |uid: TableUid, found: &mut FoundTables| -> Option<Result<()>> {
+                Some(if !found.has_tags() {
+                    found.push(state.tables.name_at(uid, self.version)?, &[])
                 } else if let Some(child) = tags.read(uid)
                     && child.schema == self.schema
                     && child.created_at <= self.version
                     && !state.tables.has_history(uid)
                 {
-                    found.push_encoded(child.name, |place| tags.value(place));
+                    found.push_encoded(child.name, |place| tags.value(place))
                 } else {
                     let table = state.table_at(uid, self.version, self.schema)?;
-                    found.push(&table.name, &table.tags);
-                }
-                Some(())
+                    found.push(&table.name, &table.tags)
+                })
             };
             while !chunk.is_empty() {
                 let one_by_one = match &places {
-                    Some(places) => self.push_from_zone(&state, &mut chunk, places, found),
+                    Some(places) => self.push_from_zone(&state, &mut chunk, places, found)?,
                     None => std::mem::take(&mut chunk),
                 };
                 for uid in one_by_one {
-                    if uid.and_then(|uid| push(uid, found)).is_none() {
-                        found.push_hidden();
+                    match uid.and_then(|uid| push(uid, found)) {
+                        Some(pushed) => pushed?,
+                        None => found.push_hidden(),
                     }
                 }
             }
         }
+        Ok(())
     }
 }
 
@@ -129,7 +132,8 @@ impl Candidates {
             return;
         }
         for at in 0.. {
-            if state.read().zone(stable, at, conditions).is_none() {
+            // `Self::of` meets an error again, and reports it.
+            if !matches!(state.read().zone(stable, at, conditions), Ok(Some(_))) {
                 return;
             }
         }
@@ -155,7 +159,8 @@ impl Candidates {
             }
             None => {
                 let conditions = conditions(filter);
-                Tables::Zones((0..).map_while(|at| state.zone(stable, at, conditions)).collect())
+                let zones = (0..).map_while(|at| state.zone(stable, at, conditions).transpose());
+                Tables::Zones(zones.collect::<Result<_>>()?)
             }
         };
         Ok(Self { directory, tables, tags })
@@ -180,9 +185,9 @@ impl Candidates {
     ) -> impl Iterator<Item = Result<Vec<SelectedTable>>> + Send {
         let Matching { tables, is_exact } = self.matching(filter.as_ref());
         let filter = filter.filter(|_| !is_exact);
-        (0..tables.len()).step_by(TABLES_PER_LOCK).map(move |start| {
-            let chunk = tables.get(start..tables.len().min(start + TABLES_PER_LOCK)).unwrap_or_default();
-            let tables = self.directory.tables(chunk);
+        (0..tables.len()).step_by(TABLES_PER_LOCK).map(move |start| -> Result<Vec<SelectedTable>> {
+            let chunk = tables.get(start..tables.len().min(start + TABLES_PER_LOCK));
+            let tables = self.directory.tables(chunk.invariant("a chunk lies within the tables")?);
             match &filter {
                 Some(filter) => passing(tables, filter, &self.tags),
                 None => Ok(tables),
@@ -219,12 +224,14 @@ impl Candidates {
             |e: ArrowError| Error::internal("cannot build the columns of a list of tables").caused_by(e);
         let places: Vec<usize> = columns.iter().filter_map(place).collect();
         let mut found = FoundTables::new(&places).with_names(columns.contains(&ScanColumn::Tbname));
-        self.directory.find(uids, &mut found);
+        self.directory.find(uids, &mut found)?;
         let mut arrays: Vec<ArrayRef> = Vec::with_capacity(columns.len());
         for (column, field) in columns.iter().zip(schema.fields()) {
             arrays.push(match place(column).and_then(|place| found.tag(place)) {
-                Some(tag) => tag.repeated_values(field.data_type()).map_err(failed)?,
-                None if *column == ScanColumn::Tbname => names(found.names(), field.data_type())?,
+                Some(tag) => tag.repeated_values(field.data_type())?,
+                None if *column == ScanColumn::Tbname => {
+                    names(found.names()?.into_iter(), field.data_type())?
+                }
                 None => new_null_array(field.data_type(), uids.len()),
             });
         }
@@ -274,6 +281,7 @@ fn passing(
     let Some(predicate) = &filter.predicate else { return Ok(tables) };
     let batch = tag_batch(&tables, filter, tags)?;
     let mask = evaluate_predicate(predicate.as_ref(), &batch).map_err(query::from_datafusion)?;
+    invariant::ensure(mask.len() == tables.len(), "a filter has a result for each table")?;
     let passing = tables.into_iter().zip(mask.iter()).filter(|(_, passes)| *passes == Some(true));
     Ok(passing.map(|(table, _)| table).collect())
 }

@@ -10,7 +10,8 @@ use arrow_array::types::{TimestampMicrosecondType, TimestampMillisecondType, Tim
 use arrow_array::{Array as _, ArrayRef};
 use arrow_schema::{DataType, TimeUnit};
 use hashbrown::HashMap;
-use model::Precision;
+use model::invariant::Invariant as _;
+use model::{Precision, Result};
 
 use super::VnodeState;
 use crate::block::RowBlock;
@@ -153,13 +154,12 @@ fn add(spans: &mut Vec<TimeSpan>, new: TimeSpan) {
 
 impl VnodeState {
     /// Notes the timestamps of a block in which the server has generated them.
-    pub(super) fn note_generated(&mut self, block: &RowBlock, now_ns: i64) {
-        let Some((precision, ticks)) = block.columns.first().and_then(|(_, times)| ticks_of(times)) else {
-            return;
-        };
+    pub(super) fn note_generated(&mut self, block: &RowBlock, now_ns: i64) -> Result<()> {
+        let times = block.columns.first().and_then(|(_, times)| ticks_of(times));
+        let (precision, ticks) = times.invariant("a block begins with its timestamps")?;
         let (to_ns, mut start) = (|tick: &i64| precision.convert(*tick, Precision::Ns), 0);
         for run in &block.runs {
-            let mut rest = ticks.get(start..run.end as usize).unwrap_or_default();
+            let mut rest = ticks.get(start..run.end as usize).invariant("a run lies within its block")?;
             start = run.end as usize;
             let Some(table) = self.tables.name(run.table).map(table_key) else { continue };
             // A run of batched writes can span a jump of the clock, and the times between its parts are unused.
@@ -171,6 +171,7 @@ impl VnodeState {
                 rest = later;
             }
         }
+        Ok(())
     }
 }
 

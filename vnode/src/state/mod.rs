@@ -1,8 +1,8 @@
 //! What the log amounts to: a deterministic state machine over its records.
 //!
 //! Applying is total. What could be wrong with a request was settled before it was proposed; a record that does not
-//! fit all the same changes nothing, and one that does not decode is kept as a fault that stops the vnode from taking
-//! writes.
+//! fit all the same changes nothing, and one that does not decode or breaks an invariant is kept as a fault that
+//! stops the vnode from taking writes.
 
 mod alter;
 mod change_ids;
@@ -34,6 +34,7 @@ use query::source::{SelectedTable, TagCondition};
 use serde::{Deserialize, Serialize};
 use wal::Kind;
 
+use crate::block::RowBlock;
 use crate::flush_trigger::FlushTrigger;
 use crate::record::meta::all_tags;
 use crate::record::{
@@ -229,9 +230,10 @@ impl VnodeState {
             self.settle_schema();
         }
         match kind {
-            Kind::Data => self.apply_data(version, time_ns, DataRecord::decode(body)?),
+            Kind::Data => self.apply_data(version, time_ns, DataRecord::decode(body)?)?,
             Kind::Meta => {
-                self.apply_meta(version, time_ns, MetaRecord::decode(body)?);
+                self.apply_meta(version, time_ns, MetaRecord::decode(body)?)
+                    .map_err(RecordError::internal)?;
                 self.prune_type_guards();
             }
             Kind::Delete => self.apply_delete(version, DeleteRecord::decode(body)?),
@@ -245,10 +247,15 @@ impl VnodeState {
             Kind::Noop if !body.is_empty() => self.rows.skip_to(JumpRecord::decode(body)?.next_row),
             _ => {}
         }
-        Ok(())
+        self.store.check_last_cache().map_err(RecordError::internal)
     }
 
-    fn apply_data(&mut self, version: Version, time_ns: i64, record: DataRecord) {
+    fn apply_data(&mut self, version: Version, time_ns: i64, record: DataRecord) -> Result<(), RecordError> {
+        let has_times =
+            |block: &RowBlock| block.columns.first().is_some_and(|(_, first)| ticks_of(first).is_some());
+        if !record.blocks.iter().all(|block| has_times(&block.rows)) {
+            return Err(RecordError::Invalid("a block has no timestamp column"));
+        }
         let rows = record.blocks.iter().map(|block| block.rows.rows() as u64).sum();
         self.rows.add(version, record.first_row, rows);
         for write in record.writes {
@@ -261,12 +268,13 @@ impl VnodeState {
         }
         for block in record.blocks {
             if block.is_generated {
-                self.note_generated(&block.rows, time_ns);
+                self.note_generated(&block.rows, time_ns).map_err(RecordError::internal)?;
             }
             self.note_misfits(&block.rows);
-            self.store.apply(version, block.rows);
+            self.store.apply(version, block.rows).map_err(RecordError::internal)?;
         }
         self.check_memory();
+        Ok(())
     }
 
     /// Requests a flush if the memtable exceeds BUFFER or the server is short of memory.
@@ -276,7 +284,7 @@ impl VnodeState {
         }
     }
 
-    fn apply_meta(&mut self, version: Version, time_ns: i64, record: MetaRecord) {
+    fn apply_meta(&mut self, version: Version, time_ns: i64, record: MetaRecord) -> model::Result<()> {
         if !matches!(record, MetaRecord::ChangeColumn(_)) {
             self.settle_schema();
         }
@@ -317,10 +325,11 @@ impl VnodeState {
             }
             MetaRecord::DropTables(tables) => {
                 for table in tables {
-                    self.drop_table(table.uid, version);
+                    self.drop_table(table.uid, version)?;
                 }
             }
         }
+        Ok(())
     }
 
     fn create_table(&mut self, version: Version, time_ns: i64, table: NewTable) {
@@ -388,13 +397,14 @@ impl VnodeState {
         });
     }
 
-    fn drop_table(&mut self, uid: TableUid, version: Version) {
+    fn drop_table(&mut self, uid: TableUid, version: Version) -> model::Result<()> {
         self.dirty.table(uid);
         match self.tables.drop(uid, version) {
             Some(owner) if owner == uid => self.store.drop_owner(uid, version),
-            Some(owner) => self.store.drop_table(owner, uid, version),
+            Some(owner) => self.store.drop_table(owner, uid, version)?,
             None => {}
         }
+        Ok(())
     }
 
     fn apply_delete(&mut self, version: Version, record: DeleteRecord) {
@@ -517,7 +527,12 @@ impl VnodeState {
 
     /// Some children of a super table, which know their values of the tags that `conditions` are about: see
     /// [`Tables::zone`].
-    pub(crate) fn zone(&self, stable: TableUid, at: usize, conditions: &[TagCondition]) -> Option<Arc<Zone>> {
+    pub(crate) fn zone(
+        &self,
+        stable: TableUid,
+        at: usize,
+        conditions: &[TagCondition],
+    ) -> model::Result<Option<Arc<Zone>>> {
         self.tables.zone(stable, at, conditions, |version, tag| {
             match self.stables.entry(stable).filter(|entry| version >= entry.tags_since) {
                 Some(entry) => entry.info.schema.tag_by_id(tag).map(|(at, _)| at),
@@ -559,6 +574,7 @@ impl VnodeState {
 
 impl raft::StateMachine for VnodeState {
     fn apply(&mut self, record: &raft::Committed) {
+        debug_assert!(record.version >= self.applied, "applied={} version={}", self.applied, record.version);
         self.apply_record(record.version, record.time_ns, record.kind, &record.body);
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use model::{TableUid, Version};
+use model::{Result, TableUid, Version};
 use query::source::TimeRange;
 
 use super::manifest::{DeleteScope, FileMeta, Tombstone};
@@ -130,14 +130,25 @@ impl OwnerDeletions {
     }
 
     /// Appends the undeleted parts of `segment`, whose rows reflect the WAL up to `version`.
-    pub(crate) fn cut(&self, table: TableUid, version: Version, segment: Segment, into: &mut Vec<Segment>) {
+    pub(crate) fn cut(
+        &self,
+        table: TableUid,
+        version: Version,
+        segment: Segment,
+        into: &mut Vec<Segment>,
+    ) -> Result<()> {
         if self.none_after(version) {
             into.push(segment);
-            return;
+            return Ok(());
         }
+        let mut outcome = Ok(());
         self.undeleted(table, version, TimeRange::ALL, |time| {
-            into.extend(segment.clone().clip(time.first, time.last_inclusive));
+            match segment.clone().clip(time.first, time.last_inclusive) {
+                Ok(part) => into.extend(part),
+                Err(error) => outcome = Err(error),
+            }
         });
+        outcome
     }
 
     /// Calls `keep` with each part of `time`, in order, in which a table's rows of `version` are not deleted.

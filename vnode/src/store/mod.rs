@@ -218,16 +218,24 @@ impl Store {
         self.last.size()
     }
 
-    /// Applies a block written at `version`, without copying its rows. Cannot fail, because blocks are validated
-    /// before they are proposed.
-    pub fn apply(&mut self, version: Version, block: RowBlock) {
+    /// Applies a block written at `version`, without copying its rows.
+    ///
+    /// # Errors
+    /// Only internal errors, because blocks are validated before they are proposed. The store is then inconsistent.
+    pub fn apply(&mut self, version: Version, block: RowBlock) -> Result<()> {
         self.advance_version(version);
         self.last.write(&block);
         let duration = self.options.duration_ticks;
-        let Added { rows, bytes } = self.active.memtable.insert(self.next_seq, version, block, duration);
+        let Added { rows, bytes } = self.active.memtable.insert(self.next_seq, version, block, duration)?;
         self.next_seq += 1;
         self.active.rows += rows;
         self.active.bytes.set(self.active.bytes.bytes() + bytes);
+        Ok(())
+    }
+
+    /// Fails once if a change of the last cache has met a broken invariant.
+    pub(crate) fn check_last_cache(&mut self) -> Result<()> {
+        self.last.take_fault().map_or(Ok(()), Err)
     }
 
     /// Hides the rows of a time range that are older than `version`.
@@ -261,10 +269,16 @@ impl Store {
     }
 
     /// Drops a child table of `owner` and its rows.
-    pub fn drop_table(&mut self, owner: TableUid, table: TableUid, version: Version) {
+    ///
+    /// # Errors
+    /// Only internal errors.
+    pub fn drop_table(&mut self, owner: TableUid, table: TableUid, version: Version) -> Result<()> {
         self.advance_version(version);
         self.last.drop_table(owner, table);
-        let in_memory = self.memtables().any(|memtable| memtable.has_table(owner, table));
+        let mut in_memory = false;
+        for memtable in self.memtables() {
+            in_memory |= memtable.has_table(owner, table)?;
+        }
         let in_files = self
             .files
             .iter()
@@ -274,6 +288,7 @@ impl Store {
             let deletions = Arc::make_mut(&mut self.deletions);
             Arc::make_mut(deletions.dropped.entry(owner).or_default()).insert(table, version);
         }
+        Ok(())
     }
 
     /// Drops a super table or normal table and its rows.

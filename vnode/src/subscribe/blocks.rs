@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::{ColumnId, Error, Result, TableUid, Version};
+use model::{ColumnId, Error, Result, TableUid, Version, invariant};
 
 use super::compiled::Source;
 use super::evaluate::Evaluator;
@@ -30,6 +30,10 @@ impl Evaluator<'_> {
             // Every table matches, so no tags are needed.
             _ => None,
         };
+        invariant::ensure(
+            passes.as_ref().is_none_or(|passes| passes.len() == header.runs.len()),
+            "a filter has a result for each run",
+        )?;
         let (mut new, mut existing) = (RunSelection::default(), RunSelection::default());
         let mut start = 0;
         let state = self.state.read();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use bytes::Bytes;
-use model::{ColumnId, Result, SchemaVersion, TableUid, Version};
+use model::{ColumnId, Result, SchemaVersion, TableUid, Version, invariant};
 use parking_lot::RwLock;
 use proto::size::batch_bytes;
 use query::source::ScanColumn;
@@ -184,6 +184,7 @@ impl Evaluator<'_> {
         }
         let batch = rows::label_batch(&children, filter.required(), &filter.schema())?;
         let verdict = filter.matches(&batch)?;
+        invariant::ensure(verdict.len() == children.len(), "a filter has a result for each table")?;
         let mut verdicts = verdict.iter();
         Ok(tables.iter().map(|table| is_child(table) && verdicts.next().flatten() == Some(true)).collect())
     }

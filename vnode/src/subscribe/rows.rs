@@ -10,7 +10,7 @@ use arrow_array::{
 };
 use arrow_schema::{DataType, SchemaRef};
 use arrow_select::take::take;
-use model::{ColumnId, Error, Result, TableUid, Value, Version};
+use model::{ColumnId, Error, Result, TableUid, Value, Version, invariant};
 use query::source::ScanColumn;
 use query::topic::CompiledTopic;
 
@@ -92,6 +92,7 @@ pub(super) fn query_input(
     tables: &[Option<RunTable>],
     reads: impl Fn(TableUid) -> bool,
 ) -> Result<RecordBatch> {
+    invariant::ensure(tables.len() == block.runs.len(), "each run has a table")?;
     input_of(topic, block, &SelectedRuns::new(block, tables, reads))
 }
 

@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
-use datafusion::error::Result as DfResult;
+use datafusion::error::{DataFusionError, Result as DfResult};
 use hashbrown::HashMap;
-use model::{ColumnId, SchemaVersion, TableUid, Value, Version};
+use model::invariant::Invariant as _;
+use model::{ColumnId, Result, SchemaVersion, TableUid, Value, Version};
 use parking_lot::Mutex;
 use query::source::TagCondition;
 
@@ -244,24 +245,25 @@ impl Zone {
         conditions: &[TagCondition],
         place_of: impl Fn(SchemaVersion, ColumnId) -> Option<usize>,
         mut tags: RawTags<'_>,
-    ) {
+    ) -> Result<()> {
         let mut known = self.values.lock();
         let unknown =
             conditions.iter().filter(|condition| !known.iter().any(|(tag, _)| *tag == condition.tag));
         let mut found: Vec<_> = unknown.map(|condition| (condition, Found::default())).collect();
         if found.is_empty() {
-            return;
+            return Ok(());
         }
         for uid in &self.tables {
-            let schema = tags.read(*uid).map(|child| child.schema);
+            let schema = tags.read(*uid).invariant("a zone has packed children")?.schema;
             for (condition, found) in &mut found {
-                let place = schema.and_then(|schema| place_of(schema, condition.tag));
+                let place = place_of(schema, condition.tag);
                 found.add(place.and_then(|place| tags.value(place)).unwrap_or(RawTags::NULL));
             }
         }
-        known.extend(
-            found.into_iter().map(|(condition, found)| (condition.tag, Arc::new(found.by_value(condition)))),
-        );
+        for (condition, found) in found {
+            known.push((condition.tag, Arc::new(found.by_value(condition)?)));
+        }
+        Ok(())
     }
 
     /// The tables that `conditions` do not rule out. A condition is passed over where nothing has been found out of its tag,
@@ -278,7 +280,8 @@ impl Zone {
             };
         }
         let tables = match matching {
-            Some(matching) => matching.set_indices().filter_map(|at| self.tables.get(at)).copied().collect(),
+            // It was made with a bit for each table.
+            Some(matching) => matching.set_indices().map(|at| self.tables[at]).collect(),
             None => self.tables.clone(),
         };
         Matching { tables, is_exact }
@@ -322,13 +325,11 @@ impl<'a> Found<'a> {
         self.tables.push(number);
     }
 
-    fn by_value(self, condition: &TagCondition) -> TagValues {
+    fn by_value(self, condition: &TagCondition) -> Result<TagValues> {
         // First how many tables have a value, then where they begin. While places are put in that moves on to where they end.
-        let mut ends = vec![0; self.values.len()];
+        let mut ends = vec![0_usize; self.values.len()];
         for number in &self.tables {
-            if let Some(count) = ends.get_mut(*number) {
-                *count += 1;
-            }
+            *ends.get_mut(*number).invariant("a table has a value")? += 1;
         }
         let mut start = 0;
         for end in &mut ends {
@@ -336,16 +337,14 @@ impl<'a> Found<'a> {
         }
         let mut places = vec![0; self.tables.len()];
         for (place, number) in (0_u16..).zip(&self.tables) {
-            if let Some(end) = ends.get_mut(*number)
-                && let Some(slot) = places.get_mut(*end)
-            {
-                *slot = place;
-                *end += 1;
-            }
+            let end = ends.get_mut(*number).invariant("a table has a value")?;
+            *places.get_mut(*end).invariant("a table has a place")? = place;
+            *end += 1;
         }
-        let values: Vec<Value> =
-            self.values.iter().map(|bytes| postcard::from_bytes(bytes).unwrap_or_default()).collect();
-        TagValues { values: value_array(condition.data_type(), values.iter().map(Some)), ends, places }
+        let values: Option<Vec<Value>> =
+            self.values.iter().map(|bytes| postcard::from_bytes(bytes).ok()).collect();
+        let values = values.invariant("a tag is an encoded value")?;
+        Ok(TagValues { values: value_array(condition.data_type(), values.iter().map(Some)), ends, places })
     }
 }
 
@@ -359,7 +358,8 @@ impl TagValues {
         let mut start = 0;
         for (end, passes) in self.ends.iter().zip(verdict.iter()) {
             if passes == Some(true) {
-                let places = self.places.get(start..*end).unwrap_or_default();
+                let places = self.places.get(start..*end).invariant("a value has its places");
+                let places = places.map_err(|error| DataFusionError::External(Box::new(error)))?;
                 places.iter().for_each(|place| passing.set_bit(usize::from(*place), true));
             }
             start = *end;

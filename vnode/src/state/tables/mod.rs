@@ -6,6 +6,7 @@
 mod children;
 mod entry;
 mod loader;
+mod logged;
 mod packed;
 mod raw_tags;
 
@@ -19,6 +20,7 @@ use model::{ColumnId, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid
 use query::source::TagCondition;
 
 use self::children::Children;
+use self::logged::logged;
 use self::raw_tags::{Head, RawTags};
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
@@ -67,11 +69,14 @@ struct Entries {
 /// The fields after [`Head`]: tags, instant and version of its creation, TTL, comment, schema version of the tags.
 type Tags<'a> = (Vec<Value>, i64, Version, u32, Option<&'a str>, SchemaVersion);
 
+const IS_WHOLE: &str = "a table without packed bytes is held whole";
+const DECODES: &str = "a packed table decodes";
+
 impl Entries {
     fn get(&self, uid: TableUid) -> Option<Cow<'_, TableEntry>> {
         match self.packed.get(uid)? {
-            [] => self.whole.get(&uid).map(Cow::Borrowed),
-            bytes => postcard::from_bytes(bytes).ok().map(Cow::Owned),
+            [] => logged(self.whole.get(&uid), IS_WHOLE).map(Cow::Borrowed),
+            bytes => logged(postcard::from_bytes::<TableEntry>(bytes).ok(), DECODES).map(Cow::Owned),
         }
     }
 
@@ -81,9 +86,10 @@ impl Entries {
 
     fn name_and_key(&self, uid: TableUid) -> Option<(&str, TableKey)> {
         let (name, stable) = match self.packed.get(uid)? {
-            [] => (self.whole.get(&uid)?.info.name.as_str(), None),
+            [] => (logged(self.whole.get(&uid), IS_WHOLE)?.info.name.as_str(), None),
             bytes => {
-                let ((_, name, _, stable), _): (Head<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
+                let ((_, name, _, stable), _): (Head<'_>, _) =
+                    logged(postcard::take_from_bytes(bytes).ok(), DECODES)?;
                 (name, Some(stable))
             }
         };
@@ -218,10 +224,12 @@ impl Tables {
         at: usize,
         conditions: &[TagCondition],
         place: impl Fn(SchemaVersion, ColumnId) -> Option<usize>,
-    ) -> Option<Arc<Zone>> {
-        let zone = self.children.get(&stable)?.zone(at)?;
-        zone.learn(conditions, place, self.raw_tags());
-        Some(Arc::clone(zone))
+    ) -> model::Result<Option<Arc<Zone>>> {
+        let Some(zone) = self.children.get(&stable).and_then(|children| children.zone(at)) else {
+            return Ok(None);
+        };
+        zone.learn(conditions, place, self.raw_tags())?;
+        Ok(Some(Arc::clone(zone)))
     }
 
     /// The zone of a super table's children that has `uid`, if any does.

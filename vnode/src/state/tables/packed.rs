@@ -5,6 +5,8 @@
 
 use model::TableUid;
 
+use super::logged::logged;
+
 /// Entries of a page. More make a change in the middle slower, fewer make more pages to look through.
 const PAGE_ENTRIES: usize = 256;
 
@@ -38,7 +40,7 @@ impl Packed {
 
     /// Those that are not below `first`, in uid order.
     pub(crate) fn iter_from(&self, first: TableUid) -> impl Iterator<Item = (TableUid, &[u8])> {
-        let pages = self.pages.get(self.page_of(first)..).unwrap_or_default();
+        let pages = self.pages.split_at(self.page_of(first)).1;
         pages.iter().flat_map(Page::iter).filter(move |(uid, _)| *uid >= first)
     }
 
@@ -129,7 +131,7 @@ impl Page {
     }
 
     fn get(&self, at: usize) -> Option<&[u8]> {
-        self.bytes.get(self.start(at)..self.entries.get(at)?.1)
+        logged(self.bytes.get(self.start(at)..self.entries.get(at)?.1), "an entry lies within its page")
     }
 
     fn iter(&self) -> impl Iterator<Item = (TableUid, &[u8])> {

@@ -79,7 +79,7 @@ impl<'a> Picker<'a> {
     ) -> Option<Pick> {
         // Files that the checkpoint does not cover yet are always the newest.
         let usable = files.iter().take_while(|file| file.meta.last_version <= self.checkpoint).count();
-        let files = files.get(..usable).unwrap_or_default();
+        let (files, _) = files.split_at(usable);
         // Files around a corrupt one are not consecutive, and the bucket must stay unchanged so that the file can
         // be restored.
         if files.iter().any(|file| file.damage().is_some()) {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use model::invariant::Invariant as _;
 use parking_lot::Mutex;
 use parquet::file::reader::{ChunkReader, Length};
 use wal::disk::DiskFile;
@@ -35,7 +36,7 @@ impl ChecksumReader {
         let mut offset = 0;
         while offset < len {
             let part = usize::try_from(len - offset).unwrap_or(usize::MAX).min(buffer.len());
-            let Some(part) = buffer.get_mut(..part) else { break };
+            let (part, _) = buffer.split_at_mut(part);
             file.read_at(part, offset)?;
             for piece in part.chunks(PIECE_BYTES) {
                 let mut hasher = crc32fast::Hasher::new();
@@ -101,7 +102,9 @@ impl ChecksumReader {
             let copy = error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
             *self.disk_error.lock() = Some(copy);
         })?;
-        let checksums = self.checksums.get(narrow(first)?..).unwrap_or_default();
+        let first = narrow(first)?;
+        let checksums = self.checksums.get(first..first + pieces.len().div_ceil(PIECE_BYTES));
+        let checksums = checksums.invariant("each piece has a checksum").map_err(io::Error::other)?;
         let is_same = |(piece, checksum): (&[u8], &u32)| crc32fast::hash(piece) == *checksum;
         if !pieces.chunks(PIECE_BYTES).zip(checksums).all(is_same) {
             let what = format!("checksum mismatch between bytes {from} and {to}");
@@ -144,7 +147,7 @@ impl io::Read for ReadFrom {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let rest = self.chunks.len.saturating_sub(self.offset);
         let length = usize::try_from(rest).unwrap_or(usize::MAX).min(buffer.len());
-        let Some(part) = buffer.get_mut(..length) else { return Ok(0) };
+        let (part, _) = buffer.split_at_mut(length);
         part.copy_from_slice(&self.chunks.bytes(self.offset, length)?);
         self.offset += length as u64;
         Ok(length)

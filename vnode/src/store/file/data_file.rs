@@ -409,11 +409,11 @@ pub(crate) fn parquet_error(path: &Path, error: ParquetError) -> Error {
     }
 }
 
-/// A failed read is damage only if the file is short or fails a checksum.
+/// A failed read is damage only if the file is short or fails a checksum. An internal error stays one.
 fn read_error(path: &Path, error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => damaged(path, "unexpected end of file").caused_by(error),
         io::ErrorKind::InvalidData => damaged(path, error),
-        _ => io_error("read data file", path, error),
+        _ => error.downcast::<Error>().unwrap_or_else(|error| io_error("read data file", path, error)),
     }
 }

@@ -43,7 +43,7 @@ impl Extent<'_> {
         let within = |row: u64| len(&(page.start..row.min(page.end)));
         let overlapping = left.iter().take_while(|rows| rows.start < page.end);
         let wanted = overlapping.map(|rows| within(rows.start)..within(rows.end)).collect();
-        *ranges = left.get(left.partition_point(|rows| rows.end <= page.end)..).unwrap_or_default();
+        *ranges = left.split_at(left.partition_point(|rows| rows.end <= page.end)).1;
         *next = page.end;
         Ok(Some(chunk.page(number..number + 1, buffer)?.select(wanted)))
     }

@@ -149,9 +149,10 @@ impl LeafDecoder {
         }
         let mut validity = validity.finish();
         if let Some(validity) = &mut validity {
-            spread(&mut values, validity);
+            spread(&mut values, validity).ok_or_else(|| chunk.invalid("values"))?;
             self.visit_exceptions(chunk, &extent, &mut |start, exceptions| {
-                fill_in(&exceptions.to_data(), start, &mut values, validity);
+                fill_in(&exceptions.to_data(), start, &mut values, validity)
+                    .ok_or_else(|| chunk.invalid("exceptions"))
             })?;
         }
         let array = primitive(&self.data_type, values.len(), Buffer::from_vec(values), nulls(validity));
@@ -163,7 +164,7 @@ impl LeafDecoder {
         &mut self,
         integers: &Chunk<'_>,
         extent: &Extent<'_>,
-        visit: &mut dyn FnMut(usize, ArrayRef),
+        visit: &mut dyn FnMut(usize, ArrayRef) -> Result<()>,
     ) -> Result<()> {
         let file = integers.file;
         let Some(leaf) = file.scaled(self.leaf).map(|scaled| scaled.exceptions_leaf) else { return Ok(()) };
@@ -172,7 +173,7 @@ impl LeafDecoder {
             Extent::Pages(pages) => integers.rows_of(pages)?,
             Extent::Ranges { ranges, .. } => {
                 if !ranges.iter().all(|rows| chunk.is_null(rows)) {
-                    visit(0, self.exceptions(file, leaf)?.numbers(&chunk, extent.clone())?);
+                    visit(0, self.exceptions(file, leaf)?.numbers(&chunk, extent.clone())?)?;
                 }
                 return Ok(());
             }
@@ -182,7 +183,7 @@ impl LeafDecoder {
             let shared = page.start.max(rows.start)..page.end.min(rows.end);
             if !shared.is_empty() && !chunk.is_null(&shared) {
                 let decoded = self.exceptions(file, leaf)?.decode(file, shared.clone())?;
-                visit(len(&(rows.start..shared.start)), decoded.slice(&shared));
+                visit(len(&(rows.start..shared.start)), decoded.slice(&shared))?;
             }
         }
         Ok(())
@@ -251,7 +252,7 @@ impl LeafDecoder {
         }
         let validity = validity.finish();
         if let Some(validity) = &validity {
-            spread(&mut keys, validity);
+            spread(&mut keys, validity).ok_or_else(|| chunk.invalid("dictionary keys"))?;
         }
         let keys = Int32Array::try_new(keys.into(), nulls(validity));
         let values = self.text_dictionary(chunk)?;
@@ -309,23 +310,22 @@ impl Rows {
     }
 }
 
-/// Overwrites the rows from `start` on in which `exceptions` has a value.
+/// Overwrites the rows from `start` on in which `exceptions` has a value. `None` if one lies outside `values`.
 fn fill_in<T: ArrowNativeType>(
     exceptions: &ArrayData,
     start: usize,
     values: &mut [T],
     validity: &mut BooleanBufferBuilder,
-) {
+) -> Option<()> {
     let stored = exceptions.buffer::<T>(0);
-    let set = |at: usize| {
-        if let (Some(value), Some(exception)) = (values.get_mut(start + at), stored.get(at)) {
-            *value = *exception;
-            validity.set_bit(start + at, true);
-        }
+    let set = |at: usize| -> Option<()> {
+        *values.get_mut(start + at)? = *stored.get(at)?;
+        validity.set_bit(start + at, true);
+        Some(())
     };
     match exceptions.nulls() {
-        Some(nulls) => nulls.valid_indices().for_each(set),
-        None => (0..exceptions.len()).for_each(set),
+        Some(nulls) => nulls.valid_indices().try_for_each(set),
+        None => (0..exceptions.len()).try_for_each(set),
     }
 }
 

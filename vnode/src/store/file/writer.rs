@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use arrow_array::ArrayRef;
 use arrow_schema::SchemaRef;
+use model::invariant::{self, Invariant as _};
 use model::{Result, TableUid, Version};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
@@ -123,17 +124,19 @@ impl FileWriter {
         runs: &[Run],
         partial: bool,
     ) -> Result<()> {
+        let is_whole = runs.last().map_or(0, |run| run.end) == ticks.len()
+            && columns.iter().all(|column| column.len() == ticks.len());
+        invariant::ensure(is_whole, "the runs and the columns of a batch have all its rows")?;
         self.partial |= partial;
         let mut start = 0;
         for run in runs {
-            if let Some((first, last)) =
-                ticks.get(start..run.end).and_then(|ticks| ticks.first().zip(ticks.last()))
-            {
+            let times = ticks.get(start..run.end).invariant("a run lies within its batch")?;
+            if let Some((first, last)) = times.first().zip(times.last()) {
                 self.tables.push(run.table, (run.end - start) as u64, *first, *last);
             }
             start = run.end;
         }
-        self.blocks.push(columns, ticks, runs);
+        self.blocks.push(columns, ticks, runs)?;
         self.nan_free.push(columns);
         self.write_columns(columns, ticks.len()).map_err(|e| self.error(e))
     }

@@ -8,6 +8,7 @@ use arrow_array::types::Int32Type;
 use arrow_array::{ArrayRef, BinaryArray, DictionaryArray, Int32Array, StringArray, new_null_array};
 use arrow_buffer::ScalarBuffer;
 use arrow_schema::{DataType, SchemaRef};
+use model::invariant::Invariant as _;
 use model::{ColumnId, Error, Precision, Result, TableSchema, TableUid};
 use proto::size::rows_bytes;
 use wal::disk::Disk;
@@ -86,7 +87,7 @@ impl BucketWriter<'_> {
         let mut more = true;
         while more {
             more = merge.fill(&mut output, BatchLimit { rows: BATCH_ROWS, bytes: BATCH_BYTES })?;
-            let presence = if self.presence { output.presence() } else { None };
+            let presence = if self.presence { output.presence()? } else { None };
             let merged = output.finish(projection)?;
             let merged_bytes =
                 merged.columns.iter().map(|column| rows_bytes(column, 0..merged.rows)).sum::<usize>();
@@ -161,9 +162,9 @@ fn tbname(runs: &[Run], names: &BTreeMap<TableUid, Arc<str>>) -> Result<ArrayRef
     for (number, run) in (0i32..).zip(runs) {
         keys.resize(run.end, number);
     }
-    let values = StringArray::from_iter_values(
-        runs.iter().map(|run| names.get(&run.table).map(|name| &**name).unwrap_or_default()),
-    );
+    let values: Option<Vec<&str>> =
+        runs.iter().map(|run| names.get(&run.table).map(|name| &**name)).collect();
+    let values = StringArray::from_iter_values(values.invariant("each table of a batch has a name")?);
     let array = DictionaryArray::<Int32Type>::try_new(Int32Array::from(keys), Arc::new(values))
         .map_err(|e| Error::internal("cannot build the tbname column of a data file").caused_by(e))?;
     Ok(Arc::new(array))

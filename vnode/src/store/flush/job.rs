@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow_schema::DataType;
+use model::invariant::Invariant as _;
 use model::{ColumnId, Result, TableSchema, TableUid, Version};
 use query::source::TimeRange;
 
@@ -68,7 +69,7 @@ impl FlushJob {
         for owner in self.memtable.owners() {
             let gone = self.deletions.dropped_owners.contains_key(&owner);
             let Some(schema) = schemas.schema(owner).filter(|_| !gone) else { continue };
-            let Some(summary) = self.memtable.summary(owner) else { continue };
+            let summary = self.memtable.summary(owner).invariant("a listed owner has rows")?;
             let scalings = match summary.rows {
                 ..FILE_ROWS_MIN => Scalings::new(),
                 _ => choose_all(&schema, |column, data_type| self.sample(owner, column, data_type))?,

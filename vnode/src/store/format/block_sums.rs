@@ -11,6 +11,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::*;
 use arrow_array::{Array, ArrayRef, ArrowPrimitiveType};
 use arrow_schema::{DataType, SchemaRef};
+use model::invariant::Invariant as _;
 use model::{ColumnId, Error, Result, TableUid};
 use query::source::{BlockSum, TimeRange};
 
@@ -73,7 +74,7 @@ impl BlockSumsWriter {
     }
 
     /// Adds the next batch of the file.
-    pub(crate) fn push(&mut self, columns: &[ArrayRef], ticks: &[i64], runs: &[Run]) {
+    pub(crate) fn push(&mut self, columns: &[ArrayRef], ticks: &[i64], runs: &[Run]) -> Result<()> {
         let mut start = 0;
         for run in runs {
             // A run that is short only because a batch boundary split it still gets a block.
@@ -84,11 +85,11 @@ impl BlockSumsWriter {
                 let parts = (run.end - start).div_ceil(ROWS_MAX).max(1);
                 let rows = (run.end - start).div_ceil(parts).max(1);
                 for from in (start..run.end).step_by(rows) {
-                    let block = self.block(columns, ticks, from..run.end.min(from + rows));
+                    let block = self.block(columns, ticks, from..run.end.min(from + rows))?;
                     self.blocks.blocks.extend(block);
                 }
             } else if run.end == ticks.len() {
-                few = self.block(columns, ticks, start..run.end);
+                few = self.block(columns, ticks, start..run.end)?;
             }
             if run.end == ticks.len() {
                 self.edge = Some((run.table, few));
@@ -96,17 +97,20 @@ impl BlockSumsWriter {
             start = run.end;
         }
         self.rows += ticks.len() as u64;
+        Ok(())
     }
 
-    fn block(&self, columns: &[ArrayRef], ticks: &[i64], rows: Range<usize>) -> Option<Block> {
-        let times = ticks.get(rows.clone())?;
-        let time = TimeRange { first: *times.first()?, last_inclusive: *times.last()? };
-        let sums = self.indexes.iter().map(|index| {
-            let array = columns.get(*index).map(|array| array.slice(rows.start, rows.len()));
-            array.map_or(BlockSum::UNKNOWN, |array| sum(&array))
-        });
+    /// `None` if `rows` is empty.
+    fn block(&self, columns: &[ArrayRef], ticks: &[i64], rows: Range<usize>) -> Result<Option<Block>> {
+        let times = ticks.get(rows.clone()).invariant("a run lies within its batch")?;
+        let Some((&first, &last_inclusive)) = times.first().zip(times.last()) else { return Ok(None) };
+        let mut sums = Vec::with_capacity(self.indexes.len());
+        for index in &self.indexes {
+            let array = columns.get(*index).invariant("a batch has the columns of its file")?;
+            sums.push(sum(&array.slice(rows.start, rows.len())));
+        }
         let (start, end) = (self.rows + rows.start as u64, self.rows + rows.end as u64);
-        Some(Block { rows: start..end, time, sums: sums.collect() })
+        Ok(Some(Block { rows: start..end, time: TimeRange { first, last_inclusive }, sums }))
     }
 
     pub(crate) fn finish(self) -> Blocks {
@@ -215,8 +219,8 @@ impl Blocks {
         for column in 0..self.columns.len() {
             for number in 0..COLUMN_NUMBERS {
                 for block in blocks() {
-                    let sum = block.sums.get(column).copied().unwrap_or(BlockSum::UNKNOWN);
-                    put(sum.numbers().get(number).copied().unwrap_or_default());
+                    let stored = block.sums.get(column).and_then(|sum| sum.numbers().get(number).copied());
+                    put(stored.invariant("a block has the sums of each column")?);
                 }
             }
         }
@@ -280,7 +284,7 @@ mod tests {
             let arrays: Vec<ArrayRef> = arrays.iter().map(|array| array.slice(start, len)).collect();
             let run = |(table, end): &(u64, usize)| Run { table: TableUid(*table), end: end - start };
             let runs: Vec<Run> = runs.iter().map(run).collect();
-            writer.push(&arrays, &ticks[start..start + len], &runs);
+            writer.push(&arrays, &ticks[start..start + len], &runs).unwrap();
             start += len;
         }
         writer.finish()

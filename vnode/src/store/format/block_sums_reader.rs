@@ -61,6 +61,7 @@ impl BlockSumsReader {
     }
 
     fn head(&self, which: usize, block: usize) -> u64 {
+        debug_assert!(block < self.len, "block={block} blocks={}", self.len);
         self.number(1 + self.columns.len() + which * self.len + block)
     }
 

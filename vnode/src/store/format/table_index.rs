@@ -82,6 +82,18 @@ impl TableIndex {
         })
     }
 
+    /// All entries in order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = TableRows> {
+        let (times, mut start) = (self.firsts.iter().zip(&self.lasts), 0);
+        self.tables.iter().zip(&self.ends).zip(times).map(
+            move |((&table, &end), (&first, &last_inclusive))| TableRows {
+                table,
+                rows: std::mem::replace(&mut start, end)..end,
+                time: TimeRange { first, last_inclusive },
+            },
+        )
+    }
+
     /// Index of the first entry at or after `from` whose uid is at least `table`.
     pub(crate) fn seek(&self, from: usize, table: TableUid) -> usize {
         let rest = self.tables.get(from..).unwrap_or_default();
@@ -121,10 +133,11 @@ impl TableIndex {
             return Err(damaged());
         }
         let column = |at: usize| -> Vec<u64> {
-            let column = raw.get(at * tables * 8..(at + 1) * tables * 8).unwrap_or_default();
-            let (numbers, _) = column.as_chunks::<8>();
+            let (numbers, _) = raw.as_chunks::<8>();
             numbers
                 .iter()
+                .skip(at * tables)
+                .take(tables)
                 .scan(0u64, |sum, number| {
                     *sum = sum.wrapping_add(u64::from_le_bytes(*number));
                     Some(*sum)

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use arrow_array::ArrayRef;
 use arrow_buffer::ScalarBuffer;
-use model::{ColumnId, Version};
+use model::invariant::{self, Invariant as _};
+use model::{ColumnId, Result, Version};
 use query::source::TimeRange;
 
 /// An applied block.
@@ -31,10 +32,10 @@ pub(crate) struct MemBlock {
 
 impl MemBlock {
     /// Appends the table number of each row in `rows`.
-    pub(crate) fn add_tables(&self, rows: Range<usize>, tables: &mut Vec<i32>) {
+    pub(crate) fn add_tables(&self, rows: Range<usize>, tables: &mut Vec<i32>) -> Result<()> {
         if self.ends.is_empty() {
-            tables.extend_from_slice(self.tables.get(rows).unwrap_or_default());
-            return;
+            tables.extend_from_slice(self.tables.get(rows).invariant("each row of a block has a table")?);
+            return Ok(());
         }
         let mut left = rows.len();
         let first = self.ends.partition_point(|end| *end as usize <= rows.start);
@@ -47,6 +48,7 @@ impl MemBlock {
                 break;
             }
         }
+        invariant::ensure(left == 0, "each row of a block has a table")
     }
 
     /// The values of a column, if the block supplies it.
@@ -57,14 +59,18 @@ impl MemBlock {
         self.columns.get(at).map(|(_, array)| array)
     }
 
-    /// Calls `visit` with the table number and the rows of each run.
-    pub(crate) fn for_each_run(&self, mut visit: impl FnMut(usize, Range<usize>)) {
+    /// Calls `visit` with the table number and the rows of each run, until it returns `None`.
+    pub(crate) fn try_for_each_run(
+        &self,
+        mut visit: impl FnMut(usize, Range<usize>) -> Option<()>,
+    ) -> Option<()> {
         let mut start = 0;
         for (at, table) in self.tables.iter().enumerate() {
             let end = self.ends.get(at).map_or(at + 1, |end| *end as usize);
-            visit(table.cast_unsigned() as usize, start..end);
+            visit(table.cast_unsigned() as usize, start..end)?;
             start = end;
         }
+        Some(())
     }
 
     /// The table number and end row of each run.
@@ -83,4 +89,19 @@ pub(crate) struct BlockSlice {
     pub(crate) number: usize,
     pub(crate) start: usize,
     pub(crate) end: usize,
+}
+
+impl BlockSlice {
+    #[inline]
+    pub(crate) fn ticks(&self) -> Result<&[i64]> {
+        self.block.ticks.get(self.start..self.end).invariant("a slice lies within its block")
+    }
+
+    /// From the first to the last timestamp.
+    #[inline]
+    pub(crate) fn time(&self) -> Result<TimeRange> {
+        let ticks = self.ticks()?;
+        let (first, last) = ticks.first().zip(ticks.last()).invariant("a slice has rows")?;
+        Ok(TimeRange { first: *first, last_inclusive: *last })
+    }
 }

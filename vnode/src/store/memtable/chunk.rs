@@ -37,28 +37,28 @@ impl Unit {
     }
 }
 
-/// The sealed units of one owner.
+/// The units of one owner.
 #[derive(Debug, Default)]
 pub(super) struct Units {
     sealed: Vec<Arc<Unit>>,
-    /// The index of the first block that is in no unit.
-    open_start: usize,
+    /// The blocks that are in no unit yet.
+    open: Vec<Arc<MemBlock>>,
     open_rows: usize,
 }
 
 impl Units {
-    /// Accounts for the last of the owner's `blocks`, which is new.
-    pub(super) fn add_last(&mut self, blocks: &[Arc<MemBlock>]) {
-        let open = blocks.get(self.open_start..).unwrap_or_default();
-        self.open_rows += open.last().map_or(0, |block| block.ticks.len());
-        if self.open_rows >= UNIT_ROWS || open.len() >= UNIT_BLOCKS {
-            self.sealed.push(Arc::new(Unit::of(open.to_vec())));
-            (self.open_start, self.open_rows) = (blocks.len(), 0);
+    /// Adds the owner's newest block.
+    pub(super) fn push(&mut self, block: Arc<MemBlock>) {
+        self.open_rows += block.ticks.len();
+        self.open.push(block);
+        if self.open_rows >= UNIT_ROWS || self.open.len() >= UNIT_BLOCKS {
+            self.sealed.push(Arc::new(Unit::of(std::mem::take(&mut self.open))));
+            self.open_rows = 0;
         }
     }
 
-    /// Chunks, in apply order, that have all rows in `time` of the `blocks` before `seq_end`.
-    pub(super) fn chunks(&self, blocks: &[Arc<MemBlock>], seq_end: u64, time: TimeRange) -> Vec<Chunk> {
+    /// Chunks, in apply order, that have all rows in `time` of the blocks before `seq_end`.
+    pub(super) fn chunks(&self, seq_end: u64, time: TimeRange) -> Vec<Chunk> {
         let is_visible = |unit: &Arc<Unit>| unit.blocks.last().is_some_and(|block| block.seq < seq_end);
         let (visible, later) = self.sealed.split_at(self.sealed.partition_point(is_visible));
         let overlaps = |other: TimeRange| !other.intersect(time).is_empty();
@@ -76,8 +76,8 @@ impl Units {
             }
             at += units.len();
         }
-        let rest = later.first().map_or(blocks.get(self.open_start..), |unit| Some(unit.blocks.as_slice()));
-        let rest = rest.into_iter().flatten().filter(|block| block.seq < seq_end && overlaps(block.time));
+        let rest = later.first().map_or(&self.open, |unit| &unit.blocks);
+        let rest = rest.iter().filter(|block| block.seq < seq_end && overlaps(block.time));
         let rest = Unit::of(rest.cloned().collect());
         if rest.rows > 0 {
             chunks.push(Chunk { units: vec![Arc::new(rest)], is_sealed: false });

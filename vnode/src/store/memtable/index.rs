@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray as _;
-use model::{ColumnId, TableUid};
+use model::invariant::Invariant as _;
+use model::{ColumnId, Result, TableUid};
 use query::source::TimeRange;
 
 use super::block::{BlockSlice, MemBlock};
@@ -19,7 +20,8 @@ const PAGE_SLOTS: usize = 1 << PAGE_BITS;
 
 /// A table's slot in its page.
 fn slot_in_page(table: TableUid) -> usize {
-    usize::try_from(table.0 % PAGE_SLOTS as u64).unwrap_or(0)
+    let [low, ..] = table.0.to_le_bytes();
+    usize::from(low) % PAGE_SLOTS
 }
 
 /// The index entry of a slice, linked to the previous slice of the same table. A slice ends where the block's next
@@ -66,7 +68,7 @@ pub(super) struct OwnerRows {
     pub(super) blocks: Vec<Arc<MemBlock>>,
     pub(super) units: Units,
     entries: Entries,
-    pub(super) pages: Vec<TablePage>,
+    pages: Vec<TablePage>,
     /// Index into `pages` by the upper bits of a uid. Uids are sequential, so pages are dense, and iterating over
     /// them yields tables in order without a sort.
     pub(super) page_indexes: BTreeMap<u64, usize>,
@@ -150,36 +152,33 @@ impl Default for OwnerRows {
 }
 
 impl OwnerRows {
-    pub(super) fn insert(&mut self, block: Arc<MemBlock>, duration_ticks: i64) {
+    pub(super) fn insert(&mut self, block: Arc<MemBlock>, duration_ticks: i64) -> Result<()> {
         let number = u32::try_from(self.blocks.len()).unwrap_or(u32::MAX);
         self.rows += block.ticks.len();
         self.partial |= !block.complete;
         let mut start = 0;
         for (table, end) in block.runs() {
-            let Some(ticks) = block.ticks.get(start..end).filter(|ticks| !ticks.is_empty()) else { continue };
+            let ticks = block.ticks.get(start..end).invariant("a run lies within its block")?;
+            let (first, last) = ticks.first().zip(ticks.last()).invariant("a run has rows")?;
             self.note_time(ticks, duration_ticks);
-            let table = usize::try_from(table).unwrap_or(usize::MAX);
-            let (page, place) = (self.pages.get_mut(table / PAGE_SLOTS), table % PAGE_SLOTS);
-            if let Some(TablePage { heads, latest, earliest, unsorted, .. }) = page
-                && let (Some(head), Some(latest)) = (heads.get_mut(place), latest.get_mut(place))
-                && let (Some(first), Some(last)) = (ticks.first(), ticks.last())
-            {
-                let narrow = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-                self.entries.push(Entry { block: number, start: narrow(start), previous: *head });
-                self.table_count += usize::from(*head == 0);
-                *head = narrow(self.entries.len());
-                if *first <= *latest {
-                    self.is_sorted = false;
-                    *unsorted |= 1 << place;
-                }
-                *latest = (*latest).max(*last);
-                earliest.get_mut(place).into_iter().for_each(|earliest| *earliest = (*earliest).min(*first));
+            let table = table.cast_unsigned() as usize;
+            let page = self.pages.get_mut(table / PAGE_SLOTS).invariant("a numbered table has a page")?;
+            let (slot, narrow) = (table % PAGE_SLOTS, |n: usize| u32::try_from(n).unwrap_or(u32::MAX));
+            self.entries.push(Entry { block: number, start: narrow(start), previous: page.heads[slot] });
+            self.table_count += usize::from(page.heads[slot] == 0);
+            page.heads[slot] = narrow(self.entries.len());
+            if *first <= page.latest[slot] {
+                self.is_sorted = false;
+                page.unsorted |= 1 << slot;
             }
+            page.latest[slot] = page.latest[slot].max(*last);
+            page.earliest[slot] = page.earliest[slot].min(*first);
             start = end;
         }
         self.note_lengths(&block);
+        self.units.push(Arc::clone(&block));
         self.blocks.push(block);
-        self.units.add_last(&self.blocks);
+        Ok(())
     }
 
     fn note_lengths(&mut self, block: &MemBlock) {
@@ -252,12 +251,25 @@ impl OwnerRows {
         at
     }
 
+    /// The page at an index from `page_indexes`.
+    #[inline]
+    pub(super) fn page(&self, at: usize) -> Result<&TablePage> {
+        self.pages.get(at).invariant("an indexed page exists")
+    }
+
+    /// The page and the slot of a table; `None` if it has no rows.
+    #[inline]
+    fn place(&self, table: TableUid) -> Result<Option<(&TablePage, usize)>> {
+        let Some(at) = self.page_indexes.get(&(table.0 >> PAGE_BITS)) else { return Ok(None) };
+        let (page, slot) = (self.page(*at)?, slot_in_page(table));
+        Ok((page.heads[slot] != 0).then_some((page, slot)))
+    }
+
     /// A range that contains the timestamps of a table; `None` if it has no rows.
-    pub(super) fn table_time(&self, table: TableUid) -> Option<TimeRange> {
-        let page = self.pages.get(*self.page_indexes.get(&(table.0 >> PAGE_BITS))?)?;
-        let slot = slot_in_page(table);
-        let time = TimeRange { first: *page.earliest.get(slot)?, last_inclusive: *page.latest.get(slot)? };
-        (*page.heads.get(slot)? != 0).then_some(time)
+    pub(super) fn table_time(&self, table: TableUid) -> Result<Option<TimeRange>> {
+        Ok(self
+            .place(table)?
+            .map(|(page, slot)| TimeRange { first: page.earliest[slot], last_inclusive: page.latest[slot] }))
     }
 
     pub(super) fn slice_count(&self) -> usize {
@@ -279,18 +291,24 @@ impl OwnerRows {
         tables
     }
 
-    pub(super) fn head(&self, table: TableUid) -> Option<u32> {
-        let page = self.pages.get(*self.page_indexes.get(&(table.0 >> PAGE_BITS))?)?;
-        page.heads.get(slot_in_page(table)).copied().filter(|head| *head != 0)
+    pub(super) fn head(&self, table: TableUid) -> Result<Option<u32>> {
+        Ok(self.place(table)?.map(|(page, slot)| page.heads[slot]))
     }
 
     /// A table's slices in the blocks before `seq_end` that overlap `time`, and the number of entries visited.
-    pub(super) fn slices(&self, head: u32, seq_end: u64, time: TimeRange) -> (Vec<BlockSlice>, usize) {
+    pub(super) fn slices(
+        &self,
+        head: u32,
+        seq_end: u64,
+        time: TimeRange,
+    ) -> Result<(Vec<BlockSlice>, usize)> {
         let (mut found, mut visited) = (Vec::new(), 0);
         let mut at = head;
-        while let Some(entry) = at.checked_sub(1).and_then(|at| self.entries.get(at as usize)) {
+        while let Some(index) = at.checked_sub(1) {
+            let entry = self.entries.get(index as usize).invariant("a link leads to an entry")?;
             visited += 1;
-            let block = self.blocks.get(entry.block as usize).filter(|block| block.seq < seq_end);
+            let block = self.blocks.get(entry.block as usize).invariant("an entry has a block")?;
+            let block = (block.seq < seq_end).then_some(block);
             if self.is_sorted && block.is_some_and(|block| block.time.last_inclusive < time.first) {
                 // The table's earlier slices are older still.
                 break;
@@ -304,6 +322,6 @@ impl OwnerRows {
             at = entry.previous;
         }
         found.reverse();
-        (found, visited)
+        Ok((found, visited))
     }
 }

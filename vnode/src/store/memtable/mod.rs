@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use arrow_array::Array;
-use model::{ColumnId, TableUid, Version};
+use model::invariant::{self, Invariant as _};
+use model::{ColumnId, Result, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::TimeRange;
 
@@ -45,7 +46,7 @@ pub(crate) struct TableSlices {
 }
 
 /// The size of an inserted block.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Added {
     pub(crate) rows: usize,
     pub(crate) bytes: usize,
@@ -86,13 +87,20 @@ impl Memtable {
     }
 
     /// Inserts a block. `duration_ticks` is the length of a time bucket.
-    pub(crate) fn insert(&self, seq: u64, version: Version, block: RowBlock, duration_ticks: i64) -> Added {
-        let Some(ticks) = block.columns.first().and_then(|(_, column)| ticks_of(column)) else {
-            // Blocks are validated before they are proposed, and apply cannot fail.
-            tracing::error!(owner = %block.owner, %version, "block without a timestamp column");
-            return Added::default();
-        };
+    pub(crate) fn insert(
+        &self,
+        seq: u64,
+        version: Version,
+        block: RowBlock,
+        duration_ticks: i64,
+    ) -> Result<Added> {
+        let ticks = block.columns.first().and_then(|(_, column)| ticks_of(column));
+        let ticks = ticks.invariant("a block begins with its timestamps")?;
         let rows = ticks.len();
+        invariant::ensure(
+            block.columns.iter().all(|(_, column)| column.len() == rows),
+            "the columns of a block are equally long",
+        )?;
         let data_bytes: usize = block
             .columns
             .iter()
@@ -105,13 +113,14 @@ impl Memtable {
         let mut tables = Vec::with_capacity(block.runs.len());
         let mut ends = Vec::with_capacity(block.runs.len());
         let mut start = 0;
-        for run in block.runs.iter().filter(|run| run.end as usize <= rows) {
+        for run in &block.runs {
             if run.end > start {
                 tables.push(owner.number(run.table));
                 ends.push(run.end);
             }
             start = run.end.max(start);
         }
+        invariant::ensure(start as usize == rows, "the runs of a block cover its rows")?;
         if ends.len() == rows {
             ends = Vec::new();
         }
@@ -124,8 +133,8 @@ impl Memtable {
         owner.insert(
             Arc::new(MemBlock { seq, version, ticks, columns, complete, time, tables, ends }),
             duration_ticks,
-        );
-        Added { rows, bytes: data_bytes + runs_bytes + overhead_bytes }
+        )?;
+        Ok(Added { rows, bytes: data_bytes + runs_bytes + overhead_bytes })
     }
 
     /// Owners with rows, ascending.
@@ -180,7 +189,7 @@ impl Memtable {
     /// Chunks, in apply order, that have all of the owner's rows in `time` that were applied before `seq_end`.
     pub(crate) fn chunks(&self, owner: TableUid, seq_end: u64, time: TimeRange) -> Vec<Chunk> {
         let owners = self.owners.read();
-        owners.get(&owner).map(|rows| rows.units.chunks(&rows.blocks, seq_end, time)).unwrap_or_default()
+        owners.get(&owner).map(|rows| rows.units.chunks(seq_end, time)).unwrap_or_default()
     }
 
     /// The uids of the table numbers in an owner's blocks.
@@ -203,15 +212,19 @@ impl Memtable {
         &self,
         owner: TableUid,
         tables: impl Iterator<Item = TableUid>,
-    ) -> Vec<Option<TimeRange>> {
+    ) -> Result<Vec<Option<TimeRange>>> {
         let owners = self.owners.read();
-        let rows = owners.get(&owner);
-        tables.map(|table| rows?.table_time(table)).collect()
+        let Some(rows) = owners.get(&owner) else { return Ok(tables.map(|_| None).collect()) };
+        let mut times = Vec::with_capacity(tables.size_hint().0);
+        for table in tables {
+            times.push(rows.table_time(table)?);
+        }
+        Ok(times)
     }
 
     /// Whether an owner's table has rows.
-    pub(crate) fn has_table(&self, owner: TableUid, table: TableUid) -> bool {
-        self.owners.read().get(&owner).is_some_and(|rows| rows.head(table).is_some())
+    pub(crate) fn has_table(&self, owner: TableUid, table: TableUid) -> Result<bool> {
+        self.owners.read().get(&owner).map_or(Ok(false), |rows| Ok(rows.head(table)?.is_some()))
     }
 
     /// The slices applied before `seq_end` of tables starting at `from`, up to about `slices_max`. Those outside
@@ -223,28 +236,28 @@ impl Memtable {
         seq_end: u64,
         time: TimeRange,
         slices_max: usize,
-    ) -> (Vec<TableSlices>, Option<TableUid>) {
+    ) -> Result<(Vec<TableSlices>, Option<TableUid>)> {
         let owners = self.owners.read();
-        let Some(rows) = owners.get(&owner) else { return (Vec::new(), None) };
+        let Some(rows) = owners.get(&owner) else { return Ok((Vec::new(), None)) };
         let mut found = Vec::new();
         let mut count = 0;
         for (page, at) in rows.page_indexes.range(from.0 >> PAGE_BITS..) {
-            for (slot, head) in rows.pages.get(*at).into_iter().flat_map(|page| &page.heads).enumerate() {
+            for (slot, head) in rows.page(*at)?.heads.iter().enumerate() {
                 let table = TableUid(page << PAGE_BITS | slot as u64);
                 if *head == 0 || table < from {
                     continue;
                 }
                 if count >= slices_max {
-                    return (found, Some(table));
+                    return Ok((found, Some(table)));
                 }
-                let (slices, visited) = rows.slices(*head, seq_end, time);
+                let (slices, visited) = rows.slices(*head, seq_end, time)?;
                 count += visited;
                 if !slices.is_empty() {
                     found.push(TableSlices { table, slices });
                 }
             }
         }
-        (found, None)
+        Ok((found, None))
     }
 
     /// The slices applied before `seq_end` of the given tables, up to about `slices_max`. Those outside `time`
@@ -256,7 +269,7 @@ impl Memtable {
         seq_end: u64,
         time: TimeRange,
         slices_max: usize,
-    ) -> (Vec<TableSlices>, usize) {
+    ) -> Result<(Vec<TableSlices>, usize)> {
         let owners = self.owners.read();
         let rows = owners.get(&owner);
         let (mut found, mut count, mut seen) = (Vec::new(), 0, 0);
@@ -266,14 +279,15 @@ impl Memtable {
             }
             seen += 1;
             count += 1;
-            let Some((rows, head)) = rows.and_then(|rows| Some((rows, rows.head(table)?))) else { continue };
-            let (slices, visited) = rows.slices(head, seq_end, time);
+            let Some(rows) = rows else { continue };
+            let Some(head) = rows.head(table)? else { continue };
+            let (slices, visited) = rows.slices(head, seq_end, time)?;
             count += visited;
             if !slices.is_empty() {
                 found.push(TableSlices { table, slices });
             }
         }
-        (found, seen)
+        Ok((found, seen))
     }
 }
 
@@ -311,7 +325,19 @@ mod tests {
         let (owner, schema_version) = (TableUid(1), SchemaVersion(1));
         let runs = vec![BlockRun { table: owner, end: 1 }];
         let block = RowBlock { owner, schema_version, runs, columns, complete: true };
-        let added = Memtable::new(1, Arc::new(PageCache::new(0))).insert(0, Version(1), block, 1_000);
+        let added =
+            Memtable::new(1, Arc::new(PageCache::new(0))).insert(0, Version(1), block, 1_000).unwrap();
         assert!(added.bytes > 20 * size_of::<Int32Array>(), "{added:?}");
+    }
+
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic(expected = "the runs of a block cover its rows"))]
+    fn a_run_beyond_its_block_is_a_broken_invariant() {
+        let ticks: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![1]));
+        let (owner, schema_version) = (TableUid(1), SchemaVersion(1));
+        let (runs, columns) = (vec![BlockRun { table: owner, end: 2 }], vec![(ColumnId(1), ticks)]);
+        let block = RowBlock { owner, schema_version, runs, columns, complete: true };
+        let inserted = Memtable::new(1, Arc::new(PageCache::new(0))).insert(0, Version(1), block, 1_000);
+        assert_eq!(inserted.unwrap_err().code(), model::Code::Internal);
     }
 }

@@ -15,6 +15,7 @@ use arrow_array::{
 use arrow_buffer::{BooleanBufferBuilder, NullBufferBuilder, ScalarBuffer};
 use arrow_schema::{ArrowError, DataType, TimeUnit};
 use arrow_select::filter::filter;
+use model::invariant::{self, Invariant as _};
 use model::{Error, Result, TableUid};
 
 use super::projection::Projection;
@@ -164,7 +165,7 @@ impl BatchBuilder {
         table: TableUid,
         newest_first: &[(Arc<RowSet>, usize)],
         columns: usize,
-    ) {
+    ) -> Result<()> {
         let first_cell = self.cells.len();
         self.cells.resize(first_cell + columns, None);
         let mut supplied = vec![false; columns];
@@ -174,14 +175,15 @@ impl BatchBuilder {
             // An overestimate if other writes supply some columns, which only makes the batch smaller.
             self.bytes += rows.widths.bytes(*row..row + 1);
             let cell = Some((set, u32::try_from(*row).unwrap_or(u32::MAX)));
-            let pattern = rows.presence.pattern(*row);
-            for (column, done) in supplied.iter_mut().enumerate() {
-                let has = pattern.is_none_or(|pattern| pattern.get(column).copied().unwrap_or(false));
-                if has && !*done {
-                    *done = true;
-                    if let Some(place) = self.cells.get_mut(first_cell + column) {
-                        *place = cell;
-                    }
+            let pattern = rows.presence.pattern(*row)?;
+            invariant::ensure(
+                pattern.is_none_or(|pattern| pattern.len() == columns),
+                "a pattern covers the projection",
+            )?;
+            let places = self.cells.iter_mut().skip(first_cell);
+            for (column, (done, place)) in supplied.iter_mut().zip(places).enumerate() {
+                if !*done && pattern.is_none_or(|pattern| pattern[column]) {
+                    (*done, *place) = (true, cell);
                 }
             }
             complete = pattern.is_none();
@@ -192,6 +194,7 @@ impl BatchBuilder {
         let pattern = (!complete).then(|| ColumnMask::from(supplied));
         self.pieces.push(Piece::Row { first_cell, pattern });
         self.advance(table, 1);
+        Ok(())
     }
 
     fn advance(&mut self, table: TableUid, rows: usize) {
@@ -217,7 +220,7 @@ impl BatchBuilder {
 
     /// The `_set` column of the collected rows: NULL where a row is complete, else a bit for each column that it
     /// supplies. `None` if all are complete.
-    pub(crate) fn presence(&self) -> Option<BinaryArray> {
+    pub(crate) fn presence(&self) -> Result<Option<BinaryArray>> {
         let mut builder = BinaryBuilder::new();
         let mut partial = false;
         let mut append = |pattern: Option<&ColumnMask>| match pattern {
@@ -231,35 +234,33 @@ impl BatchBuilder {
             match piece {
                 Piece::Row { pattern, .. } => append(pattern.as_ref()),
                 Piece::Rows { set, start, len } => {
-                    let presence = self.sets.get(*set as usize).map(|set| &set.presence);
+                    let presence = &of_set(&self.sets, *set)?.presence;
                     for row in *start..start + len {
-                        append(presence.and_then(|presence| presence.pattern(row)));
+                        append(presence.pattern(row)?);
                     }
                 }
             }
         }
         let built = builder.finish();
-        partial.then_some(built)
+        Ok(partial.then_some(built))
     }
 
     /// Builds the batch and resets the builder.
     pub(crate) fn finish(&mut self, projection: &Projection) -> Result<MergedBatch> {
-        let columns = projection
-            .columns
-            .iter()
-            .enumerate()
-            .map(|(at, column)| self.column(at, &column.data_type))
-            .collect::<Result<_, ArrowError>>()
-            .map_err(|e| Error::internal("cannot build a scan batch").caused_by(e))?;
+        let fit = self.sets.iter().all(|set| set.columns.fit(projection.columns.len()));
+        invariant::ensure(fit, "the sets of a batch have its projection")?;
+        let columns = projection.columns.iter().enumerate();
+        let columns =
+            columns.map(|(at, column)| self.column(at, &column.data_type)).collect::<Result<_>>()?;
         let merged = MergedBatch { columns, runs: std::mem::take(&mut self.runs), rows: self.rows };
         *self = Self::default();
         Ok(merged)
     }
 
-    fn column(&self, at: usize, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
+    fn column(&self, at: usize, data_type: &DataType) -> Result<ArrayRef> {
         let sources: Vec<Option<&ArrayRef>> = self.sets.iter().map(|set| set.columns.get(at)).collect();
         if let [Piece::Rows { set, start, len }] = self.pieces.as_slice() {
-            return Ok(match sources.get(*set as usize).copied().flatten() {
+            return Ok(match of_set(&sources, *set)? {
                 Some(array) => array.slice(*start, *len),
                 None => new_null_array(data_type, *len),
             });
@@ -270,7 +271,7 @@ impl BatchBuilder {
         macro_rules! gather {
             ($($pattern:pat => $native:ty),+ $(,)?) => {
                 match data_type {
-                    $($pattern => Ok(self.gather_primitive::<$native>(at, &sources, data_type)),)+
+                    $($pattern => self.gather_primitive::<$native>(at, &sources, data_type),)+
                     _ => self.gather_any(at, &sources, data_type),
                 }
             };
@@ -293,8 +294,9 @@ impl BatchBuilder {
         )
     }
 
-    fn cell(&self, first_cell: usize, column: usize) -> Cell {
-        self.cells.get(first_cell + column).copied().flatten()
+    #[inline]
+    fn cell(&self, first_cell: usize, column: usize) -> Result<Cell> {
+        self.cells.get(first_cell + column).copied().invariant("a merged row has a cell for each column")
     }
 
     fn gather_primitive<T: ArrowPrimitiveType>(
@@ -302,76 +304,81 @@ impl BatchBuilder {
         at: usize,
         sources: &[Option<&ArrayRef>],
         data_type: &DataType,
-    ) -> ArrayRef {
-        let arrays: Vec<Option<&PrimitiveArray<T>>> =
-            sources.iter().map(|source| source.and_then(|array| array.as_primitive_opt::<T>())).collect();
-        let source = |set: u32| arrays.get(set as usize).copied().flatten();
+    ) -> Result<ArrayRef> {
+        let mut arrays: Vec<Option<&PrimitiveArray<T>>> = Vec::with_capacity(sources.len());
+        for source in sources {
+            arrays.push(match source {
+                Some(array) => {
+                    Some(array.as_primitive_opt::<T>().invariant("a set has the projected types")?)
+                }
+                None => None,
+            });
+        }
         let mut values: Vec<T::Native> = Vec::with_capacity(self.rows);
         let mut nulls = NullBufferBuilder::new(self.rows);
-        let mut copy = |array: Option<&PrimitiveArray<T>>, start: usize, len: usize| match array
-            .and_then(|array| Some((array, array.values().get(start..start + len)?)))
-        {
-            None => {
-                values.resize(values.len() + len, T::Native::default());
-                nulls.append_n_nulls(len);
-            }
-            Some((array, slice)) => {
-                values.extend_from_slice(slice);
-                match array.nulls() {
-                    None => nulls.append_n_non_nulls(len),
-                    Some(held) if len == 1 => nulls.append(held.is_valid(start)),
-                    Some(held) => nulls.append_buffer(&held.slice(start, len)),
+        let mut copy = |array: Option<&PrimitiveArray<T>>, start: usize, len: usize| -> Option<()> {
+            match array {
+                None => {
+                    values.resize(values.len() + len, T::Native::default());
+                    nulls.append_n_nulls(len);
+                }
+                Some(array) => {
+                    values.extend_from_slice(array.values().get(start..start + len)?);
+                    match array.nulls() {
+                        None => nulls.append_n_non_nulls(len),
+                        Some(held) if len == 1 => nulls.append(held.is_valid(start)),
+                        Some(held) => nulls.append_buffer(&held.slice(start, len)),
+                    }
                 }
             }
+            Some(())
         };
         for piece in &self.pieces {
-            match piece {
-                Piece::Rows { set, start, len } => copy(source(*set), *start, *len),
-                Piece::Row { first_cell, .. } => match self.cell(*first_cell, at) {
-                    Some((set, row)) => copy(source(set), row as usize, 1),
+            let copied = match piece {
+                Piece::Rows { set, start, len } => copy(*of_set(&arrays, *set)?, *start, *len),
+                Piece::Row { first_cell, .. } => match self.cell(*first_cell, at)? {
+                    Some((set, row)) => copy(*of_set(&arrays, set)?, row as usize, 1),
                     None => copy(None, 0, 1),
                 },
-            }
+            };
+            copied.invariant("a piece lies within its set")?;
         }
         let array = PrimitiveArray::<T>::new(ScalarBuffer::from(values), nulls.finish());
-        Arc::new(array.with_data_type(data_type.clone()))
+        Ok(Arc::new(array.with_data_type(data_type.clone())))
     }
 
     /// The generic path, for booleans and variable-length types.
-    fn gather_any(
-        &self,
-        at: usize,
-        sources: &[Option<&ArrayRef>],
-        data_type: &DataType,
-    ) -> Result<ArrayRef, ArrowError> {
+    fn gather_any(&self, at: usize, sources: &[Option<&ArrayRef>], data_type: &DataType) -> Result<ArrayRef> {
         let empty = new_null_array(data_type, 0);
         let data: Vec<_> = sources.iter().map(|source| source.unwrap_or(&empty).to_data()).collect();
         let mut array = MutableArrayData::new(data.iter().collect(), true, self.rows);
-        let mut copy = |set: u32, start: usize, len: usize| match sources.get(set as usize).copied().flatten()
-        {
-            Some(_) => array.try_extend(set as usize, start, start + len),
-            None => array.try_extend_nulls(len),
-        };
         for piece in &self.pieces {
-            match piece {
-                Piece::Rows { set, start, len } => copy(*set, *start, *len)?,
-                Piece::Row { first_cell, .. } => match self.cell(*first_cell, at) {
-                    Some((set, row)) => copy(set, row as usize, 1)?,
-                    None => copy(u32::MAX, 0, 1)?,
-                },
-            }
+            let (from, len) = match piece {
+                Piece::Rows { set, start, len } => (Some((*set, *start)), *len),
+                Piece::Row { first_cell, .. } => {
+                    (self.cell(*first_cell, at)?.map(|(set, row)| (set, row as usize)), 1)
+                }
+            };
+            let copied = match from {
+                Some((set, start)) if of_set(sources, set)?.is_some() => {
+                    array.try_extend(set as usize, start, start + len)
+                }
+                _ => array.try_extend_nulls(len),
+            };
+            copied.map_err(|e| Error::internal("cannot build a scan batch").caused_by(e))?;
         }
         Ok(make_array(array.freeze()))
     }
 }
 
+/// The entry of a set, in a list that has one for each.
+#[inline]
+fn of_set<T>(entries: &[T], set: u32) -> Result<&T> {
+    entries.get(set as usize).invariant("a piece belongs to a registered set")
+}
+
 /// A bit for each column, the lowest bit of the first byte for the first column.
 pub(crate) fn pattern_bytes(pattern: &[bool]) -> Vec<u8> {
-    let mut bytes = vec![0; pattern.len().div_ceil(8)];
-    for (bit, _) in pattern.iter().enumerate().filter(|(_, has)| **has) {
-        if let Some(byte) = bytes.get_mut(bit / 8) {
-            *byte |= 1 << (bit % 8);
-        }
-    }
-    bytes
+    let byte = |bits: &[bool]| bits.iter().rev().fold(0_u8, |byte, has| (byte << 1) | u8::from(*has));
+    pattern.chunks(8).map(byte).collect()
 }

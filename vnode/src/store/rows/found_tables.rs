@@ -7,11 +7,14 @@ use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::{Array as _, ArrayRef, DictionaryArray, Int32Array, StringArray};
+use arrow_array::builder::StringBuilder;
+use arrow_array::{Array as _, ArrayRef, DictionaryArray, Int32Array};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
 use hashbrown::{DefaultHashBuilder, HashTable};
-use model::Value;
+use model::invariant::{self, Invariant as _};
+use model::{Error, Result, Value};
+use serde::Deserialize;
 
 use super::ValueRef;
 use crate::arrays::value_array;
@@ -79,7 +82,8 @@ impl FoundTables {
     }
 
     /// Adds the tables at `positions` of `tags`, which has one entry for each collected tag. Their names are empty.
-    pub(crate) fn push_keyed(&mut self, positions: &[usize], tags: &[Arc<KeyedTag>]) {
+    pub(crate) fn push_keyed(&mut self, positions: &[usize], tags: &[Arc<KeyedTag>]) -> Result<()> {
+        invariant::ensure(tags.len() == self.tags.len(), "each collected tag is keyed")?;
         let start = self.widths.len();
         self.name_ends.resize(start + positions.len(), self.names.len());
         self.widths.resize(start + positions.len(), Some(0));
@@ -87,13 +91,18 @@ impl FoundTables {
             let mut known: Vec<Option<Option<usize>>> = vec![None; keyed.values.len()];
             tag.keys.reserve(positions.len());
             for (position, width) in positions.iter().zip(self.widths.iter_mut().skip(start).flatten()) {
-                let key = keyed.keys.get(*position).map(|at| usize::from(*at)).and_then(|at| {
-                    *known.get_mut(at)?.get_or_insert_with(|| tag.key_of(keyed.values.get(at)?))
-                });
+                let at = usize::from(*keyed.keys.get(*position).invariant("a keyed tag has each table")?);
+                let (known, value) =
+                    known.get_mut(at).zip(keyed.values.get(at)).invariant("a key has a value")?;
+                let key = match *known {
+                    Some(key) => key,
+                    None => *known.insert(tag.key_of(value)?),
+                };
                 tag.keys.push(key);
                 *width += tag.width(key);
             }
         }
+        Ok(())
     }
 
     /// Whether any tag is collected.
@@ -109,28 +118,39 @@ impl FoundTables {
     }
 
     /// Adds a table. Tags that are missing at the end of `tags` are NULL.
-    pub(crate) fn push(&mut self, name: &str, tags: &[Value]) {
-        self.push_encoded(name.as_bytes(), |place| postcard::to_stdvec(tags.get(place)?).ok());
+    pub(crate) fn push(&mut self, name: &str, tags: &[Value]) -> Result<()> {
+        self.push_encoded(name.as_bytes(), |place| postcard::to_stdvec(tags.get(place)?).ok())
     }
 
     /// Adds a table. `encoded` returns the postcard encoding of the tag at an index.
-    pub(crate) fn push_encoded<B: AsRef<[u8]>>(&mut self, name: &[u8], encoded: impl Fn(usize) -> Option<B>) {
+    pub(crate) fn push_encoded<B: AsRef<[u8]>>(
+        &mut self,
+        name: &[u8],
+        encoded: impl Fn(usize) -> Option<B>,
+    ) -> Result<()> {
         self.names.extend_from_slice(name);
         self.name_ends.push(self.names.len());
         let mut width = 0;
         for tag in &mut self.tags {
-            let key = encoded(tag.place).and_then(|bytes| tag.key_of(bytes.as_ref()));
+            let key = match encoded(tag.place) {
+                Some(bytes) => tag.key_of(bytes.as_ref())?,
+                None => None,
+            };
             tag.keys.push(key);
             width += tag.width(key);
         }
         self.widths.push(Some(width));
+        Ok(())
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        let (names, mut start) = (str::from_utf8(&self.names).unwrap_or_default(), 0);
-        self.name_ends
-            .iter()
-            .map(move |&end| names.get(std::mem::replace(&mut start, end)..end).unwrap_or_default())
+    pub(crate) fn names(&self) -> Result<Vec<&str>> {
+        let all = str::from_utf8(&self.names).ok().invariant("table names are UTF-8")?;
+        let (mut names, mut start) = (Vec::with_capacity(self.name_ends.len()), 0);
+        for &end in &self.name_ends {
+            names.push(all.get(start..end).invariant("a name lies within the names")?);
+            start = end;
+        }
+        Ok(names)
     }
 
     /// The tag at index `place`, if it is collected.
@@ -146,40 +166,59 @@ impl FoundTables {
 
 impl FoundTag {
     /// The value of each table.
-    pub(crate) fn values(&self, data_type: &DataType) -> ArrayRef {
+    pub(crate) fn values(&self, data_type: &DataType) -> Result<ArrayRef> {
         self.array(self.keys.iter().copied(), data_type)
     }
 
     /// As [`Self::values`], but decodes each distinct value once. `data_type` may be a dictionary.
-    pub(crate) fn repeated_values(&self, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
+    pub(crate) fn repeated_values(&self, data_type: &DataType) -> Result<ArrayRef> {
         let plain: &DataType = if let DataType::Dictionary(_, plain) = data_type { plain } else { data_type };
-        let values = self.dictionary(plain);
+        let values = self.dictionary(plain)?;
         let nulls = values.nulls();
         let key =
             |key: usize| i32::try_from(key).ok().filter(|_| nulls.is_none_or(|nulls| nulls.is_valid(key)));
         let keys: Int32Array = self.keys.iter().map(|found| found.and_then(key)).collect();
+        let failed = |e: ArrowError| Error::internal("cannot build a tag column").caused_by(e);
         if plain == data_type {
-            return take(&values, &keys, None);
+            return take(&values, &keys, None).map_err(failed);
         }
-        Ok(Arc::new(DictionaryArray::try_new(keys, values)?))
+        Ok(Arc::new(DictionaryArray::try_new(keys, values).map_err(failed)?))
     }
 
     /// The distinct values by key, or one NULL if there are none.
-    pub(crate) fn dictionary(&self, data_type: &DataType) -> ArrayRef {
-        self.array((0..self.distinct.len().max(1)).map(Some), data_type)
+    pub(crate) fn dictionary(&self, data_type: &DataType) -> Result<ArrayRef> {
+        let count = self.distinct.len();
+        self.array((0..count.max(1)).map(|key| (key < count).then_some(key)), data_type)
     }
 
-    fn array(&self, keys: impl Iterator<Item = Option<usize>>, data_type: &DataType) -> ArrayRef {
-        let encoded = keys.map(|key| self.encoding(key?));
+    fn array(
+        &self,
+        keys: impl ExactSizeIterator<Item = Option<usize>>,
+        data_type: &DataType,
+    ) -> Result<ArrayRef> {
         if *data_type == DataType::Utf8 {
-            let texts = encoded.map(|bytes| match postcard::from_bytes(bytes?).ok()? {
-                ValueRef::Text(text) => str::from_utf8(text).ok(),
-                _ => None,
-            });
-            return Arc::new(texts.collect::<StringArray>());
+            let mut texts = StringBuilder::with_capacity(keys.len(), 1_024);
+            for key in keys {
+                match key.map(|key| self.decoded::<ValueRef<'_>>(key)).transpose()? {
+                    Some(ValueRef::Text(text)) => {
+                        texts.append_value(str::from_utf8(text).ok().invariant("a text tag is UTF-8")?)
+                    }
+                    _ => texts.append_null(),
+                }
+            }
+            return Ok(Arc::new(texts.finish()));
         }
-        let values: Vec<Option<Value>> = encoded.map(|bytes| postcard::from_bytes(bytes?).ok()).collect();
-        value_array(data_type, values.iter().map(Option::as_ref))
+        let mut values: Vec<Option<Value>> = Vec::with_capacity(keys.len());
+        for key in keys {
+            values.push(key.map(|key| self.decoded::<Value>(key)).transpose()?);
+        }
+        Ok(value_array(data_type, values.iter().map(Option::as_ref)))
+    }
+
+    #[inline]
+    fn decoded<'a, T: Deserialize<'a>>(&'a self, key: usize) -> Result<T> {
+        let value = self.encoding(key).and_then(|bytes| postcard::from_bytes(bytes).ok());
+        value.invariant("a key has an encoded value")
     }
 
     fn width(&self, key: Option<usize>) -> usize {
@@ -190,13 +229,17 @@ impl FoundTag {
         self.encoded.get(self.distinct.get(key)?.encoded.clone())
     }
 
-    fn key_of(&mut self, encoded: &[u8]) -> Option<usize> {
+    /// `None` for NULL.
+    fn key_of(&mut self, encoded: &[u8]) -> Result<Option<usize>> {
         let hash = self.hasher.hash_one(encoded);
         if let Some((_, key)) = self.known.find(hash, |(_, key)| self.encoding(*key) == Some(encoded)) {
-            return Some(*key);
+            return Ok(Some(*key));
         }
-        let width = match postcard::from_bytes(encoded).ok()? {
-            ValueRef::Null => return None,
+        let width = match postcard::from_bytes::<ValueRef<'_>>(encoded)
+            .ok()
+            .invariant("a tag is an encoded value")?
+        {
+            ValueRef::Null => return Ok(None),
             ValueRef::Text(bytes) | ValueRef::Bytes(bytes) => bytes.len() + size_of::<i32>(),
             _ => size_of::<i64>(),
         };
@@ -204,7 +247,7 @@ impl FoundTag {
         self.encoded.extend_from_slice(encoded);
         self.distinct.push(Distinct { encoded: start..self.encoded.len(), width });
         self.known.insert_unique(hash, (hash, key), |(hash, _)| *hash);
-        Some(key)
+        Ok(Some(key))
     }
 }
 
@@ -219,15 +262,16 @@ mod tests {
     fn equal_tags_share_a_value_and_missing_ones_are_null() {
         let text = |text: &str| Value::Text(text.to_owned());
         let mut found = FoundTables::new(&[2, 0]);
-        found.push("a", &[text("née"), Value::Int(1), Value::Int(7)]);
+        found.push("a", &[text("née"), Value::Int(1), Value::Int(7)]).unwrap();
         found.push_hidden();
-        found.push("bé", &[text("née")]);
-        found.push("c", &[Value::Null, Value::Int(1), Value::Int(7)]);
-        assert!(found.names().eq(["a", "", "bé", "c"]));
+        found.push("bé", &[text("née")]).unwrap();
+        found.push("c", &[Value::Null, Value::Int(1), Value::Int(7)]).unwrap();
+        assert_eq!(found.names().unwrap(), ["a", "", "bé", "c"]);
         assert_eq!(found.widths(), [Some(16), None, Some(16), Some(16)]);
         let (first, third) = (found.tag(0).unwrap(), found.tag(2).unwrap());
         assert_eq!((first.distinct.len(), third.distinct.len()), (1, 1));
-        let (texts, numbers) = (first.values(&DataType::Utf8), third.values(&DataType::Int64));
+        let (texts, numbers) =
+            (first.values(&DataType::Utf8).unwrap(), third.values(&DataType::Int64).unwrap());
         assert!(texts.as_string::<i32>().iter().eq([Some("née"), None, Some("née"), None]));
         assert!(numbers.as_primitive::<Int64Type>().iter().eq([Some(7), None, None, Some(7)]));
         assert!(found.tag(1).is_none());

@@ -6,6 +6,8 @@ use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use model::Result;
+
 use super::row_set::{RowSet, Segment};
 
 /// The second part of a row's key.
@@ -13,14 +15,14 @@ pub(crate) trait RowKey: Clone + Debug + Ord {
     fn of(rows: &Arc<RowSet>, row: usize) -> Self;
 
     /// Number of rows in `segment` that sort before `(tick, key)`.
-    fn rows_before(segment: &Segment, tick: i64, key: &Self) -> usize;
+    fn rows_before(segment: &Segment, tick: i64, key: &Self) -> Result<usize>;
 }
 
 /// Searches by timestamp first, so that only the few keys with an equal timestamp are compared.
-fn rows_before<K: RowKey>(segment: &Segment, tick: i64, key: &K) -> usize {
-    let ticks = segment.ticks();
+fn rows_before<K: RowKey>(segment: &Segment, tick: i64, key: &K) -> Result<usize> {
+    let ticks = segment.ticks()?;
     let mut first = ticks.partition_point(|t| *t < tick);
-    let mut end = first + ticks.get(first..).unwrap_or_default().partition_point(|t| *t == tick);
+    let mut end = first + ticks.split_at(first).1.partition_point(|t| *t == tick);
     while first < end {
         let middle = first.midpoint(end);
         if K::of(&segment.rows, segment.start + middle) < *key {
@@ -29,15 +31,15 @@ fn rows_before<K: RowKey>(segment: &Segment, tick: i64, key: &K) -> usize {
             end = middle;
         }
     }
-    first
+    Ok(first)
 }
 
 /// The timestamp is the whole key.
 impl RowKey for () {
     fn of(_: &Arc<RowSet>, _: usize) -> Self {}
 
-    fn rows_before(segment: &Segment, tick: i64, (): &Self) -> usize {
-        segment.ticks().partition_point(|t| *t < tick)
+    fn rows_before(segment: &Segment, tick: i64, (): &Self) -> Result<usize> {
+        Ok(segment.ticks()?.partition_point(|t| *t < tick))
     }
 }
 
@@ -47,7 +49,7 @@ impl RowKey for i64 {
         rows.keys.number(row)
     }
 
-    fn rows_before(segment: &Segment, tick: i64, key: &Self) -> usize {
+    fn rows_before(segment: &Segment, tick: i64, key: &Self) -> Result<usize> {
         rows_before(segment, tick, key)
     }
 }
@@ -70,7 +72,7 @@ impl RowKey for TextKey {
         Self { rows: Arc::clone(rows), row }
     }
 
-    fn rows_before(segment: &Segment, tick: i64, key: &Self) -> usize {
+    fn rows_before(segment: &Segment, tick: i64, key: &Self) -> Result<usize> {
         rows_before(segment, tick, key)
     }
 }

@@ -8,6 +8,8 @@ use arrow_array::types::{TimestampMicrosecondType, TimestampMillisecondType, Tim
 use arrow_array::{Array, ArrayRef};
 use arrow_buffer::{OffsetBuffer, ScalarBuffer};
 use arrow_schema::{DataType, TimeUnit};
+use model::Result;
+use model::invariant::Invariant as _;
 use proto::keys::RowKeys;
 
 /// Write order of rows. Of two rows with the same key, the higher rank wins, column by column.
@@ -38,14 +40,16 @@ pub(crate) enum Presence {
 
 impl Presence {
     /// The columns that the row supplies; `None` if it supplies all.
-    pub(crate) fn pattern(&self, row: usize) -> Option<&ColumnMask> {
-        match self {
+    #[inline]
+    pub(crate) fn pattern(&self, row: usize) -> Result<Option<&ColumnMask>> {
+        Ok(match self {
             Self::Complete => None,
             Self::Uniform(pattern) => Some(pattern),
             Self::Rows { index, patterns } => {
-                index.get(row).and_then(|at| patterns.get(usize::from(*at))).and_then(Option::as_ref)
+                let pattern = index.get(row).and_then(|at| patterns.get(usize::from(*at)));
+                pattern.invariant("each row of a set has a pattern")?.as_ref()
             }
-        }
+        })
     }
 }
 
@@ -54,7 +58,7 @@ impl Presence {
 pub(crate) struct RowSet {
     /// Number of rows.
     pub(crate) len: usize,
-    /// Primary timestamps; empty if the scan does not need to compare them.
+    /// Primary timestamps.
     pub(crate) ticks: ScalarBuffer<i64>,
     /// The second part of a composite key, if the scan needs to compare it.
     pub(crate) keys: RowKeys,
@@ -72,6 +76,14 @@ pub(crate) enum Columns {
 }
 
 impl Columns {
+    /// Whether these can be the arrays of a projection of `columns` columns.
+    pub(super) fn fit(&self, columns: usize) -> bool {
+        match self {
+            Self::Dense(arrays) => arrays.len() == columns,
+            Self::Sparse(arrays) => arrays.last().is_none_or(|(at, _)| *at < columns),
+        }
+    }
+
     pub(crate) fn get(&self, at: usize) -> Option<&ArrayRef> {
         match self {
             Self::Dense(arrays) => arrays.get(at)?.as_ref(),
@@ -165,32 +177,37 @@ impl Segment {
         self.rows.widths.bytes(self.start..self.end)
     }
 
-    /// The timestamps; empty if they were not read.
-    pub(crate) fn ticks(&self) -> &[i64] {
-        self.rows.ticks.get(self.start..self.end).unwrap_or_default()
+    #[inline]
+    pub(crate) fn ticks(&self) -> Result<&[i64]> {
+        self.rows.ticks.get(self.start..self.end).invariant("a segment lies within its set")
     }
 
-    pub(crate) fn first_tick(&self) -> i64 {
-        self.ticks().first().copied().unwrap_or(i64::MIN)
+    #[inline]
+    pub(crate) fn first_tick(&self) -> Result<i64> {
+        self.ticks()?.first().copied().invariant("a segment has rows")
     }
 
-    pub(crate) fn last_tick(&self) -> i64 {
-        self.ticks().last().copied().unwrap_or(i64::MAX)
+    #[inline]
+    pub(crate) fn last_tick(&self) -> Result<i64> {
+        self.ticks()?.last().copied().invariant("a segment has rows")
     }
 
     /// The rows with `first <= time <= last_inclusive`, if any.
-    pub(crate) fn clip(mut self, first: i64, last_inclusive: i64) -> Option<Self> {
-        let ticks = self.ticks();
+    #[inline]
+    pub(crate) fn clip(mut self, first: i64, last_inclusive: i64) -> Result<Option<Self>> {
+        let ticks = self.ticks()?;
         // For most segments, checking the ends avoids the binary search.
-        let skip = if self.first_tick() >= first { 0 } else { ticks.partition_point(|t| *t < first) };
-        let keep = if self.last_tick() <= last_inclusive {
-            ticks.len()
-        } else {
-            ticks.partition_point(|t| *t <= last_inclusive)
+        let skip = match ticks.first() {
+            Some(tick) if *tick < first => ticks.partition_point(|t| *t < first),
+            _ => 0,
+        };
+        let keep = match ticks.last() {
+            Some(tick) if *tick > last_inclusive => ticks.partition_point(|t| *t <= last_inclusive),
+            _ => ticks.len(),
         };
         self.end = self.start + keep;
         self.start += skip;
-        (self.start < self.end).then_some(self)
+        Ok((self.start < self.end).then_some(self))
     }
 }
 

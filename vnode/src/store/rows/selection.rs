@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::TableUid;
+use model::{Result, TableUid, invariant};
 
 use super::FoundTables;
 
@@ -11,7 +11,10 @@ use super::FoundTables;
 /// children first.
 pub trait TableDirectory: Send + Sync + fmt::Debug {
     /// Adds one entry per uid to `found`. It is hidden if the uid is `None` or the table does not exist.
-    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables);
+    ///
+    /// # Errors
+    /// Only internal errors.
+    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) -> Result<()>;
 }
 
 /// The tables of a scan. The directory is needed only where tags or `tbname` are read.
@@ -38,7 +41,7 @@ impl Selection {
             Self::All(_) => None,
             Self::Listed(tables, _) => {
                 let at = tables.partition_point(|table| *table < from);
-                Some(tables.get(at..).unwrap_or_default())
+                Some(tables.split_at(at).1)
             }
         }
     }
@@ -49,16 +52,17 @@ impl Selection {
         uids: &[U],
         tags: &[usize],
         needs_names: bool,
-    ) -> FoundTables {
+    ) -> Result<FoundTables> {
         let (Self::All(directory) | Self::Listed(_, directory)) = self;
         let mut found = FoundTables::new(tags).with_names(needs_names);
         match directory {
             Some(directory) => {
-                directory.find(&uids.iter().copied().map(Into::into).collect::<Vec<_>>(), &mut found);
+                directory.find(&uids.iter().copied().map(Into::into).collect::<Vec<_>>(), &mut found)?;
             }
             None => uids.iter().for_each(|_| found.push_hidden()),
         }
-        found
+        invariant::ensure(found.widths().len() == uids.len(), "a lookup has an entry for each table")?;
+        Ok(found)
     }
 
     /// Whether at most one table is selected.

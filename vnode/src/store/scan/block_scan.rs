@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_schema::Schema;
-use model::{ColumnId, Result, SchemaVersion, TableSchema, TableUid};
+use model::{ColumnId, Result, SchemaVersion, TableSchema, TableUid, invariant};
 use query::memory::QueryMemory;
 use query::source::{ScanColumn, ScanOrder, TimeRange};
 
@@ -56,6 +56,7 @@ impl BlockScan {
     /// The next rows, at most one scan batch; `None` at the end.
     pub(crate) fn next_block(&mut self) -> Result<Option<RowBlock>> {
         let Some(merged) = self.scan.next_rows()? else { return Ok(None) };
+        invariant::ensure(merged.columns.len() == self.columns.len(), "a scan returns its columns")?;
         let runs = merged.runs.iter();
         let runs =
             runs.map(|run| BlockRun { table: run.table, end: u32::try_from(run.end).unwrap_or(u32::MAX) });

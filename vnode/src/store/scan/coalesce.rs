@@ -1,8 +1,9 @@
 //! Combines the few rows that remain of many blocks into full batches.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
+use arrow_array::ArrayRef;
+use model::invariant::Invariant as _;
 use model::{Error, Result};
 use proto::size::rows_bytes;
 
@@ -56,9 +57,12 @@ impl Coalescer {
             self.finished.extend(parts);
             return Ok(());
         }
-        let column = |at: usize| {
-            let pieces: Vec<_> =
-                parts.iter().filter_map(|part| part.columns.get(at)).map(Arc::clone).collect();
+        let column = |at: usize| -> Result<ArrayRef> {
+            let pieces: Vec<_> = parts
+                .iter()
+                .map(|part| part.columns.get(at).cloned())
+                .collect::<Option<_>>()
+                .invariant("the parts of a batch have the same columns")?;
             concatenate(&pieces)
                 .map_err(|e| Error::internal("cannot combine the rows of a scan").caused_by(e))
         };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow_array::types::Int32Type;
 use arrow_array::{Array as _, ArrayRef, DictionaryArray, new_null_array};
 use arrow_buffer::BooleanBuffer;
+use model::{Result, invariant};
 
 use super::bitmask::mask_of;
 
@@ -55,7 +56,7 @@ impl DictionaryFilter {
         &mut self,
         column: &DictionaryArray<Int32Type>,
         evaluate: impl Fn(ArrayRef) -> Option<BooleanBuffer>,
-    ) -> Option<BooleanBuffer> {
+    ) -> Result<Option<BooleanBuffer>> {
         let values = column.values();
         if !self.values.as_ref().is_some_and(|known| Arc::ptr_eq(known, values)) {
             *self = Self { values: Some(Arc::clone(values)), state: State::default() };
@@ -63,20 +64,26 @@ impl DictionaryFilter {
         if let State::Waiting(rows) = &mut self.state {
             *rows += column.len();
             if rows.saturating_mul(ENTRIES_PER_ROW_MAX) >= values.len() {
-                self.state = Results::new(values, evaluate).map_or(State::Failed, State::Evaluated);
+                let passing = evaluate(Arc::clone(values));
+                invariant::ensure(
+                    passing.as_ref().is_none_or(|passing| passing.len() == values.len()),
+                    "a filter has a result for each entry",
+                )?;
+                let results = passing.and_then(|passing| {
+                    Results::new(&passing, evaluate(new_null_array(values.data_type(), 1))?.has_true())
+                });
+                self.state = results.map_or(State::Failed, State::Evaluated);
             }
         }
-        match &self.state {
+        Ok(match &self.state {
             State::Evaluated(results) => Some(results.mask(column)),
             State::Waiting(_) | State::Failed => None,
-        }
+        })
     }
 }
 
 impl Results {
-    fn new(values: &ArrayRef, evaluate: impl Fn(ArrayRef) -> Option<BooleanBuffer>) -> Option<Self> {
-        let passing = evaluate(Arc::clone(values))?;
-        let null_passes = evaluate(new_null_array(values.data_type(), 1))?.has_true();
+    fn new(passing: &BooleanBuffer, null_passes: bool) -> Option<Self> {
         let first = |passes: bool| i32::try_from(passing.iter().position(|bit| bit == passes)?).ok();
         let keys = match passing.count_set_bits() {
             0 => Keys::None,
@@ -96,6 +103,7 @@ impl Results {
             Keys::Only(only) => mask_of(keys, |key| key == *only),
             Keys::AllBut(other) => mask_of(keys, |key| key != *other),
             Keys::Listed(passes) => {
+                // Arrow has checked the other keys, but that of a NULL is arbitrary. Its bit is replaced below.
                 mask_of(keys, |key| passes.get(key.cast_unsigned() as usize).copied().unwrap_or(false))
             }
         };
@@ -129,7 +137,7 @@ mod tests {
             };
             let mut filter = DictionaryFilter::default();
             for (start, len) in [(0, 200), (3, 130), (199, 1)] {
-                let mask = filter.mask(&column.slice(start, len), evaluate).unwrap();
+                let mask = filter.mask(&column.slice(start, len), evaluate).unwrap().unwrap();
                 assert!(mask.iter().eq(texts[start..start + len].iter().copied().map(passes)), "{subset}");
             }
             assert_eq!(calls.get(), 2, "the entries and NULL");
@@ -142,8 +150,16 @@ mod tests {
         let column: DictionaryArray<Int32Type> = texts.iter().map(String::as_str).collect();
         let all = |values: ArrayRef| Some(BooleanBuffer::new_set(values.len()));
         let mut filter = DictionaryFilter::default();
-        assert!(filter.mask(&column.slice(0, 30), all).is_none());
-        assert!(filter.mask(&column.slice(30, 30), all).is_some());
-        assert!(DictionaryFilter::default().mask(&column, |_| None).is_none());
+        assert!(filter.mask(&column.slice(0, 30), all).unwrap().is_none());
+        assert!(filter.mask(&column.slice(30, 30), all).unwrap().is_some());
+        assert!(DictionaryFilter::default().mask(&column, |_| None).unwrap().is_none());
+    }
+
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic(expected = "a filter has a result for each entry"))]
+    fn an_entry_without_a_result_is_a_broken_invariant() {
+        let column: DictionaryArray<Int32Type> = ["a", "b", "c"].into_iter().collect();
+        let mask = DictionaryFilter::default().mask(&column, |_| Some(BooleanBuffer::new_set(2)));
+        assert_eq!(mask.unwrap_err().code(), model::Code::Internal);
     }
 }

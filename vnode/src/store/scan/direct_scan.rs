@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, new_null_array};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer};
 use arrow_schema::DataType;
+use model::invariant::Invariant as _;
 use model::{ColumnId, Result};
 use query::memory::QueryMemory;
 
@@ -338,9 +339,7 @@ impl DirectScan {
     }
 
     fn column(&mut self, at: usize) -> Result<&mut Column> {
-        self.columns
-            .get_mut(at)
-            .ok_or_else(|| model::Error::internal("scan reads a column outside its projection"))
+        self.columns.get_mut(at).invariant("a scan reads only its projection")
     }
 }
 

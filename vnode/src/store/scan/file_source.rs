@@ -1,10 +1,12 @@
 //! A data file as one input of a merge: decodes the selected columns of the selected tables and nothing else.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
+use model::invariant::Invariant as _;
 use model::{ColumnId, Result, TableUid, Version};
 use proto::keys::RowKeys;
 use query::memory::QueryMemory;
@@ -122,7 +124,7 @@ impl FileSource {
                 Some((rows, offset)) if offset < rows.len => (rows, offset),
                 _ => (Arc::new(self.next_set()?), 0),
             };
-            let Some(range) = self.selected.front_mut() else { return Ok(None) };
+            let range = self.selected.front_mut().invariant("a peeked table has a range")?;
             let left = usize::try_from(range.rows.end - range.rows.start).unwrap_or(usize::MAX);
             let end = rows.len.min(offset.saturating_add(left));
             range.rows.start += (end - offset) as u64;
@@ -132,9 +134,9 @@ impl FileSource {
             self.current = Some((Arc::clone(&rows), end));
             let segment = Segment { rows, start: offset, end, rank: self.rank };
             let time = self.range.time;
-            if let Some(segment) = segment.clip(time.first, time.last_inclusive) {
+            if let Some(segment) = segment.clip(time.first, time.last_inclusive)? {
                 let mut kept = Vec::new();
-                self.range.deletions.cut(table, self.version, segment, &mut kept);
+                self.range.deletions.cut(table, self.version, segment, &mut kept)?;
                 self.ready.extend(kept);
             }
         }
@@ -160,14 +162,14 @@ impl FileSource {
     /// Builds a row set from the decoded leaves.
     fn row_set(&self, read: &[ArrayRef], len: usize) -> Result<RowSet> {
         let column = |leaf: usize| {
-            let at = self.leaves.all.binary_search(&leaf).ok()?;
-            read.get(at).cloned()
+            let at = self.leaves.all.binary_search(&leaf).ok();
+            at.and_then(|at| read.get(at).cloned()).invariant("each needed leaf is decoded")
         };
         let (mut columns, mut converted) =
             (Vec::with_capacity(self.range.projection.columns.len()), Vec::new());
         for ReadColumn { id, data_type } in &self.range.projection.columns {
             let leaf = self.file.leaf(*id);
-            let mut array = leaf.and_then(column);
+            let mut array = leaf.map(column).transpose()?;
             if let Some((leaf, array)) = leaf.zip(array.as_mut())
                 && self.file.needs_conversion(leaf, *id, data_type)?
             {
@@ -176,54 +178,53 @@ impl FileSource {
             }
             columns.push(array);
         }
-        let ticks = column(self.leaves.ticks)
-            .and_then(|array| ticks_of(&array))
+        let ticks = ticks_of(&column(self.leaves.ticks)?)
             .ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
         let keys = match self.leaves.key {
             None => RowKeys::None,
-            Some(leaf) => column(leaf)
-                .and_then(|array| RowKeys::of(&array))
+            Some(leaf) => RowKeys::of(&column(leaf)?)
                 .ok_or_else(|| damaged(&self.file.path, "composite key column has the wrong type"))?,
         };
-        let presence = match self.leaves.presence.and_then(column) {
+        let presence = match self.leaves.presence {
             None => Presence::Complete,
-            Some(array) => self.presence(&array),
+            Some(leaf) => self.presence(&column(leaf)?)?,
         };
         let widths = Widths::of(read.iter().chain(&converted), true);
         Ok(RowSet { len, ticks, keys, columns: Columns::Dense(columns), presence, widths })
     }
 
-    fn presence(&self, array: &dyn Array) -> Presence {
-        let Some(sets) = array.as_binary_opt::<i32>() else { return Presence::Complete };
+    fn presence(&self, array: &dyn Array) -> Result<Presence> {
+        let sets = array.as_binary_opt::<i32>();
+        let sets = sets.ok_or_else(|| damaged(&self.file.path, "_set column has the wrong type"))?;
         let mut patterns: Vec<Option<ColumnMask>> = vec![None];
         let mut numbers: HashMap<&[u8], u16> = HashMap::new();
-        let index = (0..sets.len())
-            .map(|row| {
-                if sets.is_null(row) {
-                    return 0;
+        let mut index = Vec::with_capacity(sets.len());
+        for bytes in sets {
+            index.push(match bytes.map(|bytes| numbers.entry(bytes)) {
+                None => 0,
+                Some(Entry::Occupied(known)) => *known.get(),
+                Some(Entry::Vacant(new)) => {
+                    let number =
+                        u16::try_from(patterns.len()).ok().invariant("a batch has fewer than 2^16 rows")?;
+                    patterns.push(Some(self.pattern(new.key())?));
+                    *new.insert(number)
                 }
-                let bytes = sets.value(row);
-                *numbers.entry(bytes).or_insert_with(|| {
-                    patterns.push(Some(self.pattern(bytes)));
-                    // A batch has fewer than `u16::MAX` rows.
-                    u16::try_from(patterns.len() - 1).unwrap_or_default()
-                })
-            })
-            .collect();
-        Presence::Rows { index, patterns }
+            });
+        }
+        Ok(Presence::Rows { index, patterns })
     }
 
     /// Converts a `_set` value to a mask over the projected columns.
-    fn pattern(&self, bytes: &[u8]) -> ColumnMask {
+    fn pattern(&self, bytes: &[u8]) -> Result<ColumnMask> {
         let projection = &self.range.projection;
         let mut mask = vec![false; projection.columns.len()];
         for (ids, byte) in self.file.column_ids.chunks(8).zip(bytes).filter(|(_, byte)| **byte != 0) {
             let supplied = ids.iter().enumerate().filter(|(bit, _)| (*byte >> *bit) & 1 == 1);
             for at in supplied.filter_map(|(_, id)| projection.position(*id)) {
-                mask.get_mut(at).into_iter().for_each(|has| *has = true);
+                *mask.get_mut(at).invariant("a position lies within its projection")? = true;
             }
         }
-        mask.into()
+        Ok(mask.into())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_schema::{Field, Schema};
-use model::{ColumnId, Result, TableSchema, TableUid};
+use model::{ColumnId, Result, TableSchema, TableUid, invariant};
 use query::memory::QueryMemory;
 use query::source::{ScanColumn, ScanOrder, TimeRange};
 
@@ -41,13 +41,15 @@ impl LastCacheLoad {
         // Release the pages, or writers would have to copy them.
         drop(cached);
         let requested = left.len();
-        left.retain(|table| {
-            let fits = rows.bytes() + rows.table_bytes() <= available_bytes;
-            if fits {
-                rows.add(*table);
+        let mut added = 0;
+        for table in &left {
+            if rows.bytes() + rows.table_bytes() > available_bytes {
+                break;
             }
-            fits
-        });
+            rows.add(*table)?;
+            added += 1;
+        }
+        left.truncate(added);
         let is_partial = left.len() < requested;
         let search = Search { owner, schema, snapshot };
         let (mut read, time) = (0, search.snapshot.time(owner));
@@ -62,12 +64,16 @@ impl LastCacheLoad {
                     return Ok(None);
                 }
                 read += merged.rows;
-                rows.write(&search.block(merged));
+                rows.write(&search.block(merged)?)?;
             }
             if first == time.first {
                 break;
             }
-            left.retain(|table| rows.misses(*table, read < VALUE_ROWS_MAX, first));
+            for table in std::mem::take(&mut left) {
+                if rows.misses(table, read < VALUE_ROWS_MAX, first)? {
+                    left.push(table);
+                }
+            }
             (last_inclusive, length) = (first - 1, length.saturating_mul(2));
         }
         Ok(Some(LoadedRows { number, rows, is_partial }))
@@ -107,17 +113,18 @@ impl Search {
     }
 
     /// Converts scanned rows to the form of a write.
-    fn block(&self, merged: MergedBatch) -> RowBlock {
+    fn block(&self, merged: MergedBatch) -> Result<RowBlock> {
+        invariant::ensure(merged.columns.len() == self.columns().count(), "a scan returns its columns")?;
         let runs = merged.runs.iter();
         let runs =
             runs.map(|run| BlockRun { table: run.table, end: u32::try_from(run.end).unwrap_or(u32::MAX) });
         let ids = self.columns().map(|column| column.id);
-        RowBlock {
+        Ok(RowBlock {
             owner: self.owner,
             schema_version: self.schema.version,
             runs: runs.collect(),
             columns: ids.zip(merged.columns).collect::<Vec<(ColumnId, _)>>(),
             complete: true,
-        }
+        })
     }
 }

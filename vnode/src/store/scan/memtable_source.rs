@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use model::{Error, Result, TableUid};
+use model::invariant::Invariant as _;
+use model::{Result, TableUid};
 use proto::keys::RowKeys;
 use query::source::TimeRange;
 
@@ -40,8 +41,6 @@ pub(crate) struct MemtableSource {
     sets: HashMap<u64, Arc<RowSet>>,
     /// The masks of sparse blocks, which would otherwise take more memory than the blocks.
     masks: HashSet<ColumnMask>,
-    /// Why a block could not be projected.
-    failure: Option<Error>,
 }
 
 impl MemtableSource {
@@ -59,7 +58,6 @@ impl MemtableSource {
             ready: VecDeque::new(),
             sets: HashMap::new(),
             masks: HashSet::new(),
-            failure: None,
         }
     }
 
@@ -67,9 +65,9 @@ impl MemtableSource {
     pub(crate) fn peek(&mut self) -> Result<Option<TableUid>> {
         while self.ready.is_empty() {
             let Some(from) = self.from else { return Ok(None) };
-            let (found, next) = self.read_index(from);
+            let (found, next) = self.read_index(from)?;
             self.from = next;
-            let mut coalesced = self.coalesce(&found).into_iter().peekable();
+            let mut coalesced = self.coalesce(&found)?.into_iter().peekable();
             for table in found {
                 if let Some((_, rows)) = coalesced.next_if(|(coalesced, _)| *coalesced == table.table) {
                     self.ready.push_back((table.table, vec![Chain::from([rows])]));
@@ -79,48 +77,45 @@ impl MemtableSource {
                     KeyKind::None => self.chains::<()>(&table),
                     KeyKind::Number(_) => self.chains::<i64>(&table),
                     KeyKind::Text(_) => self.chains::<TextKey>(&table),
-                };
+                }?;
                 if !chains.is_empty() {
                     self.ready.push_back((table.table, chains));
                 }
-            }
-            if let Some(error) = self.failure.take() {
-                return Err(error);
             }
         }
         Ok(self.ready.front().map(|(table, _)| *table))
     }
 
     /// Takes the rows of the table that [`peek`](Self::peek) returned.
-    pub(crate) fn take(&mut self) -> Vec<Chain> {
-        self.ready.pop_front().map(|(_, chains)| chains).unwrap_or_default()
+    pub(crate) fn take(&mut self) -> Result<Vec<Chain>> {
+        self.ready.pop_front().map(|(_, chains)| chains).invariant("a table is taken after a peek")
     }
 
-    fn read_index(&self, from: TableUid) -> (Vec<TableSlices>, Option<TableUid>) {
+    fn read_index(&self, from: TableUid) -> Result<(Vec<TableSlices>, Option<TableUid>)> {
         let Some(listed) = self.selection.listed_from(from) else {
             return self.memtable.tables_from(self.owner, from, self.seq_end, self.time, SLICES_PER_LOCK);
         };
         let uids = listed.iter().copied();
         let (found, seen) =
-            self.memtable.tables_of(self.owner, uids, self.seq_end, self.time, SLICES_PER_LOCK);
-        (found, listed.get(seen).copied())
+            self.memtable.tables_of(self.owner, uids, self.seq_end, self.time, SLICES_PER_LOCK)?;
+        Ok((found, listed.get(seen).copied()))
     }
 
     /// Partitions a table's slices into sorted chains. Each slice extends the chain with the latest end before it.
     /// Rows written in order thus form a single chain, and the merge has nothing to compare.
-    fn chains<K: RowKey>(&mut self, table: &TableSlices) -> Vec<Chain> {
+    fn chains<K: RowKey>(&mut self, table: &TableSlices) -> Result<Vec<Chain>> {
         if self.deletions.is_dropped(table.table) {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let mut chains: Vec<Chain> = Vec::new();
         let mut ends: BTreeMap<(i64, K), usize> = BTreeMap::new();
         let mut kept = Vec::new();
         for slice in &table.slices {
-            let Some(segment) = self.segment(slice) else { continue };
-            self.deletions.cut(table.table, slice.block.version, segment, &mut kept);
+            let Some(segment) = self.segment(slice)? else { continue };
+            self.deletions.cut(table.table, slice.block.version, segment, &mut kept)?;
             for segment in kept.drain(..) {
-                let first = (segment.first_tick(), K::of(&segment.rows, segment.start));
-                let last = (segment.last_tick(), K::of(&segment.rows, segment.end - 1));
+                let first = (segment.first_tick()?, K::of(&segment.rows, segment.start));
+                let last = (segment.last_tick()?, K::of(&segment.rows, segment.end - 1));
                 let at = match ends.range(..first).next_back() {
                     Some((end, at)) => {
                         let (end, at) = (end.clone(), *at);
@@ -134,19 +129,16 @@ impl MemtableSource {
                 };
                 // If two chains end with the same key, the replaced one is simply not extended.
                 ends.insert(last, at);
-                if let Some(chain) = chains.get_mut(at) {
-                    chain.push_back(segment);
-                }
+                chains.get_mut(at).invariant("an end has a chain")?.push_back(segment);
             }
         }
-        chains
+        Ok(chains)
     }
 
-    fn segment(&mut self, slice: &BlockSlice) -> Option<Segment> {
-        let block = &slice.block;
-        let ticks = block.ticks.get(slice.start..slice.end)?;
-        if *ticks.first()? > self.time.last_inclusive || *ticks.last()? < self.time.first {
-            return None;
+    fn segment(&mut self, slice: &BlockSlice) -> Result<Option<Segment>> {
+        let (block, time) = (&slice.block, slice.time()?);
+        if time.first > self.time.last_inclusive || time.last_inclusive < self.time.first {
+            return Ok(None);
         }
         let rows = self.rows_of(block)?;
         let rank = Rank { generation: self.memtable.generation, seq: block.seq };
@@ -154,13 +146,11 @@ impl MemtableSource {
             .clip(self.time.first, self.time.last_inclusive)
     }
 
-    /// `None` after a failure, which [`peek`](Self::peek) reports.
-    fn rows_of(&mut self, block: &MemBlock) -> Option<Arc<RowSet>> {
+    fn rows_of(&mut self, block: &MemBlock) -> Result<Arc<RowSet>> {
         let rows = match self.sets.entry(block.seq) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(slot) => {
-                let mut rows =
-                    project(block, &self.projection).map_err(|error| self.failure = Some(error)).ok()?;
+                let mut rows = project(block, &self.projection)?;
                 if let (Columns::Sparse(_), Presence::Uniform(mask)) = (&rows.columns, &mut rows.presence) {
                     match self.masks.get(&**mask) {
                         Some(known) => *mask = Arc::clone(known),
@@ -170,7 +160,7 @@ impl MemtableSource {
                 slot.insert(Arc::new(rows))
             }
         };
-        Some(Arc::clone(rows))
+        Ok(Arc::clone(rows))
     }
 }
 
@@ -183,31 +173,33 @@ impl MemtableSource {
     /// Copies each table's short slices into one contiguous segment, in the order of `found`. Writes in time order
     /// produce such slices, and merging them costs more than copying. Skips tables with out-of-order or deleted
     /// rows.
-    fn coalesce(&mut self, found: &[TableSlices]) -> Vec<(TableUid, Segment)> {
+    fn coalesce(&mut self, found: &[TableSlices]) -> Result<Vec<(TableUid, Segment)>> {
         let mut output = BatchBuilder::default();
         let mut ticks: Vec<i64> = Vec::new();
         let mut numbers: Vec<Option<u32>> = Vec::new();
         for table in found {
-            if !self.should_coalesce(table) {
+            if !self.should_coalesce(table)? {
                 continue;
             }
-            for BlockSlice { block, number, start, end } in &table.slices {
-                if numbers.len() <= *number {
-                    numbers.resize(number + 1, None);
+            for slice in &table.slices {
+                if numbers.len() <= slice.number {
+                    numbers.resize(slice.number + 1, None);
                 }
-                let Some(known) = numbers.get_mut(*number) else { continue };
-                *known = known.or_else(|| Some(output.add(self.rows_of(block)?)));
-                let Some(set) = *known else { return Vec::new() };
-                output.push_from(table.table, set, *start..*end);
-                ticks.extend_from_slice(block.ticks.get(*start..*end).unwrap_or_default());
+                let known = &mut numbers[slice.number];
+                let set = match *known {
+                    Some(set) => set,
+                    None => *known.insert(output.add(self.rows_of(&slice.block)?)),
+                };
+                output.push_from(table.table, set, slice.start..slice.end);
+                ticks.extend_from_slice(slice.ticks()?);
             }
         }
         if ticks.is_empty() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         // Fall back to the merge if copying fails.
         let Ok(MergedBatch { columns, runs, rows: len }) = output.finish(&self.projection) else {
-            return Vec::new();
+            return Ok(Vec::new());
         };
         let widths = Widths::of(columns.iter(), true);
         let (columns, presence) =
@@ -221,34 +213,43 @@ impl MemtableSource {
             start = run.end;
             (run.table, segment)
         };
-        runs.iter().map(segment).collect()
+        Ok(runs.iter().map(segment).collect())
     }
 
     /// Whether the table's slices are short, complete and already sorted.
-    fn should_coalesce(&mut self, table: &TableSlices) -> bool {
+    fn should_coalesce(&mut self, table: &TableSlices) -> Result<bool> {
         let slices = &table.slices;
         let rows: usize = slices.iter().map(|slice| slice.end - slice.start).sum();
-        let Some(oldest) = slices.first().filter(|_| slices.len() > 1) else { return false };
+        let Some(oldest) = slices.first().filter(|_| slices.len() > 1) else { return Ok(false) };
         if rows > slices.len() * SHORT_ROWS
             || self.projection.key != KeyKind::None
             || self.deletions.is_dropped(table.table)
             || !self.deletions.none_after(oldest.block.version)
         {
-            return false;
+            return Ok(false);
+        }
+        let mut last = None;
+        for slice in slices {
+            let time = slice.time()?;
+            let follows = last.replace(time.last_inclusive).is_none_or(|last| last < time.first);
+            if !(follows
+                && slice.block.complete
+                && self.time.contains(time.first)
+                && self.time.contains(time.last_inclusive))
+            {
+                return Ok(false);
+            }
         }
         // Binary values can differ in size by megabytes, so the oldest slice does not represent the others.
         let has_bytes = self.projection.columns.iter().any(|column| column.data_type == DataType::Binary);
-        let mut measured = slices.iter().take(if has_bytes { slices.len() } else { 1 });
-        let mut last = None;
-        slices.iter().all(|BlockSlice { block, start, end, .. }| {
-            let ticks = block.ticks.get(*start..*end).unwrap_or_default();
-            let (Some(first), Some(end)) = (ticks.first(), ticks.last()) else { return false };
-            let follows = last.replace(*end).is_none_or(|last| last < *first);
-            follows && block.complete && self.time.contains(*first) && self.time.contains(*end)
-        }) && measured.all(|BlockSlice { block, start, end, .. }| {
-            let bytes_max = COPIED_ROW_BYTES_MAX * (end - start);
-            self.rows_of(block).is_some_and(|rows| rows.widths.bytes(*start..*end) <= bytes_max)
-        })
+        for BlockSlice { block, start, end, .. } in
+            slices.iter().take(if has_bytes { slices.len() } else { 1 })
+        {
+            if self.rows_of(block)?.widths.bytes(*start..*end) > COPIED_ROW_BYTES_MAX * (end - start) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -259,9 +260,8 @@ const SPARSE_ABSENT_MIN: usize = 32;
 pub(crate) fn project(block: &MemBlock, projection: &Projection) -> Result<RowSet> {
     let (count, mut arrays) = (projection.columns.len(), Vec::new());
     for (id, array) in block.columns.iter() {
-        if let Some((at, column)) =
-            projection.position(*id).and_then(|at| Some((at, projection.columns.get(at)?)))
-        {
+        if let Some(at) = projection.position(*id) {
+            let column = projection.columns.get(at).invariant("a position lies within its projection")?;
             arrays.push((at, convert(array, &column.data_type)?));
         }
     }
@@ -281,7 +281,12 @@ pub(crate) fn project(block: &MemBlock, projection: &Projection) -> Result<RowSe
         let dense = (0..count).map(|at| given.next_if(|(own, _)| *own == at).map(|(_, array)| array));
         (Columns::Dense(dense.collect()), widths)
     };
-    let key = projection.key.column().and_then(|key| block.columns.iter().find(|(id, _)| *id == key));
-    let keys = key.and_then(|(_, array)| RowKeys::of(array)).unwrap_or_default();
+    let keys = match projection.key.column() {
+        Some(key) => block
+            .column(key)
+            .and_then(|array| RowKeys::of(array))
+            .invariant("a block has the column of its composite key")?,
+        None => RowKeys::None,
+    };
     Ok(RowSet { len: block.ticks.len(), ticks: block.ticks.clone(), keys, columns, presence, widths })
 }

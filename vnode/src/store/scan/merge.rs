@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use model::invariant::Invariant as _;
 use model::{Result, TableUid};
 
 use super::chunk::ChunkSource;
@@ -60,8 +61,9 @@ struct Cursor {
 }
 
 impl Cursor {
-    fn head<K: RowKey>(&self, number: usize) -> Reverse<(i64, K, usize)> {
-        Reverse((self.current.first_tick(), K::of(&self.current.rows, self.current.start), number))
+    #[inline]
+    fn head<K: RowKey>(&self, number: usize) -> Result<Reverse<(i64, K, usize)>> {
+        Ok(Reverse((self.current.first_tick()?, K::of(&self.current.rows, self.current.start), number)))
     }
 }
 
@@ -155,19 +157,19 @@ impl<K: RowKey> MergeBy<K> {
 
     /// Emits one range of rows or one merged row.
     fn step(&mut self, output: &mut BatchBuilder, room: BatchLimit) -> Result<()> {
-        let Some(Reverse((tick, key, number))) = self.heads.pop() else { return Ok(()) };
+        let Reverse((tick, key, number)) = self.heads.pop().invariant("an open table has rows")?;
         let same = |Reverse((next, other, _)): &Reverse<(i64, K, usize)>| *next == tick && *other == key;
         if self.heads.peek().is_some_and(|next| same(next) && !self.is_alone()) {
             return self.merge_row(tick, &key, number, output);
         }
         let limit = self.heads.peek();
         let room = room.less(output);
-        let Some(cursor) = self.cursors.get(number) else { return Ok(()) };
+        let cursor = self.cursors.get(number).invariant("a head has a cursor")?;
         let mut piece = cursor.current.clone();
         if let Some(Reverse((limit, limit_key, _))) = limit
-            && piece.last_tick() >= *limit
+            && piece.last_tick()? >= *limit
         {
-            piece.end = piece.start + K::rows_before(&piece, *limit, limit_key);
+            piece.end = piece.start + K::rows_before(&piece, *limit, limit_key)?;
         }
         piece.end = piece.end.min(piece.start.saturating_add(room.rows));
         piece.end = piece.rows.widths.within(piece.start..piece.end, room.bytes).end;
@@ -191,14 +193,13 @@ impl<K: RowKey> MergeBy<K> {
             }
             let Some(table) = next else { return Ok(false) };
             self.table = table;
-            for number in 0..self.sources.len() {
-                let Some(source) = self.sources.get_mut(number) else { continue };
+            for (number, source) in self.sources.iter_mut().enumerate() {
                 if source.peek()? != Some(table) {
                     continue;
                 }
                 match source {
                     Source::Mem(source) => {
-                        for mut chain in source.take() {
+                        for mut chain in source.take()? {
                             if let Some(current) = chain.pop_front() {
                                 self.cursors.push(Cursor { current, feed: CursorInput::Chain(chain) });
                             }
@@ -212,8 +213,9 @@ impl<K: RowKey> MergeBy<K> {
                 }
             }
             if !self.cursors.is_empty() {
-                self.heads =
-                    self.cursors.iter().enumerate().map(|(number, cursor)| cursor.head(number)).collect();
+                for (number, cursor) in self.cursors.iter().enumerate() {
+                    self.heads.push(cursor.head(number)?);
+                }
                 return Ok(true);
             }
         }
@@ -221,20 +223,21 @@ impl<K: RowKey> MergeBy<K> {
 
     /// Advances a cursor that was popped from the heap, and pushes it back unless it is exhausted.
     fn advance(&mut self, number: usize, rows: usize) -> Result<()> {
-        let Some(cursor) = self.cursors.get_mut(number) else { return Ok(()) };
+        let cursor = self.cursors.get_mut(number).invariant("a head has a cursor")?;
         cursor.current.start += rows;
         if cursor.current.start >= cursor.current.end {
             let next = match &mut cursor.feed {
                 CursorInput::Chain(chain) => chain.pop_front(),
-                CursorInput::Source(source) => match self.sources.get_mut(*source) {
-                    Some(source) => source.next_segment(self.table)?,
-                    None => None,
-                },
+                CursorInput::Source(source) => self
+                    .sources
+                    .get_mut(*source)
+                    .invariant("a cursor has a source")?
+                    .next_segment(self.table)?,
             };
             let Some(next) = next else { return Ok(()) };
             cursor.current = next;
         }
-        let head = cursor.head(number);
+        let head = cursor.head(number)?;
         self.heads.push(head);
         Ok(())
     }
@@ -249,20 +252,20 @@ impl<K: RowKey> MergeBy<K> {
             numbers.push(*number);
             self.heads.pop();
         }
-        let mut rows: Vec<_> = numbers
-            .iter()
-            .filter_map(|number| self.cursors.get(*number))
-            .map(|cursor| (cursor.current.rank, Arc::clone(&cursor.current.rows), cursor.current.start))
-            .collect();
+        let mut rows = Vec::with_capacity(numbers.len());
+        for number in &numbers {
+            let current = &self.cursors.get(*number).invariant("a head has a cursor")?.current;
+            rows.push((current.rank, Arc::clone(&current.rows), current.start));
+        }
         rows.sort_by_key(|(rank, ..)| Reverse(*rank));
         let newest_first: Vec<(Arc<RowSet>, usize)> =
             rows.into_iter().map(|(_, set, row)| (set, row)).collect();
         match newest_first.first() {
-            Some((set, row)) if set.presence.pattern(*row).is_none() => {
+            Some((set, row)) if set.presence.pattern(*row)?.is_none() => {
                 let rank = Rank { generation: 0, seq: 0 };
                 output.push(self.table, &Segment { rows: Arc::clone(set), start: *row, end: row + 1, rank });
             }
-            _ => output.push_merged(self.table, &newest_first, self.columns),
+            _ => output.push_merged(self.table, &newest_first, self.columns)?,
         }
         for number in numbers {
             self.advance(number, 1)?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray as _;
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow_schema::{DataType, Schema, SchemaRef};
+use model::invariant::Invariant as _;
 use model::{Error, Precision, Result, TableUid};
 use query::source::ScanColumn;
 
@@ -161,7 +162,7 @@ impl Output {
             // The stable sort merges two sorted halves in linear time.
             uids.sort();
             uids.dedup();
-            self.loaded = (self.tables(&selection.lookup(&uids, &self.tags, self.needs_names())), uids);
+            self.loaded = (self.tables(&selection.lookup(&uids, &self.tags, self.needs_names())?)?, uids);
             runs = self.positions(&rows.runs);
         }
         let (tables, uids) = &self.loaded;
@@ -170,7 +171,7 @@ impl Output {
                 rows.retain(|table| uids.binary_search(&table).is_ok_and(|at| tables.width(at).is_some()))?;
             runs = self.positions(&rows.runs);
         }
-        let runs = runs.ok_or_else(|| Error::internal("the tables of a scan were not loaded"))?;
+        let runs = runs.invariant("the tables of a batch are loaded")?;
         Ok(TableBatch { rows, tables: Arc::clone(tables), runs: Some(runs) })
     }
 
@@ -195,29 +196,35 @@ impl Output {
         &self,
         numbers: &[Option<TableUid>],
         selection: &Selection,
-    ) -> Option<Arc<Tables>> {
+    ) -> Result<Option<Arc<Tables>>> {
         if !self.needs_tables {
-            return Some(Arc::default());
+            return Ok(Some(Arc::default()));
         }
         if numbers.iter().flatten().count() > TABLES_MAX {
-            return None;
+            return Ok(None);
         }
-        let found = selection.lookup(numbers, &self.tags, self.needs_names());
+        let found = selection.lookup(numbers, &self.tags, self.needs_names())?;
         let widths =
-            found.widths().iter().zip(found.names()).map(|(tags, name)| Some(name.len().max((*tags)?)));
+            found.widths().iter().zip(found.names()?).map(|(tags, name)| Some(name.len().max((*tags)?)));
         let is_narrow = |width: usize| width <= BATCH_BYTES / BATCH_ROWS;
         let all_fit =
             numbers.iter().zip(widths).all(|(uid, width)| uid.is_none() || width.is_some_and(is_narrow));
-        all_fit.then(|| self.tables(&found))
+        all_fit.then(|| self.tables(&found)).transpose()
     }
 
-    fn tables(&self, found: &FoundTables) -> Arc<Tables> {
-        let columns = self.origins.iter().zip(self.schema.fields()).map(|(origin, field)| match origin {
-            Origin::Tag(at) => found.tag(*at).map(|tag| TableValues::tags(tag, field.data_type())),
-            Origin::Tbname => Some(TableValues::names(found)),
-            Origin::Column(_) | Origin::Null => None,
-        });
-        Arc::new(Tables { columns: columns.collect(), widths: found.widths().to_vec() })
+    fn tables(&self, found: &FoundTables) -> Result<Arc<Tables>> {
+        let mut columns = Vec::with_capacity(self.origins.len());
+        for (origin, field) in self.origins.iter().zip(self.schema.fields()) {
+            columns.push(match origin {
+                Origin::Tag(at) => {
+                    let tag = found.tag(*at).invariant("each output tag is looked up")?;
+                    Some(TableValues::tags(tag, field.data_type())?)
+                }
+                Origin::Tbname => Some(TableValues::names(found)?),
+                Origin::Column(_) | Origin::Null => None,
+            });
+        }
+        Ok(Arc::new(Tables { columns, widths: found.widths().to_vec() }))
     }
 
     /// Builds a batch of `schema`, which is the output schema or [its nullable form](Self::nullable_schema).
@@ -228,12 +235,18 @@ impl Output {
             None => rows.columns.last().and_then(|numbers| numbers.as_primitive_opt()).map(RowTables::Rows),
         };
         let column = |(at, (origin, data_type)): (usize, (&Origin, &DataType))| -> Result<ArrayRef> {
-            let column = match (origin, tables.columns.get(at), row_tables) {
-                (Origin::Column(at), ..) => rows.columns.get(*at).map(|column| conform(column, data_type)),
-                (_, Some(Some(values)), Some(row_tables)) => Some(values.expand(row_tables, data_type)),
-                _ => None,
-            };
-            column.unwrap_or_else(|| Ok(new_null_array(data_type, rows.rows)))
+            match origin {
+                Origin::Column(at) => {
+                    conform(rows.columns.get(*at).invariant("a batch has each output column")?, data_type)
+                }
+                Origin::Tag(_) | Origin::Tbname => {
+                    let values = tables.columns.get(at).and_then(Option::as_ref);
+                    let (values, row_tables) =
+                        values.zip(row_tables).invariant("the tables of a batch are loaded")?;
+                    values.expand(row_tables, data_type)
+                }
+                Origin::Null => Ok(new_null_array(data_type, rows.rows)),
+            }
         };
         let types = schema.fields().iter().map(|field| field.data_type());
         let columns = self.origins.iter().zip(types).enumerate().map(column).collect::<Result<_>>()?;

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use model::TableUid;
+use model::{Result, TableUid};
 use query::source::TimeRange;
 
 use super::row_ranges::{FileRows, table_time};
@@ -21,12 +21,12 @@ pub(super) fn take_isolated(
     files: &mut Vec<FileRows>,
     memtables: &[(Arc<Memtable>, u64)],
     owner: TableUid,
-) -> Vec<FileRows> {
+) -> Result<Vec<FileRows>> {
     if files.len() > FILES_MAX {
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let overlaps: Vec<Vec<bool>> =
-        files.iter().map(|file| overlapping(file, files, memtables, owner)).collect();
+        files.iter().map(|file| overlapping(file, files, memtables, owner)).collect::<Result<_>>()?;
     let mut isolated = Vec::new();
     for (file, overlaps) in files.iter_mut().zip(overlaps) {
         let mut overlaps = overlaps.into_iter();
@@ -36,7 +36,7 @@ pub(super) fn take_isolated(
         }
     }
     files.retain(|file| !file.ranges.is_empty());
-    isolated
+    Ok(isolated)
 }
 
 /// The tables whose rows in `memtables` need a merge, ascending. `files` are those that [`take_isolated`] has left.
@@ -44,7 +44,7 @@ pub(super) fn merged_tables(
     files: &[FileRows],
     memtables: &[(Arc<Memtable>, u64)],
     owner: TableUid,
-) -> Vec<TableUid> {
+) -> Result<Vec<TableUid>> {
     let meet = |one: Option<TimeRange>, other: Option<TimeRange>| {
         one.zip(other).is_some_and(|(one, other)| !one.intersect(other).is_empty())
     };
@@ -60,14 +60,14 @@ pub(super) fn merged_tables(
                 memtable.table_numbers(owner).ascending().map(|(table, _)| table).collect();
             for tables in tables.chunks(TABLES_PER_LOCK) {
                 let [own, others] = [memtable, other].map(|of| of.table_times(owner, tables.iter().copied()));
-                let times = tables.iter().zip(own.into_iter().zip(others));
+                let times = tables.iter().zip(own?.into_iter().zip(others?));
                 merged.extend(times.filter(|(_, (own, other))| meet(*own, *other)).map(|(table, _)| *table));
             }
         }
     }
     merged.sort();
     merged.dedup();
-    merged
+    Ok(merged)
 }
 
 /// For each range of `file`, whether another input may have rows of its table in the same time range.
@@ -76,7 +76,7 @@ fn overlapping(
     files: &[FileRows],
     memtables: &[(Arc<Memtable>, u64)],
     owner: TableUid,
-) -> Vec<bool> {
+) -> Result<Vec<bool>> {
     let meet = |one: TimeRange, other: TimeRange| !one.intersect(other).is_empty();
     let time_of = |range: &RowRange| table_time(&file.file, range.table).unwrap_or(TimeRange::ALL);
     let times: Vec<TimeRange> = file.ranges.iter().map(time_of).collect();
@@ -92,12 +92,13 @@ fn overlapping(
         }
     }
     for (memtable, _) in memtables {
-        let chunks = file.ranges.chunks(TABLES_PER_LOCK);
-        let found =
-            chunks.flat_map(|ranges| memtable.table_times(owner, ranges.iter().map(|range| range.table)));
-        for ((other, time), overlaps) in found.zip(&times).zip(&mut overlaps) {
+        let mut found = Vec::with_capacity(times.len());
+        for ranges in file.ranges.chunks(TABLES_PER_LOCK) {
+            found.extend(memtable.table_times(owner, ranges.iter().map(|range| range.table))?);
+        }
+        for ((other, time), overlaps) in found.into_iter().zip(&times).zip(&mut overlaps) {
             *overlaps |= other.is_some_and(|other| meet(other, *time));
         }
     }
-    overlaps
+    Ok(overlaps)
 }

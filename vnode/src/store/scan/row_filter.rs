@@ -12,7 +12,7 @@ use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use arrow_schema::SchemaRef;
 use datafusion::error::Result as DfResult;
 use datafusion::physical_plan::PhysicalExpr;
-use model::Result;
+use model::{Result, invariant};
 use query::function::Evaluator;
 use query::source::RowFilter;
 
@@ -161,8 +161,9 @@ impl Conjunct {
         self.uses_dictionary = false;
         if let [column] = columns.as_slice()
             && let Some(column) = column.as_dictionary_opt()
-            && let Some(mask) =
-                self.dictionary.mask(column, |values| self.predicate.passing(values.len(), vec![values]).ok())
+            && let Some(mask) = self
+                .dictionary
+                .mask(column, |values| self.predicate.passing(values.len(), vec![values]).ok())?
         {
             self.uses_dictionary = true;
             return Ok(mask);
@@ -175,6 +176,7 @@ impl Conjunct {
         let count = selection.as_ref().map_or(rows, |rows| rows.count);
         let results =
             self.predicate.passing(count, columns.collect::<Result<_>>()?).map_err(ScanError::Filter)?;
+        invariant::ensure(results.len() == count, "a filter has a result for each row")?;
         Ok(match only {
             Some(only) => scatter(&results, only),
             None => results,
@@ -189,7 +191,11 @@ impl Predicate {
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
         let results = self.evaluator.evaluate_one(&batch)?;
         // A filter that is the constant NULL has no boolean type.
-        let Some(results) = results.as_boolean_opt() else { return Ok(BooleanBuffer::new_unset(rows)) };
+        let Some(results) = results.as_boolean_opt() else {
+            let is_null = results.logical_null_count() == results.len();
+            invariant::ensure(is_null, "a filter is boolean or NULL").map_err(ScanError::Store)?;
+            return Ok(BooleanBuffer::new_unset(rows));
+        };
         Ok(match results.nulls() {
             Some(nulls) => results.values() & nulls.inner(),
             None => results.values().clone(),

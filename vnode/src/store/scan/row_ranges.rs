@@ -13,6 +13,7 @@ use super::time_search::predicted_rows_within;
 use crate::store::deletions::OwnerDeletions;
 use crate::store::file::{DataFile, OpenFile, RowRange};
 use crate::store::format::page_statistics::Key;
+use crate::store::format::table_index::TableRows;
 
 /// Some rows of an open file.
 #[derive(Debug)]
@@ -73,8 +74,7 @@ fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
     let listed = range.selection.listed_from(file.tables.first_table());
     let tables = listed.map_or(usize::MAX, <[TableUid]>::len).min(file.tables.len());
     let (mut selected, mut whole) = (Vec::with_capacity(tables), true);
-    let mut take = |at: usize| {
-        let Some(entry) = file.tables.get(at) else { return };
+    let mut take = |entry: TableRows| {
         let within = range.time.intersect(entry.time);
         if within.is_empty() || deletions.is_dropped(entry.table) {
             return;
@@ -83,14 +83,14 @@ fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
         selected.push(RowRange { table: entry.table, rows: entry.rows });
     };
     match listed {
-        None => (0..file.tables.len()).for_each(take),
+        None => file.tables.iter().for_each(take),
         Some(listed) => {
             let mut at = 0;
             for table in listed {
                 at = file.tables.seek(at, *table);
                 match file.tables.get(at) {
                     None => break,
-                    Some(entry) if entry.table == *table => take(at),
+                    Some(entry) if entry.table == *table => take(entry),
                     Some(_) => {}
                 }
             }
@@ -100,14 +100,15 @@ fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
 }
 
 /// Intersects two sorted lists of row ranges.
-pub(crate) fn intersect(selected: &[RowRange], pages: &[Range<u64>]) -> Vec<RowRange> {
+pub(crate) fn intersect(selected: &[RowRange], mut pages: &[Range<u64>]) -> Vec<RowRange> {
     let mut kept = Vec::new();
-    let mut first_page = 0;
     for RowRange { table, rows } in selected {
-        while pages.get(first_page).is_some_and(|page| page.end <= rows.start) {
-            first_page += 1;
+        while let [page, later @ ..] = pages
+            && page.end <= rows.start
+        {
+            pages = later;
         }
-        for page in pages.get(first_page..).unwrap_or_default() {
+        for page in pages {
             if page.start >= rows.end {
                 break;
             }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::SchemaRef;
-use model::{ColumnId, Error, Result};
+use model::invariant::Invariant as _;
+use model::{ColumnId, Result};
 use proto::size::batch_bytes;
 use query::memory::{Reservation, SCAN_ROWS};
 use query::source::{LatestRows, ScanOrder, Summand, SummedBlocks};
@@ -276,7 +277,7 @@ impl Scan {
         }
         if let Some(top) = &mut self.top {
             if top.has_parts_due(!self.groups.is_empty()) {
-                self.parts.extend(top.next_part());
+                self.parts.extend(top.next_part()?);
                 if let Some(bound) = top.filter() {
                     let filters: Vec<_> = self.plan.filters.iter().cloned().chain([bound]).collect();
                     self.filters = RowFilters::new(&filters, &self.projection);
@@ -287,11 +288,11 @@ impl Scan {
         }
         match (self.next_group()?, self.ticks_at) {
             (Some(inputs), Some(ticks_at)) => self.sort(inputs, ticks_at)?,
-            (Some(inputs), None) => self.parts = inputs.into_parts(&self.plan, &self.output),
+            (Some(inputs), None) => self.parts = inputs.into_parts(&self.plan, &self.output)?,
             (None, _) => {}
         }
         if let Some(top) = &mut self.top {
-            top.add(self.parts.drain(..));
+            top.add(self.parts.drain(..))?;
         }
         Ok(())
     }
@@ -381,13 +382,13 @@ impl Scan {
         extra: Option<ArrayRef>,
     ) -> Result<Option<MergedBatch>, ScanError> {
         let MergedBatch { mut columns, runs, rows } = batch;
-        let missing = || Error::internal("scan reads a column outside its projection");
-        let mask = self.filters.mask(rows, None, &mut |at| columns.get(at).cloned().ok_or_else(missing))?;
+        let projected = "a scan reads only its projection";
+        let mask = self.filters.mask(rows, None, &mut |at| columns.get(at).cloned().invariant(projected))?;
         columns.truncate(self.output.data_columns());
         columns.extend(extra);
         let runs = if self.output.needs_tables() { runs } else { Vec::new() };
         let read = |at: usize, rows: Range<usize>| {
-            columns.get(at).map(|column| column.slice(rows.start, rows.len())).ok_or_else(missing)
+            columns.get(at).map(|column| column.slice(rows.start, rows.len())).invariant(projected)
         };
         Ok(select_rows(mask.as_ref(), (rows, columns.len()), runs, read)?)
     }
@@ -421,7 +422,8 @@ impl Scan {
                 bytes += batch_bytes(&batch);
                 // Sorting needs three copies: the input, its concatenation and the output.
                 self.held.resize(self.batch_bytes.unwrap_or_default() + self.input_bytes + 3 * bytes)?;
-                ticks.extend(rows.columns.get(ticks_at).and_then(|array| ticks_of(array)));
+                let times = rows.columns.get(ticks_at).and_then(|array| ticks_of(array));
+                ticks.push(times.invariant("a sorted scan reads the timestamps")?);
                 batches.push(batch);
             }
         }

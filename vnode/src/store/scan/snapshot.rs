@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::physical_plan::SendableRecordBatchStream;
-use model::{Error, Precision, TableUid};
+use model::{Error, Precision, Result, TableUid};
 use parking_lot::Mutex;
 use query::source::{LatestRows, Summary, SummedBlocks, SummedScan, TimeRange};
 
@@ -55,11 +55,18 @@ impl StoreSnapshot {
 
     /// Like [`scan`](Self::scan), but may answer `summary` from block sums and the last cache instead of returning
     /// rows. `last` must be as of this snapshot, and must contain every table if the plan selects all tables.
-    #[must_use]
-    pub fn scan_summed(&self, plan: ScanPlan, summary: &Summary, last: Option<LastRows>) -> SummedScan {
+    ///
+    /// # Errors
+    /// Only internal errors.
+    pub fn scan_summed(
+        &self,
+        plan: ScanPlan,
+        summary: &Summary,
+        last: Option<LastRows>,
+    ) -> Result<SummedScan> {
         let (blocks, latest) = (Arc::default(), Arc::default());
-        let scan = self.summing(plan, summary, last, (&blocks, &latest));
-        SummedScan { rows: stream(scan, Polling::MayBlock), blocks, latest }
+        let scan = self.summing(plan, summary, last, (&blocks, &latest))?;
+        Ok(SummedScan { rows: stream(scan, Polling::MayBlock), blocks, latest })
     }
 
     /// Builds the scan behind [`Self::scan_summed`], with `blocks` and `latest` as its side outputs.
@@ -69,11 +76,13 @@ impl StoreSnapshot {
         summary: &Summary,
         last: Option<LastRows>,
         (blocks, latest): (&Shared<SummedBlocks>, &Shared<LatestRows>),
-    ) -> Scan {
+    ) -> Result<Scan> {
         let requested =
             summary.latest.as_deref().zip(last.filter(|_| !plan.reads_blob() && plan.filters.is_empty()));
-        let hits =
-            requested.and_then(|(requested, last)| last.lookup(requested, plan.time, &mut plan.tables));
+        let hits = match requested {
+            Some((requested, last)) => last.lookup(requested, plan.time, &mut plan.tables)?,
+            None => None,
+        };
         if hits.is_some() && matches!(&plan.tables, Selection::Listed(tables, _) if tables.is_empty()) {
             plan.limit = Some(0);
         }
@@ -85,7 +94,7 @@ impl StoreSnapshot {
         if let Some(hits) = hits {
             scan.set_cached_rows(hits, Arc::clone(latest));
         }
-        scan
+        Ok(scan)
     }
 
     /// Bounds on the timestamps of an owner's rows; empty if it has none.

@@ -8,6 +8,7 @@ use arrow_schema::{ArrowError, SchemaRef};
 use arrow_select::concat::concat_batches;
 use arrow_select::interleave::interleave_record_batch;
 use arrow_select::take::take_record_batch;
+use model::invariant::{self, Invariant as _};
 use model::{Error, Result};
 use proto::size::rows_bytes;
 
@@ -22,6 +23,8 @@ pub(crate) fn sort_by_time(
     batch_rows: usize,
 ) -> Result<Vec<RecordBatch>> {
     let ticks: Vec<i64> = ticks.iter().flat_map(|ticks| ticks.iter().copied()).collect();
+    let all_rows: usize = batches.iter().map(RecordBatch::num_rows).sum();
+    invariant::ensure(ticks.len() == all_rows, "each row has a timestamp")?;
     let rows = u32::try_from(ticks.len()).map_err(|_| Error::internal("too many rows to sort at once"))?;
     let mut order: Vec<u32> = (0..rows).collect();
     order.sort_by_key(|row| ticks.get(*row as usize).copied());
@@ -49,7 +52,7 @@ pub(crate) fn sort_blobs_by_time(
     // The index in `inputs` of each batch that the next output batch reads.
     let mut numbers = BTreeMap::new();
     for (position, &(_, batch, row)) in order.iter().enumerate() {
-        let input = batches.get(batch).ok_or_else(|| Error::internal("timestamps without a batch"))?;
+        let input = batches.get(batch).invariant("timestamps have a batch")?;
         let number = *numbers.entry(batch).or_insert_with(|| {
             inputs.push(input);
             inputs.len() - 1

@@ -53,11 +53,11 @@ impl MergeInputs {
     }
 
     /// Divides the rows so that as few as possible are merged.
-    pub(super) fn into_parts(mut self, plan: &ScanPlan, output: &Output) -> VecDeque<Part> {
+    pub(super) fn into_parts(mut self, plan: &ScanPlan, output: &Output) -> Result<VecDeque<Part>> {
         let mut direct = if self.files.len() == 1 && self.memtables.is_empty() {
             std::mem::take(&mut self.files)
         } else if plan.order == ScanOrder::Any {
-            take_isolated(&mut self.files, &self.memtables, plan.owner)
+            take_isolated(&mut self.files, &self.memtables, plan.owner)?
         } else {
             Vec::new()
         };
@@ -66,7 +66,7 @@ impl MergeInputs {
         let mut parts: VecDeque<Part> =
             direct.into_iter().map(|file| Part::Direct(file, self.range.clone())).collect();
         if let Some(chunks) = self.direct_chunks(plan) {
-            let merged = self.keep_merged_tables();
+            let merged = self.keep_merged_tables()?;
             parts.extend(chunks.into_iter().map(|rows| Part::Chunk(rows.without(&merged))));
             if !merged.is_empty() {
                 parts.push_back(Part::Merge(self));
@@ -74,12 +74,12 @@ impl MergeInputs {
         } else if !self.files.is_empty() {
             parts.push_back(Part::Merge(self));
         } else if !self.memtables.is_empty() {
-            match UnorderedScan::of(&self.memtables, plan, &self.range, output) {
+            match UnorderedScan::of(&self.memtables, plan, &self.range, output)? {
                 Some(scans) => parts.extend(scans.into_iter().map(Part::Unordered)),
                 None => parts.push_back(Part::Merge(self)),
             }
         }
-        parts
+        Ok(parts)
     }
 
     /// The chunks of all memtables, if the tables that need no merge should be read from those. A scan with a limit is
@@ -96,14 +96,14 @@ impl MergeInputs {
     }
 
     /// Narrows the selection to the tables that need a merge, and returns them.
-    fn keep_merged_tables(&mut self) -> Arc<[TableUid]> {
-        let mut tables = merged_tables(&self.files, &self.memtables, self.range.owner);
+    fn keep_merged_tables(&mut self) -> Result<Arc<[TableUid]>> {
+        let mut tables = merged_tables(&self.files, &self.memtables, self.range.owner)?;
         if let Selection::Listed(selected, _) = &self.range.selection {
             tables.retain(|table| selected.binary_search(table).is_ok());
         }
         let tables: Arc<[TableUid]> = tables.into();
         self.range.selection = Selection::Listed(Arc::clone(&tables), None);
-        tables
+        Ok(tables)
     }
 
     /// Starts the merge, of which about `rows_wanted` rows will be read.

@@ -9,7 +9,7 @@ use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
-use model::{Error, Result};
+use model::{Error, Result, invariant};
 
 use super::dictionary::{conform, dictionary, value_type};
 use crate::store::rows::{FoundTables, FoundTag};
@@ -38,26 +38,45 @@ pub(super) enum RowTables<'a> {
     Rows(&'a Int32Array),
 }
 
+impl RowTables<'_> {
+    /// Whether the position of each table is less than `count`.
+    fn are_below(self, count: usize) -> bool {
+        match self {
+            Self::Runs(runs) => runs.iter().all(|(table, _)| *table < count),
+            Self::Rows(tables) => {
+                // Without an early exit, the loop is vectorized.
+                let count = u32::try_from(count).unwrap_or(u32::MAX);
+                tables.values().iter().fold(true, |all, table| all & (table.cast_unsigned() < count))
+            }
+        }
+    }
+}
+
 impl TableValues {
-    pub(super) fn names(tables: &FoundTables) -> Self {
-        Self::Names(Arc::new(StringArray::from_iter_values(tables.names())))
+    pub(super) fn names(tables: &FoundTables) -> Result<Self> {
+        Ok(Self::Names(Arc::new(StringArray::from_iter_values(tables.names()?))))
     }
 
-    pub(super) fn tags(tag: &FoundTag, data_type: &DataType) -> Self {
+    pub(super) fn tags(tag: &FoundTag, data_type: &DataType) -> Result<Self> {
         // A NULL row has the key 0, so there must be an entry.
-        let values = tag.dictionary(value_type(data_type));
+        let values = tag.dictionary(value_type(data_type))?;
         let key = |key: Option<usize>| i32::try_from(key.filter(|key| values.is_valid(*key))?).ok();
         let keys = tag.keys.iter().map(|found| key(*found).unwrap_or(NULL)).collect();
-        Self::Tags { values, keys }
+        Ok(Self::Tags { values, keys })
     }
 
     /// One value for each row, as `data_type`.
     pub(super) fn expand(&self, rows: RowTables<'_>, data_type: &DataType) -> Result<ArrayRef> {
+        let count = match self {
+            Self::Names(names) => names.len(),
+            Self::Tags { keys, .. } => keys.len(),
+        };
+        invariant::ensure(rows.are_below(count), "the table of each row is loaded")?;
         let column = match (self, rows) {
             (Self::Names(names), RowTables::Rows(tables)) => dictionary(tables.clone(), names),
             (Self::Names(names), RowTables::Runs(runs)) => names_of_runs(names, runs),
             (Self::Tags { values, keys }, rows) => {
-                let key = |table: usize| keys.get(table).copied().unwrap_or(NULL);
+                let key = |table: usize| keys[table];
                 if let (RowTables::Runs(runs), DataType::Utf8) = (rows, data_type)
                     && let Some(text) =
                         text_of_runs(values, runs.iter().map(|(table, end)| (key(*table), *end)))
@@ -90,7 +109,7 @@ impl TableValues {
 /// A dictionary with one entry for each run. Many operators do work for every entry, so it has no others.
 fn names_of_runs(names: &ArrayRef, runs: &[(usize, usize)]) -> Result<ArrayRef, ArrowError> {
     let tables =
-        Int32Array::from_iter_values(runs.iter().map(|(table, _)| i32::try_from(*table).unwrap_or(0)));
+        Int32Array::from_iter_values(runs.iter().map(|(table, _)| i32::try_from(*table).unwrap_or(i32::MAX)));
     dictionary(keys_of_runs((0..).zip(runs.iter().map(|(_, end)| *end))), &take(names, &tables, None)?)
 }
 
@@ -190,7 +209,7 @@ mod tests {
         ] {
             let mut tables = FoundTables::new(&[0]);
             for tag in &tags {
-                tables.push("d", std::slice::from_ref(tag));
+                tables.push("d", std::slice::from_ref(tag)).unwrap();
             }
             let of_rows = [3_u8, 3, 1, 2, 2, 0];
             let expected = value_array(&plain, of_rows.iter().map(|at| tags.get(usize::from(*at))));
@@ -198,7 +217,7 @@ mod tests {
             for data_type in
                 [plain.clone(), DataType::Dictionary(DataType::Int32.into(), plain.clone().into())]
             {
-                let values = TableValues::tags(tables.tag(0).unwrap(), &data_type);
+                let values = TableValues::tags(tables.tag(0).unwrap(), &data_type).unwrap();
                 for rows in [RowTables::Runs(&[(3, 2), (1, 3), (2, 5), (0, 6)]), RowTables::Rows(&numbers)] {
                     let column = values.expand(rows, &data_type).unwrap();
                     assert_eq!(

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::{Array as _, ArrayRef};
+use model::invariant::Invariant as _;
 use model::{ColumnId, Error, Result};
 use query::memory::QueryMemory;
 use query::source::TimeRange;
@@ -112,7 +113,7 @@ impl TailSearch {
         // A tail must begin before the time range, and timestamps are not quite evenly spaced.
         let length = (predicted + predicted / 8 + 2).next_power_of_two().max(ROWS_MIN);
         for length in [length, length * RETRY_FACTOR].into_iter().filter(|length| *length <= rows_max) {
-            let mut tails = Tails::new(file, group, indexes.clone(), length, &self.memory);
+            let mut tails = Tails::new(file, group, indexes.clone(), length, &self.memory)?;
             if let Some(visible) = tails.search(&selected, self.time)? {
                 ranges.drain(..count);
                 return Ok(Some(Tails { visible, ..tails }));
@@ -129,23 +130,24 @@ impl Tails {
         tables: Range<usize>,
         rows: u64,
         memory: &QueryMemory,
-    ) -> Self {
-        let mut end = 0;
-        let tails = tables.filter_map(|at| file.tables.get(at)).map(|table| {
+    ) -> Result<Self> {
+        let (mut tails, mut end) = (Vec::with_capacity(tables.len()), 0);
+        for at in tables {
+            let table = file.tables.get(at).invariant("the tables of a row group are in the index")?;
             let rows = table.rows.end.saturating_sub(rows).max(table.rows.start)..table.rows.end;
             let tail = Tail { table, rows, position: end };
             end = tail.positions(&tail.rows).end;
-            tail
-        });
-        Self {
+            tails.push(tail);
+        }
+        Ok(Self {
             file: Arc::clone(file),
             memory: memory.clone(),
             group,
             rows,
-            tails: tails.collect(),
+            tails,
             columns: Vec::new(),
             visible: VecDeque::new(),
-        }
+        })
     }
 
     /// The rows within `time` of the `selected` ranges, each of which comes with the index of its tail. `None` if a table
@@ -156,8 +158,8 @@ impl Tails {
         let all = all.ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
         let mut visible = VecDeque::with_capacity(selected.len());
         for (at, RowRange { table, rows }) in selected {
-            let tail = self.tails.get(*at).ok_or_else(outside)?;
-            let ticks = all.get(tail.positions(&tail.rows)).ok_or_else(outside)?;
+            let tail = self.tails.get(*at).invariant("a selected table has a tail")?;
+            let ticks = all.get(tail.positions(&tail.rows)).invariant("a tail lies within its column")?;
             if tail.rows != tail.table.rows && ticks.first().is_none_or(|first| *first >= time.first) {
                 return Ok(None);
             }
@@ -188,7 +190,7 @@ impl Tails {
 
     /// The values of a leaf in `batch`.
     pub(super) fn read(&mut self, leaf: usize, batch: &TailBatch) -> Result<ArrayRef> {
-        copy_runs(&[self.column(leaf)?], &batch.runs)?.ok_or_else(outside)
+        copy_runs(&[self.column(leaf)?], &batch.runs)?.invariant("one array has one encoding")
     }
 
     /// The values of a leaf in all tails. They are cached at their first read, because they are few.

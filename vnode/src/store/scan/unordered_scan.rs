@@ -33,32 +33,34 @@ impl UnorderedScan {
         plan: &ScanPlan,
         range: &SourceRange,
         output: &Output,
-    ) -> Option<Vec<Self>> {
+    ) -> Result<Option<Vec<Self>>> {
         let is_unordered = plan.order == ScanOrder::Any
             && matches!(plan.tables, Selection::All(_))
             && range.projection.key == KeyKind::None;
         if !is_unordered || !range.deletions.is_empty() {
-            return None;
+            return Ok(None);
         }
         let times = memtables.iter().map(|(memtable, _)| Some(memtable.summary(plan.owner)?.time));
-        let mut times: Vec<_> = times.collect::<Option<_>>()?;
+        let Some(mut times) = times.collect::<Option<Vec<_>>>() else { return Ok(None) };
         times.sort_by_key(|time| time.first);
         if !times.is_sorted_by(|one, next| one.last_inclusive < next.first) {
-            return None;
+            return Ok(None);
         }
-        let scan = |(memtable, seq_end): &(Arc<Memtable>, u64)| {
-            let DisjointBlocks { blocks, tables } =
-                memtable.disjoint_blocks(plan.owner, *seq_end, range.time)?;
-            let tables = output.numbered_tables(&tables, &plan.tables)?;
+        let mut scans = Vec::with_capacity(memtables.len());
+        for (memtable, seq_end) in memtables {
+            let disjoint = memtable.disjoint_blocks(plan.owner, *seq_end, range.time);
+            let Some(DisjointBlocks { blocks, tables }) = disjoint else { return Ok(None) };
+            let Some(tables) = output.numbered_tables(&tables, &plan.tables)? else { return Ok(None) };
             let blocks = blocks.into_iter().map(|block| {
                 let rank = Rank { generation: memtable.generation, seq: block.seq };
                 // After a failure the rows are merged, which reports it.
                 let set = project(&block, &range.projection).ok()?;
                 Some((Segment { start: 0, end: set.len, rows: Arc::new(set), rank }, block))
             });
-            Some(Self { blocks: blocks.collect::<Option<_>>()?, tables })
-        };
-        memtables.iter().map(scan).collect()
+            let Some(blocks) = blocks.collect::<Option<VecDeque<_>>>() else { return Ok(None) };
+            scans.push(Self { blocks, tables });
+        }
+        Ok(Some(scans))
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -84,7 +86,7 @@ impl UnorderedScan {
             piece.end = piece.end.min(piece.start.saturating_add(room.rows));
             piece.end = piece.rows.widths.within(piece.start..piece.end, room.bytes).end;
             if with_tables {
-                block.add_tables(piece.start..piece.end, &mut tables);
+                block.add_tables(piece.start..piece.end, &mut tables)?;
             }
             rows.start = piece.end;
             if rows.len() == 0 {

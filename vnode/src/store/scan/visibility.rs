@@ -4,7 +4,8 @@ use std::hint::black_box;
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Error, Result, Version};
+use model::invariant::Invariant as _;
+use model::{Result, Version};
 use query::source::TimeRange;
 
 use super::plan::{BATCH_ROWS, SPARSE_ROWS_MAX};
@@ -84,7 +85,7 @@ impl Visibility {
             at = file.tables.seek(at, *table);
             for time in times.drain(..) {
                 let table = file.tables.get(at).filter(|entry| entry.table == *table);
-                let table = table.ok_or_else(|| Error::internal("scan reads a table that its file lacks"))?;
+                let table = table.invariant("a selected table is in its file")?;
                 let shared = time.intersect(table.time);
                 if shared.is_empty() {
                     continue;

@@ -148,7 +148,7 @@ fn dropped_tables_and_their_successors() {
     fixture.flush();
     fixture.write(&Write::one(1, &[f], &[(2, &[float(1.0)])]));
     let version = fixture.next_version();
-    fixture.store.drop_table(OWNER, TableUid(1), version);
+    fixture.store.drop_table(OWNER, TableUid(1), version).unwrap();
     fixture.write(&Write::one(9, &[f], &[(3, &[float(2.0)])]));
     holds(&mut fixture, |fixture| {
         let mut plan = fixture.plan(&[f]);

@@ -46,7 +46,7 @@ fn deleted_rows_and_dropped_tables_leave_the_disk_and_the_manifest() {
     fixture.flush();
     fixture.delete(&[1], 10, 29);
     let version = fixture.next_version();
-    fixture.store.drop_table(OWNER, TableUid(2), version);
+    fixture.store.drop_table(OWNER, TableUid(2), version).unwrap();
     fixture.catalogue.gone.push(TableUid(2));
     let before = fixture.all(&[f]);
     assert_eq!(before.len(), 180);

@@ -83,7 +83,7 @@ impl World {
         });
         let write = Write { tables: tables.collect(), columns };
         self.model.write(&write);
-        self.fixture.store.apply(version, write.block(&self.fixture.catalogue.schema));
+        self.fixture.store.apply(version, write.block(&self.fixture.catalogue.schema)).unwrap();
         self.log.push((version, Entry::Write(write)));
         if self.rng.random_bool(0.4) {
             let version = self.fixture.next_version();
@@ -127,7 +127,9 @@ impl World {
         for (version, entry) in self.log.iter().filter(|(version, _)| *version > self.saved.1) {
             let store = &mut self.fixture.store;
             match entry {
-                Entry::Write(write) => store.apply(*version, write.block(&self.fixture.catalogue.schema)),
+                Entry::Write(write) => {
+                    store.apply(*version, write.block(&self.fixture.catalogue.schema)).unwrap()
+                }
                 Entry::Delete(tables, range) => {
                     store.delete(*version, OWNER, DeleteScope::Tables(tables.as_slice().into()), *range);
                 }

@@ -23,7 +23,8 @@ fn fixture(disk: Arc<dyn Disk>, files: i64, tables: u32) -> Fixture {
         let version = fixture.next_version();
         fixture
             .store
-            .apply(version, RowBlock { owner: OWNER, schema_version, runs, columns, complete: false });
+            .apply(version, RowBlock { owner: OWNER, schema_version, runs, columns, complete: false })
+            .unwrap();
         fixture.flush();
     }
     fixture

@@ -153,13 +153,14 @@ impl SchemaSource for Catalogue {
 }
 
 impl TableDirectory for Catalogue {
-    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) {
+    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) -> model::Result<()> {
         for uid in uids {
             match uid.filter(|uid| !self.gone.contains(uid)) {
-                Some(uid) => found.push(&name_of(uid), &[Value::Int(i64::try_from(uid.0).unwrap() * 10)]),
+                Some(uid) => found.push(&name_of(uid), &[Value::Int(i64::try_from(uid.0).unwrap() * 10)])?,
                 None => found.push_hidden(),
             }
         }
+        Ok(())
     }
 }
 
@@ -271,7 +272,7 @@ impl Fixture {
 
     pub(super) fn write(&mut self, write: &Write) {
         let version = self.next_version();
-        self.store.apply(version, write.block(&self.catalogue.schema));
+        self.store.apply(version, write.block(&self.catalogue.schema)).unwrap();
     }
 
     pub(super) fn delete(&mut self, tables: &[u64], first: i64, last_inclusive: i64) {

@@ -36,7 +36,10 @@ fn fixture() -> Fixture {
     let runs = (1..=TABLES).map(run).collect();
     let schema_version = SchemaVersion(fixture.catalogue.schema.version.0);
     let version = fixture.next_version();
-    fixture.store.apply(version, RowBlock { owner: OWNER, schema_version, runs, columns, complete: true });
+    fixture
+        .store
+        .apply(version, RowBlock { owner: OWNER, schema_version, runs, columns, complete: true })
+        .unwrap();
     fixture.flush();
     fixture
 }

@@ -172,7 +172,7 @@ impl World {
             let write = self.random_write(&schema);
             self.model.write(&write);
             let block = write.block(&schema);
-            self.fixture.store.apply(version, block.clone());
+            self.fixture.store.apply(version, block.clone()).unwrap();
             blocks.push(block);
         }
         self.log.push((version, Entry::Write(blocks)));
@@ -253,7 +253,7 @@ impl World {
         self.next_table += 1;
         self.model.delete(Some(&[gone]), TimeRange::ALL);
         self.fixture.catalogue.gone.push(gone);
-        self.fixture.store.drop_table(OWNER, gone, version);
+        self.fixture.store.drop_table(OWNER, gone, version).unwrap();
         self.create_table(new);
         self.log.push((version, Entry::ReplaceTable(gone, new)));
     }
@@ -355,10 +355,12 @@ impl World {
         for (version, entry) in self.log.iter().filter(|(version, _)| *version > self.saved.1) {
             let store = &mut self.fixture.store;
             match entry.clone() {
-                Entry::Write(blocks) => blocks.into_iter().for_each(|block| store.apply(*version, block)),
+                Entry::Write(blocks) => {
+                    blocks.into_iter().for_each(|block| store.apply(*version, block).unwrap())
+                }
                 Entry::Delete(scope, range) => store.delete(*version, OWNER, scope, range),
                 Entry::ReplaceTable(gone, new) => {
-                    store.drop_table(OWNER, gone, *version);
+                    store.drop_table(OWNER, gone, *version).unwrap();
                     store.create_table(OWNER, new, &self.fixture.catalogue.schema);
                 }
             }
@@ -432,7 +434,7 @@ impl World {
         }
         let (blocks, latest) = (Arc::default(), Arc::default());
         let summary = Summary { summands: None, latest: Some(choices.clone()) };
-        let mut scan = store.snapshot().summing(plan, &summary, last, (&blocks, &latest));
+        let mut scan = store.snapshot().summing(plan, &summary, last, (&blocks, &latest)).unwrap();
         let mut scanned = Vec::new();
         while let Some(batch) = scan.next_batch().unwrap() {
             scanned.extend(rows(&[batch]));

@@ -109,7 +109,7 @@ fn a_tail_may_cross_the_start_of_a_row_group() {
     let schema_version = SchemaVersion(fixture.catalogue.schema.version.0);
     let block = RowBlock { owner: OWNER, schema_version, runs: runs.collect(), columns, complete: false };
     let version = fixture.next_version();
-    fixture.store.apply(version, block);
+    fixture.store.apply(version, block).unwrap();
     fixture.flush();
     let file = fixture.store.files[0].open().unwrap();
     assert_eq!(file.row_group(1 << 20).unwrap().1.start, 1_049 * 1_000 - 416 - 8);

@@ -20,7 +20,7 @@ fn source(writes: &[&[(u64, i64)]]) -> MemtableSource {
             columns: vec![(ColumnId(1), Arc::new(times) as ArrayRef), (ColumnId(2), Arc::new(values))],
             complete: true,
         };
-        memtable.insert(seq, Version(seq + 1), block, DURATION);
+        memtable.insert(seq, Version(seq + 1), block, DURATION).unwrap();
     }
     let columns = vec![("ts".to_owned(), DataType::Timestamp), ("v".to_owned(), DataType::Int)];
     let projection = Projection::all(&TableSchema::new(columns, Vec::new()), Precision::Ms);
@@ -36,7 +36,7 @@ fn source(writes: &[&[(u64, i64)]]) -> MemtableSource {
 
 fn next(source: &mut MemtableSource) -> Option<(u64, Vec<Chain>)> {
     let table = source.peek().unwrap()?;
-    Some((table.0, source.take()))
+    Some((table.0, source.take().unwrap()))
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn rows_of_a_table_lie_together_though_each_came_with_others() {
         let (found, chains) = next(&mut source).unwrap();
         let [chain] = &chains[..] else { panic!("{chains:?}") };
         assert_eq!((found, chain.len()), (table, 1), "one piece, not one a row");
-        assert_eq!((chain[0].ticks(), chain[0].start), (times, end), "behind the table before");
+        assert_eq!((chain[0].ticks().unwrap(), chain[0].start), (times, end), "behind the table before");
         let values = chain[0].rows.columns.get(1).unwrap().as_primitive::<Int32Type>();
         assert!(values.values()[end..chain[0].end].iter().all(|value| u64::try_from(*value) == Ok(table)));
         end = chain[0].end;
@@ -60,10 +60,12 @@ fn rows_of_a_table_lie_together_though_each_came_with_others() {
 fn rows_out_of_order_are_left_to_the_merge() {
     let mut source = source(&[&[(1, 10), (2, 30)], &[(1, 20), (2, 20)], &[(1, 30), (2, 30)]]);
     let (_, ordered) = next(&mut source).unwrap();
-    assert_eq!((ordered.len(), ordered[0][0].ticks()), (1, &[10, 20, 30][..]));
+    assert_eq!((ordered.len(), ordered[0][0].ticks().unwrap()), (1, &[10, 20, 30][..]));
     let (_, chains) = next(&mut source).unwrap();
-    let times: Vec<Vec<i64>> =
-        chains.iter().map(|chain| chain.iter().flat_map(|piece| piece.ticks().to_vec()).collect()).collect();
+    let times: Vec<Vec<i64>> = chains
+        .iter()
+        .map(|chain| chain.iter().flat_map(|piece| piece.ticks().unwrap().to_vec()).collect())
+        .collect();
     assert_eq!(times, [vec![30], vec![20, 30]], "the later 30 in a chain of its own");
 }
 

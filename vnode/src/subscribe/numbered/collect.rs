@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow_array::{Array, ArrayRef};
 use bytes::Bytes;
-use model::{ColumnId, Error, Result, SchemaVersion, TableUid};
+use model::{ColumnId, Error, Result, SchemaVersion, TableUid, invariant};
 use proto::size::rows_bytes;
 use query::source::ScanColumn;
 
@@ -232,13 +232,13 @@ impl Chunk {
         let runs = run_rows(block).zip(&self.tables);
         let read = runs.filter(|((uid, _), table)| table.is_some() && query.reads(*uid));
         let read: Vec<_> = read.map(|((_, rows), _)| rows).collect();
-        self.keep(read.into_iter().flatten().map(|row| row as usize));
+        self.keep(read.into_iter().flatten().map(|row| row as usize))?;
         if self.numbers.is_empty() {
             return Ok(None);
         }
         let input = rows::query_input(&query.topic, block, &self.tables, |uid| query.reads(uid))?;
         let (batch, positions) = query.topic.evaluate_with_positions(&input)?;
-        self.keep(positions.into_iter());
+        self.keep(positions.into_iter())?;
         let values = Values::Columns(batch.columns().to_vec());
         let rows = Block { tables: Tables::default(), schema: Arc::clone(&self.schema), values };
         Ok((!self.numbers.is_empty()).then_some(rows))
@@ -250,6 +250,10 @@ impl Chunk {
             Source::Stable { stable, filter: Some(_) } => Some(evaluator.passes(*stable, &self.tables)?),
             _ => None,
         };
+        invariant::ensure(
+            passes.as_ref().is_none_or(|passes| passes.len() == block.runs.len()),
+            "a filter has a result for each run",
+        )?;
         let (mut selection, mut shown) = (RunSelection::default(), Vec::new());
         {
             let state = evaluator.state.read();
@@ -261,7 +265,7 @@ impl Chunk {
                 }
             }
         }
-        self.keep(shown.into_iter().flatten().map(|row| row as usize));
+        self.keep(shown.into_iter().flatten().map(|row| row as usize))?;
         if selection.is_empty() {
             Ok(None)
         } else {
@@ -270,9 +274,10 @@ impl Chunk {
     }
 
     /// Keeps the numbers and times at `positions`, which ascend.
-    fn keep(&mut self, positions: impl Iterator<Item = usize>) {
+    fn keep(&mut self, positions: impl Iterator<Item = usize>) -> Result<()> {
         let (count, mut kept) = (self.numbers.len(), 0);
-        for at in positions.filter(|at| *at < count) {
+        for at in positions {
+            invariant::ensure(at < count, "each row has a number")?;
             self.numbers.swap(kept, at);
             self.received_ns.swap(kept, at);
             kept += 1;
@@ -283,6 +288,7 @@ impl Chunk {
             self.numbers.shrink_to_fit();
             self.received_ns.shrink_to_fit();
         }
+        Ok(())
     }
 }
 

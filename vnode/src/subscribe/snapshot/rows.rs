@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Precision, Result, TableSchema, TableUid};
+use model::invariant::Invariant as _;
+use model::{ColumnDef, Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
 use query::source::{ScanColumn, TimeRange};
 
@@ -81,8 +82,12 @@ impl Rows {
                     if scan.is_retyped {
                         restore_types(&mut block, &scan.block_schema, self.store.precision)?;
                     }
-                    let is_new = |row: &usize| position(&block, *row, is_composite) > self.last;
-                    scan.block = (0..block.rows()).find(is_new).map(|start| (block, start));
+                    for row in 0..block.rows() {
+                        if Some(position(&block, row, is_composite)?) > self.last {
+                            scan.block = Some((block, row));
+                            break;
+                        }
+                    }
                 }
                 None => self.scan = None,
             }
@@ -92,8 +97,8 @@ impl Rows {
         let Draft { rows, scanned, .. } = self.draft;
         let wanted = view.message_items().saturating_sub(rows).max(scanned.saturating_sub(rows)).max(1);
         let end = start.saturating_add(wanted).min(block.rows());
-        let write = evaluate(view, &slice(&block, start..end), &scan.block_schema)?;
-        self.last = position(&block, end - 1, is_composite);
+        let write = evaluate(view, &slice(&block, start..end)?, &scan.block_schema)?;
+        self.last = Some(position(&block, end - 1, is_composite)?);
         scan.block = (end < block.rows()).then_some((block, end));
         self.draft.scanned += end - start;
         if write.rows() > 0 {
@@ -208,15 +213,17 @@ fn schema_of(view: &View, state: &VnodeState, owner: TableUid) -> Option<Arc<Tab
 
 /// `schema` with the types that its columns have in `current`; `None` if none was converted.
 fn with_types_of(schema: &TableSchema, current: &TableSchema) -> Option<Arc<TableSchema>> {
-    let mut retyped: Option<TableSchema> = None;
-    for (at, column) in schema.columns.iter().enumerate() {
-        if let Some((_, now)) = current.column_by_id(column.id)
-            && column.data_type.converts_to(now.data_type)
-        {
-            retyped.get_or_insert_with(|| schema.clone()).columns.get_mut(at)?.data_type = now.data_type;
+    let new_type = |column: &ColumnDef| {
+        let (_, now) = current.column_by_id(column.id)?;
+        column.data_type.converts_to(now.data_type).then_some(now.data_type)
+    };
+    schema.columns.iter().any(|column| new_type(column).is_some()).then(|| {
+        let mut retyped = schema.clone();
+        for column in &mut retyped.columns {
+            column.data_type = new_type(&*column).unwrap_or(column.data_type);
         }
-    }
-    retyped.map(Arc::new)
+        Arc::new(retyped)
+    })
 }
 
 /// Gives a block with all columns the types of the snapshot's version. A resumed snapshot also has later rows. Their values
@@ -253,29 +260,36 @@ fn evaluate(view: &View, block: &RowBlock, block_schema: &Arc<BlockSchema>) -> R
 }
 
 /// A composite key is the second column.
-fn position(block: &RowBlock, row: usize, is_composite: bool) -> Option<RowPosition> {
-    let run = block.runs.get(block.runs.partition_point(|run| run.end as usize <= row))?;
-    let tick = *ticks(&block.columns.first()?.1)?.get(row)?;
-    let keys = block.columns.get(1).filter(|_| is_composite).and_then(|(_, keys)| RowKeys::of(keys));
-    let key = keys.map(|keys| (keys.number(row), keys.text(row).to_owned())).unwrap_or_default();
-    Some(RowPosition { owner: block.owner, table: run.table, tick, key })
+fn position(block: &RowBlock, row: usize, is_composite: bool) -> Result<RowPosition> {
+    let run = block.runs.get(block.runs.partition_point(|run| run.end as usize <= row));
+    let tick = block.columns.first().and_then(|(_, times)| ticks(times)?.get(row));
+    let (run, tick) = run.zip(tick).invariant("a row has a table and a timestamp")?;
+    let key = if is_composite {
+        let keys = block.columns.get(1).and_then(|(_, keys)| RowKeys::of(keys));
+        let keys = keys.invariant("a block has the column of its composite key")?;
+        (keys.number(row), keys.text(row).to_owned())
+    } else {
+        (0, String::new())
+    };
+    Ok(RowPosition { owner: block.owner, table: run.table, tick: *tick, key })
 }
 
 /// `rows` must be within the block and not empty.
-fn slice(block: &RowBlock, rows: Range<usize>) -> RowBlock {
+fn slice(block: &RowBlock, rows: Range<usize>) -> Result<RowBlock> {
     let first = block.runs.partition_point(|run| run.end as usize <= rows.start);
     let last = block.runs.partition_point(|run| (run.end as usize) < rows.end);
     let cut = |run: &BlockRun| {
         let end = (run.end as usize).min(rows.end) - rows.start;
         BlockRun { table: run.table, end: u32::try_from(end).unwrap_or(u32::MAX) }
     };
-    RowBlock {
-        runs: block.runs.get(first..=last).unwrap_or_default().iter().map(cut).collect(),
+    let runs = block.runs.get(first..=last).invariant("the runs of a block cover its rows")?;
+    Ok(RowBlock {
+        runs: runs.iter().map(cut).collect(),
         columns: block
             .columns
             .iter()
             .map(|(id, column)| (*id, column.slice(rows.start, rows.len())))
             .collect(),
         ..*block
-    }
+    })
 }

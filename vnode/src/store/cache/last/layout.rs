@@ -185,12 +185,12 @@ impl ColumnValues {
     }
 }
 
-/// Compares two values of a composite key's second column.
-pub(super) fn key_order(data_type: &DataType, a: &[u8], b: &[u8]) -> Ordering {
+/// Compares two values of a composite key's second column. `None` if a number has the wrong width.
+pub(super) fn key_order(data_type: &DataType, a: &[u8], b: &[u8]) -> Option<Ordering> {
     macro_rules! numbers {
         ($native:ty) => {{
-            let number = |bytes: &[u8]| bytes.try_into().map(<$native>::from_ne_bytes).unwrap_or_default();
-            number(a).cmp(&number(b))
+            let number = |bytes: &[u8]| bytes.try_into().map(<$native>::from_ne_bytes).ok();
+            Some(number(a)?.cmp(&number(b)?))
         }};
     }
     match data_type {
@@ -198,7 +198,7 @@ pub(super) fn key_order(data_type: &DataType, a: &[u8], b: &[u8]) -> Ordering {
         DataType::Int64 => numbers!(i64),
         DataType::UInt32 => numbers!(u32),
         DataType::UInt64 => numbers!(u64),
-        _ => a.cmp(b),
+        _ => Some(a.cmp(b)),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array, new_null_array};
 use arrow_schema::ArrowError;
+use model::invariant::{self, Invariant as _};
 use model::{ColumnId, Error, Result, TableUid};
 use query::source::{LatestRow, TimeRange};
 
@@ -12,6 +13,8 @@ use super::layout::{Layout, array};
 use super::page::{NEVER, PAGE_BITS, Page};
 use super::rows::{LastRows, locate};
 use crate::store::rows::{MergedBatch, Projection, ReadColumn, Run, Selection};
+
+const IN_PAGE: &str = "a cached row lies within its page";
 
 /// Rows of the tables that need no scan.
 #[derive(Debug)]
@@ -48,29 +51,25 @@ impl LastRows {
         requested: &[LatestRow],
         time: TimeRange,
         tables: &mut Selection,
-    ) -> Option<CacheHits> {
+    ) -> Result<Option<CacheHits>> {
         let choices: Option<Vec<Choice>> = requested.iter().map(|row| self.choice(row)).collect();
-        let choices = choices?;
+        let Some(choices) = choices else { return Ok(None) };
         let pages: Vec<(u64, Arc<Page>)> = self.pages.into_iter().collect();
         let (mut rows, mut answered, mut rest) = (Vec::new(), 0, Vec::new());
-        let mut answers = |number: usize, at: usize| {
-            let page = pages.get(number).map(|(_, page)| page);
-            let found = page.is_some_and(|page| {
-                let rows_before = rows.len();
-                let answers = find(&self.layout, page, (number, at), &choices, time, &mut rows);
-                if !answers {
-                    rows.truncate(rows_before);
-                }
-                answers
-            });
+        let mut answers = |number: usize, at: usize| -> Option<bool> {
+            let ((_, page), rows_before) = (pages.get(number)?, rows.len());
+            let found = find(&self.layout, page, (number, at), &choices, time, &mut rows)?;
+            if !found {
+                rows.truncate(rows_before);
+            }
             answered += usize::from(found);
-            found
+            Some(found)
         };
         match &*tables {
             Selection::All(_) => {
                 for (number, (page, held)) in pages.iter().enumerate() {
                     for (at, low) in held.tables().iter().enumerate() {
-                        if !answers(number, at) {
+                        if !answers(number, at).invariant(IN_PAGE)? {
                             rest.push(TableUid(page << PAGE_BITS | u64::from(*low)));
                         }
                     }
@@ -85,19 +84,19 @@ impl LastRows {
                     }
                     let held = pages.get(number).filter(|(held, _)| *held == page);
                     let at = held.and_then(|(_, page)| page.find(low));
-                    if !at.is_some_and(|at| answers(number, at)) {
+                    if !at.map_or(Some(false), |at| answers(number, at)).invariant(IN_PAGE)? {
                         rest.push(*table);
                     }
                 }
             }
         }
         if answered == 0 {
-            return None;
+            return Ok(None);
         }
         let (Selection::All(directory) | Selection::Listed(_, directory)) = &*tables;
         let rest = Selection::listed(rest, directory.clone());
         let tables = std::mem::replace(tables, rest);
-        Some(CacheHits { layout: self.layout, pages, rows, tables })
+        Ok(Some(CacheHits { layout: self.layout, pages, rows, tables }))
     }
 
     fn choice(&self, requested: &LatestRow) -> Option<Choice> {
@@ -110,7 +109,8 @@ impl LastRows {
     }
 }
 
-/// Appends the rows of one table within `time` that `choices` need. Returns false if the table must be scanned.
+/// Appends the rows of one table within `time` that `choices` need. Returns false if the table must be scanned,
+/// and `None` if it lies outside the page.
 fn find(
     layout: &Layout,
     page: &Page,
@@ -118,37 +118,33 @@ fn find(
     choices: &[Choice],
     time: TimeRange,
     rows: &mut Vec<Row>,
-) -> bool {
-    let last = page.last_tick(at);
+) -> Option<bool> {
+    let last = page.last_tick(at)?;
     if last == NEVER || last < time.first {
-        return true;
+        return Some(true);
     }
-    let (Ok(number), Ok(low)) = (u32::try_from(number), u8::try_from(at)) else { return false };
+    let (number, low) = (u32::try_from(number).ok()?, u8::try_from(at).ok()?);
     if last > time.last_inclusive {
-        return false;
+        return Some(false);
     }
     let row = |column| Row { page: number, at: low, column };
     rows.push(row(None));
     let first = rows.len();
     for Choice { column, alone } in choices {
-        let Some((column, narrow)) = column.and_then(|column| Some((column, u16::try_from(column).ok()?)))
-        else {
-            continue;
-        };
-        let value = page.last_value(layout, at, column);
+        let Some(column) = *column else { continue };
+        let (narrow, value) = (u16::try_from(column).ok()?, page.last_value(layout, at, column)?);
         match value.exists {
             true if value.time == last || value.time < time.first => {}
             true if *alone => {
-                let others = rows.get(first..).unwrap_or_default();
-                if !others.iter().any(|other| other.column == Some(narrow)) {
+                if !rows.iter().skip(first).any(|other| other.column == Some(narrow)) {
                     rows.push(row(Some(narrow)));
                 }
             }
             false if value.time <= time.first => {}
-            _ => return false,
+            _ => return Some(false),
         }
     }
-    true
+    Some(true)
 }
 
 impl CacheHits {
@@ -158,11 +154,11 @@ impl CacheHits {
 
     /// Builds a batch from a range of the hits.
     pub(crate) fn rows(&self, range: Range<usize>, projection: &Projection) -> Result<MergedBatch> {
-        let rows = self.rows.get(range).unwrap_or_default();
+        let rows = self.rows.get(range).invariant("a batch lies within the hits")?;
         let mut runs: Vec<Run> = Vec::new();
         for (end, row) in (1..).zip(rows) {
-            let Some((number, page)) = self.pages.get(row.page as usize) else { continue };
-            let low = page.tables().get(usize::from(row.at)).copied().unwrap_or_default();
+            let (number, page) = self.pages.get(row.page as usize).invariant(IN_PAGE)?;
+            let low = *page.tables().get(usize::from(row.at)).invariant(IN_PAGE)?;
             let table = TableUid(number << PAGE_BITS | u64::from(low));
             match runs.last_mut() {
                 Some(run) if run.table == table => run.end = end,
@@ -170,35 +166,48 @@ impl CacheHits {
             }
         }
         let columns = projection.columns.iter().map(|column| self.column(rows, column));
-        let columns = columns.collect::<Result<_, ArrowError>>();
-        let columns =
-            columns.map_err(|e| Error::internal("cannot build a batch from the last cache").caused_by(e))?;
-        Ok(MergedBatch { columns, runs, rows: rows.len() })
+        Ok(MergedBatch { columns: columns.collect::<Result<_>>()?, runs, rows: rows.len() })
     }
 
-    fn column(&self, rows: &[Row], requested: &ReadColumn) -> Result<ArrayRef, ArrowError> {
-        let page = |row: &Row| self.pages.get(row.page as usize).map(|(_, page)| page);
+    fn column(&self, rows: &[Row], requested: &ReadColumn) -> Result<ArrayRef> {
+        let failed = |e: ArrowError| Error::internal("cannot build a batch from the last cache").caused_by(e);
         if requested.id == ColumnId::TIMESTAMP {
-            let ticks = rows.iter().map(|row| {
-                let (page, at) = (page(row)?, usize::from(row.at));
-                Some(match row.column {
-                    None => page.last_tick(at),
-                    Some(column) => page.last_value(&self.layout, at, usize::from(column)).time,
-                })
-            });
-            return arrow::compute::cast(&ticks.collect::<Int64Array>(), &requested.data_type);
+            let mut ticks = Vec::with_capacity(rows.len());
+            for row in rows {
+                ticks.push(self.tick(*row).invariant(IN_PAGE)?);
+            }
+            return arrow::compute::cast(&Int64Array::from(ticks), &requested.data_type).map_err(failed);
         }
         let Some(column) = self.layout.column(requested.id) else {
             return Ok(new_null_array(&requested.data_type, rows.len()));
         };
+        let mut is_valid = true;
         let values = rows.iter().map(|row| {
-            let (page, at) = (page(row)?, usize::from(row.at));
-            let is_of_row = match row.column {
-                None => page.last_value(&self.layout, at, column).time == page.last_tick(at),
-                Some(only) => usize::from(only) == column,
-            };
-            page.value(&self.layout, at, column).filter(|_| is_of_row)
+            let value = self.value(*row, column);
+            is_valid &= value.is_some();
+            value.flatten()
         });
-        array(&requested.data_type, rows.len(), values)
+        let values = array(&requested.data_type, rows.len(), values);
+        invariant::ensure(is_valid, IN_PAGE)?;
+        values.map_err(failed)
+    }
+
+    /// `None` if the row lies outside its page.
+    fn tick(&self, row: Row) -> Option<i64> {
+        let ((_, page), at) = (self.pages.get(row.page as usize)?, usize::from(row.at));
+        match row.column {
+            None => page.last_tick(at),
+            Some(column) => Some(page.last_value(&self.layout, at, usize::from(column))?.time),
+        }
+    }
+
+    /// `Some(None)` for NULL, and `None` if the row lies outside its page.
+    fn value(&self, row: Row, column: usize) -> Option<Option<&[u8]>> {
+        let ((_, page), at) = (self.pages.get(row.page as usize)?, usize::from(row.at));
+        let is_of_row = match row.column {
+            None => page.last_value(&self.layout, at, column)?.time == page.last_tick(at)?,
+            Some(only) => usize::from(only) == column,
+        };
+        Some(page.value(&self.layout, at, column)?.filter(|_| is_of_row))
     }
 }

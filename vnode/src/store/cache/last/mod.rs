@@ -13,7 +13,7 @@ mod rows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{CacheModel, DatabaseOptions, Precision, TableSchema, TableUid};
+use model::{CacheModel, DatabaseOptions, Error, Precision, Result, TableSchema, TableUid};
 use query::source::TimeRange;
 
 use self::layout::Layout;
@@ -40,6 +40,8 @@ pub(crate) struct LastCache {
     loads_suspended: bool,
     loading: Option<Loading>,
     loads: u64,
+    /// Why a change failed. The owner's rows were evicted.
+    fault: Option<Error>,
 }
 
 /// The changes to an owner since its load started.
@@ -80,7 +82,13 @@ impl LastCache {
             loads_suspended: false,
             loading: None,
             loads: 0,
+            fault: None,
         }
+    }
+
+    /// The internal error of the first change that failed since the last call.
+    pub(crate) fn take_fault(&mut self) -> Option<Error> {
+        self.fault.take()
     }
 
     /// Applies CACHEMODEL and CACHESIZE.
@@ -193,10 +201,12 @@ impl LastCache {
         }
     }
 
-    fn change(&mut self, owner: TableUid, change: impl FnOnce(&mut LastRows)) {
+    fn change(&mut self, owner: TableUid, change: impl FnOnce(&mut LastRows) -> Result<()>) {
         let Some(rows) = self.owners.get_mut(&owner) else { return };
         let before = rows.bytes();
-        change(rows);
+        if let Err(error) = change(rows) {
+            self.fault.get_or_insert(error);
+        }
         self.bytes.set(self.bytes.bytes() + rows.bytes() - before);
         self.shrink();
     }
@@ -247,12 +257,14 @@ impl LastCache {
         let LoadedRows { number, rows: mut loaded, is_partial } = loaded;
         let Some(loading) = self.loading.take_if(|loading| loading.number == number) else { return };
         self.loads_suspended |= is_partial;
-        for change in loading.changes {
-            match change {
-                Change::Rows(block) => loaded.write(&block),
-                Change::Delete(scope, range) => loaded.delete(&scope, range),
-                Change::Drop(table) => loaded.remove(table),
-            }
+        let replayed = loading.changes.into_iter().try_for_each(|change| match change {
+            Change::Rows(block) => loaded.write(&block),
+            Change::Delete(scope, range) => loaded.delete(&scope, range),
+            Change::Drop(table) => loaded.remove(table),
+        });
+        if let Err(error) = replayed {
+            self.fault.get_or_insert(error);
+            return;
         }
         if self.owners.contains_key(&loading.owner) {
             self.change(loading.owner, |rows| rows.join(loaded));

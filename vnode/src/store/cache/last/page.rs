@@ -4,8 +4,10 @@
 //! is no such value, the timestamp says since when the column is known to be NULL. These timestamps are stored only
 //! once a table on the page departs from the default: a value belongs to the last row, and a NULL column has always
 //! been NULL.
+//!
+//! These methods run for each written row, so they return a plain `None` if an index lies outside the page. The callers
+//! report that as a broken invariant.
 
-use std::cmp::Ordering;
 use std::ops::Range;
 
 use query::source::TimeRange;
@@ -89,12 +91,12 @@ impl Page {
         }
     }
 
-    pub(super) fn remove(&mut self, layout: &Layout, at: usize) {
+    pub(super) fn remove(&mut self, layout: &Layout, at: usize) -> Option<()> {
         if at >= self.tables.len() {
-            return;
+            return None;
         }
         for column in 0..layout.slots.len() {
-            self.set(layout, at, column, None);
+            self.set(layout, at, column, None)?;
         }
         self.tables.remove(at);
         self.ticks.remove(at);
@@ -103,84 +105,104 @@ impl Page {
             let columns = layout.slots.len();
             self.times.drain(at * columns..(at + 1) * columns);
         }
+        Some(())
     }
 
     /// Time of a table's last row; [`NEVER`] if it has none.
-    pub(super) fn last_tick(&self, at: usize) -> i64 {
-        self.ticks.get(at).copied().unwrap_or(NEVER)
+    pub(super) fn last_tick(&self, at: usize) -> Option<i64> {
+        self.ticks.get(at).copied()
     }
 
-    fn row(&self, layout: &Layout, at: usize) -> &[u8] {
-        self.rows.get(at * layout.row_bytes..(at + 1) * layout.row_bytes).unwrap_or_default()
+    fn row(&self, layout: &Layout, at: usize) -> Option<&[u8]> {
+        self.rows.get(at * layout.row_bytes..(at + 1) * layout.row_bytes)
     }
 
-    fn has_value(&self, layout: &Layout, at: usize, column: usize) -> bool {
-        self.row(layout, at).get(column / 8).is_some_and(|bits| bits >> (column % 8) & 1 == 1)
+    fn has_value(&self, layout: &Layout, at: usize, column: usize) -> Option<bool> {
+        Some(self.row(layout, at)?.get(column / 8)? >> (column % 8) & 1 == 1)
     }
 
-    /// The cached value of a column, which may be older than the last row.
-    pub(super) fn value(&self, layout: &Layout, at: usize, column: usize) -> Option<&[u8]> {
-        let slot = layout.slots.get(column).filter(|_| self.has_value(layout, at, column))?;
-        let bytes = self.row(layout, at).get(slot.at..slot.at + slot.width)?;
-        if !slot.is_text() {
-            return Some(bytes);
+    /// The cached value of a column, which may be older than the last row; `Some(None)` if there is none.
+    pub(super) fn value(&self, layout: &Layout, at: usize, column: usize) -> Option<Option<&[u8]>> {
+        let slot = layout.slots.get(column)?;
+        if !self.has_value(layout, at, column)? {
+            return Some(None);
         }
-        let (start, len) = text_slot(bytes);
-        self.texts.get(start..start + len)
+        let bytes = self.row(layout, at)?.get(slot.at..slot.at + slot.width)?;
+        if !slot.is_text() {
+            return Some(Some(bytes));
+        }
+        self.texts.get(text_slot(bytes)?).map(Some)
     }
 
-    pub(super) fn last_value(&self, layout: &Layout, at: usize, column: usize) -> LastValue {
-        let exists = self.has_value(layout, at, column);
-        let time = match self.times.get(at * layout.slots.len() + column) {
-            Some(time) => *time,
-            None if exists || !layout.keeps_values => self.last_tick(at),
-            None => NEVER,
+    pub(super) fn last_value(&self, layout: &Layout, at: usize, column: usize) -> Option<LastValue> {
+        let exists = self.has_value(layout, at, column)?;
+        let time = if !self.times.is_empty() {
+            *self.times.get(at * layout.slots.len() + column)?
+        } else if exists || !layout.keeps_values {
+            self.last_tick(at)?
+        } else {
+            NEVER
         };
-        LastValue { time, exists }
+        Some(LastValue { time, exists })
     }
 
     /// Applies one sorted run of written rows to the table at index `at`.
-    pub(super) fn update(&mut self, layout: &Layout, at: usize, rows: &IncomingRows, run: Range<usize>) {
-        let Some(last) = run.end.checked_sub(1) else { return };
-        let Some(tick) = rows.ticks.get(last).copied() else { return };
-        if tick > self.last_tick(at) && rows.is_whole(last) {
+    pub(super) fn update(
+        &mut self,
+        layout: &Layout,
+        at: usize,
+        rows: &IncomingRows,
+        run: Range<usize>,
+    ) -> Option<()> {
+        let last = run.end.checked_sub(1)?;
+        let tick = *rows.ticks.get(last)?;
+        if tick > self.last_tick(at)? && rows.is_whole(last) {
             // Fast path: a newer row without NULLs replaces everything.
             for (column, cells) in rows.columns.iter().enumerate() {
-                self.set(layout, at, column, cells.as_ref().and_then(|cells| cells.value(last)));
+                self.set(layout, at, column, Some(cells.as_ref()?.value(last)?))?;
             }
-            let columns = layout.slots.len();
-            if let Some(times) = self.times.get_mut(at * columns..(at + 1) * columns) {
-                times.fill(tick);
+            if !self.times.is_empty() {
+                let columns = layout.slots.len();
+                self.times.get_mut(at * columns..(at + 1) * columns)?.fill(tick);
             }
-            self.set_last_tick(at, tick);
+            self.set_last_tick(at, tick)
         } else if layout.keeps_values {
-            self.update_values(layout, at, rows, run, tick);
+            self.update_values(layout, at, rows, run, tick)
         } else {
-            self.update_row(layout, at, rows, last, tick);
+            self.update_row(layout, at, rows, last, tick)
         }
     }
 
     /// The update for layouts that keep only the last row.
-    fn update_row(&mut self, layout: &Layout, at: usize, rows: &IncomingRows, row: usize, tick: i64) {
-        let same_time = || {
-            let key = layout.key?;
-            let (held, new) = (self.value(layout, at, key)?, rows.columns.get(key)?.as_ref()?.value(row)?);
-            Some(key_order(&layout.slots.get(key)?.data_type, new, held))
-        };
-        let order = tick.cmp(&self.last_tick(at)).then_with(|| same_time().unwrap_or(Ordering::Equal));
+    fn update_row(
+        &mut self,
+        layout: &Layout,
+        at: usize,
+        rows: &IncomingRows,
+        row: usize,
+        tick: i64,
+    ) -> Option<()> {
+        let mut order = tick.cmp(&self.last_tick(at)?);
+        if order.is_eq()
+            && let Some(key) = layout.key
+            && let Some(held) = self.value(layout, at, key)?
+        {
+            let new = rows.columns.get(key)?.as_ref()?.value(row)?;
+            order = key_order(&layout.slots.get(key)?.data_type, new, held)?;
+        }
         if order.is_lt() {
-            return;
+            return Some(());
         }
         // A new row has no older values to keep.
         let replaces = order.is_gt() || rows.complete;
         for (column, cells) in rows.columns.iter().enumerate() {
             match cells {
-                Some(cells) => self.set(layout, at, column, cells.value(row)),
-                None if replaces => self.set(layout, at, column, None),
+                Some(cells) => self.set(layout, at, column, cells.value(row))?,
+                None if replaces => self.set(layout, at, column, None)?,
                 None => {}
             }
         }
-        self.set_last_tick(at, tick);
+        self.set_last_tick(at, tick)
     }
 
     /// The update for layouts that also keep the last value of each column.
@@ -191,19 +213,18 @@ impl Page {
         rows: &IncomingRows,
         run: Range<usize>,
         tick: i64,
-    ) {
-        let newest = tick.max(self.last_tick(at));
-        let times = rows.ticks.get(run.clone()).unwrap_or_default();
+    ) -> Option<()> {
+        let newest = tick.max(self.last_tick(at)?);
+        let times = rows.ticks.get(run.clone())?;
         for (column, cells) in rows.columns.iter().enumerate() {
-            let held = self.last_value(layout, at, column);
-            let found = cells.as_ref().and_then(|cells| {
-                let row = cells.last_value(&run)?;
-                let time = rows.ticks.get(row).copied().filter(|time| *time >= held.time)?;
-                Some((cells.value(row), time))
-            });
-            let now = match found {
+            let held = self.last_value(layout, at, column)?;
+            let found = match cells.as_ref().and_then(|cells| Some((cells, cells.last_value(&run)?))) {
+                Some((cells, row)) => Some((cells.value(row)?, *rows.ticks.get(row)?)),
+                None => None,
+            };
+            let now = match found.filter(|(_, time)| *time >= held.time) {
                 Some((value, time)) => {
-                    self.set(layout, at, column, value);
+                    self.set(layout, at, column, Some(value))?;
                     LastValue { time, exists: true }
                 }
                 // The row that has the value may have been overwritten with NULL.
@@ -212,116 +233,132 @@ impl Page {
                     && (cells.is_some() || rows.complete)
                     && times.binary_search(&held.time).is_ok() =>
                 {
-                    self.set(layout, at, column, None);
+                    self.set(layout, at, column, None)?;
                     LastValue { exists: false, ..held }
                 }
                 None => held,
             };
-            self.set_time(layout, at, column, now, newest);
+            self.set_time(layout, at, column, now, newest)?;
         }
-        self.set_last_tick(at, newest);
+        self.set_last_tick(at, newest)
     }
 
-    /// Invalidates values in a deleted range. Returns false if the last row was deleted, so that the table must be
-    /// evicted.
-    pub(super) fn delete(&mut self, layout: &Layout, at: usize, range: TimeRange) -> bool {
-        let last = self.last_tick(at);
+    /// Invalidates values in a deleted range. Evicts the table if its last row was deleted.
+    pub(super) fn delete(&mut self, layout: &Layout, at: usize, range: TimeRange) -> Option<()> {
+        let last = self.last_tick(at)?;
         if last == NEVER {
-            return true;
+            return Some(());
         }
         if range.contains(last) {
-            return false;
+            return self.remove(layout, at);
         }
         // If `times` is empty, all values belong to the last row.
         for column in 0..if self.times.is_empty() { 0 } else { layout.slots.len() } {
-            let held = self.last_value(layout, at, column);
+            let held = self.last_value(layout, at, column)?;
             if held.exists && range.contains(held.time) {
-                self.set(layout, at, column, None);
+                self.set(layout, at, column, None)?;
             }
         }
-        true
+        Some(())
     }
 
     /// Whether the layout keeps last values and some column has none.
-    pub(super) fn misses_value(&self, layout: &Layout, at: usize) -> bool {
-        layout.keeps_values && (0..layout.slots.len()).any(|column| !self.has_value(layout, at, column))
+    pub(super) fn misses_value(&self, layout: &Layout, at: usize) -> Option<bool> {
+        for column in 0..if layout.keeps_values { layout.slots.len() } else { 0 } {
+            if !self.has_value(layout, at, column)? {
+                return Some(true);
+            }
+        }
+        Some(false)
     }
 
     /// Marks columns without a value as unknown before `first`.
-    pub(super) fn forget_before(&mut self, layout: &Layout, at: usize, first: i64) {
-        let last = self.last_tick(at);
+    pub(super) fn forget_before(&mut self, layout: &Layout, at: usize, first: i64) -> Option<()> {
+        let last = self.last_tick(at)?;
         for column in 0..if layout.keeps_values { layout.slots.len() } else { 0 } {
-            let held = self.last_value(layout, at, column);
+            let held = self.last_value(layout, at, column)?;
             if !held.exists {
-                self.set_time(layout, at, column, LastValue { time: held.time.max(first), ..held }, last);
+                self.set_time(layout, at, column, LastValue { time: held.time.max(first), ..held }, last)?;
             }
         }
+        Some(())
     }
 
     /// Copies a table from another page, whose layout may differ. Columns missing there have always been NULL.
-    pub(super) fn copy(&mut self, layout: &Layout, table: u8, other: &Self, from: (&Layout, usize)) {
-        let (Some(at), (old, old_at)) = (self.find(table), from) else { return };
-        let last = other.last_tick(old_at);
-        self.set_last_tick(at, last);
+    pub(super) fn copy(
+        &mut self,
+        layout: &Layout,
+        table: u8,
+        other: &Self,
+        from: (&Layout, usize),
+    ) -> Option<()> {
+        let (at, (old, old_at)) = (self.find(table)?, from);
+        let last = other.last_tick(old_at)?;
+        self.set_last_tick(at, last)?;
         for (column, slot) in layout.slots.iter().enumerate() {
             let Some(old_column) = old.column(slot.id) else { continue };
-            self.set(layout, at, column, other.value(old, old_at, old_column));
-            self.set_time(layout, at, column, other.last_value(old, old_at, old_column), last);
+            self.set(layout, at, column, other.value(old, old_at, old_column)?)?;
+            self.set_time(layout, at, column, other.last_value(old, old_at, old_column)?, last)?;
         }
+        Some(())
     }
 
-    fn set_last_tick(&mut self, at: usize, tick: i64) {
-        if let Some(held) = self.ticks.get_mut(at) {
-            *held = tick;
-        }
+    fn set_last_tick(&mut self, at: usize, tick: i64) -> Option<()> {
+        *self.ticks.get_mut(at)? = tick;
+        Some(())
     }
 
     /// Stores a value's timestamp unless it is the default. Columns must be updated in order; `newest` is the last
     /// row's timestamp after the update.
-    fn set_time(&mut self, layout: &Layout, at: usize, column: usize, value: LastValue, newest: i64) {
+    fn set_time(
+        &mut self,
+        layout: &Layout,
+        at: usize,
+        column: usize,
+        value: LastValue,
+        newest: i64,
+    ) -> Option<()> {
         if !layout.keeps_values {
-            return;
+            return Some(());
         }
         if self.times.is_empty() {
             if value.time == if value.exists { newest } else { NEVER } {
-                return;
+                return Some(());
             }
             let columns = layout.slots.len();
-            let times = (0..self.len()).flat_map(|table| (0..columns).map(move |column| (table, column)));
-            let times = times.map(|(table, of)| match self.last_value(layout, table, of) {
-                // Earlier columns of this table are already updated.
-                LastValue { exists: true, .. } if table == at && of < column => newest,
-                held => held.time,
-            });
-            self.times = times.collect();
+            let mut times = Vec::with_capacity(self.len() * columns);
+            for (table, of) in
+                (0..self.len()).flat_map(|table| (0..columns).map(move |column| (table, column)))
+            {
+                times.push(match self.last_value(layout, table, of)? {
+                    // Earlier columns of this table are already updated.
+                    LastValue { exists: true, .. } if table == at && of < column => newest,
+                    held => held.time,
+                });
+            }
+            self.times = times;
         }
-        if let Some(time) = self.times.get_mut(at * layout.slots.len() + column) {
-            *time = value.time;
-        }
+        *self.times.get_mut(at * layout.slots.len() + column)? = value.time;
+        Some(())
     }
 
-    fn set(&mut self, layout: &Layout, at: usize, column: usize, value: Option<&[u8]>) {
-        let Some(slot) = layout.slots.get(column) else { return };
-        let start = at * layout.row_bytes;
-        let Some(row) = self.rows.get_mut(start..start + layout.row_bytes) else { return };
-        if let Some(bits) = row.get_mut(column / 8) {
-            let bit = 1 << (column % 8);
-            *bits = if value.is_some() { *bits | bit } else { *bits & !bit };
-        }
-        let Some(cell) = row.get_mut(slot.at..slot.at + slot.width) else { return };
+    fn set(&mut self, layout: &Layout, at: usize, column: usize, value: Option<&[u8]>) -> Option<()> {
+        let (slot, start) = (layout.slots.get(column)?, at * layout.row_bytes);
+        let row = self.rows.get_mut(start..start + layout.row_bytes)?;
+        let (bits, bit) = (row.get_mut(column / 8)?, 1_u8 << (column % 8));
+        *bits = if value.is_some() { *bits | bit } else { *bits & !bit };
+        let cell = row.get_mut(slot.at..slot.at + slot.width)?;
         if !slot.is_text() {
-            if let Some(value) = value.filter(|value| value.len() == cell.len()) {
-                cell.copy_from_slice(value);
-            }
-            return;
+            return match value {
+                Some(value) => (value.len() == cell.len()).then(|| cell.copy_from_slice(value)),
+                None => Some(()),
+            };
         }
-        let (mut begin, room) = text_slot(cell);
-        let value = value.unwrap_or_default();
+        let held = text_slot(cell)?;
+        let (mut begin, room, value) = (held.start, held.len(), value.unwrap_or_default());
         if value.len() <= room {
             self.unused_texts += room - value.len();
-            if let Some(held) = self.texts.get_mut(begin..begin + value.len()) {
-                held.copy_from_slice(value);
-            }
+            self.texts.get_mut(begin..begin + value.len())?.copy_from_slice(value);
         } else {
             self.unused_texts += room;
             begin = self.texts.len();
@@ -329,32 +366,33 @@ impl Page {
         }
         cell.copy_from_slice(&text_slot_bytes(begin, value.len()));
         if self.unused_texts > UNUSED_TEXTS_MIN.max(self.texts.len() / 2) {
-            self.compact_texts(layout);
+            self.compact_texts(layout)?;
         }
+        Some(())
     }
 
-    fn compact_texts(&mut self, layout: &Layout) {
+    fn compact_texts(&mut self, layout: &Layout) -> Option<()> {
         let mut kept = Vec::with_capacity(self.texts.len().saturating_sub(self.unused_texts));
         let slots: Vec<&Slot> = layout.slots.iter().filter(|slot| slot.is_text()).collect();
         for row in self.rows.chunks_exact_mut(layout.row_bytes.max(1)) {
             for slot in &slots {
-                let Some(cell) = row.get_mut(slot.at..slot.at + slot.width) else { continue };
-                let (start, len) = text_slot(cell);
-                let begin = kept.len();
-                kept.extend_from_slice(self.texts.get(start..start + len).unwrap_or_default());
-                cell.copy_from_slice(&text_slot_bytes(begin, len));
+                let cell = row.get_mut(slot.at..slot.at + slot.width)?;
+                let text = self.texts.get(text_slot(cell)?)?;
+                cell.copy_from_slice(&text_slot_bytes(kept.len(), text.len()));
+                kept.extend_from_slice(text);
             }
         }
         self.texts = kept;
         self.unused_texts = 0;
+        Some(())
     }
 }
 
-/// Decodes a string's offset and length.
-fn text_slot(cell: &[u8]) -> (usize, usize) {
-    let slot = cell.try_into().map(u64::from_ne_bytes).unwrap_or_default();
-    let half = |bits: u64| usize::try_from(bits & u64::from(u32::MAX)).unwrap_or_default();
-    (half(slot >> 32), half(slot))
+/// Decodes where a string lies in the page's string buffer.
+fn text_slot(cell: &[u8]) -> Option<Range<usize>> {
+    let slot = u64::from_ne_bytes(cell.try_into().ok()?);
+    let start = usize::try_from(slot >> 32).ok()?;
+    Some(start..start + usize::try_from(slot & u64::from(u32::MAX)).ok()?)
 }
 
 fn text_slot_bytes(start: usize, len: usize) -> [u8; TEXT_SLOT_BYTES] {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::TableUid;
+use model::{Result, TableUid, invariant};
 use query::source::TimeRange;
 
 use super::layout::{IncomingRows, Layout, Slot};
@@ -57,38 +57,35 @@ impl LastRows {
         self.pages.get(&number).is_some_and(|page| page.find(low).is_some())
     }
 
-    pub(crate) fn add(&mut self, table: TableUid) {
+    pub(crate) fn add(&mut self, table: TableUid) -> Result<()> {
         let (number, low) = locate(table);
         if !self.pages.contains_key(&number) {
             let page = Page::default();
             self.page_bytes += page.bytes();
             self.pages.insert(number, Arc::new(page));
         }
-        self.edit(number, |page, layout| page.add(layout, low));
+        self.edit(number, |page, layout| {
+            page.add(layout, low);
+            Some(())
+        })
     }
 
-    pub(super) fn remove(&mut self, table: TableUid) {
+    pub(super) fn remove(&mut self, table: TableUid) -> Result<()> {
         let (number, low) = locate(table);
-        self.edit(number, |page, layout| {
-            if let Some(at) = page.find(low) {
-                page.remove(layout, at);
-            }
-        });
+        self.edit(number, |page, layout| page.find(low).map_or(Some(()), |at| page.remove(layout, at)))
     }
 
     /// Whether a load must search further back: the table has no last row yet or, if `values` is set, a column has
     /// no last value. Otherwise marks missing values as unknown before `first`.
-    pub(crate) fn misses(&mut self, table: TableUid, values: bool, first: i64) -> bool {
+    pub(crate) fn misses(&mut self, table: TableUid, values: bool, first: i64) -> Result<bool> {
         let (number, low) = locate(table);
         let mut misses = false;
         self.edit(number, |page, layout| {
-            let Some(at) = page.find(low) else { return };
-            misses = page.last_tick(at) == NEVER || values && page.misses_value(layout, at);
-            if !misses {
-                page.forget_before(layout, at, first);
-            }
-        });
-        misses
+            let Some(at) = page.find(low) else { return Some(()) };
+            misses = page.last_tick(at)? == NEVER || values && page.misses_value(layout, at)?;
+            if misses { Some(()) } else { page.forget_before(layout, at, first) }
+        })?;
+        Ok(misses)
     }
 
     /// Evicts the last page. Returns false if there is none.
@@ -99,15 +96,15 @@ impl LastRows {
         true
     }
 
-    pub(crate) fn write(&mut self, block: &RowBlock) {
+    pub(crate) fn write(&mut self, block: &RowBlock) -> Result<()> {
         if self.is_empty() {
-            return;
+            return Ok(());
         }
         let Some(rows) = IncomingRows::new(block, &self.layout) else {
             // Blocks are checked before they are proposed.
             tracing::error!(owner = %block.owner, "rows do not match the table schema, clearing its last cache");
             while self.shrink() {}
-            return;
+            return Ok(());
         };
         let (mut start, mut rest) = (0, block.runs.as_slice());
         while let Some((number, _)) = rest.first().map(|run| locate(run.table)) {
@@ -116,49 +113,45 @@ impl LastRows {
             self.edit(number, |page, layout| {
                 let mut start = start;
                 for run in runs {
-                    let end = (run.end as usize).min(rows.ticks.len());
+                    let end = run.end as usize;
                     if let Some(at) = page.find(locate(run.table).1).filter(|_| start < end) {
-                        page.update(layout, at, &rows, start..end);
+                        page.update(layout, at, &rows, start..end)?;
                     }
                     start = end;
                 }
-            });
+                Some(())
+            })?;
             start = runs.last().map_or(start, |run| run.end as usize);
             rest = others;
         }
+        Ok(())
     }
 
-    pub(super) fn delete(&mut self, scope: &DeleteScope, range: TimeRange) {
-        let delete = |page: &mut Page, layout: &Layout, at: usize| {
-            if !page.delete(layout, at, range) {
-                page.remove(layout, at);
-            }
-        };
+    pub(super) fn delete(&mut self, scope: &DeleteScope, range: TimeRange) -> Result<()> {
         match scope {
             DeleteScope::All => {
                 let numbers: Vec<u64> = self.pages.keys().copied().collect();
                 for number in numbers {
                     self.edit(number, |page, layout| {
-                        (0..page.len()).rev().for_each(|at| delete(page, layout, at));
-                    });
+                        (0..page.len()).rev().try_for_each(|at| page.delete(layout, at, range))
+                    })?;
                 }
             }
             DeleteScope::Tables(tables) => {
                 for (number, low) in tables.iter().copied().map(locate) {
                     self.edit(number, |page, layout| {
-                        if let Some(at) = page.find(low) {
-                            delete(page, layout, at);
-                        }
-                    });
+                        page.find(low).map_or(Some(()), |at| page.delete(layout, at, range))
+                    })?;
                 }
             }
         }
+        Ok(())
     }
 
     /// Converts the rows to another layout. New columns are NULL. If a column has another type, the rows are dropped.
-    pub(super) fn set_layout(&mut self, layout: Arc<Layout>) {
+    pub(super) fn set_layout(&mut self, layout: Arc<Layout>) -> Result<()> {
         if layout == self.layout {
-            return;
+            return Ok(());
         }
         let old = std::mem::replace(self, Self::new(layout));
         let keeps_type = |slot: &Slot| {
@@ -166,12 +159,13 @@ impl LastRows {
             before.is_none_or(|before| before.data_type == slot.data_type)
         };
         if self.layout.slots.iter().all(keeps_type) {
-            self.join(old);
+            self.join(old)?;
         }
+        Ok(())
     }
 
     /// Adds the tables of `other` that are not cached here yet.
-    pub(super) fn join(&mut self, other: Self) {
+    pub(super) fn join(&mut self, other: Self) -> Result<()> {
         for (number, page) in &other.pages {
             if !self.pages.contains_key(number) && other.layout == self.layout {
                 self.tables += page.len();
@@ -182,19 +176,23 @@ impl LastRows {
             for (from, low) in page.tables().iter().enumerate() {
                 let table = TableUid(number << PAGE_BITS | u64::from(*low));
                 if !self.holds(table) {
-                    self.add(table);
-                    self.edit(*number, |held, layout| held.copy(layout, *low, page, (&other.layout, from)));
+                    self.add(table)?;
+                    self.edit(*number, |held, layout| held.copy(layout, *low, page, (&other.layout, from)))?;
                 }
             }
         }
+        Ok(())
     }
 
-    /// Changes a page, if it is there.
-    pub(super) fn edit(&mut self, number: u64, edit: impl FnOnce(&mut Page, &Layout)) {
-        let Some(page) = self.pages.get_mut(&number) else { return };
+    /// Changes a page, if it is there. If `edit` fails, all pages are evicted, so that queries scan their tables.
+    fn edit(&mut self, number: u64, edit: impl FnOnce(&mut Page, &Layout) -> Option<()>) -> Result<()> {
+        let Some(page) = self.pages.get_mut(&number) else { return Ok(()) };
         let page = Arc::make_mut(page);
         let before = (page.len(), page.bytes());
-        edit(page, &self.layout);
+        if edit(page, &self.layout).is_none() {
+            *self = Self::new(Arc::clone(&self.layout));
+            return Err(invariant::broken("a change of the last cache lies within its page"));
+        }
         let (mut len, mut bytes) = (page.len(), page.bytes());
         if len == 0 || page.texts_bytes() > TEXTS_MAX {
             self.pages.remove(&number);
@@ -202,5 +200,6 @@ impl LastRows {
         }
         self.tables = self.tables + len - before.0;
         self.page_bytes = self.page_bytes + bytes - before.1;
+        Ok(())
     }
 }

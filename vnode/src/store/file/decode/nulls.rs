@@ -52,8 +52,8 @@ impl Validity {
 }
 
 /// Moves the values, one for each set bit of `validity`, to the positions of those bits. A NULL slot gets another
-/// value or zero. `values` should have room for whole groups of eight rows.
-pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanBufferBuilder) {
+/// value or zero. `values` should have room for whole groups of eight rows. `None` if they do not match the bits.
+pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanBufferBuilder) -> Option<()> {
     let (bytes, mut next) = (validity.as_slice(), values.len());
     if validity.len().checked_sub(next).is_some_and(|nulls| nulls <= validity.len() / ROWS_PER_NULL_MIN) {
         return spread_runs(values, bytes, validity.len());
@@ -66,18 +66,17 @@ pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanB
             break;
         }
         let [ranks @ .., count] = &RANKS[usize::from(*byte)];
-        next = next.saturating_sub(usize::from(*count));
-        let Some(from) = values.get(next..).and_then(<[T]>::first_chunk::<8>) else { break };
+        next = next.checked_sub(usize::from(*count))?;
+        let from = values.get(next..)?.first_chunk::<8>()?;
         let moved: [T; 8] = std::array::from_fn(|at| from[usize::from(ranks[at] % 8)]);
-        if let Some(to) = values.get_mut(group * 8..).and_then(<[T]>::first_chunk_mut) {
-            *to = moved;
-        }
+        *values.get_mut(group * 8..)?.first_chunk_mut::<8>()? = moved;
     }
     values.truncate(validity.len());
+    Some(())
 }
 
 /// As [`spread`], for `rows` rows of which few are NULL.
-fn spread_runs<T: Copy + Default>(values: &mut Vec<T>, validity: &[u8], rows: usize) {
+fn spread_runs<T: Copy + Default>(values: &mut Vec<T>, validity: &[u8], rows: usize) -> Option<()> {
     // The values before `left` have yet to move to the rows before `end`.
     let (mut left, mut end) = (values.len(), rows);
     values.resize(rows, T::default());
@@ -86,9 +85,10 @@ fn spread_runs<T: Copy + Default>(values: &mut Vec<T>, validity: &[u8], rows: us
         while let Some(bit) = nulls.checked_ilog2() {
             nulls ^= 1 << bit;
             let null = start + bit as usize;
-            let Some(first) = left.checked_sub(end - null - 1) else { return };
+            let first = left.checked_sub(end - null - 1)?;
             values.copy_within(first..left, null + 1);
             (left, end) = (first, null);
         }
     }
+    Some(())
 }

@@ -3,10 +3,12 @@
 //! Each part is a zstd frame of its own; a sequence of frames is valid zstd. So the definition levels and each byte
 //! stream get their own Huffman table, and random bytes are only copied when they are read.
 
+use model::invariant::Invariant as _;
 use parquet::errors::{ParquetError, Result};
 use zstd::zstd_safe::CParameter;
 
 use super::bit_packing::put_length;
+use super::error::internal;
 
 /// Shorter matches in numbers are mostly accidents, which cost more bytes and time than Huffman coding.
 const MATCH_BYTES_MIN: u32 = 7;
@@ -142,14 +144,17 @@ impl Compressor {
 fn compress(context: &mut zstd::bulk::Compressor<'static>, raw: Vec<u8>, cuts: &[usize]) -> Result<Body> {
     let (mut bytes, mut penalty) = (Vec::new(), 0);
     let (mut start, mut framed) = (0, 0);
+    let between = |start: usize, end: usize| {
+        raw.get(start..end).invariant("cuts ascend within their page").map_err(internal)
+    };
     for end in cuts.iter().copied().chain([raw.len()]) {
-        let part = raw.get(start..end).unwrap_or_default();
+        let part = between(start, end)?;
         if part.len() > 3 * FRAME_BYTES {
             let frame = constant_frame(part).map_or_else(|| context.compress(part), Ok).map_err(failed)?;
             // Long matches decode much faster than Huffman codes, and are what makes a frame very small.
             let time = (part.len() / SAVING_MIN).min(frame.len() / 2) + FRAME_BYTES;
             if frame.len() + time < part.len() {
-                put_raw_frame(raw.get(framed..start).unwrap_or_default(), &mut bytes);
+                put_raw_frame(between(framed, start)?, &mut bytes);
                 bytes.extend_from_slice(&frame);
                 penalty += time;
                 framed = end;
@@ -160,7 +165,7 @@ fn compress(context: &mut zstd::bulk::Compressor<'static>, raw: Vec<u8>, cuts: &
     if framed == 0 {
         return Ok(Body::raw(raw));
     }
-    put_raw_frame(raw.get(framed..).unwrap_or_default(), &mut bytes);
+    put_raw_frame(between(framed, raw.len())?, &mut bytes);
     Ok(Body { bytes, uncompressed_bytes: raw.len(), is_compressed: true, penalty })
 }
 

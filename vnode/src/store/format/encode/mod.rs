@@ -6,6 +6,7 @@
 mod bit_packing;
 mod chunk;
 mod compression;
+mod error;
 mod library;
 mod numbers;
 mod physical;

@@ -5,6 +5,7 @@
 
 use arrow_buffer::NullBuffer;
 use datafusion::common::HashMap;
+use model::invariant::{self, Invariant as _};
 use parquet::basic::Encoding;
 use parquet::errors::Result;
 use parquet::schema::types::ColumnDescPtr;
@@ -12,6 +13,7 @@ use parquet::schema::types::ColumnDescPtr;
 use super::bit_packing::put_deltas;
 use super::chunk::{Chunk, ClosedChunk, DICTIONARY_BYTES_MAX, PAGE_ROWS, PageRows, PageSummary};
 use super::compression::{Body, Compressor};
+use super::error::internal;
 use super::physical::Physical;
 use super::selector::{Encoded, Selector, TRIAL_PAGES};
 
@@ -71,7 +73,8 @@ impl NumberEncoder {
             None => self.values.extend_from_slice(values),
             Some(nulls) => {
                 for (start, end) in nulls.valid_slices() {
-                    self.values.extend_from_slice(values.get(start..end).unwrap_or_default());
+                    let valid = values.get(start..end).invariant("each row has a value");
+                    self.values.extend_from_slice(valid.map_err(internal)?);
                 }
             }
         }
@@ -109,8 +112,8 @@ impl NumberEncoder {
         }
         let mut rest = values.as_slice();
         for page in std::mem::take(&mut self.pending) {
-            let (values, later) = rest.split_at_checked(page.values).unwrap_or((rest, &[]));
-            rest = later;
+            let values =
+                rest.split_off(..page.values).invariant("a page has its values").map_err(internal)?;
             let encoded = match self.mode {
                 Mode::Dictionary => self.encode_keys(values, is_sample, compressor)?,
                 _ => self.encode_direct(values, compressor)?,
@@ -118,6 +121,7 @@ impl NumberEncoder {
             let summary = self.summarize(values);
             self.chunk.push(page, &encoded, summary);
         }
+        invariant::ensure(rest.is_empty(), "each value is in a page").map_err(internal)?;
         values.clear();
         values.shrink_to(PAGE_ROWS);
         self.values = values;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow_array::{Array, ArrayRef};
 use arrow_buffer::NullBuffer;
 use arrow_schema::{FieldRef, Schema, SchemaRef};
+use model::invariant;
 use parquet::arrow::ArrowSchemaConverter;
 use parquet::arrow::arrow_writer::ArrowColumnWriter;
 use parquet::errors::{ParquetError, Result};
@@ -14,6 +15,7 @@ use parquet::schema::types::{SchemaDescriptor, TypePtr};
 
 use super::chunk::{ClosedChunk, PAGE_ROWS};
 use super::compression::Compressor;
+use super::error::internal;
 use super::library;
 use super::numbers::NumberEncoder;
 use super::physical::{Physical, widen};
@@ -76,6 +78,8 @@ pub(crate) struct RowGroupEncoder {
 impl RowGroupEncoder {
     /// `first` are the first rows, which are not written yet. `level` is the zstd level.
     pub(crate) fn new(layout: &Layout, first: &[ArrayRef], level: i32) -> Result<Self> {
+        invariant::ensure(first.len() == layout.scalings.len(), "a batch has the columns of its file")
+            .map_err(internal)?;
         let sample_values = SAMPLE_VALUES.min(SAMPLE_VALUES_TOTAL / layout.leaves.num_columns().max(1));
         let numbers = |leaf: usize| {
             let column = layout.leaves.column(leaf);
@@ -119,6 +123,8 @@ impl RowGroupEncoder {
 
     /// Appends up to a page of the rows of `arrays` from `start`. Returns how many.
     pub(crate) fn write(&mut self, arrays: &[ArrayRef], start: usize) -> Result<usize> {
+        invariant::ensure(arrays.len() == self.columns.len(), "a batch has the columns of its file")
+            .map_err(internal)?;
         let left = arrays.first().map_or(0, |array| array.len().saturating_sub(start));
         let (rows, compressor) = (left.min(PAGE_ROWS - self.rows % PAGE_ROWS), &mut self.compressor);
         for (column, array) in self.columns.iter_mut().zip(arrays) {

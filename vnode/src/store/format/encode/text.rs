@@ -9,6 +9,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{Array, BinaryArray};
 use datafusion::common::HashMap;
+use model::invariant::{self, Invariant as _};
 use parquet::basic::Encoding;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::statistics::{Statistics, ValueStatistics};
@@ -17,12 +18,15 @@ use parquet::schema::types::ColumnDescPtr;
 use super::bit_packing::{put_deltas, put_length};
 use super::chunk::{Chunk, ClosedChunk, DICTIONARY_BYTES_MAX, PAGE_ROWS, PageRows, PageSummary};
 use super::compression::{Body, Compressor};
+use super::error::internal;
 use super::selector::{Encoded, Selector};
 
 /// A page without a dictionary ends early once its values are longer than this.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// Minimum and maximum are shortened to about this length.
 const BOUND_BYTES: usize = 64;
+
+const HAS_ENTRY: &str = "a key has an entry";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
@@ -143,22 +147,24 @@ impl TextEncoder {
             if !is_final && self.keys.len() < self.sample_values {
                 return Ok(());
             }
-            let plain_bytes: usize = self.keys.iter().map(|key| 4 + self.entries.get(*key).len()).sum();
+            let plain_bytes: Option<usize> =
+                self.keys.iter().map(|key| Some(4 + self.entries.get(*key)?.len())).sum();
+            let plain_bytes = plain_bytes.invariant(HAS_ENTRY).map_err(internal)?;
             let repeats = 3 * self.entries.plain.len() < 2 * plain_bytes;
             self.mode = if repeats { Mode::Dictionary } else { Mode::Direct };
         }
         let mut keys = std::mem::take(&mut self.keys);
         let mut rest = keys.as_slice();
         for page in std::mem::take(&mut self.pending) {
-            let (keys, later) = rest.split_at_checked(page.values).unwrap_or((rest, &[]));
-            rest = later;
+            let keys = rest.split_off(..page.values).invariant("a page has its values").map_err(internal)?;
             let encoded = match self.mode {
                 Mode::Dictionary => self.selector.encode_keys(keys, compressor)?,
                 _ => self.encode_direct(keys, compressor)?,
             };
-            let summary = self.summarize(keys);
+            let summary = self.summarize(keys).invariant(HAS_ENTRY).map_err(internal)?;
             self.chunk.push(page, &encoded, summary);
         }
+        invariant::ensure(rest.is_empty(), "each value is in a page").map_err(internal)?;
         keys.clear();
         keys.shrink_to(PAGE_ROWS);
         self.keys = keys;
@@ -179,7 +185,10 @@ impl TextEncoder {
         if keys.is_empty() {
             return Ok(Encoded { encoding: Encoding::PLAIN, body: Body::default() });
         }
-        let values: Vec<&[u8]> = keys.iter().map(|key| self.entries.get(*key)).collect();
+        let mut values: Vec<&[u8]> = Vec::with_capacity(keys.len());
+        for key in keys {
+            values.push(self.entries.get(*key).invariant(HAS_ENTRY).map_err(internal)?);
+        }
         let candidates = [Encoding::DELTA_LENGTH_BYTE_ARRAY, Encoding::DELTA_BYTE_ARRAY];
         self.selector.encode(&candidates, values.len(), &mut |encoding, _| {
             let raw = delta_bytes(&values, encoding == Encoding::DELTA_BYTE_ARRAY);
@@ -187,14 +196,16 @@ impl TextEncoder {
         })
     }
 
-    fn summarize(&mut self, keys: &[u32]) -> PageSummary {
+    /// `None` if a key has no entry.
+    fn summarize(&mut self, keys: &[u32]) -> Option<PageSummary> {
         let mut seen = vec![false; self.entries.ranges.len()];
         let (mut text_bytes, mut bounds) = (0, None::<(&[u8], &[u8])>);
         for key in keys {
-            text_bytes += self.entries.ranges.get(*key as usize).map_or(0, Range::len);
-            if let Some(seen @ false) = seen.get_mut(*key as usize) {
+            text_bytes += self.entries.ranges.get(*key as usize)?.len();
+            let seen = seen.get_mut(*key as usize)?;
+            if !*seen {
                 *seen = true;
-                let value = self.entries.get(*key);
+                let value = self.entries.get(*key)?;
                 bounds = Some(bounds.map_or((value, value), |(min, max)| (min.min(value), max.max(value))));
             }
         }
@@ -205,7 +216,7 @@ impl TextEncoder {
                 None => (min, max),
             });
         }
-        PageSummary { bounds, text_bytes: Some(text_bytes) }
+        Some(PageSummary { bounds, text_bytes: Some(text_bytes) })
     }
 }
 
@@ -224,8 +235,8 @@ impl Entries {
         u32::try_from(self.ranges.len() - 1).unwrap_or(u32::MAX)
     }
 
-    fn get(&self, key: u32) -> &[u8] {
-        self.ranges.get(key as usize).and_then(|range| self.plain.get(range.clone())).unwrap_or_default()
+    fn get(&self, key: u32) -> Option<&[u8]> {
+        self.plain.get(self.ranges.get(key as usize)?.clone())
     }
 }
 
@@ -237,13 +248,13 @@ fn binary(array: &dyn Array) -> Result<BinaryArray> {
 
 /// DELTA_BYTE_ARRAY if `shares_prefixes`, otherwise DELTA_LENGTH_BYTE_ARRAY.
 fn delta_bytes(values: &[&[u8]], shares_prefixes: bool) -> Vec<u8> {
-    let length = |bytes: usize| i64::try_from(bytes).unwrap_or_default();
+    let length = |bytes: usize| (bytes as u64).cast_signed();
     let (mut out, mut suffixes) = (Vec::new(), values.to_vec());
     if shares_prefixes {
         let mut prefixes = vec![0; values.len()];
         for ((suffix, prefix), before) in suffixes.iter_mut().zip(&mut prefixes).skip(1).zip(values) {
             let shared = suffix.iter().zip(*before).take_while(|(a, b)| a == b).count();
-            (*prefix, *suffix) = (length(shared), suffix.get(shared..).unwrap_or_default());
+            (*prefix, *suffix) = (length(shared), suffix.split_at(shared).1);
         }
         put_deltas(&prefixes, 4, &mut out);
     }
@@ -275,5 +286,5 @@ fn upper_bound(value: &[u8]) -> Vec<u8> {
             prefix.iter().enumerate().rev().find_map(|(at, last)| Some((at, vec![last.checked_add(1)?])))
         }
     };
-    raised.map_or_else(|| value.to_vec(), |(at, last)| [prefix.get(..at).unwrap_or_default(), &last].concat())
+    raised.map_or_else(|| value.to_vec(), |(at, last)| [prefix.split_at(at).0, &last].concat())
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_buffer::BooleanBufferBuilder;
+use model::invariant::Invariant as _;
 use model::{ColumnId, Result, TableUid};
 use query::memory::{QueryMemory, Reservation};
 use query::source::{BlockSum, Summand};
@@ -86,9 +87,9 @@ impl ChunkScan {
                         .collect::<Result<_>>()?;
                 }
                 sums.clear();
-                sums.extend(
-                    columns.iter().map(|of| of.spans.get(index.span).copied().unwrap_or(BlockSum::UNKNOWN)),
-                );
+                for of in &columns {
+                    sums.push(*of.spans.get(index.span).invariant("each span has a sum")?);
+                }
                 let serves = |(sum, summand): (&BlockSum, &Summand)| {
                     sum.is_known() && (sum.count == rows || !summand.in_every_row)
                 };
@@ -118,7 +119,7 @@ impl ChunkScan {
             while let Some(index) = self.spans.front().copied().filter(|index| index.page == page) {
                 self.spans.pop_front();
                 let rows = self.reader.span(index)?.rows.len() as u64;
-                if sums.spans.get(index.span).is_none_or(|sum| top.admits_sum(sum, rows)) {
+                if top.admits_sum(sums.spans.get(index.span).invariant("each span has a sum")?, rows) {
                     kept.push(index);
                 }
             }

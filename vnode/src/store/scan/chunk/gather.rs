@@ -10,6 +10,7 @@ use arrow_buffer::{
     ArrowNativeType, BooleanBufferBuilder, Buffer, NullBuffer, NullBufferBuilder, OffsetBuffer,
 };
 use arrow_schema::{ArrowError, DataType};
+use model::invariant::Invariant as _;
 use model::{ColumnId, Error, Result};
 
 use super::layout::Piece;
@@ -19,6 +20,8 @@ use crate::store::scan::dictionary::dictionary;
 
 /// Text gets a dictionary if a page has at least this many rows for each distinct value.
 const ROWS_PER_ENTRY_MIN: usize = 8;
+
+const IN_BLOCK: &str = "a piece lies within its block";
 
 /// One column of a chunk, in apply order.
 #[derive(Debug)]
@@ -42,50 +45,54 @@ impl BlockColumns {
 
     /// The values of `pieces`, which have `rows` rows. Text that repeats is returned as a dictionary.
     pub(super) fn gather(&self, pieces: &[Piece], rows: usize) -> Result<ArrayRef> {
-        let nulls = self.has_nulls.then(|| self.nulls(pieces, rows)).flatten();
+        let nulls = if self.has_nulls { self.nulls(pieces, rows)? } else { None };
         let array = match (&self.data_type, self.data_type.primitive_width()) {
-            (DataType::Utf8, _) => self.bytes::<Utf8Type>(pieces, rows, nulls),
-            (DataType::Binary, _) => self.bytes::<BinaryType>(pieces, rows, nulls),
-            (DataType::Boolean, _) => Ok(self.booleans(pieces, rows, nulls)),
-            (_, Some(1)) => self.primitive(self.values::<u8>(pieces, rows), rows, nulls),
-            (_, Some(2)) => self.primitive(self.values::<u16>(pieces, rows), rows, nulls),
-            (_, Some(4)) => self.primitive(self.values::<u32>(pieces, rows), rows, nulls),
-            (_, Some(8)) => self.primitive(self.values::<u64>(pieces, rows), rows, nulls),
-            (_, Some(16)) => self.primitive(self.values::<i128>(pieces, rows), rows, nulls),
+            (DataType::Utf8, _) => Self::bytes::<Utf8Type>(&self.byte_values(pieces, rows)?, nulls),
+            (DataType::Binary, _) => Self::bytes::<BinaryType>(&self.byte_values(pieces, rows)?, nulls),
+            (DataType::Boolean, _) => Ok(self.booleans(pieces, rows, nulls)?),
+            (_, Some(1)) => self.primitive(self.values::<u8>(pieces, rows)?, rows, nulls),
+            (_, Some(2)) => self.primitive(self.values::<u16>(pieces, rows)?, rows, nulls),
+            (_, Some(4)) => self.primitive(self.values::<u32>(pieces, rows)?, rows, nulls),
+            (_, Some(8)) => self.primitive(self.values::<u64>(pieces, rows)?, rows, nulls),
+            (_, Some(16)) => self.primitive(self.values::<i128>(pieces, rows)?, rows, nulls),
             (other, _) => Err(ArrowError::InvalidArgumentError(format!("no column has the type {other}"))),
         };
         array.map_err(|e| Error::internal("cannot regroup the rows of a memtable").caused_by(e))
     }
 
-    fn array(&self, piece: Piece) -> Option<&ArrayData> {
-        self.arrays.get(piece.block())?.as_ref()
+    /// `None` if the piece's block lacks the column.
+    #[inline]
+    fn array(&self, piece: Piece) -> Result<Option<&ArrayData>> {
+        self.arrays.get(piece.block()).map(Option::as_ref).invariant(IN_BLOCK)
     }
 
-    fn nulls(&self, pieces: &[Piece], rows: usize) -> Option<NullBuffer> {
+    fn nulls(&self, pieces: &[Piece], rows: usize) -> Result<Option<NullBuffer>> {
         let mut nulls = NullBufferBuilder::new(rows);
         for piece in pieces {
-            match self.array(*piece).map(ArrayData::nulls) {
+            match self.array(*piece)?.map(ArrayData::nulls) {
                 None => nulls.append_n_nulls(piece.rows().len()),
                 Some(None) => nulls.append_n_non_nulls(piece.rows().len()),
                 Some(Some(own)) => piece.rows().for_each(|row| nulls.append(own.is_valid(row))),
             }
         }
-        nulls.finish()
+        Ok(nulls.finish())
     }
 
     /// Copies fixed-width values as integers of their size.
-    fn values<T: ArrowNativeType>(&self, pieces: &[Piece], rows: usize) -> Buffer {
+    fn values<T: ArrowNativeType>(&self, pieces: &[Piece], rows: usize) -> Result<Buffer> {
         let blocks = self.arrays.iter().map(|array| array.as_ref().map(|array| array.buffer::<T>(0)));
-        let blocks: Vec<&[T]> = blocks.map(Option::unwrap_or_default).collect();
+        let blocks: Vec<Option<&[T]>> = blocks.collect();
         let mut values: Vec<T> = Vec::with_capacity(rows);
         for piece in pieces {
-            match blocks.get(piece.block()).and_then(|block| block.get(piece.rows())) {
-                Some([value]) => values.push(*value),
-                Some(several) => values.extend_from_slice(several),
+            match *blocks.get(piece.block()).invariant(IN_BLOCK)? {
+                Some(block) => match block.get(piece.rows()).invariant(IN_BLOCK)? {
+                    [value] => values.push(*value),
+                    several => values.extend_from_slice(several),
+                },
                 None => values.resize(values.len() + piece.rows().len(), T::default()),
             }
         }
-        Buffer::from_vec(values)
+        Ok(Buffer::from_vec(values))
     }
 
     fn primitive(
@@ -98,51 +105,53 @@ impl BlockColumns {
         data.build().map(make_array)
     }
 
-    fn booleans(&self, pieces: &[Piece], rows: usize, nulls: Option<NullBuffer>) -> ArrayRef {
+    fn booleans(&self, pieces: &[Piece], rows: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         let mut values = BooleanBufferBuilder::new(rows);
         for piece in pieces {
-            match self.array(*piece).and_then(|array| Some((array.buffers().first()?, array.offset()))) {
-                Some((bits, offset)) => {
+            match self.array(*piece)? {
+                Some(array) => {
+                    let bits = array.buffers().first().filter(|_| piece.rows().end <= array.len());
+                    let (bits, offset) = (bits.invariant(IN_BLOCK)?, array.offset());
                     piece.rows().for_each(|row| values.append(get_bit(bits.as_slice(), offset + row)));
                 }
                 None => values.append_n(piece.rows().len(), false),
             }
         }
-        Arc::new(BooleanArray::new(values.finish(), nulls))
+        Ok(Arc::new(BooleanArray::new(values.finish(), nulls)))
     }
 
     fn bytes<T: ByteArrayType<Offset = i32>>(
-        &self,
-        pieces: &[Piece],
-        rows: usize,
+        values: &[&[u8]],
         nulls: Option<NullBuffer>,
     ) -> Result<ArrayRef, ArrowError> {
-        let values = self.byte_values(pieces, rows);
-        match encode(&values) {
+        match encode(values) {
             Some((keys, entries)) => {
                 dictionary(Int32Array::try_new(keys.into(), nulls)?, &byte_array::<T>(&entries, None)?)
             }
-            None => byte_array::<T>(&values, nulls),
+            None => byte_array::<T>(values, nulls),
         }
     }
 
     /// The bytes of each row; empty for a NULL.
-    fn byte_values(&self, pieces: &[Piece], rows: usize) -> Vec<&[u8]> {
+    fn byte_values(&self, pieces: &[Piece], rows: usize) -> Result<Vec<&[u8]>> {
         let mut values: Vec<&[u8]> = Vec::with_capacity(rows);
         for piece in pieces {
-            let Some(array) = self.array(*piece) else {
+            let Some(array) = self.array(*piece)? else {
                 values.resize(values.len() + piece.rows().len(), &[]);
                 continue;
             };
-            let offsets = array.buffer::<i32>(0);
-            let bytes = array.buffers().get(1).map(Buffer::as_slice).unwrap_or_default();
-            let offset = |row: usize| offsets.get(row).map_or(0, |offset| offset.as_usize());
-            values.extend(piece.rows().map(|row| match array.is_valid(row) {
-                true => bytes.get(offset(row)..offset(row + 1)).unwrap_or_default(),
-                false => &[],
-            }));
+            let rows = piece.rows();
+            let offsets = array.buffer::<i32>(0).get(rows.start..=rows.end).invariant(IN_BLOCK)?;
+            let bytes =
+                array.buffers().get(1).map(Buffer::as_slice).invariant("text has a buffer of bytes")?;
+            for (row, [start, end]) in rows.zip(offsets.array_windows::<2>()) {
+                values.push(match array.is_valid(row) {
+                    true => bytes.get(start.as_usize()..end.as_usize()).invariant(IN_BLOCK)?,
+                    false => &[],
+                });
+            }
         }
-        values
+        Ok(values)
     }
 }
 

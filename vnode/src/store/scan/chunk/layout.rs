@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use model::TableUid;
+use model::invariant::Invariant as _;
+use model::{Result, TableUid};
 use query::source::TimeRange;
 
 use crate::store::memtable::{Chunk, MemBlock, TableNumbers};
@@ -34,8 +35,18 @@ impl Piece {
         self.start as usize..self.start as usize + self.len as usize
     }
 
-    fn ticks<'a>(self, blocks: &[&'a MemBlock]) -> &'a [i64] {
-        blocks.get(self.block()).copied().and_then(|block| block.ticks.get(self.rows())).unwrap_or_default()
+    #[inline]
+    fn ticks<'a>(self, blocks: &[&'a MemBlock]) -> Result<&'a [i64]> {
+        let ticks = blocks.get(self.block()).copied().and_then(|block| block.ticks.get(self.rows()));
+        ticks.invariant("a piece lies within its block")
+    }
+
+    /// From the first to the last timestamp.
+    #[inline]
+    fn time(self, blocks: &[&MemBlock]) -> Result<TimeRange> {
+        let ticks = self.ticks(blocks)?;
+        let (first, last) = ticks.first().zip(ticks.last()).invariant("a piece has rows")?;
+        Ok(TimeRange { first: *first, last_inclusive: *last })
     }
 }
 
@@ -58,7 +69,12 @@ pub(super) struct Page {
 
 impl Page {
     /// Appends as many of a table's `pieces` as fit, and returns the others. An empty page takes at least one.
-    fn fill<'a>(&mut self, table: TableUid, pieces: &'a [Piece], blocks: &[&MemBlock]) -> &'a [Piece] {
+    fn fill<'a>(
+        &mut self,
+        table: TableUid,
+        pieces: &'a [Piece],
+        blocks: &[&MemBlock],
+    ) -> Result<&'a [Piece]> {
         let (start, mut count) = (self.rows, 0);
         while let Some(piece) = pieces.get(count).filter(|next| self.rows + next.rows().len() <= PAGE_ROWS) {
             self.rows += piece.rows().len();
@@ -66,16 +82,14 @@ impl Page {
         }
         self.pieces.end += count;
         let (taken, rest) = pieces.split_at(count);
-        let first = taken.first().and_then(|piece| piece.ticks(blocks).first());
-        let last = taken.last().and_then(|piece| piece.ticks(blocks).last());
-        if let (Some(&first), Some(&last_inclusive)) = (first, last) {
-            self.spans.push(Span {
-                table,
-                rows: start..self.rows,
-                time: TimeRange { first, last_inclusive },
-            });
+        if let Some((first, last)) = taken.first().zip(taken.last()) {
+            let time = TimeRange {
+                first: first.time(blocks)?.first,
+                last_inclusive: last.time(blocks)?.last_inclusive,
+            };
+            self.spans.push(Span { table, rows: start..self.rows, time });
         }
-        rest
+        Ok(rest)
     }
 }
 
@@ -87,17 +101,18 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    pub(super) fn of(chunk: &Chunk, numbers: &TableNumbers) -> Self {
+    pub(super) fn of(chunk: &Chunk, numbers: &TableNumbers) -> Result<Self> {
         let blocks: Vec<&MemBlock> = chunk.blocks().collect();
-        let (mut pieces, mut tables) = by_table(&blocks, numbers);
+        let (mut pieces, mut tables) =
+            by_table(&blocks, numbers).invariant("each table of a chunk has a number")?;
         if !numbers.is_sorted {
-            pieces = by_time(&pieces, &mut tables, &blocks);
+            pieces = by_time(&pieces, &mut tables, &blocks)?;
         }
         let (mut pages, mut page) = (Vec::new(), Page::default());
         for (table, range) in tables {
-            let mut rest = pieces.get(range).unwrap_or_default();
+            let mut rest = pieces.get(range).invariant("a table lies within the pieces")?;
             loop {
-                rest = page.fill(table, rest, &blocks);
+                rest = page.fill(table, rest, &blocks)?;
                 if rest.is_empty() {
                     break;
                 }
@@ -106,11 +121,11 @@ impl Layout {
             }
         }
         pages.push(page);
-        Self { pieces, pages }
+        Ok(Self { pieces, pages })
     }
 
-    pub(super) fn pieces(&self, page: &Page) -> &[Piece] {
-        self.pieces.get(page.pieces.clone()).unwrap_or_default()
+    pub(super) fn pieces(&self, page: &Page) -> Result<&[Piece]> {
+        self.pieces.get(page.pieces.clone()).invariant("a page lies within the pieces")
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -121,20 +136,23 @@ impl Layout {
     }
 }
 
+/// Tables by ascending uid, each with its range of pieces.
+type TableRanges = Vec<(TableUid, Range<usize>)>;
+
 /// A counting sort. Returns pieces of at most a page, and the range of them that each table has, by ascending uid. A
-/// table's pieces stay in apply order.
-fn by_table(blocks: &[&MemBlock], numbers: &TableNumbers) -> (Vec<Piece>, Vec<(TableUid, Range<usize>)>) {
+/// table's pieces stay in apply order. `None` if `numbers` lacks a table.
+fn by_table(blocks: &[&MemBlock], numbers: &TableNumbers) -> Option<(Vec<Piece>, TableRanges)> {
     let mut next = vec![0_u32; numbers.end()];
     for block in blocks {
-        block.for_each_run(|table, rows| {
-            if let Some(count) = next.get_mut(table) {
-                *count += narrow(rows.len().div_ceil(PAGE_ROWS));
-            }
-        });
+        block.try_for_each_run(|table, rows| {
+            *next.get_mut(table)? += narrow(rows.len().div_ceil(PAGE_ROWS));
+            Some(())
+        })?;
     }
     let (mut tables, mut end) = (Vec::new(), 0);
     for (table, number) in numbers.ascending() {
-        if let Some(slot) = next.get_mut(number).filter(|count| **count > 0) {
+        let slot = next.get_mut(number)?;
+        if *slot > 0 {
             let start = end;
             end += std::mem::replace(slot, narrow(start)) as usize;
             tables.push((table, start..end));
@@ -142,38 +160,55 @@ fn by_table(blocks: &[&MemBlock], numbers: &TableNumbers) -> (Vec<Piece>, Vec<(T
     }
     let mut pieces = vec![Piece::default(); end];
     for (at, block) in blocks.iter().enumerate() {
-        block.for_each_run(|table, mut rows| {
-            let Some(next) = next.get_mut(table) else { return };
-            while let Some(slot) = pieces.get_mut(*next as usize).filter(|_| !rows.is_empty()) {
+        block.try_for_each_run(|table, mut rows| {
+            let next = next.get_mut(table)?;
+            while !rows.is_empty() {
                 let end = rows.end.min(rows.start + PAGE_ROWS);
-                *slot = Piece::new(at, rows.start..end);
+                *pieces.get_mut(*next as usize)? = Piece::new(at, rows.start..end);
                 (*next, rows.start) = (*next + 1, end);
             }
-        });
+            Some(())
+        })?;
     }
-    (pieces, tables)
+    Some((pieces, tables))
 }
 
 /// Puts the pieces of each table in the order of time, and updates its range.
-fn by_time(pieces: &[Piece], tables: &mut [(TableUid, Range<usize>)], blocks: &[&MemBlock]) -> Vec<Piece> {
+fn by_time(
+    pieces: &[Piece],
+    tables: &mut [(TableUid, Range<usize>)],
+    blocks: &[&MemBlock],
+) -> Result<Vec<Piece>> {
     let mut sorted = Vec::with_capacity(pieces.len());
     for (_, range) in tables {
-        let (own, start) = (pieces.get(range.clone()).unwrap_or_default(), sorted.len());
-        match own.iter().map(|piece| piece.ticks(blocks)).is_sorted_by(|one, next| one.last() < next.first())
-        {
+        let own = pieces.get(range.clone()).invariant("a table lies within the pieces")?;
+        let start = sorted.len();
+        match ascend(own, blocks)? {
             true => sorted.extend_from_slice(own),
-            false => sorted.extend(sorted_rows(own, blocks)),
+            false => sorted.extend(sorted_rows(own, blocks)?),
         }
         *range = start..sorted.len();
     }
-    sorted
+    Ok(sorted)
+}
+
+/// Whether each piece begins after the one before it has ended.
+fn ascend(pieces: &[Piece], blocks: &[&MemBlock]) -> Result<bool> {
+    let mut last = None;
+    for piece in pieces {
+        let time = piece.time(blocks)?;
+        if last.replace(time.last_inclusive).is_some_and(|last| last >= time.first) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Sorts one table's rows by time, and keeps the newest of each timestamp.
-fn sorted_rows(pieces: &[Piece], blocks: &[&MemBlock]) -> Vec<Piece> {
+fn sorted_rows(pieces: &[Piece], blocks: &[&MemBlock]) -> Result<Vec<Piece>> {
     let mut rows = Vec::new();
     for piece in pieces {
-        let ticks = piece.ticks(blocks).iter().zip(piece.rows());
+        let ticks = piece.ticks(blocks)?.iter().zip(piece.rows());
         rows.extend(ticks.map(|(tick, row)| (*tick, Reverse(piece.block()), row)));
     }
     // The stable sort is linear for the parts that are in order.
@@ -190,7 +225,7 @@ fn sorted_rows(pieces: &[Piece], blocks: &[&MemBlock]) -> Vec<Piece> {
             _ => sorted.push(Piece::new(block, row..row + 1)),
         }
     }
-    sorted
+    Ok(sorted)
 }
 
 /// A block has fewer than 2^32 rows, and a chunk fewer blocks and pieces.

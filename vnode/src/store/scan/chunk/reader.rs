@@ -6,7 +6,8 @@ use std::sync::Arc;
 use arrow_array::{Array as _, ArrayRef};
 use arrow_buffer::ScalarBuffer;
 use arrow_schema::DataType;
-use model::{ColumnId, Error, Result, TableUid};
+use model::invariant::Invariant as _;
+use model::{ColumnId, Result, TableUid};
 use query::memory::QueryMemory;
 use query::source::BlockSum;
 
@@ -170,15 +171,19 @@ impl ChunkReader {
     /// Regroups the chunk, unless its layout is cached.
     pub(super) fn open(rows: ChunkRows, memory: &QueryMemory) -> Result<Self> {
         let part = Part::ChunkLayout { seqs: rows.chunk.seqs() };
-        let layout = rows.cached::<Layout>(part).unwrap_or_else(|| {
-            let layout = Arc::new(Layout::of(&rows.chunk, &rows.memtable.table_numbers(rows.range.owner)));
-            rows.keep(part, Arc::clone(&layout) as _, layout.bytes(), memory);
-            layout
-        });
+        let layout = match rows.cached::<Layout>(part) {
+            Some(layout) => layout,
+            None => {
+                let layout =
+                    Arc::new(Layout::of(&rows.chunk, &rows.memtable.table_numbers(rows.range.owner))?);
+                rows.keep(part, Arc::clone(&layout) as _, layout.bytes(), memory);
+                layout
+            }
+        };
         let ticks = rows.chunk.blocks().next().and_then(|block| block.column(ColumnId::TIMESTAMP));
         let mut projection = rows.range.projection.as_ref().clone();
-        let ticks_at =
-            projection.add(ColumnId::TIMESTAMP, ticks.ok_or_else(no_timestamps)?.data_type().clone());
+        let ticks_at = projection
+            .add(ColumnId::TIMESTAMP, ticks.invariant("a chunk has timestamps")?.data_type().clone());
         let columns = projection.columns.into_iter().map(|read| Column { read, blocks: None, current: None });
         Ok(Self { rows, layout, memory: memory.clone(), columns: columns.collect(), ticks_at })
     }
@@ -194,7 +199,11 @@ impl ChunkReader {
     }
 
     pub(super) fn span(&self, index: SpanIndex) -> Result<&Span> {
-        self.layout.pages.get(index.page).and_then(|page| page.spans.get(index.span)).ok_or_else(outside)
+        self.layout
+            .pages
+            .get(index.page)
+            .and_then(|page| page.spans.get(index.span))
+            .invariant("a span is in the layout")
     }
 
     /// The table of a span, and those of its rows that are in the time range.
@@ -204,14 +213,14 @@ impl ChunkReader {
             return Ok((table, rows));
         }
         let ticks = self.ticks(index.page)?;
-        let ticks = ticks.get(rows.clone()).ok_or_else(outside)?;
+        let ticks = ticks.get(rows.clone()).invariant("a span lies within its page")?;
         let start = ticks.partition_point(|tick| *tick < wanted.first);
         let end = ticks.partition_point(|tick| *tick <= wanted.last_inclusive).max(start);
         Ok((table, rows.start + start..rows.start + end))
     }
 
     pub(super) fn ticks(&mut self, page: usize) -> Result<ScalarBuffer<i64>> {
-        ticks_of(&self.column(page, self.ticks_at)?).ok_or_else(no_timestamps)
+        ticks_of(&self.column(page, self.ticks_at)?).invariant("a chunk has timestamps")
     }
 
     /// One page of the column at an index of the projection. Text may be a dictionary.
@@ -220,7 +229,8 @@ impl ChunkReader {
     }
 
     fn read(&mut self, page: usize, at: usize, caching: Caching) -> Result<ArrayRef> {
-        let Column { read, blocks, current } = self.columns.get_mut(at).ok_or_else(outside)?;
+        let Column { read, blocks, current } =
+            self.columns.get_mut(at).invariant("a scan reads only its projection")?;
         if let Some((_, array)) = current.as_ref().filter(|(current, _)| *current == page) {
             return Ok(Arc::clone(array));
         }
@@ -234,8 +244,8 @@ impl ChunkReader {
                     Some(blocks) => blocks,
                     None => blocks.insert(BlockColumns::of(&self.rows.chunk, read.id, &read.data_type)?),
                 };
-                let laid_out = self.layout.pages.get(page).ok_or_else(outside)?;
-                let array = blocks.gather(self.layout.pieces(laid_out), laid_out.rows)?;
+                let laid_out = self.layout.pages.get(page).invariant("a page is in the layout")?;
+                let array = blocks.gather(self.layout.pieces(laid_out)?, laid_out.rows)?;
                 let bytes = array.get_array_memory_size();
                 // Touching new memory costs more than copying a page again, unless that means encoding it.
                 let is_kept = caching == Caching::Fill
@@ -259,24 +269,17 @@ impl ChunkReader {
 
     /// The sums of one page of the numeric column at an index of the projection.
     pub(super) fn sums(&mut self, page: usize, at: usize) -> Result<Arc<PageSums>> {
-        let ReadColumn { id, data_type } = &self.columns.get(at).ok_or_else(outside)?.read;
+        let ReadColumn { id, data_type } =
+            &self.columns.get(at).invariant("a scan reads only its projection")?.read;
         let part = Part::ChunkSums { seqs: self.rows.chunk.seqs(), column: *id, page };
         if let Some(sums) = self.rows.cached::<PageSums>(part).filter(|sums| sums.data_type == *data_type) {
             return Ok(sums);
         }
         let array = self.read(page, at, Caching::Read)?;
-        let spans = self.layout.pages.get(page).ok_or_else(outside)?.spans.iter();
+        let spans = self.layout.pages.get(page).invariant("a page is in the layout")?.spans.iter();
         let spans = spans.map(|span| sum(&array.slice(span.rows.start, span.rows.len()))).collect();
         let sums = Arc::new(PageSums { data_type: array.data_type().clone(), spans });
         self.rows.keep(part, Arc::clone(&sums) as _, size_of_val(sums.spans.as_slice()), &self.memory);
         Ok(sums)
     }
-}
-
-fn outside() -> Error {
-    Error::internal("scan reads outside a chunk of a memtable")
-}
-
-fn no_timestamps() -> Error {
-    Error::internal("a block of a memtable has no timestamp column")
 }

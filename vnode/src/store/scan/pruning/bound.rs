@@ -12,7 +12,7 @@ use arrow_select::filter::{filter, filter_record_batch};
 use arrow_select::take::take;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Operator, ident, lit};
-use model::{ColumnId, Error, Result};
+use model::{ColumnId, Error, Result, invariant};
 use query::expr::{binary, physical_expr};
 use query::float_order;
 use query::memory::Reservation;
@@ -96,19 +96,22 @@ impl Bound {
 
     /// Tightens the bound with a batch of the scan's output, and returns the rows that are within it.
     pub(super) fn admit(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
+        let has_columns =
+            self.top.not_null.iter().chain([&self.top.column]).all(|at| *at < batch.num_columns());
+        invariant::ensure(has_columns, "a limited sort refers to output columns")?;
         self.trim(batch)
             .map_err(|e| Error::internal("cannot apply the limit of a sort to a scan").caused_by(e))
     }
 
     fn trim(&mut self, batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-        let Some(column) = batch.columns().get(self.top.column) else { return Ok(batch.clone()) };
+        let column = batch.column(self.top.column);
         let keys = match column.data_type() {
             DataType::Dictionary(_, values) => float_order::keys(&cast(column, values)?),
             _ => float_order::keys(column),
         };
         // Ties do not move the bound.
         let better = self.within(&keys, false)?;
-        let required = self.top.not_null.iter().filter_map(|at| batch.columns().get(*at)?.logical_nulls());
+        let required = self.top.not_null.iter().filter_map(|at| batch.column(*at).logical_nulls());
         let counted = required.fold(better.clone(), |counted, nulls| &counted & nulls.inner());
         let has_moved = self.add(filter(&keys, &BooleanArray::new(counted, None))?)?;
         let kept = match (self.top.with_ties, has_moved) {

@@ -4,6 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
+use model::Result;
+use model::invariant::Invariant as _;
+
 use super::bound::Bound;
 use super::keys::Rank;
 use super::ranking::Ranked;
@@ -56,22 +59,22 @@ impl Pieces {
     }
 
     /// The next sorted rows of one file; `None` once `bound` rules out the rest.
-    pub(super) fn next(&mut self, bound: &Bound) -> Option<(FileRows, SourceRange)> {
+    pub(super) fn next(&mut self, bound: &Bound) -> Result<Option<(FileRows, SourceRange)>> {
         self.round.retain(|piece| bound.admits(&piece.rank));
         if self.round.is_empty() {
             self.start_round(bound);
         }
         let Some(Reverse((index, _))) = self.round.last().map(|piece| piece.start) else {
             *self = Self { taken: self.taken, ..Self::default() };
-            return None;
+            return Ok(None);
         };
         let mut spans = Vec::new();
         while let Some(piece) = self.round.pop_if(|piece| piece.start.0.0 == index) {
             push_span(&mut spans, piece.start.0.1..piece.end);
         }
-        let (file, source) = self.files.get(index)?;
+        let (file, source) = self.files.get(index).invariant("a piece has a file")?;
         let ranges = spans.iter().flat_map(|span| within(&file.ranges, span));
-        Some((file.with_ranges(ranges.collect()), source.clone()))
+        Ok(Some((file.with_ranges(ranges.collect()), source.clone())))
     }
 
     fn start_round(&mut self, bound: &Bound) {

@@ -5,7 +5,8 @@ use std::ops::Range;
 use arrow_array::ArrayRef;
 use arrow_schema::{DataType, SortOptions};
 use datafusion::common::ScalarValue;
-use model::{ColumnId, TableUid};
+use model::invariant::Invariant as _;
+use model::{ColumnId, Result, TableUid};
 use query::source::{ScanColumn, TimeRange};
 
 use super::keys::Rank;
@@ -57,7 +58,7 @@ impl SortKey {
         ranges: &[RowRange],
         source: &SourceRange,
         order: SortOptions,
-    ) -> Vec<Ranked> {
+    ) -> Result<Vec<Ranked>> {
         // A few rows are read faster at once than in rounds.
         let is_small = ranges.iter().map(RowRange::len).sum::<u64>() <= BLOCK_ROWS;
         let per_piece = if is_small { usize::MAX } else { ranges.len().div_ceil(PIECES_MAX) };
@@ -70,10 +71,12 @@ impl SortKey {
                     ranking.push(Rank::best_of(page, order), rows);
                 });
             }
-            Self::Tag(at, data_type) => ranking.by_table(ranges, &source.selection, Some((*at, data_type))),
-            Self::Tbname => ranking.by_table(ranges, &source.selection, None),
+            Self::Tag(at, data_type) => {
+                ranking.by_table(ranges, &source.selection, Some((*at, data_type)))?
+            }
+            Self::Tbname => ranking.by_table(ranges, &source.selection, None)?,
         }
-        ranking.ranked
+        Ok(ranking.ranked)
     }
 }
 
@@ -125,13 +128,23 @@ impl Ranking {
     }
 
     /// Ranks tables by a tag, or without one by their names.
-    fn by_table(&mut self, ranges: &[RowRange], selection: &Selection, tag: Option<(usize, &DataType)>) {
+    fn by_table(
+        &mut self,
+        ranges: &[RowRange],
+        selection: &Selection,
+        tag: Option<(usize, &DataType)>,
+    ) -> Result<()> {
         for ranges in ranges.chunks(TABLES_PER_LOOKUP) {
             let uids: Vec<TableUid> = ranges.iter().map(|range| range.table).collect();
-            let tables = selection.lookup(&uids, tag.map(|(at, _)| at).as_slice(), tag.is_none());
-            let tags: Option<ArrayRef> =
-                tag.and_then(|(at, data_type)| Some(tables.tag(at)?.values(data_type)));
-            let names = tables.names().zip(tables.widths()).map(|(name, width)| width.map(|_| name));
+            let tables = selection.lookup(&uids, tag.map(|(at, _)| at).as_slice(), tag.is_none())?;
+            let tags: Option<ArrayRef> = match tag {
+                Some((at, data_type)) => {
+                    Some(tables.tag(at).invariant("the sort key is looked up")?.values(data_type)?)
+                }
+                None => None,
+            };
+            let names =
+                tables.names()?.into_iter().zip(tables.widths()).map(|(name, width)| width.map(|_| name));
             for (at, (range, name)) in ranges.iter().zip(names).enumerate() {
                 let rank = match &tags {
                     Some(tags) => ScalarValue::try_from_array(tags, at)
@@ -142,5 +155,6 @@ impl Ranking {
                 self.push(rank.unwrap_or(Rank::NullFirst), range.rows.clone());
             }
         }
+        Ok(())
     }
 }

@@ -109,16 +109,17 @@ impl TopNScan {
     }
 
     /// Queues the parts of a group.
-    pub(in crate::store::scan) fn add(&mut self, parts: impl Iterator<Item = Part>) {
+    pub(in crate::store::scan) fn add(&mut self, parts: impl Iterator<Item = Part>) -> Result<()> {
         for part in parts {
             match part {
                 Part::Direct(rows, source) => {
-                    let ranked = self.key.rank(&rows.file, &rows.ranges, &source, self.bound.order());
+                    let ranked = self.key.rank(&rows.file, &rows.ranges, &source, self.bound.order())?;
                     self.pieces.add(rows, source, ranked, &self.bound);
                 }
                 other => self.deferred.push_back(other),
             }
         }
+        Ok(())
     }
 
     /// Whether queued parts are to be read before the next group is opened.
@@ -129,16 +130,16 @@ impl TopNScan {
     }
 
     /// The part to read next; `None` if the bound has ruled out all that were queued.
-    pub(in crate::store::scan) fn next_part(&mut self) -> Option<Part> {
-        let Some((mut rows, mut source)) = self.pieces.next(&self.bound) else {
-            return self.deferred.pop_front();
+    pub(in crate::store::scan) fn next_part(&mut self) -> Result<Option<Part>> {
+        let Some((mut rows, mut source)) = self.pieces.next(&self.bound)? else {
+            return Ok(self.deferred.pop_front());
         };
         if self.key == SortKey::Time {
             let time = self.bound.narrow(source.time);
             rows.is_within_time &= time == source.time;
             source.time = time;
         }
-        Some(Part::Direct(rows, source))
+        Ok(Some(Part::Direct(rows, source)))
     }
 
     /// Whether no part is queued.

@@ -117,7 +117,7 @@ fn write(
         .extend(schema.columns.iter().skip(1).map(|column| (column.id, values(&column.name, &levels, rng))));
     let version = fixture.next_version();
     let block = RowBlock { owner: OWNER, schema_version: schema.version, runs, columns, complete: true };
-    fixture.store.apply(version, block);
+    fixture.store.apply(version, block).unwrap();
 }
 
 /// Levels that stay for some thousand rows: constant, noisy, with some NULLs, or all NULL.
