@@ -231,10 +231,7 @@ impl Cluster {
         self.stop(dnode);
         let before = self.machines.lock()[&dnode].volume.clone();
         let root = self.dir.join(format!("dnode{dnode}-{}", self.volumes.fetch_add(1, Ordering::Relaxed)));
-        // This thread waits, and the only blocking thread copies, so the volume does not change meanwhile.
-        let (sender, copied) = std::sync::mpsc::sync_channel(1);
-        tokio::task::spawn_blocking(move || sender.send(before.after_power_loss(seed, wiped, root)));
-        let after = copied.recv().unwrap();
+        let after = before.lose_power(seed, wiped, root);
         if let Err(error) = after.verify() {
             self.report(Violation::CannotOpen { dnode, error });
         }

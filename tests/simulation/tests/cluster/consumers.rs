@@ -5,12 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
-use arrow_array::cast::AsArray as _;
-use arrow_array::types::Int64Type;
-use engine::{Engine, IntegrationLimits, Limits};
-use mnode::ROOT;
-use model::{Code, Error, Result};
-use query::engine::EngineSettings;
+use model::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use routing::MetadataChange;
@@ -19,9 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
 use crate::cluster::Cluster;
+use crate::common::runtime::fork;
+use crate::common::service::{start_engine, versions_and_numbers};
 use crate::oracle::Violation;
 use crate::schema::{self, TOPIC};
-use crate::workload::fork;
 
 const MEMBERS: usize = 2;
 const PAUSE: Duration = Duration::from_millis(500);
@@ -69,10 +65,8 @@ async fn member(cluster: Arc<Cluster>, mut random: ChaCha8Rng) {
 }
 
 async fn consume(client: &Client, until: Instant) -> Result<()> {
-    let engine = Engine::new(client.node.components.clone(), &limits())?;
-    let credentials =
-        engine.metadata().user(ROOT).ok_or_else(|| Error::of(Code::UserNotExist))?.credential_version;
-    let service = engine.subscriptions(engine.owner_session(ROOT, credentials), None);
+    let (engine, session) = start_engine(client.node.components.clone())?;
+    let service = engine.subscriptions(session, None);
     let mut config = ConsumerConfig::new("group");
     config.auto_offset_reset = AutoOffsetReset::Earliest;
     (config.auto_commit_interval_ms, config.session_timeout_ms) = (1_000, 6_000);
@@ -88,23 +82,8 @@ async fn consume(client: &Client, until: Instant) -> Result<()> {
     consumer.close().await
 }
 
-/// The engine runs no query. Its query threads would not follow the paused time.
-fn limits() -> Limits {
-    Limits {
-        memory_bytes: 512 << 20,
-        queries: EngineSettings { parallelism: 1, memory_bytes: 256 << 20 },
-        query_spill_bytes: 0,
-        result_idle_timeout: Duration::from_secs(60),
-        session_idle_timeout: Duration::ZERO,
-        blocking_threads: 1,
-        integrations: IntegrationLimits::default(),
-    }
-}
-
 fn note_rows(cluster: &Cluster, message: &Message) {
-    let columns = message.blocks().iter().map(|block| block.batch().column_by_name("v").unwrap());
-    let numbers = columns.flat_map(|column| column.as_primitive::<Int64Type>().values().to_vec());
-    for (number, version) in numbers.zip(message.row_versions()) {
+    for (version, number) in versions_and_numbers(message) {
         cluster.oracle.lock().note_delivery(number, message.vgroup(), version);
     }
 }

@@ -23,19 +23,17 @@ mod schema;
 mod workload;
 mod world;
 
-use std::cell::Cell;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, Result};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
-use tokio::time::{Instant, sleep};
-use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::time::FormatTime;
+use tokio::time::sleep;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES, Planted};
+use crate::common::runtime;
 use crate::consumers::Consumers;
 use crate::faults::{Fault, Faults};
 use crate::oracle::{Counts, Violation};
@@ -47,52 +45,17 @@ const LASTING_FAULTS: usize = 2;
 const STORM_FAULTS: usize = 14;
 const PLANTED_ROUNDS_MAX: usize = 100;
 
-thread_local! {
-    /// tokio catches the panics of a node's tasks.
-    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
-}
-
 #[derive(Debug)]
 struct Outcome {
     violation: Option<Violation>,
     counts: Counts,
 }
 
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok()?.parse().ok()
-}
-
-/// Prints the seconds of paused time since it was made.
-struct Stopwatch(Instant);
-
-impl FormatTime for Stopwatch {
-    fn format_time(&self, writer: &mut Writer<'_>) -> std::fmt::Result {
-        write!(writer, "{:>8.3}", self.0.elapsed().as_secs_f64())
-    }
-}
-
-fn install_hooks() {
-    let print_panic = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        HAS_PANICKED.set(true);
-        print_panic(panic);
-    }));
-    let faults_only = || number("CLUSTER_SEED").map(|_| "cluster=info".to_owned());
-    if let Some(filter) = std::env::var("CLUSTER_LOG").ok().or_else(faults_only) {
-        let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
-        log.with_timer(Stopwatch(Instant::now())).init();
-    }
-}
-
 /// Plays `story` on new machines, until it ends or the oracle objects.
 fn run(seed: u64, planted: Option<Planted>, story: impl AsyncFnOnce(&mut Faults) -> Result<()>) -> Outcome {
-    static HOOKS: Once = Once::new();
     let dir = tempfile::tempdir().unwrap();
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    // With one thread for disk work, a power loss falls between two pieces of it.
-    let runtime = runtime.enable_time().start_paused(true).max_blocking_threads(1).build().unwrap();
-    runtime.block_on(async {
-        HOOKS.call_once(install_hooks);
+    let faults_only = || runtime::number("CLUSTER_SEED").map(|_| "cluster=info".to_owned());
+    runtime::block_on(std::env::var("CLUSTER_LOG").ok().or_else(faults_only), async {
         let cluster = Cluster::new(seed, planted, dir.path().to_owned());
         let mut faults = Faults { cluster: Arc::clone(&cluster), random: ChaCha8Rng::seed_from_u64(seed) };
         let played = tokio::select! {
@@ -104,7 +67,7 @@ fn run(seed: u64, planted: Option<Planted>, story: impl AsyncFnOnce(&mut Faults)
             cluster.report(Violation::ScenarioFailed(error));
         }
         cluster.shut_down().await;
-        if HAS_PANICKED.take() {
+        if runtime::has_panicked() {
             cluster.report(Violation::Panicked);
         }
         let oracle = cluster.oracle.lock();
@@ -140,8 +103,7 @@ fn run_random(seed: u64) -> Outcome {
 
 #[test]
 fn acknowledged_writes_survive_and_reads_are_current() {
-    let seeds =
-        number("CLUSTER_SEED").map_or(0..number("CLUSTER_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
+    let seeds = runtime::seeds("CLUSTER_SEED", "CLUSTER_SEEDS", SEEDS);
     let fails = |seed: &u64| {
         let Outcome { violation, counts } = run_random(*seed);
         println!("seed {seed}: {counts:?}");

@@ -11,10 +11,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
+use crate::common::runtime::ensure;
 use crate::faults::{Fault, Faults, YEAR_MS};
 use crate::schema::{Kind, LONG_KEEP_MINUTES, Wal};
 use crate::workload::{create_and_look_up, delete_and_rewrite, short_keep, write_old_rows};
-use crate::world::{ensure, expect_service, recover, set_up, wait_until};
+use crate::world::{expect_service, recover, set_up, wait_until};
 use crate::{interfaces, run};
 
 /// Longer than the interval at which a vnode applies KEEP.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join, join_all};
 use model::{DnodeId, Result};
+use rand::Rng;
 use rand::seq::IteratorRandom as _;
-use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use routing::MNODE_GROUP;
 use tokio::task::JoinSet;
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
+use crate::common::runtime::fork;
 use crate::schema::{DAY_MS, Kind, MIDNIGHT_MS, MINUTE_MS};
 
 /// The end of the data file whose rows a short KEEP is about to expire.
@@ -66,11 +67,6 @@ impl Workload {
         self.is_stopping.store(true, Ordering::Relaxed);
         self.actors.join_all().await;
     }
-}
-
-/// A generator whose use does not depend on how the tasks interleave.
-pub fn fork(random: &mut ChaCha8Rng) -> ChaCha8Rng {
-    ChaCha8Rng::seed_from_u64(random.random())
 }
 
 struct Actor {

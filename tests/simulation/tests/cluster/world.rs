@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
+use crate::common::runtime::ensure;
 use crate::faults::{Fault, Faults};
 use crate::oracle::Violation;
 use crate::schema::{self, Kind, METER, Wal};
@@ -23,11 +24,6 @@ const OUTAGE_MAX: Duration = Duration::from_secs(30);
 const PROBE_MAX: Duration = Duration::from_secs(3);
 /// It covers the longest pause between two attempts to restore a replica.
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
-
-/// Fails with `what` unless `condition` holds.
-pub fn ensure(condition: bool, what: &str) -> Result<()> {
-    if condition { Ok(()) } else { Err(Error::text(Code::Conflict, format!("expected: {what}"))) }
-}
 
 pub async fn wait_until(what: &str, condition: impl Fn() -> bool) -> Result<()> {
     let deadline = Instant::now() + WAIT_MAX;

@@ -1,3 +1,6 @@
 //! What both simulations use.
+#![allow(dead_code, reason = "each simulation uses only a part")]
 
+pub mod runtime;
+pub mod service;
 pub mod volume;

@@ -46,8 +46,15 @@ impl Volume {
     }
 
     /// What a power loss leaves, without the directory `wiped`, as a new volume at `root`. The tasks of the old node
-    /// keep this volume, which nobody reads again. Nothing else may run meanwhile.
-    pub fn after_power_loss(&self, seed: u64, wiped: Option<&str>, root: PathBuf) -> Self {
+    /// keep this volume, which no node opens again.
+    pub fn lose_power(&self, seed: u64, wiped: Option<&'static str>, root: PathBuf) -> Self {
+        // This thread waits, and the only blocking thread copies, so the volume does not change meanwhile.
+        let (before, (sender, copied)) = (self.clone(), std::sync::mpsc::sync_channel(1));
+        tokio::task::spawn_blocking(move || sender.send(before.after_power_loss(seed, wiped, root)));
+        copied.recv().unwrap()
+    }
+
+    fn after_power_loss(&self, seed: u64, wiped: Option<&str>, root: PathBuf) -> Self {
         let (directories, files) = walk(&self.root);
         let is_kept = |path: &&PathBuf| {
             ![Some(SCRATCH), wiped].into_iter().flatten().any(|lost| path.starts_with(self.root.join(lost)))
