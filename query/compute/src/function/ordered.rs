@@ -9,7 +9,7 @@ mod summary;
 use std::sync::Arc;
 
 use arrow::array::{Array, AsArray as _, Float64Array, StringArray};
-use datafusion::common::{ScalarValue, internal_err};
+use datafusion::common::{Result as DfResult, ScalarValue, internal_err};
 use datafusion::logical_expr::{AggregateUDF, Expr, lit};
 use model::{DataType, Precision, Result};
 
