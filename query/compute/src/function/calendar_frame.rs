@@ -26,7 +26,7 @@ use model::Zone;
 
 use super::conversion::shifted;
 use super::conversion::time::{DAY_NS, unit_ns};
-use crate::error::{Invariant as _, ensure};
+use crate::error::Invariant as _;
 
 /// Rewrites `call` if it has such a frame. Its arguments must have their final types in `schema`.
 pub fn follow_calendar(call: &mut WindowFunction, schema: &DFSchema) -> DfResult<()> {
@@ -249,7 +249,10 @@ impl Evaluator {
             range.start
         };
         let index = first(0, &|rank| rank >= previous) + count;
-        ensure(index < keys.ticks.len(), "the current row is in the buffer")?;
+        // The key is evaluated again after the sort, so a volatile one can be in any order.
+        if index >= keys.ticks.len() {
+            return exec_err!("the key of a RANGE frame changed after the rows were sorted");
+        }
         let (dropped, key) = (self.row.saturating_sub(index), keys.get(index));
         self.peers = (rank(index), if rank(index) == previous { count + 1 } else { 1 });
         self.row += 1;
@@ -313,12 +316,10 @@ fn selected(
     let slice = |array: &ArrayRef| array.slice(rows.start, rows.len());
     let slices = arguments.iter().map(slice);
     let Some(mask) = filter.map(slice) else { return Ok(Some(slices.collect())) };
-    // The filter has become an argument, so DataFusion has not checked its type.
-    let mask = match mask.as_boolean_opt() {
-        Some(mask) if mask.true_count() > 0 => mask,
-        None if !mask.data_type().is_null() => return exec_err!("FILTER needs a boolean condition"),
-        _ => return Ok(None),
-    };
+    let mask = mask.as_boolean_opt().invariant("type coercion makes FILTER boolean")?;
+    if mask.true_count() == 0 {
+        return Ok(None);
+    }
     Ok(Some(slices.map(|array| arrow::compute::filter(&array, mask)).collect::<Result<_, _>>()?))
 }
 
