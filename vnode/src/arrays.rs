@@ -119,7 +119,7 @@ pub(crate) fn evaluate_predicate(
     predicate: &dyn PhysicalExpr,
     batch: &RecordBatch,
 ) -> DfResult<BooleanArray> {
-    let mask = predicate.evaluate(batch)?.into_array(batch.num_rows())?;
+    let mask = query::expr::evaluate(predicate, batch)?;
     let mask = mask.as_boolean_opt().cloned();
     mask.ok_or_else(|| {
         datafusion::error::DataFusionError::Internal("filter expression is not boolean".into())

@@ -241,7 +241,7 @@ fn child_tags(table: &TableInfo, assignments: &[(String, Assignment)]) -> Result
             Assignment::Constant(value) => value.clone(),
             Assignment::Replace { position, data_type, replacer } => match tags.get(*position) {
                 Some(Value::Text(old)) => {
-                    let new = replacer.replace(old, model::limits::TAG_BYTES_MAX);
+                    let new = replacer.replace(old, model::limits::TAG_BYTES_MAX)?;
                     parse_value(*data_type, Raw::Quoted(&new), &text_only).map_err(|misfit| {
                         misfit.into_error(&new, name).about(format_args!("table={}", table.name))
                     })?

@@ -1,5 +1,6 @@
 //! Conversion between our errors and those of DataFusion.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 use arrow_schema::ArrowError;
@@ -121,7 +122,14 @@ pub(crate) fn broken(expected: &str) -> DataFusionError {
     to_datafusion(invariant::broken(expected))
 }
 
-/// [`invariant::ensure`] for such code.
+/// Reports a panic in `run` as a broken invariant. Functions index directly in their loops, and only the task of a query
+/// turns a panic into an error by itself.
+#[track_caller]
+pub fn catch_panic<T>(run: impl FnOnce() -> Result<T, DataFusionError>) -> Result<T, DataFusionError> {
+    catch_unwind(AssertUnwindSafe(run)).ok().invariant("an expression does not panic")?
+}
+
+/// [`invariant::ensure`] for code that returns DataFusion's errors.
 #[inline]
 #[track_caller]
 pub(crate) fn ensure(holds: bool, expected: &str) -> Result<(), DataFusionError> {
@@ -155,5 +163,12 @@ mod tests {
         let error = from_datafusion(None::<u8>.invariant("a group has a state").unwrap_err());
         assert_eq!(error.code(), Code::Internal);
         assert!(error.message().contains(&format!("a group has a state at={}:", file!())), "{error}");
+    }
+
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic(expected = "broken invariant: an expression does not panic"))]
+    fn caught_panic_is_a_broken_invariant() {
+        let error = from_datafusion(catch_panic::<()>(|| panic!("out of bounds")).unwrap_err());
+        assert_eq!(error.code(), Code::Internal);
     }
 }

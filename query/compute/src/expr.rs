@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::execution::context::ExecutionProps;
@@ -11,7 +12,7 @@ use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 use model::{DataType, Decimal, Error, Precision, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::error::from_datafusion;
+use crate::error::{catch_panic, from_datafusion};
 use crate::float_order::{Unify, is_float, unify_operands};
 
 /// Type of an expression.
@@ -220,14 +221,13 @@ impl Typed {
         }
         let schema = DFSchema::empty();
         let physical = physical_expr(&self.expr, &schema).map_err(from_datafusion)?;
-        let row = arrow::record_batch::RecordBatch::try_new_with_options(
+        let row = RecordBatch::try_new_with_options(
             Arc::new(arrow_schema::Schema::empty()),
             vec![],
             &arrow::record_batch::RecordBatchOptions::new().with_row_count(Some(1)),
         )
         .map_err(Error::internal)?;
-        let value = physical.evaluate(&row).map_err(from_datafusion)?;
-        let array = value.into_array(1).map_err(from_datafusion)?;
+        let array = evaluate(physical.as_ref(), &row).map_err(from_datafusion)?;
         let scalar = ScalarValue::try_from_array(&array, 0).map_err(from_datafusion)?;
         Ok(Self { expr: lit(scalar), ..self })
     }
@@ -250,6 +250,11 @@ impl Typed {
 pub fn physical_expr(expr: &Expr, schema: &DFSchema) -> DfResult<Arc<dyn PhysicalExpr>> {
     let expr = unify_operands(expr.clone(), &|operand| is_float(operand, schema))?;
     create_physical_expr(&expr, schema, &ExecutionProps::new(), &PhysicalPlanningContext::default())
+}
+
+/// The value of `expr` for each row of `batch`, for callers outside the task of a query. See [`catch_panic`].
+pub fn evaluate(expr: &dyn PhysicalExpr, batch: &RecordBatch) -> DfResult<ArrayRef> {
+    catch_panic(|| expr.evaluate(batch)?.into_array(batch.num_rows()))
 }
 
 /// Ticks as an Arrow scalar.

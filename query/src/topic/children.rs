@@ -6,7 +6,7 @@ use arrow::array::{Array, AsArray, BooleanArray};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
 use compute::error::from_datafusion;
-use compute::expr::physical_expr;
+use compute::expr::{evaluate, physical_expr};
 use compute::session::Session;
 use compute::source::{Relation, RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
@@ -98,7 +98,7 @@ impl ChildFilter {
     pub fn matches(&self, children: &RecordBatch) -> Result<BooleanArray> {
         let rows = children.num_rows();
         let Some(predicate) = &self.predicate else { return Ok(BooleanArray::from(vec![true; rows])) };
-        let mask = predicate.evaluate(children).and_then(|v| v.into_array(rows)).map_err(from_datafusion)?;
+        let mask = evaluate(predicate.as_ref(), children).map_err(from_datafusion)?;
         let mask = mask.as_boolean();
         Ok(if mask.null_count() == 0 { mask.clone() } else { arrow::compute::prep_null_mask_filter(mask) })
     }

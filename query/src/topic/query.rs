@@ -5,8 +5,8 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
-use compute::error::from_datafusion;
-use compute::expr::physical_expr;
+use compute::error::{catch_panic, from_datafusion};
+use compute::expr::{evaluate, physical_expr};
 use compute::function::{self, json};
 use compute::source::{RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
@@ -234,8 +234,9 @@ impl CompiledTopic {
 
     fn values(&self, expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<ArrayRef> {
         let values = match self.definition.dialect {
-            SqlDialect::Tdengine => expr.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())),
-            SqlDialect::Standard => standard::evaluate_or_null(expr, batch),
+            SqlDialect::Tdengine => evaluate(expr.as_ref(), batch),
+            // A panic is a bug, and must not become NULL like the error of a row.
+            SqlDialect::Standard => catch_panic(|| standard::evaluate_or_null(expr, batch)),
         };
         values.map_err(from_datafusion)
     }

@@ -10,7 +10,7 @@ use model::{DataType, Error, Precision, Result, Zone};
 
 use super::cast;
 use crate::error::from_datafusion;
-use crate::expr::{Ty, Typed, physical_expr};
+use crate::expr::{Ty, Typed, evaluate, physical_expr};
 
 const INPUT: &str = "value";
 
@@ -52,7 +52,6 @@ impl ColumnCast {
         // Unpacks a dictionary.
         let array = arrow::compute::cast(array, &self.input_type).map_err(Error::internal)?;
         let batch = RecordBatch::try_new(Arc::clone(&self.input), vec![array]).map_err(Error::internal)?;
-        let converted = self.expr.evaluate(&batch).map_err(from_datafusion)?;
-        converted.into_array(batch.num_rows()).map_err(from_datafusion)
+        evaluate(self.expr.as_ref(), &batch).map_err(from_datafusion)
     }
 }

@@ -6,6 +6,7 @@ use arrow::array::{Array as _, BooleanArray, Int64Array, StringArray};
 use arrow::buffer::BooleanBuffer;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, lit};
+use model::invariant::Invariant as _;
 use model::{Code, DataType, Error, Result};
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
@@ -238,8 +239,10 @@ impl Replacer {
     }
 
     /// `text` with every match replaced. It stops early once the result is longer than `bytes_max`.
-    #[must_use]
-    pub fn replace(&self, text: &str, bytes_max: usize) -> String {
+    ///
+    /// # Errors
+    /// [`Code::Internal`] for a broken invariant.
+    pub fn replace(&self, text: &str, bytes_max: usize) -> Result<String> {
         let (text, mut result, mut end) = (text.as_bytes(), Vec::new(), 0);
         for captures in self.regex.captures_iter(text) {
             let Some(found) = captures.get(0).filter(|_| result.len() <= bytes_max) else { break };
@@ -247,12 +250,12 @@ impl Replacer {
             if text.get(found.start()).is_some_and(|byte| (0x80..0xC0).contains(byte)) {
                 continue;
             }
-            result.extend_from_slice(&text[end..found.start()]);
+            result.extend_from_slice(text.get(end..found.start()).invariant("matches are in order")?);
             captures.expand(self.template.as_bytes(), &mut result);
             end = found.end();
         }
-        result.extend_from_slice(&text[end..]);
-        String::from_utf8_lossy(&result).into_owned()
+        result.extend_from_slice(text.get(end..).invariant("a match ends within the text")?);
+        Ok(String::from_utf8_lossy(&result).into_owned())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Schema, SchemaRef};
+use compute::error::catch_panic;
 use compute::function::conversion::Target;
 use compute::session::Session;
 use compute::tree::Tree as _;
@@ -75,7 +76,7 @@ pub(crate) fn plan_row_query(
     let stored = Arc::new(DFSchema::try_from(Arc::clone(input)).map_err(standard_error)?);
     let load =
         |expr: &Expr| over_storage(expr.clone().unalias_nested().data, input, times).map_err(standard_error);
-    let finish = |expr: Expr| simplify(expr, &stored, times).map_err(standard_error);
+    let finish = |expr: Expr| catch_panic(|| simplify(expr, &stored, times)).map_err(standard_error);
     let mut items = Vec::new();
     for (column, expr) in result::columns(&plan, &sources, times)?.into_iter().zip(&projection.expr) {
         let value = finish(column.convert(load(expr)?, times))?;

@@ -8,7 +8,6 @@ use arrow::array::{ArrayRef, BooleanArray, StringArray};
 use arrow::datatypes::Int64Type;
 use datafusion::logical_expr::{Expr, Operator, lit};
 use model::Result;
-use model::invariant::Invariant as _;
 
 use super::arguments::{Arguments, Cell, Column};
 use super::definition::Param::{Integer, Text};
@@ -119,25 +118,20 @@ fn count(args: &Arguments<'_>) -> Result<ArrayRef> {
     })
 }
 
-/// A part of `text` whose ends are those of matches or groups.
-#[inline]
-fn part(text: &str, range: Range<usize>) -> Result<&str> {
-    text.get(range).invariant("a match begins and ends between characters")
-}
-
 /// The group of a match. A pattern without groups has the whole match as its first.
-fn group<'a>(pattern: &Pattern, text: &'a str, found: Range<usize>, group: usize) -> Cell<&'a str> {
+fn group<'a>(pattern: &Pattern, text: &'a str, found: Range<usize>, group: usize) -> Option<&'a str> {
     if group == 0 || (group == 1 && !pattern.has_groups()) {
-        return Some(part(text, found));
+        return Some(&text[found]);
     }
-    Some(part(text, pattern.groups(text, found).get_group(group)?.range()))
+    Some(&text[pattern.groups(text, found).get_group(group)?.range()])
 }
 
 fn first_group(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (searches, mut last) = (Searches::new(args, 2)?, None);
     args.map_bytes(|row| {
-        searches
-            .run(row, &mut last, |text, pattern| group(pattern, text, pattern.matches(text, 0).next()?, 1))
+        searches.run(row, &mut last, |text, pattern| {
+            group(pattern, text, pattern.matches(text, 0).next()?, 1).map(Ok)
+        })
     })
 }
 
@@ -156,7 +150,7 @@ fn nth(args: &Arguments<'_>) -> Result<ArrayRef> {
                     number,
                     "number of the match",
                 )?);
-                found.and_then(|found| group(pattern, text, found, wanted)).transpose()
+                Ok(found.and_then(|found| group(pattern, text, found, wanted)))
             };
             search().transpose()
         })
@@ -169,20 +163,20 @@ fn replace(args: &Arguments<'_>) -> Result<ArrayRef> {
         let template = templates.get(row)?;
         let matches_max = if searches.flags.get(row)?.contains('g') { usize::MAX } else { 1 };
         searches.run(row, &mut last, |text, pattern| {
-            let replaced = || -> Result<String> {
-                let (mut result, mut copied) = (String::new(), 0);
-                for found in pattern.matches(text, 0).take(matches_max) {
-                    result.push_str(part(text, copied..found.start)?);
-                    copied = found.end;
-                    let mut groups = None;
-                    expand(args, template, &mut result, &mut |index| {
-                        let groups = groups.get_or_insert_with(|| pattern.groups(text, found.clone()));
-                        Some(part(text, groups.get_group(index)?.range()))
-                    })?;
+            let (mut result, mut copied) = (String::new(), 0);
+            for found in pattern.matches(text, 0).take(matches_max) {
+                result.push_str(&text[copied..found.start]);
+                copied = found.end;
+                let mut groups = None;
+                let expanded = expand(args, template, &mut result, &mut |index| {
+                    let groups = groups.get_or_insert_with(|| pattern.groups(text, found.clone()));
+                    Some(&text[groups.get_group(index)?.range()])
+                });
+                if let Err(error) = expanded {
+                    return Some(Err(error));
                 }
-                Ok(result + part(text, copied..text.len())?)
-            };
-            Some(replaced())
+            }
+            Some(Ok(result + &text[copied..]))
         })
     })
 }
@@ -192,14 +186,15 @@ fn expand<'a>(
     args: &Arguments<'_>,
     template: &str,
     result: &mut String,
-    group: &mut dyn FnMut(usize) -> Cell<&'a str>,
+    group: &mut dyn FnMut(usize) -> Option<&'a str>,
 ) -> Result<()> {
     let mut characters = template.chars().peekable();
     while let Some(character) = characters.next() {
         match characters.next_if(|next| character == '\\' && matches!(next, '1'..='9' | '&' | '\\')) {
             None | Some('\\') => result.push(character),
-            Some(reference) => result
-                .push_str(group(reference.to_digit(10).unwrap_or(0) as usize).transpose()?.unwrap_or("")),
+            Some(reference) => {
+                result.push_str(group(reference.to_digit(10).unwrap_or(0) as usize).unwrap_or(""))
+            }
         }
         args.check_length(result.len())?;
     }
