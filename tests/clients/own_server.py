@@ -4,10 +4,12 @@ import os
 import re
 import signal
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+from processes import assert_no_panic
 from reserved_port import address, reserved_port
 
 
@@ -19,6 +21,7 @@ class OwnServer:
         self.environment = os.environ | {f"TIDEMARK_{name.upper()}": str(value) for name, value in settings.items()}
         self._ports = [reserved_port(), reserved_port()]
         self.grpc, self.http = map(address, self._ports)
+        self._log = tempfile.TemporaryFile("a+", errors="replace")
 
     def __enter__(self) -> "OwnServer":
         self.start()
@@ -28,6 +31,12 @@ class OwnServer:
         self.stop(signal.SIGKILL)
         for port in self._ports:
             port.close()
+        with self._log:
+            self._log.seek(0)
+            log = self._log.read()
+        # pytest shows this if the test has failed.
+        print(log)
+        assert_no_panic(log)
 
     def start(self) -> None:
         """A restart keeps the addresses."""
@@ -35,7 +44,9 @@ class OwnServer:
         command = [binary, "serve", "--data-dir", str(self.data_dir), "--grpc", self.grpc, "--http", self.http]
         # The server also ends if a timeout kills the test.
         command = ["setpriv", "--pdeathsig", "KILL", *command]
-        self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            command, env=self.environment, stdout=subprocess.PIPE, stderr=self._log, text=True
+        )
         assert self.process.stdout
         assert self.process.stdout.readline().startswith("ready ")
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import subprocess
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -12,6 +13,12 @@ BINARY = os.environ["TIDEMARK_TEST_BINARY"]
 
 class Failed(Exception):
     """The command exited with status 1. The argument is its stderr."""
+
+
+def assert_no_panic(log: str) -> None:
+    """A server survives the panic of a task, so only its log shows it. It catches those of two libraries on purpose."""
+    panic = re.search(r" panicked at (?!.*/(geo|datafusion)-).*\n.*", log)
+    assert not panic, f"the server{panic[0]}"
 
 
 def run(*args: str | Path, **env: str) -> str:
@@ -58,3 +65,4 @@ def serve(directory: Path, *args: str | Path, wrapper: Sequence[str] = ()) -> It
             yield Server(process, ready["grpc"], ready["http"], log, ready)
         finally:
             process.kill()
+    assert_no_panic(log.read_text())

@@ -16,6 +16,8 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from processes import assert_no_panic
+
 from .output import json_matches, matches
 from .page import Step
 from .ports import GRPC, HOST, HTTP, MQTT, WEBHOOK, Ports, foreign_addresses
@@ -36,6 +38,7 @@ class Reader:
         self.webhook = start_webhook(self.ports[WEBHOOK], self.bodies)
         (directory / "home").mkdir()
         (directory / "variables").touch()
+        (directory / "server.log").touch()
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMARK_")} | {
             "PATH": f"{self.install_programs()}:{os.environ['PATH']}",
             "HOME": str(directory / "home"),
@@ -74,6 +77,7 @@ class Reader:
         self.webhook.shutdown()
         self.webhook.server_close()
         self.ports.close()
+        assert_no_panic((self.directory / "server.log").read_text())
 
     def follow(self, step: Step) -> None:
         text, place = self.ports.move(step.text), f"line {step.line}: {step.text}"
@@ -103,7 +107,7 @@ class Reader:
             self.server.wait(PATIENCE_S)
         log = self.directory / "server.log"
         # The server also ends if a timeout kills the test.
-        server, output = self.start(f"exec 2>{log} setpriv --pdeathsig KILL env {command.removesuffix('&')}")
+        server, output = self.start(f"exec 2>>{log} setpriv --pdeathsig KILL env {command.removesuffix('&')}")
         self.server = server
         wait(lambda: output.read_text().endswith("\n") or server.poll() is not None)
         assert matches(shown or "ready ...", output.read_text()), f"{place}\n{output.read_text()}{log.read_text()}"

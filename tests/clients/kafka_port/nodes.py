@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kafka_port.broker import PATIENCE_S, Broker, eventually
+from processes import assert_no_panic
 from reserved_port import address, reserved_port
 
 KEYS = Path(os.environ["TIDEMARK_TEST_SCRATCH"])
@@ -38,6 +39,7 @@ class Node:
             port.close()
         # pytest shows this if the test has failed.
         print(f"--- the end of {self.log}", *self.log.read_text().splitlines()[-30:], sep="\n")
+        assert_no_panic(self.log.read_text())
 
     def start(self) -> None:
         binary = os.environ["TIDEMARK_TEST_BINARY"]

@@ -10,7 +10,10 @@ use parking_lot::Mutex;
 /// How often the pipe is emptied when no test reads it, so that it does not block the server.
 const DRAIN_PERIOD: Duration = Duration::from_millis(20);
 
-/// One pipe for all starts of a server.
+/// The server catches the panics of these libraries on purpose, and answers with NULL or an error.
+const CAUGHT_LIBRARIES: [&str; 2] = ["/geo-", "/datafusion-"];
+
+/// One pipe for all starts of a server. Dropping it fails the test if the server has panicked, which it may have survived.
 pub struct Log {
     writer: PipeWriter,
     collected: Arc<Mutex<Collected>>,
@@ -57,9 +60,38 @@ impl Log {
 
 impl Drop for Log {
     fn drop(&mut self) {
+        let text = self.text();
         if std::env::var_os("TIDEMARK_TEST_LOG").is_some() {
-            eprintln!("{}", self.text());
+            eprintln!("{text}");
         }
+        let Some(report) = first_panic(&text) else { return };
+        // A second panic would abort all tests.
+        if std::thread::panicking() {
+            eprintln!("the server panicked at {report}");
+        } else {
+            panic!("the server panicked at {report}");
+        }
+    }
+}
+
+/// The place and the message of the first unexpected panic in `log`, and the lines after them, which may be a backtrace.
+fn first_panic(log: &str) -> Option<String> {
+    const LINES_MAX: usize = 60;
+    let is_expected = |report: &str| {
+        report.lines().next().is_some_and(|place| CAUGHT_LIBRARIES.iter().any(|name| place.contains(name)))
+    };
+    let report = log.split(" panicked at ").skip(1).find(|report| !is_expected(report))?;
+    Some(Vec::from_iter(report.lines().take(LINES_MAX)).join("\n"))
+}
+
+#[test]
+#[should_panic(expected = "the server panicked at vnode/src/lib.rs:1:2:\nbroken invariant")]
+fn a_panic_in_the_log_fails_the_test() {
+    use std::io::Write as _;
+
+    let log = Log::new();
+    for place in ["registry/geo-0.34.0/src/lib.rs:1:2", "vnode/src/lib.rs:1:2"] {
+        writeln!(&log.writer, "thread 'worker' (7) panicked at {place}:\nbroken invariant").unwrap();
     }
 }
 

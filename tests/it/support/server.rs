@@ -23,7 +23,7 @@ const DEFAULT_HTTP: &str = "(default http)";
 
 const SECRET_VARIABLE: &str = "TIDEMARK_CLUSTER_SECRET";
 
-/// A running server. Dropping it kills it.
+/// A running server. Dropping it kills it, and fails the test if its log has a panic.
 pub struct Server {
     child: Child,
     grpc: String,
