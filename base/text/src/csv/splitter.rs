@@ -48,7 +48,7 @@ pub enum Stop {
 /// The fields of one record.
 #[derive(Clone, Debug, Default)]
 pub struct Record {
-    /// The record without its quotes and its line break. It is never longer than the input was.
+    /// The values without their quotes and padding, and maybe the delimiters. It is never longer than the input was.
     pub text: Vec<u8>,
     /// The fields that are complete.
     pub fields: Vec<Field>,
@@ -208,11 +208,8 @@ impl Splitter {
             self.end_record();
             return Some(Stop::RecordEnd);
         }
-        let (end, is_quote) = (self.record.text.len(), self.is_quote(byte));
-        if is_quote && matches!(self.quoting, Quoting::Postgres { .. }) {
-            (self.state, self.quote) = (State::Quoted(byte), Some(byte));
-        } else if is_quote && self.has_only_padding(end) {
-            self.skip_padding(end);
+        if self.is_quote(byte) && (matches!(self.quoting, Quoting::Postgres { .. }) || self.is_field_empty())
+        {
             (self.state, self.quote) = (State::Quoted(byte), Some(byte));
         } else {
             self.push_unquoted(&[byte]);
@@ -222,45 +219,62 @@ impl Splitter {
 
     /// Copies text outside quotes, and ends a field at each delimiter.
     fn push_unquoted(&mut self, run: &[u8]) {
-        let (base, Dialect { delimiter, is_padded, .. }) = (self.record.text.len(), self.dialect);
+        if self.dialect.is_padded {
+            return self.push_padded(run);
+        }
+        let (base, delimiter) = (self.record.text.len(), self.dialect.delimiter);
         self.record.text.extend_from_slice(run);
         for (at, _) in (base..).zip(run).filter(|(_, byte)| **byte == delimiter) {
-            // In columns that are aligned with spaces, only the first space after a value separates.
-            if is_padded && delimiter == b' ' && self.has_only_padding(at) {
-                self.skip_padding(at + 1);
-            } else {
-                self.end_field(at);
-                self.start = at + 1;
-            }
+            self.push_field(at);
+            self.start = at + 1;
         }
     }
 
-    /// Whether the current field has no value before `end`. It looks from the back, so that no blank is read twice.
-    fn has_only_padding(&self, end: usize) -> bool {
-        self.quote.is_none() && (self.start..end).rev().all(|at| self.is_padding(at))
+    /// Copies only the values, so that padding does not count towards the caller's limit.
+    fn push_padded(&mut self, mut run: &[u8]) {
+        loop {
+            if self.is_field_empty() {
+                // In columns that are aligned with spaces, only the first space after a value separates.
+                let padding = run.iter().take_while(|byte| **byte == b' ' || self.is_blank(**byte)).count();
+                self.record.was_padded |= padding > 0;
+                run = run.split_at(padding).1;
+            }
+            let length = run.iter().position(|byte| *byte == self.dialect.delimiter).unwrap_or(run.len());
+            let (value, rest) = run.split_at(length);
+            self.record.text.extend_from_slice(value);
+            let [_, after @ ..] = rest else { return };
+            self.end_field();
+            run = after;
+        }
     }
 
-    fn skip_padding(&mut self, end: usize) {
-        self.record.was_padded |= self.start < end;
+    fn is_field_empty(&self) -> bool {
+        self.quote.is_none() && self.start == self.record.text.len()
+    }
+
+    /// Ends the current field where the text ends.
+    fn end_field(&mut self) {
+        if self.dialect.is_padded && self.quote.is_none() {
+            let value = self.record.text.split_at(self.start).1;
+            let padding = value.iter().rev().take_while(|byte| self.is_blank(**byte)).count();
+            self.record.was_padded |= padding > 0;
+            self.record.text.truncate(self.record.text.len() - padding);
+        }
+        let end = self.record.text.len();
+        self.push_field(end);
         self.start = end;
     }
 
-    fn end_field(&mut self, end: usize) {
-        let (mut range, quote) = (self.start..end, self.quote.take());
-        if self.dialect.is_padded && quote.is_none() {
-            range.start += range.clone().take_while(|at| self.is_padding(*at)).count();
-            range.end -= range.clone().rev().take_while(|at| self.is_padding(*at)).count();
-            self.record.was_padded |= range != (self.start..end);
-        }
+    fn push_field(&mut self, end: usize) {
+        let quote = self.quote.take();
         if self.record.fields.len() < self.fields_max {
-            self.record.fields.push(Field { range, quote });
+            self.record.fields.push(Field { range: self.start..end, quote });
         }
     }
 
     fn end_record(&mut self) {
-        let end = self.record.text.len();
-        self.end_field(end);
-        (self.state, self.start) = (State::Unquoted, end);
+        self.end_field();
+        self.state = State::Unquoted;
     }
 
     fn is_quote(&self, byte: u8) -> bool {
@@ -269,10 +283,6 @@ impl Splitter {
 
     fn is_blank(&self, byte: u8) -> bool {
         matches!(byte, b' ' | b'\t') && byte != self.dialect.delimiter
-    }
-
-    fn is_padding(&self, at: usize) -> bool {
-        self.dialect.is_padded && self.record.text.get(at).is_some_and(|byte| self.is_blank(*byte))
     }
 }
 
@@ -344,6 +354,13 @@ mod tests {
         assert_eq!(split(spaces, Quoting::Lenient, "  a \t \"b c\"   d "), ["a|<b c>|d|"]);
         let tabs = Dialect { delimiter: b'\t', ..PADDED };
         assert_eq!(split(tabs, Quoting::Lenient, " a \t\t b"), ["a||b"]);
+    }
+
+    #[test]
+    fn padding_takes_no_memory() {
+        let mut splitter = Splitter::new(PADDED, Quoting::Lenient, 4);
+        assert_eq!(splitter.split(&mut "  a  ,  \" b \"  ,  ".as_bytes()), Stop::InputEnd);
+        assert_eq!(splitter.record().text, b"a b ");
     }
 
     #[test]

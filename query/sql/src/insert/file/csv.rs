@@ -59,14 +59,17 @@ impl RowParser {
             let before = rest;
             let stop = self.splitter.split(&mut rest);
             self.count_lines(before.split_at(before.len() - rest.len()).0);
-            self.check_length(self.splitter.record().text.len())?;
             match stop {
                 Stop::RecordEnd => self.end_row()?,
                 Stop::TextAfterQuote => {
                     let hint = "separate values with commas, and double a quote inside a string";
                     return Err(self.malformed("text after a closing quote", hint));
                 }
-                Stop::InputEnd => {}
+                Stop::InputEnd => {
+                    // Each complete field stands for its comma.
+                    let record = self.splitter.record();
+                    self.check_length(record.text.len() + record.fields.len())?;
+                }
             }
         }
         if self.chunk_bytes < CHUNK_BYTES {
@@ -121,9 +124,7 @@ impl RowParser {
     fn end_row(&mut self) -> Result<()> {
         let record = self.splitter.record();
         if !matches!(record.fields.as_slice(), [only] if only.range.is_empty() && only.quote.is_none()) {
-            let values = values(record).ok_or_else(|| Error::internal("a field of the file is not UTF-8"))?;
-            self.check_length(values.len())?;
-            let sql = format!("({values})");
+            let sql = self.literals(record)?;
             self.chunk_bytes += sql.len() + 1;
             self.chunk.push(Row { line: self.row_line, sql });
         }
@@ -131,23 +132,25 @@ impl RowParser {
         self.splitter.clear();
         Ok(())
     }
-}
 
-/// The literals of `record`, with commas between them.
-fn values(record: &Record) -> Option<String> {
-    let text = str::from_utf8(&record.text).ok()?;
-    let mut sql = String::with_capacity(text.len());
-    for field in &record.fields {
-        if !sql.is_empty() {
-            sql.push(',');
+    /// `(value,..)`. The last value counts towards the limit without its escapes.
+    fn literals(&self, record: &Record) -> Result<String> {
+        let text = str::from_utf8(&record.text).map_err(Error::internal)?;
+        let mut sql = String::with_capacity(text.len() + ",''".len() * record.fields.len() + 1);
+        for field in &record.fields {
+            let value = text.get(field.range.clone());
+            let value = value.ok_or_else(|| Error::internal("a field of the file is not UTF-8"))?;
+            self.check_length(sql.len() + value.len())?;
+            sql.push(if sql.is_empty() { '(' } else { ',' });
+            match (field.quote, value) {
+                (None, "") => sql.push_str("NULL"),
+                (None, _) if is_bare_literal(value) => sql.push_str(value),
+                (quote, _) => push_string(&mut sql, value, quote == Some(b'\'')),
+            }
         }
-        match (field.quote, text.get(field.range.clone())?) {
-            (None, "") => sql.push_str("NULL"),
-            (None, value) if is_bare_literal(value) => sql.push_str(value),
-            (quote, value) => push_string(&mut sql, value, quote == Some(b'\'')),
-        }
+        sql.push(')');
+        Ok(sql)
     }
-    Some(sql)
 }
 
 /// With `has_escapes`, the backslashes of `value` already are those of an SQL string.
@@ -198,6 +201,14 @@ mod tests {
         let expected = [r"1 (1,true,NULL,'','it\'s')", r#"3 ('a\'\'\t\n','ä\\"')"#, "5 (2)"];
         assert_eq!(rows([text]).unwrap(), expected);
         assert_eq!(rows(text.split_inclusive(|_| true)).unwrap(), expected);
+    }
+
+    #[test]
+    fn padding_and_the_escapes_of_the_last_value_do_not_count_towards_the_limit() {
+        let padded = format!("{:<100000},", 1).repeat(20);
+        assert_eq!(rows([padded.as_str(), "2"]).unwrap(), [format!("1 ({}2)", "1,".repeat(20))]);
+        let backslashes = "\\".repeat(ROW_BYTES_MAX);
+        assert_eq!(rows([backslashes.as_str(), "\n"]).unwrap(), [format!("1 ('{}')", backslashes.repeat(2))]);
     }
 
     #[test]
