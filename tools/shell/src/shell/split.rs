@@ -64,10 +64,8 @@ fn dialect_after(statement: &str, dialect: SqlDialect) -> SqlDialect {
 pub(super) struct Splitter {
     /// The unfinished statement, without the blanks and comments before it.
     pending: String,
-    /// What follows `pending`. It begins with a piece that the next chunk may continue, and has no terminator.
+    /// The piece after `pending`, which the next chunk may continue.
     unread: String,
-    /// If there are any, `unread` stays unread until one of them arrives.
-    awaited: &'static [&'static str],
     start: Position,
     /// Of `unread`.
     position: Position,
@@ -97,14 +95,10 @@ impl Splitter {
 
     /// Returns the statements that end in `chunk`.
     pub(super) fn add(&mut self, chunk: &str) -> Vec<Statement> {
-        // The text so far may end with all or half of what is awaited.
-        let searched = self.unread.floor_char_boundary(self.unread.len().saturating_sub(2));
+        let probe = abridged(&self.unread).map(|start| start + chunk);
         self.unread.push_str(chunk);
-        let added = self.unread.split_at(searched).1;
-        if !self.awaited.is_empty() && !self.awaited.iter().any(|end| added.contains(*end)) {
-            return Vec::new();
-        }
-        self.read(false)
+        let is_one_piece = |text: String| self.first_piece(&text).is_some_and(|(_, end)| end == text.len());
+        if probe.is_some_and(is_one_piece) { Vec::new() } else { self.read(false) }
     }
 
     /// Where the unfinished statement begins, if it is already longer than any server accepts.
@@ -146,7 +140,9 @@ impl Splitter {
             }
             rest = after;
         }
-        (self.unread, self.awaited) = (rest.to_owned(), possible_ends(rest));
+        // A line comment that is not sent may have any length, so only the fact that it has begun is kept.
+        let is_unsent = rest.starts_with('#') || (self.pending.is_empty() && rest.starts_with("--"));
+        self.unread.push_str(if is_unsent { "#" } else { rest });
         found
     }
 
@@ -193,23 +189,31 @@ impl Splitter {
     }
 }
 
-/// For a long unfinished piece, the texts of which one must come before its statement can end. To read it again for
-/// each chunk would take quadratic time.
-fn possible_ends(piece: &str) -> &'static [&'static str] {
+/// A short stand-in for a long `piece`: its opening mark and its last bytes. Whatever follows, the piece ends no earlier
+/// than the stand-in. To read the whole piece again for each chunk would take quadratic time.
+fn abridged(piece: &str) -> Option<String> {
     if piece.len() <= LONG_TOKEN_BYTES {
-        return &[];
+        return None;
     }
-    match piece.as_bytes() {
-        [b'/', b'*', ..] => &["*/"],
-        [b'#', ..] | [b'-', b'-', ..] => &["\n", "\r"],
-        [b'$', rest @ ..] if rest.contains(&b'$') => &["$"],
-        bytes => match bytes.iter().find(|byte| matches!(byte, b'\'' | b'"' | b'`')) {
-            Some(b'\'') => &["'"],
-            Some(b'"') => &["\""],
-            Some(_) => &["`"],
-            None => &[";", r"\G"],
+    let bytes = piece.as_bytes();
+    let mark_bytes = match bytes {
+        [b'/', b'*', ..] | [b'-', b'-', ..] => 2,
+        [b'$', rest @ ..] => rest.iter().position(|byte| *byte == b'$')? + 2,
+        // The longest prefix of a quote is `U&`.
+        _ => match bytes.iter().take(3).position(|byte| matches!(byte, b'\'' | b'"' | b'`')) {
+            Some(quote) => quote + 1,
+            // A word or a number.
+            None => return Some("_".to_owned()),
         },
-    }
+    };
+    // The tail does not begin within an escape or a closing mark. A `$tag$` consists of plain bytes, so it needs room.
+    let last = piece.len() - if piece.starts_with('$') { mark_bytes } else { 1 };
+    let is_plain = |at: &usize| {
+        piece.is_char_boundary(*at)
+            && !matches!(bytes.get(*at), Some(b'\'' | b'"' | b'`' | b'\\' | b'*' | b'/'))
+    };
+    let tail = (mark_bytes..=last).rfind(is_plain)?;
+    Some(format!("{} {}", piece.get(..mark_bytes)?, piece.get(tail..)?))
 }
 
 #[cfg(test)]

@@ -115,3 +115,38 @@ fn a_statement_is_returned_with_the_chunk_that_ends_its_long_token() {
         }
     }
 }
+
+#[test]
+fn a_long_token_is_not_read_again_for_the_marks_in_it() {
+    for (mark, body, end) in [
+        ("'", "a'';", "'"),
+        ("E'", r"ä\';\\", "'"),
+        ("$x$", "$$x;", "$x$"),
+        ("/*", "/* a */;", "*/"),
+        ("--", "a;", "\n"),
+    ] {
+        let mut splitter = Splitter::new(SqlDialect::Standard);
+        let start = format!("select {mark}{}", body.repeat(LONG_TOKEN_BYTES));
+        assert_eq!(splitter.add(&start), []);
+        let probe = abridged(&splitter.unread).unwrap() + body;
+        assert!(probe.len() < 32, "{mark}");
+        assert_eq!(splitter.first_piece(&probe).unwrap().1, probe.len(), "{probe}");
+
+        let last = format!("{body}{body}{end}+1");
+        assert!(last.split_inclusive(|_| true).all(|chunk| splitter.add(chunk).is_empty()), "{mark}");
+        let text = start + &last;
+        assert!(matches!(splitter.add(";").as_slice(), [only] if only.text == text), "{mark}");
+    }
+}
+
+#[test]
+fn a_line_comment_that_is_not_sent_takes_no_memory() {
+    for (start, text) in [("--", "b"), ("#", "b"), ("a\n#", "a\n\nb")] {
+        let mut splitter = Splitter::default();
+        for chunk in [start, "x; '", "y"] {
+            assert_eq!(splitter.add(chunk), []);
+            assert_eq!(splitter.unread, "#");
+        }
+        assert!(matches!(splitter.add("\nb;").as_slice(), [only] if only.text == text), "{start}");
+    }
+}
