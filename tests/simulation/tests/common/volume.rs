@@ -33,16 +33,27 @@ pub struct Volume {
     pub root: PathBuf,
     shadow: SimDisk,
     syncs: Arc<Mutex<Syncs>>,
+    /// Directories whose files take no more bytes.
+    full: Arc<Mutex<Vec<PathBuf>>>,
 }
 
 impl Volume {
     pub fn new(root: PathBuf) -> Self {
         std::fs::create_dir(&root).unwrap();
-        Self { root, shadow: SimDisk::new(), syncs: Arc::default() }
+        Self { root, shadow: SimDisk::new(), syncs: Arc::default(), full: Arc::default() }
     }
 
     pub fn set_syncs(&self, syncs: Syncs) {
         *self.syncs.lock() = syncs;
+    }
+
+    /// Writes below `dir` fail for lack of space, until [`Self::free_space`].
+    pub fn fill(&self, dir: PathBuf) {
+        self.full.lock().push(dir);
+    }
+
+    pub fn free_space(&self) {
+        self.full.lock().clear();
     }
 
     /// What a power loss leaves, without the directory `wiped`, as a new volume at `root`. The tasks of the old node
@@ -99,8 +110,14 @@ impl Volume {
         Ok(())
     }
 
-    fn file(&self, real: Arc<dyn DiskFile>, shadow: Option<Arc<dyn DiskFile>>) -> Arc<dyn DiskFile> {
-        Arc::new(File { real, shadow, syncs: Arc::clone(&self.syncs) })
+    fn file(
+        &self,
+        path: &Path,
+        real: Arc<dyn DiskFile>,
+        shadow: Option<Arc<dyn DiskFile>>,
+    ) -> Arc<dyn DiskFile> {
+        let (syncs, full) = (Arc::clone(&self.syncs), Arc::clone(&self.full));
+        Arc::new(File { path: path.to_owned(), real, shadow, syncs, full })
     }
 
     /// The simulated disk knows only files, so they move one by one and at once durably.
@@ -132,11 +149,11 @@ fn unless_missing(result: io::Result<()>) -> io::Result<()> {
 
 impl Disk for Volume {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.file(StdDisk.open(path, access)?, self.shadow.open(path, access).ok()))
+        Ok(self.file(path, StdDisk.open(path, access)?, self.shadow.open(path, access).ok()))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.file(StdDisk.create(path)?, Some(self.shadow.create(path)?)))
+        Ok(self.file(path, StdDisk.create(path)?, Some(self.shadow.create(path)?)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -175,9 +192,11 @@ impl Disk for Volume {
 
 #[derive(Debug)]
 struct File {
+    path: PathBuf,
     real: Arc<dyn DiskFile>,
     shadow: Option<Arc<dyn DiskFile>>,
     syncs: Arc<Mutex<Syncs>>,
+    full: Arc<Mutex<Vec<PathBuf>>>,
 }
 
 impl DiskFile for File {
@@ -190,6 +209,9 @@ impl DiskFile for File {
     }
 
     fn write_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
+        if self.full.lock().iter().any(|dir| self.path.starts_with(dir)) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         self.shadow.as_ref().map(|shadow| shadow.write_at(bufs, offset)).transpose()?;
         self.real.write_at(bufs, offset)
     }

@@ -1,136 +1,160 @@
-//! Random lives of consumers, shards and leaders on virtual time, from a seed: the deciding parts of `mnode`, `vnode` and
-//! `client` joined by a network that delays, loses, repeats and reorders. The whole node may lose power: no version is
-//! then assigned twice, and exactly the readers that had read lost versions are told.
+//! Consumer groups under faults, on paused time. A real node and engine serve the SDK's consumers over links that
+//! delay, lose, repeat and reorder requests. Meanwhile applications join, stall and die, disks fill, topics and groups
+//! are dropped, vgroups split, and the server restarts and loses power.
 //!
-//! At every step: rows of a batch are what the definition in force shows of its records, a message begins behind the one
-//! before, a token has one owner, a committed offset never goes back and has nothing below it that nobody handled, nobody
-//! is removed who was heard of. After the storm: quiet within two ticks, even shares, shards and metadata of one mind,
-//! every row that is owed to a group was handled, and nothing moves while nothing changes.
+//! A request goes from an `application` over its `link` and through a `tap` to the `server`. `storm` injects the
+//! faults, and `oracle` and `calm` state what must hold.
 //!
-//! `SEED=n` replays one seed with its history, `SEEDS=n` runs that many. The test needs debug assertions, because
-//! release builds leave out `vnode::sim`.
-#![cfg(debug_assertions)]
+//! A seed fixes the sequence of actions and the generator of each action, link and power loss. A replay may still
+//! differ: the SDK draws its consumer ids and aligns its heartbeats to the wall clock, the server's `select!`s choose
+//! at random, and disk work runs on a real thread. A failed run therefore prints its own history.
+//!
+//! `SEEDS=n` runs more seeds, and `SEED=n` runs one and prints its history. `SUBSCRIPTIONS_LOG` filters the log of the
+//! server and the SDK, such as `info`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "a test")]
 
-mod calls;
-mod client;
-mod leader;
+mod application;
+mod calm;
+#[path = "../common/mod.rs"]
+mod common;
+mod link;
+mod machine;
 mod oracle;
-mod rows;
-mod shard;
+mod planted;
+mod schema;
+mod server;
+mod storm;
+mod tap;
 mod world;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use world::{Planted, World};
+use tokio::time::timeout;
 
-const SEEDS: u64 = 1_500;
-const STEPS: u64 = 80;
+use crate::common::runtime;
+use crate::oracle::{Counts, Violation};
+use crate::planted::Planted;
+use crate::storm::{Action, Mix, Storm};
+use crate::world::World;
 
-/// One life; what was handed out and committed in it.
-fn live(world: &mut World, seed: u64) -> (usize, usize) {
-    let crowd = seed.is_multiple_of(10);
-    for _ in 0..STEPS {
-        world.storm_step(crowd);
-    }
-    world.calm();
-    (world.oracle.messages, world.oracle.commits)
+const SEEDS: u64 = 6;
+const STEPS: usize = 150;
+/// A run with a planted bug ends at its first violation, long before this.
+const PLANTED_STEPS_MAX: usize = 2_000;
+/// For a planted bug that shows only after the storm.
+const FEW_STEPS: usize = 20;
+const RUN_MAX: Duration = Duration::from_secs(1_800);
+
+const EVERYTHING: Mix = &[
+    (Action::Write, 100),
+    (Action::Join, 20),
+    (Action::Wait, 8),
+    (Action::Heal, 10),
+    (Action::Close, 4),
+    (Action::Kill, 4),
+    (Action::Stall, 5),
+    (Action::ChangeTopics, 5),
+    (Action::FreezeLink, 5),
+    (Action::CutLink, 8),
+    (Action::FillDisk, 5),
+    (Action::Restart, 1),
+    (Action::PowerLoss, 3),
+    (Action::RecreateTopic, 2),
+    (Action::ReloadTopic, 4),
+    (Action::DropGroup, 2),
+    (Action::Split, 2),
+];
+const REBALANCES: Mix = &[(Action::Write, 10), (Action::Join, 3), (Action::Close, 2)];
+const POWER_LOSSES: Mix = &[(Action::Write, 30), (Action::Join, 4), (Action::PowerLoss, 1)];
+
+struct Outcome {
+    violation: Option<Violation>,
+    counts: Counts,
+    history: Vec<String>,
 }
 
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok()?.parse().ok()
-}
-
-/// Plays a seed that fails once more, and tells everything.
-fn tell(seed: u64, planted: Option<Planted>) {
-    let mut world = World::new(seed, planted, true);
-    let _ = catch_unwind(AssertUnwindSafe(|| live(&mut world, seed)));
-    println!("{}", world.take_history().join("\n"));
+/// Plays a storm and the calm after it on a new machine, until they end or the oracle objects.
+fn run(seed: u64, planted: Option<Planted>, mix: Mix, steps: usize) -> Outcome {
+    let dir = tempfile::tempdir().unwrap();
+    runtime::block_on(std::env::var("SUBSCRIPTIONS_LOG").ok(), async {
+        let world = World::new(planted);
+        let mut storm = Storm::new(&world, seed, dir.path());
+        let story = Box::pin(async {
+            storm.set_up().await?;
+            for _ in 0..steps {
+                storm.step(mix).await?;
+            }
+            calm::calm(&mut storm).await
+        });
+        let played = tokio::select! {
+            biased;
+            () = world.until_violation() => Ok(Ok(())),
+            played = timeout(RUN_MAX, story) => played,
+        };
+        let report = |outcome| match outcome {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => world.report(Violation::Failed(error)),
+            Err(_) => world.report(Violation::Hangs),
+        };
+        report(played);
+        report(timeout(RUN_MAX, storm.machine.shut_down()).await);
+        if runtime::has_panicked() {
+            world.report(Violation::Panicked);
+        }
+        let history = std::mem::take(&mut *world.history.lock());
+        let oracle = world.oracle.lock();
+        Outcome { violation: oracle.violation.clone(), counts: oracle.counts, history }
+    })
 }
 
 #[test]
 fn every_group_gets_every_row() {
-    if let Some(seed) = number("SEED") {
-        tell(seed, None);
-        live(&mut World::new(seed, None, false), seed);
-        return;
-    }
-    let seeds = number("SEEDS").unwrap_or(SEEDS);
-    let (next, messages, commits) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
-    let failed = AtomicU64::new(u64::MAX);
-    let threads = std::thread::available_parallelism().map_or(2, usize::from);
-    std::thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                while failed.load(Ordering::Relaxed) == u64::MAX {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds {
-                        return;
-                    }
-                    let lived = catch_unwind(|| live(&mut World::new(seed, None, false), seed));
-                    match lived {
-                        Ok((got, stored)) => {
-                            messages.fetch_add(got as u64, Ordering::Relaxed);
-                            commits.fetch_add(stored as u64, Ordering::Relaxed);
-                        }
-                        Err(_) => drop(failed.fetch_min(seed, Ordering::Relaxed)),
-                    }
-                }
-            });
+    for seed in runtime::seeds("SEED", "SEEDS", SEEDS) {
+        let Outcome { violation, counts, history } = run(seed, None, EVERYTHING, STEPS);
+        if violation.is_some() || runtime::number("SEED").is_some() {
+            println!("{}", history.join("\n"));
         }
-    });
-    println!("{seeds} seeds: {messages:?} messages, {commits:?} commits");
-    let failed = failed.into_inner();
-    if failed != u64::MAX {
-        tell(failed, None);
-        panic!(
-            "seed {failed} failed; alone: SEED={failed} cargo nextest run --workspace -E 'test(every_group_gets_every_row)'"
-        );
+        println!("seed {seed}: {counts:?}");
+        let replay =
+            format!("SEED={seed} cargo test --workspace --test subscriptions every_group -- --nocapture");
+        assert!(violation.is_none(), "{violation:?}; replay: {replay}");
+        assert!(counts.messages > 0 && counts.commits > 0, "seed {seed} did nothing");
     }
-    assert!(messages.into_inner() > seeds && commits.into_inner() > seeds, "next to nothing happened");
-}
-
-/// A simulation that cannot fail shows nothing.
-fn notices(planted: Planted) {
-    let noticed = (0..300)
-        .find(|seed| catch_unwind(|| live(&mut World::new(*seed, Some(planted), false), *seed)).is_err());
-    println!("{planted:?}: seed {noticed:?}");
-    assert!(noticed.is_some(), "{planted:?} goes unnoticed");
 }
 
 macro_rules! planted {
-    ($($name:ident: $planted:ident;)+) => { $(
+    ($($name:ident: $planted:ident, $mix:ident, $steps:ident => $expected:pat $(if $guard:expr)?,)+) => { $(
         #[test]
         fn $name() {
-            notices(Planted::$planted);
+            let Outcome { violation, history, .. } = run(0, Some(Planted::$planted), $mix, $steps);
+            let is_expected = matches!(&violation, Some($expected) $(if $guard)?);
+            assert!(is_expected, "{}\n{:?}", history.join("\n"), violation);
         }
     )+ };
 }
 
 planted! {
-    notices_commits_that_are_not_fenced: CommitsUnfenced;
-    notices_tokens_that_are_not_looked_at: IgnoresTokens;
-    notices_owners_that_were_overtaken: TakesOldOwners;
-    notices_owners_that_are_not_awaited: OwnersNotAwaited;
-    notices_a_shard_that_is_not_told: ForgetsOneShard;
-    notices_a_hand_over_of_what_was_not_delivered: HandsOverTooMuch;
-    notices_commits_of_what_was_fetched_ahead: CommitsPrefetched;
-    notices_lost_wake_ups: LosesWakeUps;
-    notices_moves_without_need: MovesWithoutNeed;
-    notices_a_removal_that_is_not_due: RemovesUnlisted;
-    notices_unsynced_control_records: SkipsControlSync;
-    notices_reused_versions: ReusesVersions;
-}
-
-#[test]
-fn one_seed_is_one_life() {
-    for seed in [3, 14, 150] {
-        let history = || {
-            let mut world = World::new(seed, None, true);
-            let _ = catch_unwind(AssertUnwindSafe(|| live(&mut world, seed)));
-            world.take_history()
-        };
-        assert_eq!(history(), history());
-    }
+    a_token_with_two_owners_is_caught: ReusesTokens, REBALANCES, PLANTED_STEPS_MAX
+        => Violation::TwoOwners { .. },
+    a_commit_of_a_former_owner_is_caught: CommitsAreNotFenced, REBALANCES, PLANTED_STEPS_MAX
+        => Violation::CommitMovedBack { .. },
+    a_commit_of_unprocessed_messages_is_caught: CommitsAhead, REBALANCES, PLANTED_STEPS_MAX
+        => Violation::CommitCoversUnprocessed { .. },
+    a_message_without_its_rows_is_caught: DropsRows, REBALANCES, PLANTED_STEPS_MAX
+        => Violation::WrongRows { .. },
+    a_repeated_message_is_caught: RepeatsMessages, REBALANCES, PLANTED_STEPS_MAX
+        => Violation::OutOfOrder { .. },
+    a_lost_wake_up_is_caught: LosesWakeUps, REBALANCES, FEW_STEPS
+        => Violation::NotDelivered { .. },
+    a_removal_that_is_not_due_is_caught: IgnoresHeartbeats, REBALANCES, FEW_STEPS
+        => Violation::RemovedEarly(_),
+    a_needless_rebalance_is_caught: MovesWithoutNeed, REBALANCES, FEW_STEPS
+        => Violation::MovedWithoutNeed,
+    an_unreported_truncation_is_caught: HidesTruncations, POWER_LOSSES, PLANTED_STEPS_MAX
+        => Violation::WrongTruncation { .. },
+    a_reused_version_is_caught: ReusesVersions, POWER_LOSSES, PLANTED_STEPS_MAX
+        => Violation::VersionReused { .. } | Violation::RowNumberReused { .. } | Violation::WrongTruncation { .. },
+    // Any record may be lost, and the node may notice that itself and refuse to start.
+    a_missing_fsync_is_caught: SyncDoesNothing, POWER_LOSSES, PLANTED_STEPS_MAX
+        => any if !matches!(any, Violation::Hangs | Violation::Panicked),
 }

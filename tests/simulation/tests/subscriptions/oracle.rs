@@ -1,206 +1,332 @@
-//! What must hold, kept apart from what makes it so.
+//! What must hold at every moment. `calm` checks the rest once the faults have ended.
+//!
+//! - A fencing token has one owner.
+//! - A reader sends exactly the rows that the topic's definition shows of the records that it passes.
+//! - An application gets each row with the version of its record, and no message that overlaps an earlier one.
+//! - A committed offset never moves back, and covers no record that the group has yet to process.
+//! - The mnode removes no consumer whose heartbeats and polls arrived in time.
+//! - After a power loss, no version or row number is used again, and exactly the readers that had read lost versions
+//!   are told.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
-use model::{ConsumerId, Epoch, TopicId, Version, VgroupId};
+use model::{Error, VgroupId};
+use tokio::time::Instant;
 
-use crate::rows::{Filter, Row};
+use crate::schema::{Filter, LATE, Member, Partition};
 
-/// A group's reading of one topic in one vgroup.
-pub type Place = (TopicId, String, VgroupId);
+pub const SESSION_TIMEOUT_MS: u32 = 6_000;
+pub const MAX_POLL_INTERVAL_MS: u32 = 10_000;
+/// The mnode counts time in ticks, so a timeout may end this much early.
+pub const TICK: Duration = Duration::from_secs(2);
 
-/// What a group has come to.
-#[derive(Debug, Default)]
-struct GroupProgress {
-    /// Where the group began: nothing below it is owed.
-    floor: Version,
-    committed: Option<Version>,
-    /// Records that the application has done with.
-    handled: BTreeSet<u64>,
-    /// Records below have been found handled.
-    checked: Version,
+#[derive(Clone, Debug)]
+#[expect(dead_code, reason = "the fields are for the failure message")]
+pub enum Violation {
+    TwoOwners { partition: Partition, epoch: u64 },
+    WrongRows { member: Member, partition: Partition, versions: Range<u64> },
+    OutOfOrder { member: Member, partition: Partition, versions: Range<u64> },
+    CommitMovedBack { partition: Partition, from: Option<u64>, to: Option<u64> },
+    CommitCoversUnprocessed { partition: Partition, version: u64 },
+    RemovedEarly(Member),
+    VersionReused { vgroup: VgroupId, version: u64 },
+    RowNumberReused { vgroup: VgroupId, version: u64 },
+    WrongTruncation { member: Member, partition: Partition, expected: Option<Range<u64>> },
+    NotDelivered { partition: Partition, version: u64 },
+    NotAtRest(Error),
+    MovedWithoutNeed,
+    Failed(Error),
+    Hangs,
+    Panicked,
 }
 
-/// One shard as its log should look.
-#[derive(Debug, Default)]
-struct Log {
-    /// Rows by version of their record.
-    records: BTreeMap<u64, Vec<Row>>,
-    /// Records that a power loss took. Messages fetched before it may still carry their rows.
-    lost_records: BTreeMap<u64, Vec<Row>>,
-    /// Versions that each power loss took.
-    truncations: Vec<Range<Version>>,
-    /// Every row that was ever applied has a lower number.
-    next_row: u64,
-    /// What each topic showed, and from which version on.
-    shown: BTreeMap<TopicId, Vec<(Version, Filter)>>,
-}
-
-impl Log {
-    /// What is owed of the record at `version`, whatever definition it was read by.
-    fn owed(&self, topic: TopicId, version: u64) -> bool {
-        let Some(history) = self.shown.get(&topic) else { return false };
-        let in_force = history.partition_point(|(from, _)| from.0 <= version).saturating_sub(1);
-        let rows = &self.records[&version];
-        rows.iter().any(|row| history[in_force..].iter().all(|(_, filter)| filter.shows(*row)))
-    }
-}
-
-#[derive(Debug, Default)]
-pub struct Oracle {
-    logs: BTreeMap<VgroupId, Log>,
-    groups: BTreeMap<Place, GroupProgress>,
-    /// Who ever held a token.
-    tokens: BTreeMap<(Place, Epoch), ConsumerId>,
-    /// End of the last message by consumer, topic, vgroup and token.
-    ends: BTreeMap<(u64, u64, u32, Epoch), u64>,
-    /// Messages handed out.
+/// What a run has exercised.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
     pub messages: usize,
     pub commits: usize,
+    pub removals: usize,
+    pub truncations: usize,
+}
+
+/// A message, or the notice that a reader has caught up.
+#[derive(Debug)]
+pub struct Read {
+    /// The consumer's number for the reader.
+    pub generation: u64,
+    /// Only a message has one.
+    pub begin: Option<u64>,
+    pub next: u64,
+    /// The version of each record that has rows, and their count.
+    pub records: Vec<(u64, usize)>,
+    pub truncation: Option<Range<u64>>,
+}
+
+/// The WAL of one vgroup.
+#[derive(Default)]
+struct Log {
+    /// Rows by version.
+    records: BTreeMap<u64, Vec<i64>>,
+    /// Records that a power loss took. A prefetched message may still carry their rows.
+    lost_records: BTreeMap<u64, Vec<i64>>,
+    /// The versions that each power loss took.
+    truncations: Vec<Range<u64>>,
+    /// Every version and row number that was ever used is lower.
+    next_version: u64,
+    next_row: u64,
+}
+
+struct Definition {
+    filter: Filter,
+    /// The first row that was written after a later definition was in force on every vnode.
+    replaced_at: Option<i64>,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// Where `latest` was resolved.
+    start: Option<u64>,
+    committed: Option<u64>,
+    processed: BTreeSet<u64>,
+}
+
+struct Heartbeat {
+    arrived: Instant,
+    has_polled: bool,
+}
+
+#[derive(Default)]
+pub struct Oracle {
+    next_number: i64,
+    logs: BTreeMap<VgroupId, Log>,
+    definitions: BTreeMap<&'static str, Vec<Definition>>,
+    progress: BTreeMap<Partition, Progress>,
+    /// The topics and groups whose offsets and members a statement may remove.
+    dropping: BTreeSet<(&'static str, &'static str)>,
+    /// By partition and epoch.
+    owners: BTreeMap<(Partition, u64), Member>,
+    /// The position of each reader on the server, by generation.
+    positions: BTreeMap<(Member, u64), u64>,
+    /// The end of the last message that an application got, by partition and epoch.
+    message_ends: BTreeMap<(Member, Partition, u64), u64>,
+    heartbeats: BTreeMap<Member, Vec<Heartbeat>>,
+    leaving: BTreeSet<Member>,
+    pub counts: Counts,
+    pub violation: Option<Violation>,
 }
 
 impl Oracle {
-    pub fn written(&mut self, vgroup: VgroupId, version: Version, rows: Vec<Row>) {
+    /// Keeps the first violation.
+    pub fn report(&mut self, violation: Violation) {
+        self.violation.get_or_insert(violation);
+    }
+
+    pub fn next_numbers(&mut self, count: i64) -> Vec<i64> {
+        self.next_number += count;
+        (self.next_number - count..self.next_number).collect()
+    }
+
+    /// `next_row` is the row number that the vnode assigns after this write.
+    pub fn note_write(&mut self, vgroup: VgroupId, version: u64, numbers: Vec<i64>, next_row: u64) {
         let log = self.logs.entry(vgroup).or_default();
-        assert!(log.truncations.iter().all(|lost| lost.end <= version), "{vgroup} reuses version {version}");
-        log.records.insert(version.0, rows);
-    }
-
-    /// The last `rows` rows of a shard have the numbers up to `next_row`. No number is ever used twice.
-    pub fn numbered(&mut self, vgroup: VgroupId, rows: usize, next_row: u64) {
-        let used = std::mem::replace(&mut self.logs.entry(vgroup).or_default().next_row, next_row);
-        assert!(used + rows as u64 <= next_row, "{vgroup} reuses row numbers below {used}");
-    }
-
-    /// A power loss took these versions. Their rows are no longer owed, and commits among them are undone.
-    pub fn truncated(&mut self, vgroup: VgroupId, lost: Range<Version>) {
-        if lost.is_empty() {
-            return;
+        let reuses_version = version < log.next_version;
+        let reuses_row = next_row < log.next_row + numbers.len() as u64;
+        (log.next_version, log.next_row) = (version + 1, next_row);
+        log.records.insert(version, numbers);
+        if reuses_version {
+            self.report(Violation::VersionReused { vgroup, version });
+        } else if reuses_row {
+            self.report(Violation::RowNumberReused { vgroup, version });
         }
+    }
+
+    /// A power loss took the versions `lost`, with the rows and commits among them.
+    pub fn note_loss(&mut self, vgroup: VgroupId, lost: Range<u64>) {
         let log = self.logs.entry(vgroup).or_default();
-        log.lost_records.append(&mut log.records.split_off(&lost.start.0));
+        log.lost_records.append(&mut log.records.split_off(&lost.start));
+        log.next_version = log.next_version.max(lost.end);
         log.truncations.push(lost);
-        self.groups
-            .iter_mut()
-            .filter(|(place, _)| place.2 == vgroup)
-            .for_each(|(_, reach)| reach.committed = None);
-    }
-
-    /// A reader is told of a truncation if, and only if, it has read lost versions.
-    pub fn check_truncation(
-        &self,
-        vgroup: VgroupId,
-        position: Version,
-        reported: Option<(Version, Version)>,
-    ) {
-        let mut truncations = self.logs.get(&vgroup).into_iter().flat_map(|log| &log.truncations);
-        let lost = truncations.find(|lost| lost.start < position && position <= lost.end);
-        assert_eq!(reported, lost.map(|lost| (lost.start, position)), "truncation of {vgroup} at {position}");
-    }
-
-    pub fn shows(&mut self, vgroup: VgroupId, topic: TopicId, from: Version, filter: Filter) {
-        let history = self.logs.entry(vgroup).or_default().shown.entry(topic).or_default();
-        if history.last().is_none_or(|(_, last)| *last != filter) {
-            history.push((from, filter));
+        for (_, progress) in self.progress.iter_mut().filter(|(partition, _)| partition.vgroup == vgroup) {
+            progress.committed = None;
         }
     }
 
-    /// A reader of the shard gives exactly what the definition in force shows of these records.
-    pub fn read(&self, vgroup: VgroupId, topic: TopicId, begin: Version, next: Version, ids: &[i64]) {
-        let log = &self.logs[&vgroup];
-        let (_, filter) = log.shown[&topic].last().unwrap();
-        let rows = log.records.range(begin.0..next.0).flat_map(|(_, rows)| rows);
-        let due: Vec<i64> = rows.filter(|row| filter.shows(**row)).map(|(id, _)| *id).collect();
-        assert_eq!(ids, due, "rows of {vgroup} topic {topic} in {begin}..{next}");
+    /// From now on, readers may use this definition or an earlier one.
+    pub fn begin_definition(&mut self, topic: &'static str, filter: Filter) {
+        self.definitions.entry(topic).or_default().push(Definition { filter, replaced_at: None });
     }
 
-    /// A consumer is told that it owns this.
-    pub fn believes(&mut self, place: Place, epoch: Epoch, consumer: ConsumerId) {
-        let first = *self.tokens.entry((place.clone(), epoch)).or_insert(consumer);
-        assert_eq!(first, consumer, "two owners of {place:?} in epoch {epoch}");
-    }
-
-    /// The application is handed a message.
-    pub fn handed_out(
-        &mut self,
-        consumer: u64,
-        (topic, vgroup): (u64, u32),
-        epoch: Epoch,
-        (begin, next): (u64, u64),
-        rows: &[(u64, i64)],
-    ) {
-        self.messages += 1;
-        let end = self.ends.entry((consumer, topic, vgroup, epoch)).or_insert(0);
-        assert!(begin >= *end && next > begin, "{consumer} gets {begin}..{next} of {vgroup} after {end}");
-        *end = next;
-        let log = &self.logs[&VgroupId(vgroup)];
-        for (version, id) in rows {
-            assert!((begin..next).contains(version), "record {version} in {begin}..{next}");
-            let record = log.records.get(version).unwrap_or_else(|| &log.lost_records[version]);
-            assert!(record.iter().any(|(of, _)| of == id), "row {id} is not of record {version}");
+    /// Every vnode has the last definition.
+    pub fn confirm_definition(&mut self, topic: &str) {
+        for earlier in self.definitions.get_mut(topic).unwrap().iter_mut().rev().skip(1) {
+            earlier.replaced_at.get_or_insert(self.next_number);
         }
     }
 
-    /// The consumer has only this left; what it gets once more it begins anew.
-    pub fn keeps(&mut self, consumer: u64, tokens: &BTreeMap<(u64, u32), Epoch>) {
-        let kept = |key: &(u64, u64, u32, Epoch)| tokens.get(&(key.1, key.2)) == Some(&key.3);
-        self.ends.retain(|key, _| key.0 != consumer || kept(key));
+    /// The filters that may have been in force since the row `number` was written.
+    fn filters_since(&self, topic: &str, number: i64) -> impl Iterator<Item = Filter> {
+        let is_relevant = move |of: &&Definition| of.replaced_at.is_none_or(|first| number < first);
+        self.definitions[topic].iter().filter(is_relevant).map(|definition| definition.filter)
     }
 
-    /// The application has done with these records.
-    pub fn handled(&mut self, place: Place, versions: impl Iterator<Item = u64>) {
-        self.groups.entry(place).or_default().handled.extend(versions);
+    pub fn begin_drop(&mut self, topic: &'static str, group: &'static str) {
+        self.dropping.insert((topic, group));
     }
 
-    /// The shard forgot the group.
-    pub fn forgotten(&mut self, place: &Place) {
-        self.groups.remove(place);
+    /// No statement is running, and the offsets have been noted since.
+    pub fn end_drops(&mut self) {
+        self.dropping.clear();
     }
 
-    /// `latest` was resolved.
-    pub fn starts(&mut self, place: Place, at: Version) {
-        let reach = self.groups.entry(place).or_default();
-        (reach.floor, reach.checked) = (at, at);
-    }
-
-    /// What the shard holds as committed: nothing goes back, and nothing below was not handled.
-    pub fn committed(&mut self, place: &Place, offset: Version) {
-        let (topic, _, vgroup) = place;
-        let reach = self.groups.entry(place.clone()).or_default();
-        if reach.committed == Some(offset) {
-            return;
-        }
-        self.commits += 1;
-        assert!(
-            reach.committed.is_none_or(|last| last <= offset),
-            "{place:?} goes back to {offset}: {reach:?}"
-        );
-        reach.committed = Some(offset);
-        let from = reach.checked.max(reach.floor).0;
-        if let Some(log) = self.logs.get(vgroup) {
-            for (version, _) in log.records.range(from..offset.0.max(from)) {
-                let ok = reach.handled.contains(version) || !log.owed(*topic, *version);
-                assert!(ok, "{place:?} commits {offset}, nobody handled {version}: {reach:?}");
+    /// A consumer learns that it owns `tokens`, and nothing else.
+    pub fn note_assignment(&mut self, member: Member, tokens: &[(Partition, u64)]) {
+        for &(partition, epoch) in tokens {
+            if *self.owners.entry((partition, epoch)).or_insert(member) != member {
+                self.report(Violation::TwoOwners { partition, epoch });
             }
         }
-        reach.checked = reach.checked.max(offset);
+        self.message_ends
+            .retain(|&(of, partition, epoch), _| of != member || tokens.contains(&(partition, epoch)));
     }
 
-    /// At the end every record that is owed has been handled.
-    pub fn complete(&self, place: &Place) {
-        let (topic, _, vgroup) = place;
-        let Some(log) = self.logs.get(vgroup) else { return };
-        let none = GroupProgress::default();
-        let reach = self.groups.get(place).unwrap_or(&none);
-        for (version, _) in log.records.range(reach.floor.max(reach.checked).0..) {
-            let ok = reach.handled.contains(version) || !log.owed(*topic, *version);
-            assert!(ok, "{place:?} never got {version}: {reach:?}");
+    /// A consumer that was removed may get its tokens back, and then starts again at the committed offsets.
+    pub fn note_subscribed(&mut self, member: Member) {
+        self.note_assignment(member, &[]);
+    }
+
+    /// A reader starts at a position that its consumer has named.
+    pub fn note_reader(&mut self, member: Member, generation: u64, position: u64) {
+        self.positions.insert((member, generation), position);
+    }
+
+    /// The server sends `read`.
+    pub fn note_read(&mut self, member: Member, partition: Partition, read: &Read) {
+        let position = self.positions.insert((member, read.generation), read.next);
+        let Some(from) = position.or(read.begin) else { return };
+        self.counts.truncations += usize::from(read.truncation.is_some());
+        let empty = Log::default();
+        let log = self.logs.get(&partition.vgroup).unwrap_or(&empty);
+        let lost = log.truncations.iter().find(|lost| lost.start < from && from <= lost.end);
+        let expected = lost.map(|lost| lost.start..from);
+        let is_shown_by = |filter: Filter| {
+            let passed = log.records.range(from..read.next.max(from));
+            let counts = passed.map(|(version, numbers)| (*version, filter.apply(numbers).len()));
+            counts.filter(|(_, count)| *count > 0).eq(read.records.iter().copied())
+        };
+        let has_right_rows = self.filters_since(partition.topic, self.next_number).any(is_shown_by);
+        if read.truncation != expected {
+            self.report(Violation::WrongTruncation { member, partition, expected });
+        } else if !has_right_rows {
+            self.report(Violation::WrongRows { member, partition, versions: from..read.next });
         }
     }
 
-    /// The group's members have started at every vgroup: there is a floor or an offset.
-    pub fn has_started(&self, place: &Place) -> bool {
-        self.groups.get(place).is_some_and(|reach| reach.floor > Version(0) || reach.committed.is_some())
+    /// A poll returns a message. `rows` has the version and the number of each row.
+    pub fn note_message(
+        &mut self,
+        member: Member,
+        (partition, epoch): (Partition, u64),
+        versions: Range<u64>,
+        rows: &[(u64, i64)],
+    ) {
+        self.counts.messages += 1;
+        let end = self.message_ends.insert((member, partition, epoch), versions.end);
+        let log = &*self.logs.entry(partition.vgroup).or_default();
+        let is_of_record = |rows: &[(u64, i64)]| {
+            let (version, numbers) = (rows[0].0, Vec::from_iter(rows.iter().map(|(_, number)| *number)));
+            let record = log.records.get(&version).or_else(|| log.lost_records.get(&version));
+            versions.contains(&version)
+                && record.is_some_and(|record| Filter::CHOICES.iter().any(|by| by.apply(record) == numbers))
+        };
+        let has_right_rows = rows.chunk_by(|a, b| a.0 == b.0).all(is_of_record);
+        if versions.is_empty() || end.is_some_and(|end| versions.start < end) {
+            self.report(Violation::OutOfOrder { member, partition, versions });
+        } else if !has_right_rows {
+            self.report(Violation::WrongRows { member, partition, versions });
+        }
+    }
+
+    pub fn note_processed(&mut self, partition: Partition, rows: &[(u64, i64)]) {
+        self.progress
+            .entry(partition)
+            .or_default()
+            .processed
+            .extend(rows.iter().map(|(version, _)| *version));
+    }
+
+    /// What the vnode holds now.
+    pub fn note_offsets(&mut self, partition: Partition, start: Option<u64>, committed: Option<u64>) {
+        let is_dropping = self.dropping.contains(&(partition.topic, partition.group));
+        let progress = self.progress.entry(partition).or_default();
+        let before = std::mem::replace(&mut progress.committed, committed);
+        self.counts.commits += usize::from(committed > before);
+        // The first commit clears the start.
+        if committed.is_none() {
+            progress.start = start;
+        }
+        if is_dropping {
+            if committed < before {
+                progress.processed.clear();
+            }
+        } else if committed < before {
+            self.report(Violation::CommitMovedBack { partition, from: before, to: committed });
+        } else if let Some(version) = committed.and_then(|offset| self.first_unprocessed(partition, offset)) {
+            self.report(Violation::CommitCoversUnprocessed { partition, version });
+        }
+    }
+
+    /// The first record below `end` that the group must get under every definition, and has not processed.
+    fn first_unprocessed(&self, partition: Partition, end: u64) -> Option<u64> {
+        let progress = self.progress.get(&partition)?;
+        let from = progress.start.filter(|_| partition.group == LATE).unwrap_or(0);
+        let is_owed =
+            |number: &i64| self.filters_since(partition.topic, *number).all(|filter| filter.shows(*number));
+        let records = self.logs.get(&partition.vgroup)?.records.range(from..end.max(from));
+        let mut unprocessed = records.filter(|&(version, _)| !progress.processed.contains(version));
+        unprocessed.find(|(_, numbers)| numbers.iter().any(is_owed)).map(|(version, _)| *version)
+    }
+
+    /// Every group has had the time to process every record.
+    pub fn check_complete(&mut self) {
+        // A group that starts at `latest` may have passed the parent of a split without starting there.
+        let started = self.progress.iter().filter(|(partition, progress)| {
+            partition.group != LATE || progress.start.is_some() || progress.committed.is_some()
+        });
+        let missing = started
+            .map(|(partition, _)| *partition)
+            .find_map(|partition| Some((partition, self.first_unprocessed(partition, u64::MAX)?)));
+        if let Some((partition, version)) = missing {
+            self.report(Violation::NotDelivered { partition, version });
+        }
+    }
+
+    /// A heartbeat arrives at the server. An accepted subscription counts as one that reports a poll.
+    pub fn note_heartbeat(&mut self, member: Member, has_polled: bool) {
+        self.heartbeats.entry(member).or_default().push(Heartbeat { arrived: Instant::now(), has_polled });
+    }
+
+    pub fn note_leaving(&mut self, member: Member) {
+        self.leaving.insert(member);
+    }
+
+    /// The mnode removes a consumer now.
+    pub fn note_removal(&mut self, member: Member) {
+        if self.leaving.contains(&member) || self.dropping.iter().any(|(_, group)| *group == member.group) {
+            return;
+        }
+        self.counts.removals += 1;
+        // A heartbeat of this very instant may have arrived after the decision.
+        let is_within = |heartbeat: &Heartbeat, timeout_ms: u32| {
+            let age = heartbeat.arrived.elapsed();
+            !age.is_zero() && age + TICK < Duration::from_millis(timeout_ms.into())
+        };
+        let heartbeats = self.heartbeats.entry(member).or_default();
+        let is_alive = heartbeats.iter().any(|heartbeat| is_within(heartbeat, SESSION_TIMEOUT_MS));
+        let polls = heartbeats.iter().any(|it| it.has_polled && is_within(it, MAX_POLL_INTERVAL_MS));
+        if is_alive && polls {
+            self.report(Violation::RemovedEarly(member));
+        }
     }
 }

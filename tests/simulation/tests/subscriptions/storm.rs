@@ -1,0 +1,239 @@
+//! The random part of a run. One task takes one action at a time, while the applications and the server run.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::Result;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use tokio::time::sleep;
+
+use crate::application::{Application, Topics};
+use crate::common::runtime::fork;
+use crate::common::volume::Syncs;
+use crate::machine::Machine;
+use crate::planted::{self, Planted};
+use crate::schema::{self, DATABASES, EARLY, Filter, GROUPS, LATE, Member, QUERY_TOPIC, TABLES, TOPICS};
+use crate::world::World;
+
+const APPLICATIONS_MAX: usize = 6;
+/// Every fifth seed starts with more members than vgroups.
+const CROWD: usize = 20;
+const SPLITS_MAX: usize = 2;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Action {
+    Write,
+    Join,
+    /// Long enough for timeouts.
+    Wait,
+    /// Ends stalls, frozen links and full disks, and creates the topics that are missing.
+    Heal,
+    Close,
+    Kill,
+    Stall,
+    ChangeTopics,
+    FreezeLink,
+    CutLink,
+    FillDisk,
+    Restart,
+    PowerLoss,
+    RecreateTopic,
+    ReloadTopic,
+    DropGroup,
+    Split,
+}
+
+/// The actions of a storm, with their weights.
+pub type Mix = &'static [(Action, u32)];
+
+pub struct Storm {
+    pub world: Arc<World>,
+    pub machine: Machine,
+    pub applications: Vec<Application>,
+    /// Each action has a generator of its own, so that later choices do not depend on the state of the run.
+    seeds: ChaCha8Rng,
+    random: ChaCha8Rng,
+    crowd: usize,
+    members: usize,
+    splits: usize,
+}
+
+impl Storm {
+    pub fn new(world: &Arc<World>, seed: u64, dir: &Path) -> Self {
+        let mut seeds = ChaCha8Rng::seed_from_u64(seed);
+        Self {
+            world: Arc::clone(world),
+            machine: Machine::new(world, dir),
+            applications: Vec::new(),
+            random: fork(&mut seeds),
+            seeds,
+            crowd: if seed % 5 == 4 { CROWD } else { 0 },
+            members: 0,
+            splits: 0,
+        }
+    }
+
+    pub async fn set_up(&mut self) -> Result<()> {
+        self.machine.start().await?;
+        for (database, vgroups_max) in DATABASES.into_iter().zip([5_u32, 2]) {
+            let vgroups = self.random.random_range(1..=vgroups_max);
+            self.execute(&format!("CREATE DATABASE {database} VGROUPS {vgroups}")).await?;
+            self.execute(&schema::create_stable(database)).await?;
+        }
+        self.create_missing_topics().await?;
+        if self.world.planted == Some(Planted::MovesWithoutNeed) {
+            tokio::spawn(planted::rebalance_for_ever(self.world.running_server()));
+        }
+        (0..self.crowd).try_for_each(|_| self.join_any())
+    }
+
+    pub async fn step(&mut self, mix: Mix) -> Result<()> {
+        self.random = fork(&mut self.seeds);
+        let action = mix.choose_weighted(&mut self.random, |(_, weight)| *weight).unwrap().0;
+        sleep(Duration::from_millis(self.random.random_range(1..300))).await;
+        self.world.observe_all().await?;
+        if self.world.planted == Some(Planted::SyncDoesNothing) {
+            self.machine.volume.set_syncs(Syncs::DoNothing);
+        }
+        self.world.note(format!("{action:?}"));
+        match (action, self.act(action).await) {
+            (Action::Restart | Action::PowerLoss, outcome) => return outcome,
+            // Full disks, splits and members give writes and statements many reasons to fail.
+            (_, Err(error)) => self.world.note(format!("{action:?} fails: {error}")),
+            (_, Ok(())) => {}
+        }
+        Ok(())
+    }
+
+    async fn act(&mut self, action: Action) -> Result<()> {
+        let (database, topic) = (self.choose(&DATABASES), self.choose(&TOPICS));
+        match action {
+            Action::Write => {
+                let (table, count) = (self.random.random_range(0..TABLES), self.random.random_range(1..4));
+                self.world.write(database, table, count).await?;
+            }
+            Action::Join if self.applications.len() < APPLICATIONS_MAX + self.crowd => self.join_any()?,
+            Action::Wait => sleep(Duration::from_millis(self.random.random_range(2_000..9_000))).await,
+            Action::Heal => {
+                self.heal();
+                self.create_missing_topics().await?;
+            }
+            Action::Close
+            | Action::Kill
+            | Action::Stall
+            | Action::ChangeTopics
+            | Action::FreezeLink
+            | Action::CutLink => self.disturb_application(action),
+            Action::FillDisk => {
+                let vgroup = self.choose(&self.world.running_server().database(database)?.log_vgroups());
+                self.world.note(format!("vgroup {vgroup} is full"));
+                self.machine.fill_disk(vgroup);
+            }
+            Action::Restart => {
+                self.machine.shut_down().await?;
+                self.reboot().await?;
+            }
+            Action::PowerLoss => self.reboot().await?,
+            Action::RecreateTopic => {
+                let force = self.choose_force();
+                GROUPS.into_iter().for_each(|group| self.world.oracle.lock().begin_drop(topic, group));
+                self.execute(&format!("DROP TOPIC {force}{topic}")).await?;
+                self.create_missing_topics().await?;
+            }
+            Action::ReloadTopic => self.define("RELOAD", QUERY_TOPIC).await?,
+            Action::DropGroup => {
+                let (force, group) = (self.choose_force(), self.choose(&GROUPS));
+                self.world.oracle.lock().begin_drop(topic, group);
+                self.execute(&format!("DROP CONSUMER GROUP {force}{group} ON {topic}")).await?;
+            }
+            Action::Split if self.splits < SPLITS_MAX => {
+                self.splits += 1;
+                let vgroup = self.choose(&self.world.running_server().database(database)?.vgroups);
+                self.execute(&format!("SPLIT VGROUP {vgroup}")).await?;
+            }
+            Action::Join | Action::Split => {}
+        }
+        Ok(())
+    }
+
+    fn disturb_application(&mut self, action: Action) {
+        if self.applications.is_empty() {
+            return;
+        }
+        let (topics, index) = (self.choose_topics(), self.random.random_range(0..self.applications.len()));
+        self.world.note(format!("it hits {}", self.applications[index].member));
+        match action {
+            Action::Close => self.applications.remove(index).close(),
+            Action::Kill => self.applications.remove(index).kill(),
+            Action::Stall => self.applications[index].stall(),
+            Action::ChangeTopics => self.applications[index].set_topics(topics),
+            Action::FreezeLink => self.applications[index].link.set_frozen(true),
+            Action::CutLink => self.applications[index].link.cut(),
+            other => panic!("{other:?} is no fault of an application"),
+        }
+    }
+
+    pub fn join(&mut self, group: &'static str, topics: Topics) -> Result<()> {
+        self.members += 1;
+        let member = Member { number: self.members, group };
+        self.applications.push(Application::start(&self.world, member, topics, fork(&mut self.random))?);
+        Ok(())
+    }
+
+    fn join_any(&mut self) -> Result<()> {
+        let (group, topics) = (self.choose(&[EARLY, EARLY, LATE]), self.choose_topics());
+        self.join(group, topics)
+    }
+
+    pub fn heal(&self) {
+        self.machine.volume.free_space();
+        self.applications.iter().for_each(Application::heal);
+    }
+
+    async fn reboot(&mut self) -> Result<()> {
+        self.machine.power_off(self.random.random()).await?;
+        sleep(Duration::from_millis(self.random.random_range(1..3_000))).await;
+        self.machine.start().await?;
+        self.world.observe_all().await
+    }
+
+    pub async fn create_missing_topics(&mut self) -> Result<()> {
+        for topic in TOPICS {
+            if self.world.running_server().catalog().topic(topic).is_err() {
+                self.define("CREATE", topic).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn define(&mut self, verb: &str, topic: &'static str) -> Result<()> {
+        let filter = if topic == QUERY_TOPIC { self.choose(&Filter::CHOICES) } else { Filter::All };
+        self.world.oracle.lock().begin_definition(topic, filter);
+        self.execute(&format!("{verb} TOPIC {topic} AS {}", schema::source(topic, filter))).await?;
+        // Time advances only once the taps have seen what was read by the old definition.
+        sleep(Duration::from_millis(1)).await;
+        self.world.oracle.lock().confirm_definition(topic);
+        Ok(())
+    }
+
+    async fn execute(&self, sql: &str) -> Result<()> {
+        self.world.note(sql.to_owned());
+        self.world.running_server().execute(sql).await
+    }
+
+    fn choose<T: Copy>(&mut self, choices: &[T]) -> T {
+        *choices.choose(&mut self.random).unwrap()
+    }
+
+    fn choose_force(&mut self) -> &'static str {
+        if self.random.random_bool(0.7) { "FORCE " } else { "" }
+    }
+
+    fn choose_topics(&mut self) -> Topics {
+        let first = self.choose(&TOPICS);
+        TOPICS.into_iter().filter(|_| self.random.random_bool(0.3)).chain([first]).map(String::from).collect()
+    }
+}
