@@ -61,9 +61,6 @@ mod writer;
 #[doc(hidden)]
 pub use backup::BackupSession;
 pub use connection::Connection;
-#[cfg(any(test, debug_assertions))]
-#[doc(hidden)]
-pub use consumer::sim;
 pub use consumer::{
     AutoOffsetReset, Block, CommitCallback, ConfigError, Consumer, ConsumerConfig, ConsumerSettings,
     ConsumerState, Membership, Message, MessageKind, Messages, OfflineVgroup, Skipped, TimeOffset,

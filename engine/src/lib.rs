@@ -71,8 +71,6 @@ pub use subscription::{
     GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart,
     TopicRowReader, TopicStatus, TopicTail, VgroupProgress,
 };
-#[doc(hidden)] // Public for the simulation of consumer groups.
-pub use subscription::{assignment as assignment_to_wire, message as message_to_wire, position_report};
 pub use system::{
     ClusterOverview, ClusterStatistics, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview,
 };

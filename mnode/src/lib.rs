@@ -10,7 +10,7 @@
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
 //! 1. `node`: [`Mnode`], the async shell with the Raft group and the driver task.
-//! 2. `coordinator`, `registry`: the leader's volatile state. The [`Coordinator`] tracks heartbeats, polls, progress,
+//! 2. `coordinator`, `registry`: the leader's volatile state. The coordinator tracks heartbeats, polls, progress,
 //!    hand-overs and offline vgroups, and returns its decisions as commands. The registry of [`Executors`] places the
 //!    integrations.
 //! 3. `state`: [`MnodeState`], the replicated state. A [`Command`] is checked, committed and applied, and the same log
@@ -28,8 +28,8 @@ mod state;
 mod vnode_control;
 
 pub use coordinator::{
-    ConsumerAssignment, Coordinator, HandOver, Heartbeat, HeartbeatReply, OfflineVgroup, OwnerCommit,
-    PlaceReport, Progress, TopicAssignment, Work,
+    ConsumerAssignment, HandOver, Heartbeat, HeartbeatReply, OfflineVgroup, OwnerCommit, PlaceReport,
+    TopicAssignment,
 };
 pub use node::{
     ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, KafkaLease, KafkaMember, KafkaMembers, KafkaTerm, Listening,

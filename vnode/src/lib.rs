@@ -10,8 +10,7 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `sim`, `verify`, `wire`, `vnode`: the synchronous vnode for simulations, which release builds leave out; offline
-//!    checks; messages between dnodes; [`Vnode`].
+//! 1. `verify`, `wire`, `vnode`: offline checks; messages between dnodes; [`Vnode`].
 //! 2. `scan`, `digest`: plans scans for queries; hashes the tables and rows of a replica.
 //! 3. `background`: flush, retention, expiry, compaction and cache loading tasks.
 //! 4. [`subscribe`], [`changes`], `checkpoint`: read the WAL for consumers and for streams; persist, export, fork and
@@ -36,9 +35,6 @@ pub mod propose;
 pub mod record;
 mod replica;
 mod scan;
-#[cfg(any(test, debug_assertions))]
-#[doc(hidden)]
-pub mod sim;
 pub mod state;
 mod status;
 pub mod store;

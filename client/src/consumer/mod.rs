@@ -17,9 +17,6 @@ mod offsets;
 mod pipelining;
 mod relay;
 mod settings;
-#[cfg(any(test, debug_assertions))]
-#[doc(hidden)]
-pub mod sim;
 mod snapshot;
 #[cfg(test)]
 mod snapshot_tests;

@@ -641,10 +641,6 @@ fn heartbeats_report_polls_and_consistent_positions() {
     assert!(rig.state.heartbeat(1).polled);
     let quiet = rig.state.heartbeat(1);
     assert!(!quiet.polled, "none since");
-    rig.poll();
-    let lost = rig.state.heartbeat(1);
-    rig.state.heartbeat_failed(&lost);
-    assert!(rig.state.heartbeat(1).polled, "repeated after a lost heartbeat");
     rig.state.count_waiting_poll(true);
     assert!(rig.state.heartbeat(1).polled && rig.state.heartbeat(1).polled, "a waiting poll counts");
     rig.state.count_waiting_poll(false);
@@ -656,6 +652,8 @@ fn heartbeats_report_polls_and_consistent_positions() {
     rig.poll().unwrap();
     let progress = rig.state.heartbeat(1).progress[0];
     assert_eq!((progress.position, progress.end), (Some(8), 8));
+    rig.state.disconnected();
+    assert!(rig.state.heartbeat(1).polled, "the last heartbeat may have been lost with the stream");
 }
 
 #[test]

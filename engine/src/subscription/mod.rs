@@ -28,4 +28,3 @@ pub use row_reader::TopicRowReader;
 pub use service::Subscriptions;
 pub use status::{GroupManager, GroupStatus, GroupVgroup, TopicStatus, VgroupProgress};
 pub use tail::{TailStart, TopicTail};
-pub use wire::{assignment, message, position_report};

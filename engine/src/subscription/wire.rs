@@ -84,8 +84,7 @@ pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offset
 }
 
 /// Keeps the epoch that the consumer names, so that a report from an earlier ownership is recognized as stale.
-#[must_use]
-pub fn position_report(offset_reset: OffsetReset, progress: &v1::Progress) -> PlaceReport {
+pub(super) fn position_report(offset_reset: OffsetReset, progress: &v1::Progress) -> PlaceReport {
     let offset = match progress.position {
         Some(position) => mnode::ReportedOffset::Log(position),
         None => mnode::ReportedOffset::Policy(offset_reset),
@@ -100,8 +99,7 @@ pub fn position_report(offset_reset: OffsetReset, progress: &v1::Progress) -> Pl
 }
 
 /// A consumer's assignment, as its watch sends it.
-#[must_use]
-pub fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> v1::Assignment {
+pub(super) fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> v1::Assignment {
     let topics = assignment.topics.iter().map(|assigned| {
         let topic = &assigned.topic;
         let kind = match topic.kind {
@@ -141,8 +139,7 @@ pub fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> v1::Ass
 }
 
 /// `blocks` are the batch's blocks, already encoded.
-#[must_use]
-pub fn message(start: &v1::ConsumeStart, batch: Batch, blocks: Vec<v1::RowBlock>) -> v1::Message {
+pub(super) fn message(start: &v1::ConsumeStart, batch: Batch, blocks: Vec<v1::RowBlock>) -> v1::Message {
     let kind = match batch.kind {
         BatchKind::Data => v1::MessageKind::Data,
         BatchKind::TableMeta => v1::MessageKind::TableMeta,

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::state::{Command, GroupKey, MnodeState, Place, ReportedOffset};
 
 pub use assignment::{ConsumerAssignment, HandOver, OfflineVgroup, TopicAssignment};
-pub use progress::{OwnerCommit, PlaceReport, Progress};
+pub use progress::{OwnerCommit, PlaceReport};
 pub use work::Work;
 
 /// Coordinates the consumer groups on the leader.

@@ -143,7 +143,7 @@ impl Inner {
         }
     }
 
-    /// One check: see [`crate::Coordinator::tick`].
+    /// One check: see [`crate::coordinator::Coordinator::tick`].
     pub(super) async fn tick(self: &Arc<Self>, term: u64) -> Result<()> {
         self.checks.fetch_add(1, Ordering::AcqRel);
         let commands = {

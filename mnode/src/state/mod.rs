@@ -379,22 +379,6 @@ impl MnodeState {
     }
 }
 
-#[cfg(any(test, debug_assertions))]
-impl MnodeState {
-    /// Adds a vgroup without a split, for simulations of rebalancing.
-    ///
-    /// # Errors
-    /// 0x0388
-    #[doc(hidden)]
-    pub fn add_vgroup(&mut self, database: &str) -> Result<model::VgroupId> {
-        let id = self.catalog.database(database)?.info.id;
-        let vgroup = model::VgroupId(self.counters.vgroup);
-        self.counters.vgroup += 1;
-        self.catalog_mut().edit_database(id, |d| Arc::make_mut(&mut d.info).vgroups.push(vgroup));
-        Ok(vgroup)
-    }
-}
-
 #[cfg(test)]
 impl MnodeState {
     pub(crate) fn remove_vgroup_for_test(&mut self, database: &str, vgroup: model::VgroupId) {

@@ -34,7 +34,7 @@ mod set_tags;
 pub(crate) mod stables;
 mod tags;
 mod times;
-pub(crate) mod write;
+mod write;
 
 pub(crate) use check::{Checked, Context, no_stable, vgroup_split};
 pub(crate) use delete::DeletePlan;

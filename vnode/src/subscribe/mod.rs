@@ -39,7 +39,9 @@ use model::{Code, Error, Result, Version};
 use tokio::sync::watch;
 use wal::Watermark;
 
+use self::core::{Core, Log};
 use self::snapshot::{Hold, Next, Shared, SnapshotReader};
+use self::start::{Resolved, resolve, start_record, stored_position};
 use crate::propose;
 use crate::replica::Replica;
 
@@ -58,9 +60,6 @@ pub use types::{
     Tables, Values,
 };
 pub(crate) use unread::{Unread, UnreadSearch};
-
-pub(crate) use self::core::{Core, Log};
-pub(crate) use start::{Resolved, resolve, start_record, stored_position};
 
 /// One consumer's reader of one topic on this vnode.
 pub struct Subscription {

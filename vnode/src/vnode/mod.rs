@@ -4,7 +4,7 @@
 mod backlogs;
 mod check;
 mod numbered;
-pub(crate) mod orders;
+mod orders;
 mod replication;
 mod row_offsets;
 mod split;

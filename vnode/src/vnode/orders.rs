@@ -98,7 +98,7 @@ impl Vnode {
 }
 
 /// Tells the readers' bookkeeping of an applied order.
-pub(crate) fn note_order(tracker: &ReadTracker, order: &Order, is_change: bool) {
+fn note_order(tracker: &ReadTracker, order: &Order, is_change: bool) {
     match order {
         Order::Topic(ddl) => {
             let (topic, is_drop) = ddl.topic();

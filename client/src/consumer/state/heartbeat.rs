@@ -33,12 +33,6 @@ impl State {
         self.requests.push_back(Request::Heartbeat(heartbeat));
     }
 
-    /// Records that a heartbeat failed, so that the next one reports its polls again.
-    #[cfg(any(test, debug_assertions))]
-    pub(crate) fn heartbeat_failed(&mut self, request: &v1::HeartbeatRequest) {
-        self.polled |= request.polled;
-    }
-
     /// Topics that the user may no longer read. Their vgroups are skipped until that changes.
     pub(crate) fn denied(&mut self, topics: &[u64]) {
         let denied: BTreeSet<_> = topics.iter().copied().collect();

@@ -209,8 +209,7 @@ pub(crate) fn stable_order(ddl: &StableDdl, origin: Origin) -> Order {
 }
 
 /// The vnode's form of the mnode's change of a topic.
-#[must_use]
-pub fn topic_order(ddl: &TopicDdl) -> Order {
+pub(crate) fn topic_order(ddl: &TopicDdl) -> Order {
     Order::Topic(match ddl {
         TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
         TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),
@@ -219,8 +218,7 @@ pub fn topic_order(ddl: &TopicDdl) -> Order {
 }
 
 /// The vnode's form of the mnode's change of an owner.
-#[must_use]
-pub fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
+pub(crate) fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
     let OwnerChange { topic, group, epoch, owner } = change.clone();
     vnode::OwnerChange { topic, group, epoch, owner }
 }

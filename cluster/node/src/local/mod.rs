@@ -27,6 +27,4 @@ pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
 mod write_meter;
 
-#[doc(hidden)] // Public for the simulation of consumer groups.
-pub use control::{owner_change, topic_order};
 pub use node::LocalNode;
