@@ -247,7 +247,7 @@ impl VnodeState {
             Kind::Noop if !body.is_empty() => self.rows.skip_to(JumpRecord::decode(body)?.next_row),
             _ => {}
         }
-        self.store.check_last_cache().map_err(RecordError::internal)
+        Ok(())
     }
 
     fn apply_data(&mut self, version: Version, time_ns: i64, record: DataRecord) -> Result<(), RecordError> {

@@ -233,11 +233,6 @@ impl Store {
         Ok(())
     }
 
-    /// Fails once if a change of the last cache has met a broken invariant.
-    pub(crate) fn check_last_cache(&mut self) -> Result<()> {
-        self.last.take_fault().map_or(Ok(()), Err)
-    }
-
     /// Hides the rows of a time range that are older than `version`.
     pub fn delete(&mut self, version: Version, owner: TableUid, scope: DeleteScope, range: TimeRange) {
         self.advance_version(version);

@@ -13,7 +13,7 @@ mod rows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{CacheModel, DatabaseOptions, Error, Precision, Result, TableSchema, TableUid};
+use model::{CacheModel, DatabaseOptions, Precision, Result, TableSchema, TableUid};
 use query::source::TimeRange;
 
 use self::layout::Layout;
@@ -40,8 +40,6 @@ pub(crate) struct LastCache {
     loads_suspended: bool,
     loading: Option<Loading>,
     loads: u64,
-    /// Why a change failed. The owner's rows were evicted.
-    fault: Option<Error>,
 }
 
 /// The changes to an owner since its load started.
@@ -82,13 +80,7 @@ impl LastCache {
             loads_suspended: false,
             loading: None,
             loads: 0,
-            fault: None,
         }
-    }
-
-    /// The internal error of the first change that failed since the last call.
-    pub(crate) fn take_fault(&mut self) -> Option<Error> {
-        self.fault.take()
     }
 
     /// Applies CACHEMODEL and CACHESIZE.
@@ -201,11 +193,12 @@ impl LastCache {
         }
     }
 
+    /// A change that fails has evicted the owner's rows, so queries scan its tables and stay correct.
     fn change(&mut self, owner: TableUid, change: impl FnOnce(&mut LastRows) -> Result<()>) {
         let Some(rows) = self.owners.get_mut(&owner) else { return };
         let before = rows.bytes();
         if let Err(error) = change(rows) {
-            self.fault.get_or_insert(error);
+            tracing::error!(%owner, %error, "cannot update the last cache, queries will scan instead");
         }
         self.bytes.set(self.bytes.bytes() + rows.bytes() - before);
         self.shrink();
@@ -255,21 +248,23 @@ impl LastCache {
     /// Replays the buffered changes on the loaded rows and caches them. Does nothing if the load was invalidated.
     pub(crate) fn finish_load(&mut self, loaded: LoadedRows) {
         let LoadedRows { number, rows: mut loaded, is_partial } = loaded;
-        let Some(loading) = self.loading.take_if(|loading| loading.number == number) else { return };
+        let loading = self.loading.take_if(|loading| loading.number == number);
+        let Some(Loading { owner, changes, .. }) = loading else { return };
         self.loads_suspended |= is_partial;
-        let replayed = loading.changes.into_iter().try_for_each(|change| match change {
+        let replayed = changes.into_iter().try_for_each(|change| match change {
             Change::Rows(block) => loaded.write(&block),
             Change::Delete(scope, range) => loaded.delete(&scope, range),
             Change::Drop(table) => loaded.remove(table),
         });
         if let Err(error) = replayed {
-            self.fault.get_or_insert(error);
+            tracing::error!(%owner, %error, "cannot load the last cache, queries will scan instead");
+            self.loads_suspended = true;
             return;
         }
-        if self.owners.contains_key(&loading.owner) {
-            self.change(loading.owner, |rows| rows.join(loaded));
+        if self.owners.contains_key(&owner) {
+            self.change(owner, |rows| rows.join(loaded));
         } else {
-            self.insert(loading.owner, loaded);
+            self.insert(owner, loaded);
             self.shrink();
         }
     }
