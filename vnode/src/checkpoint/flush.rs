@@ -64,6 +64,8 @@ impl Checkpoints {
             move || Ok(run(&mut jobs, &schemas)).map(|outcomes| (jobs, outcomes))
         })
         .await?;
+        // The files lack the rows of a table that could not be read.
+        replica.state.read().tables.check()?;
         *jobs = unwritten;
         let Written { outcomes, error } = outcomes;
         header.manifest = {
@@ -131,6 +133,8 @@ impl Checkpoints {
         outcome: CompactionOutcome,
     ) -> Result<bool> {
         let _jobs = self.lock().await?;
+        // The output lacks the rows of a table that could not be read.
+        replica.state.read().tables.check()?;
         let installed = replica.state.write().store.install_compaction(outcome);
         if installed {
             self.swap_manifest(replica).await?;
@@ -174,6 +178,7 @@ fn capture(replica: &Replica, jobs: &mut Vec<FlushJob>, has_base: bool) -> Resul
         jobs.extend(state.store.freeze());
         let dirty = state.take_dirty();
         let snapshot = if has_base { Snapshot::of(state, &dirty) } else { Snapshot::complete(state) };
+        state.tables.check()?;
         let header = Header {
             vgroup: replica.vgroup,
             raft,

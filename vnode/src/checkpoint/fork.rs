@@ -95,6 +95,7 @@ pub(super) fn write_child(
 ) -> Result<(Header, Snapshot)> {
     let state = state.read();
     let (snapshot, moved) = divide(&state, seal, child);
+    state.tables.check()?;
     let manifest = state.store.manifest().without_tables(&moved, seal.at.version);
     let links = state.store.links(&manifest);
     let (received_ns, next_table) = (state.received_ns(), state.next_table());

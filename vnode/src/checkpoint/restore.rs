@@ -130,6 +130,7 @@ fn flush(state: &Arc<RwLock<VnodeState>>) -> Result<()> {
     }
     let Some(job) = state.write().store.freeze() else { return Ok(()) };
     let outcome = job.run(&Schemas::of(state))?;
+    state.read().tables.check()?;
     state.write().store.install(outcome);
     Ok(())
 }

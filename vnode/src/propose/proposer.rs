@@ -309,7 +309,7 @@ impl Proposer {
             let allowed = context.check_fence(&state, request.fence);
             let resolved =
                 allowed.and_then(|()| write::resolve(&state, overlay, schemas, &context, validated));
-            (resolved, state.own_records())
+            (state.tables.check().and(resolved), state.own_records())
         };
         // A skipped write is validated first, because that usually finds the error of its first attempt.
         let mut resolved = match resolved {

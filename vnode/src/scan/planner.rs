@@ -113,7 +113,8 @@ impl ScanPlanner {
             let schema =
                 state.current_schema(request.relation).ok_or_else(|| table_dropped(request.relation))?;
             let directory = Directory::new(&self.replica.state, &state, request.relation);
-            let mut tables = select(&state, &request, &directory)?;
+            let selected = select(&state, &request, &directory);
+            let mut tables = state.tables.check().and(selected)?;
             let planned = planned_schema(schema, &request, precision)?;
             // The last cache has the current types.
             let last = if latest && planned.is_none() {

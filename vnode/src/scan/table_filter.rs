@@ -41,9 +41,12 @@ impl Directory {
         Self { state: Arc::clone(state), version: current.applied(), stable, schema }
     }
 
-    fn tables(&self, uids: &[TableUid]) -> Vec<SelectedTable> {
+    fn tables(&self, uids: &[TableUid]) -> Result<Vec<SelectedTable>> {
         let state = self.state.read();
-        uids.iter().filter_map(|uid| state.table_at(*uid, self.version, self.schema)).collect()
+        let tables: Vec<_> =
+            uids.iter().filter_map(|uid| state.table_at(*uid, self.version, self.schema)).collect();
+        state.tables.check()?;
+        Ok(tables)
     }
 
     /// Takes the leading `uids` that are in one zone and have no history, or else the first. Adds them to `found` if the
@@ -104,6 +107,7 @@ impl TableDirectory for Directory {
                     }
                 }
             }
+            state.tables.check()?;
         }
         Ok(())
     }
@@ -163,6 +167,7 @@ impl Candidates {
                 Tables::Zones(zones.collect::<Result<_>>()?)
             }
         };
+        state.tables.check()?;
         Ok(Self { directory, tables, tags })
     }
 
@@ -187,7 +192,7 @@ impl Candidates {
         let filter = filter.filter(|_| !is_exact);
         (0..tables.len()).step_by(TABLES_PER_LOCK).map(move |start| -> Result<Vec<SelectedTable>> {
             let chunk = tables.get(start..tables.len().min(start + TABLES_PER_LOCK));
-            let tables = self.directory.tables(chunk.invariant("a chunk lies within the tables")?);
+            let tables = self.directory.tables(chunk.invariant("a chunk lies within the tables")?)?;
             match &filter {
                 Some(filter) => passing(tables, filter, &self.tags),
                 None => Ok(tables),

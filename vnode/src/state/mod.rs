@@ -188,8 +188,8 @@ impl VnodeState {
 
     /// Why the state is not to be trusted, if it is not.
     #[must_use]
-    pub const fn fault(&self) -> Option<&Error> {
-        self.fault.as_ref()
+    pub fn fault(&self) -> Option<&Error> {
+        self.fault.as_ref().or_else(|| self.tables.fault())
     }
 
     /// Takes in one record.

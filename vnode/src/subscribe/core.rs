@@ -117,6 +117,7 @@ impl Core {
         self.skip_deleted();
         let from = self.position;
         let read = self.read_from(&view, begin, deadline_ns);
+        let read = self.log.state.read().tables.check().and(read);
         if read.is_err() {
             // Nothing was delivered, so a retry must read the same records.
             self.position = from;
@@ -353,7 +354,9 @@ impl Core {
             return Err(no_topic(&self.request));
         };
         let topic = topics.get(&definition, |owner| self.log.state.read().current_schema(owner).cloned())?;
-        let has_table = topic.has_table(&self.log.state.read());
+        let state = self.log.state.read();
+        let has_table = topic.has_table(&state);
+        state.tables.check()?;
         Ok(ReadView { topic, applied, end, has_table })
     }
 

@@ -85,6 +85,7 @@ impl Vnode {
         let check = |state: &VnodeState, context: &Context, overlay: &mut Overlay| {
             let confirmed = types.and_then(|types| types.confirm_for(state, &ddl));
             let records = confirmed.and_then(|()| propose::ddl::tables(state, context, overlay, ddl));
+            let records = state.tables.check().and(records);
             let records = records.map(|all| all.into_iter().map(|it| it.with_origin(origin)).collect());
             once.records(state, context, records)
         };

@@ -6,21 +6,21 @@
 mod children;
 mod entry;
 mod loader;
-mod logged;
 mod packed;
 mod raw_tags;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashTable;
-use model::{ColumnId, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid, Value, Version};
+use model::{
+    ColumnId, Error, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid, Value, Version, invariant,
+};
 use query::source::TagCondition;
 
 use self::children::Children;
-use self::logged::logged;
 use self::raw_tags::{Head, RawTags};
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
@@ -64,6 +64,8 @@ struct Entries {
     packed: Packed,
     /// Normal tables, whose schemas are asked for with every write.
     whole: BTreeMap<TableUid, TableEntry>,
+    /// See [`Tables::check`].
+    fault: OnceLock<Error>,
 }
 
 /// The fields after [`Head`]: tags, instant and version of its creation, TTL, comment, schema version of the tags.
@@ -73,10 +75,28 @@ const IS_WHOLE: &str = "a table without packed bytes is held whole";
 const DECODES: &str = "a packed table decodes";
 
 impl Entries {
+    /// The result of a lookup that cannot fail. If it did, the error is kept as the fault.
+    #[inline]
+    #[track_caller]
+    fn required<T>(&self, found: Option<T>, expected: &str) -> Option<T> {
+        if found.is_none() {
+            self.fail(invariant::broken(expected));
+        }
+        found
+    }
+
+    #[cold]
+    fn fail(&self, error: Error) {
+        self.fault.get_or_init(|| {
+            tracing::error!(%error, "cannot read a table");
+            error
+        });
+    }
+
     fn get(&self, uid: TableUid) -> Option<Cow<'_, TableEntry>> {
         match self.packed.get(uid)? {
-            [] => logged(self.whole.get(&uid), IS_WHOLE).map(Cow::Borrowed),
-            bytes => logged(postcard::from_bytes::<TableEntry>(bytes).ok(), DECODES).map(Cow::Owned),
+            [] => self.required(self.whole.get(&uid), IS_WHOLE).map(Cow::Borrowed),
+            bytes => self.required(postcard::from_bytes::<TableEntry>(bytes).ok(), DECODES).map(Cow::Owned),
         }
     }
 
@@ -86,10 +106,10 @@ impl Entries {
 
     fn name_and_key(&self, uid: TableUid) -> Option<(&str, TableKey)> {
         let (name, stable) = match self.packed.get(uid)? {
-            [] => (logged(self.whole.get(&uid), IS_WHOLE)?.info.name.as_str(), None),
+            [] => (self.required(self.whole.get(&uid), IS_WHOLE)?.info.name.as_str(), None),
             bytes => {
                 let ((_, name, _, stable), _): (Head<'_>, _) =
-                    logged(postcard::take_from_bytes(bytes).ok(), DECODES)?;
+                    self.required(postcard::take_from_bytes(bytes).ok(), DECODES)?;
                 (name, Some(stable))
             }
         };
@@ -119,6 +139,16 @@ impl Entries {
 }
 
 impl Tables {
+    /// Fails with an internal error once a known table could not be read. That lookup returned `None`, so call this
+    /// after lookups whose `None` would leave out rows or tables.
+    pub(crate) fn check(&self) -> model::Result<()> {
+        self.fault().cloned().map_or(Ok(()), Err)
+    }
+
+    pub(super) fn fault(&self) -> Option<&Error> {
+        self.entries.fault.get()
+    }
+
     /// A table that exists.
     #[must_use]
     pub fn get(&self, uid: TableUid) -> Option<Cow<'_, TableEntry>> {
@@ -322,13 +352,16 @@ impl Tables {
 
     /// Decodes the result of [`packed`](Self::packed).
     pub(crate) fn unpack(packed: &[u8]) -> model::Result<TableEntry> {
-        postcard::from_bytes(packed).map_err(|e| model::Error::internal("invalid packed table").caused_by(e))
+        postcard::from_bytes(packed).map_err(|e| Error::internal("invalid packed table").caused_by(e))
     }
 
     /// A table in its in-memory encoding, which is cheap to copy and never reaches the disk.
     pub(crate) fn packed(&self, uid: TableUid) -> Option<Cow<'_, [u8]>> {
         match self.entries.packed.get(uid)? {
-            [] => postcard::to_stdvec(self.entries.whole.get(&uid)?).ok().map(Cow::Owned),
+            [] => {
+                let bytes = self.entries.whole.get(&uid).and_then(|entry| postcard::to_stdvec(entry).ok());
+                self.entries.required(bytes, IS_WHOLE).map(Cow::Owned)
+            }
             bytes => Some(Cow::Borrowed(bytes)),
         }
     }

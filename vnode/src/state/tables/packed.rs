@@ -5,8 +5,6 @@
 
 use model::TableUid;
 
-use super::logged::logged;
-
 /// Entries of a page. More make a change in the middle slower, fewer make more pages to look through.
 const PAGE_ENTRIES: usize = 256;
 
@@ -34,8 +32,7 @@ impl Packed {
 
     /// The bytes of an entry.
     pub(crate) fn get(&self, uid: TableUid) -> Option<&[u8]> {
-        let page = self.pages.get(self.page_of(uid))?;
-        page.get(page.find(uid).ok()?)
+        self.pages.get(self.page_of(uid))?.get(uid)
     }
 
     /// Those that are not below `first`, in uid order.
@@ -102,8 +99,7 @@ impl<'a> PackedReader<'a> {
         if !(is_behind && is_before) {
             self.page = self.packed.page_of(uid);
         }
-        let page = pages.get(self.page)?;
-        page.get(page.find(uid).ok()?)
+        pages.get(self.page)?.get(uid)
     }
 }
 
@@ -130,12 +126,17 @@ impl Page {
         at.checked_sub(1).and_then(|before| self.entries.get(before)).map_or(0, |(_, end)| *end)
     }
 
-    fn get(&self, at: usize) -> Option<&[u8]> {
-        logged(self.bytes.get(self.start(at)..self.entries.get(at)?.1), "an entry lies within its page")
+    fn get(&self, uid: TableUid) -> Option<&[u8]> {
+        self.find(uid).ok().map(|at| self.bytes_at(at))
+    }
+
+    /// The bytes of the entry at `at`, which is there.
+    fn bytes_at(&self, at: usize) -> &[u8] {
+        &self.bytes[self.start(at)..self.entries[at].1]
     }
 
     fn iter(&self) -> impl Iterator<Item = (TableUid, &[u8])> {
-        self.entries.iter().map(|(uid, _)| *uid).zip((0..).map_while(|at| self.get(at)))
+        self.entries.iter().enumerate().map(move |(at, (uid, _))| (*uid, self.bytes_at(at)))
     }
 
     fn put(&mut self, uid: TableUid, bytes: &[u8]) {

@@ -101,3 +101,14 @@ fn names_and_super_tables_are_read_from_the_front() {
     assert_eq!((tables.normal_count(), tables.normal().count()), (1, 1));
     assert!(tables.normal_schema(TableUid(11)).is_some() && tables.normal_schema(TableUid(10)).is_none());
 }
+
+#[test]
+#[cfg_attr(debug_assertions, should_panic(expected = "a packed table decodes"))]
+fn a_table_that_does_not_decode_is_an_internal_error() {
+    let mut tables = Tables::default();
+    tables.put(child(10, "a", 5));
+    assert!(tables.get(TableUid(11)).is_none() && tables.check().is_ok(), "an unknown table is no error");
+    tables.entries.packed.insert(TableUid(10), &[0xFF]);
+    assert!(tables.name(TableUid(10)).is_none());
+    assert_eq!(tables.check().unwrap_err().code(), model::Code::Internal);
+}

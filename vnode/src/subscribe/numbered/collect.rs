@@ -86,6 +86,7 @@ impl<'a> Collector<'a> {
 
     pub(super) fn finish(mut self) -> Result<Vec<NumberedBlock>> {
         self.evaluate()?;
+        self.evaluator.state.read().tables.check()?;
         Ok(self.blocks)
     }
 

@@ -85,7 +85,9 @@ impl Walk {
     /// Does a bounded amount of work, and returns a message if that completes one. Blocks on I/O.
     fn next_message(&mut self) -> Result<Option<Box<Batch>>> {
         for _ in 0..STEPS_MAX {
-            if let Some(mut batch) = self.step()? {
+            let stepped = self.step()?;
+            self.view.state().read().tables.check()?;
+            if let Some(mut batch) = stepped {
                 let version = self.view.version.prev().unwrap_or_default();
                 batch.records = vec![RecordRun { version, rows: batch.rows() }];
                 return Ok(Some(Box::new(batch)));
