@@ -6,6 +6,7 @@ use arrow_array::RecordBatch;
 use arrow_schema::{DataType, Field, Schema};
 use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::TryStreamExt;
+use model::invariant::Invariant as _;
 use model::{Code, ColumnId, Error, Result, TableUid};
 use query::memory::QueryMemory;
 use query::source::{
@@ -209,7 +210,7 @@ impl ScanPlanner {
         let mut batches = snapshot.scan_without_blocking(scan);
         let (mut found, first_kept) = (RowCount::default(), self.replica.first_kept());
         while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
-            found.add(&batch, first_kept);
+            found.add(&batch, first_kept)?;
         }
         Ok(found)
     }
@@ -223,14 +224,15 @@ pub(crate) struct RowCount {
 }
 
 impl RowCount {
-    fn add(&mut self, batch: &RecordBatch, first_kept: i64) {
-        let Some(ticks) = batch.columns().first().and_then(crate::propose::ticks) else { return };
-        for tick in ticks {
+    fn add(&mut self, batch: &RecordBatch, first_kept: i64) -> Result<()> {
+        let ticks = batch.columns().first().and_then(crate::propose::ticks);
+        for tick in ticks.invariant("a scan returns its columns")? {
             self.rows += u64::from(*tick >= first_kept);
             let range = self.range.get_or_insert(TimeRange { first: *tick, last_inclusive: *tick });
             range.first = range.first.min(*tick);
             range.last_inclusive = range.last_inclusive.max(*tick);
         }
+        Ok(())
     }
 }
 

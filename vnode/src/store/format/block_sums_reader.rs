@@ -57,7 +57,7 @@ impl BlockSumsReader {
 
     fn number(&self, at: usize) -> u64 {
         // In bounds, because `decode` checked the length.
-        self.raw.as_chunks::<8>().0.get(at).map_or(0, |number| u64::from_le_bytes(*number))
+        u64::from_le_bytes(self.raw.as_chunks::<8>().0[at])
     }
 
     fn head(&self, which: usize, block: usize) -> u64 {
