@@ -94,7 +94,7 @@ impl Digester {
             self.unread.entry(owner).or_default().push(uid);
         }
         self.next_table = uids.next();
-        Ok(())
+        state.tables.check()
     }
 
     /// Adds the super tables and the schemas.

@@ -288,6 +288,14 @@ impl Vnode {
         state.tables.named(name).map(|entry| state.table_info(&entry))
     }
 
+    /// Returns `found`, the result of looking up or listing tables, unless it may lack one.
+    ///
+    /// # Errors
+    /// An internal error, once a known table could not be read.
+    pub fn complete<T>(&self, found: T) -> Result<T> {
+        self.replica.state.read().tables.check().map(|()| found)
+    }
+
     /// Finds a table whose name differs from `name` only in case, for error hints. Checks only the oldest 100,000
     /// tables.
     #[must_use]

@@ -97,12 +97,14 @@ impl VnodeClient for LocalVnode {
 
     async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
         let vnode = self.current_tables().await?;
-        Ok(names.iter().map(|name| vnode.table(name)).collect())
+        vnode.complete(names.iter().map(|name| vnode.table(name)).collect())
     }
 
     fn try_lookup_table(&self, name: &str) -> TableLookup {
-        let table = self.0.table(name);
-        if self.0.sealed_at().is_some() { TableLookup::Unknown } else { TableLookup::Known(table) }
+        match self.0.complete(self.0.table(name)) {
+            Ok(table) if self.0.sealed_at().is_none() => TableLookup::Known(table),
+            _ => TableLookup::Unknown,
+        }
     }
 
     async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
@@ -110,11 +112,13 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        Ok(self.current().await?.tables_from(first, limit))
+        let vnode = self.current().await?;
+        vnode.complete(vnode.tables_from(first, limit))
     }
 
     async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        Ok(self.current().await?.normal_tables_from(first, limit))
+        let vnode = self.current().await?;
+        vnode.complete(vnode.normal_tables_from(first, limit))
     }
 
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
