@@ -69,7 +69,7 @@ pub struct Read {
 struct Log {
     /// Rows by version.
     records: BTreeMap<u64, Vec<i64>>,
-    /// Records that a power loss took. A prefetched message may still carry their rows.
+    /// Records that went with a power loss or with the vgroup. A prefetched message may still carry their rows.
     lost_records: BTreeMap<u64, Vec<i64>>,
     /// The versions that each power loss took.
     truncations: Vec<Range<u64>>,
@@ -150,6 +150,13 @@ impl Oracle {
         log.truncations.push(lost);
         for (_, progress) in self.progress.iter_mut().filter(|(partition, _)| partition.vgroup == vgroup) {
             progress.committed = None;
+        }
+    }
+
+    /// No group is owed the records of a vgroup that no longer exists.
+    pub fn note_vgroups(&mut self, exists: impl Fn(VgroupId) -> bool) {
+        for (_, log) in self.logs.iter_mut().filter(|(vgroup, _)| !exists(**vgroup)) {
+            log.lost_records.append(&mut log.records);
         }
     }
 

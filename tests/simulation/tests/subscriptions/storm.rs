@@ -202,7 +202,10 @@ impl Storm {
 
     pub async fn create_missing_topics(&mut self) -> Result<()> {
         for topic in TOPICS {
-            if self.world.running_server().catalog().topic(topic).is_err() {
+            let catalog = self.world.running_server().catalog();
+            if catalog.topic(topic).is_err() {
+                // The mnode drops the parent of a split while its database has no topic.
+                self.world.oracle.lock().note_vgroups(|vgroup| catalog.database_of(vgroup).is_some());
                 self.define("CREATE", topic).await?;
             }
         }
