@@ -53,3 +53,37 @@ async fn a_drop_with_nothing_to_do_refuses_the_late_creation_after_a_restart() {
         vnode.close().await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn a_late_owner_does_not_restore_a_dropped_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+    assert_eq!(send_order(&vnode, set_owner(2), 5).await, Ok(true));
+    assert_eq!(send_order(&vnode, drop_group(), 6).await, Ok(true));
+
+    // The group's epoch went with it, so only the version of the order shows that it is late.
+    assert_eq!(send_order(&vnode, set_owner(2), 5).await, Err(Code::NotLeader));
+    let former = SubscribeRequest { epoch: Epoch(2), ..request(OffsetReset::Earliest) };
+    assert_eq!(vnode.subscribe(former).await.unwrap_err().code(), Code::ConsumerMismatch);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_late_definition_of_a_topic_does_not_replace_a_newer_one() {
+    let definition = |definition_version| TopicDefinition {
+        definition_version,
+        ..topic(TopicKind::Database, TopicMeta::Without)
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    assert_eq!(send_order(&vnode, Order::Topic(TopicDdl::Create(definition(1))), 5).await, Ok(true));
+    assert_eq!(send_order(&vnode, Order::Topic(TopicDdl::Reload(definition(3))), 7).await, Ok(true));
+
+    // A resend carries the mnode's current version, so it passes the fence.
+    for late in [TopicDdl::Create(definition(1)), TopicDdl::Reload(definition(2))] {
+        assert_eq!(send_order(&vnode, Order::Topic(late), 7).await, Ok(false));
+    }
+    assert_eq!(vnode.topic_versions(), [(T, 3)]);
+    vnode.close().await.unwrap();
+}
