@@ -10,7 +10,7 @@ use crate::integrations::receiver::{Answer, OK, Receiver, Request};
 use crate::integrations::rest::Api;
 use crate::mqtt::metric;
 use crate::rights::people::{PASSWORD, connect_as};
-use crate::support::{connect, wait_for};
+use crate::support::{connect, number, wait_for};
 
 const TRANSFORM: &str = "transform.TbTransformMsgNode";
 const REFUSED: Answer = Answer::Status(503);
@@ -209,6 +209,7 @@ async fn a_poison_message_blocks_only_its_partition_until_it_is_skipped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_goes_on_behind_its_checkpoint_after_a_crash() {
+    const STORED: &str = "SELECT COUNT(*) FROM _queue_later.messages";
     let (mut fixture, receiver, gate) = (Fixture::start().await, Receiver::start(), Receiver::start());
     let properties = format!("{IN_ORDER}, 'partitions' = 2, 'retries' = 0, 'packProcessingTimeout' = 60000");
     fixture.run(&format!("CREATE QUEUE later WITH ({properties})")).await;
@@ -226,10 +227,10 @@ async fn a_message_goes_on_behind_its_checkpoint_after_a_crash() {
     receiver.answer(|request| if value(request) < TABLES { OK } else { REFUSED });
     fixture.write(0..20).await;
     fixture.create_queue("first", "", &chain).await;
-    wait_for("all messages are stored", || async {
-        BTreeSet::from_iter(receiver.requests().iter().map(value)).len() > TABLES as usize
-    })
-    .await;
+    // A refused message blocks its partition, so which others reach the receiver depends on where the packs were cut.
+    wait_for("a message is refused", || async { receiver.requests().iter().any(|it| value(it) >= TABLES) })
+        .await;
+    wait_for("all messages are stored", || async { number(&fixture.0, STORED).await >= 20 }).await;
 
     fixture.server.kill();
     gate.answer(|_| OK);
@@ -243,8 +244,10 @@ async fn a_message_goes_on_behind_its_checkpoint_after_a_crash() {
     assert_ordered_by_table(&firsts);
     assert_eq!(sorted(firsts), Vec::from_iter(0..20));
     assert!(receiver.accepted().iter().all(|request| request.body["marks"] == 1));
-    let stored: Vec<i64> = session.column("SELECT COUNT(*) AS n FROM _queue_later.messages", "n").await;
-    assert!((21..=40).contains(&stored[0]), "a message is stored at most twice: {stored:?}");
+    assert_eq!(number(&session.0, STORED).await, 40, "the uncommitted packs store each message again");
+    let values = accepted(&receiver);
+    let copies = |wanted: i64| values.iter().filter(|value| **value == wanted).count();
+    assert!((0..20).all(|wanted| copies(wanted) >= 2), "both copies go on: {values:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
