@@ -9,13 +9,17 @@ use rustix::process::{Pid, Signal};
 
 use super::receiver::{Answer, OK, Receiver};
 use super::{Fixture, RETRY_FOR_EVER, Session, config_file, create_statement, sink_keys};
-use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, send_signal, tidemark, wait_for};
+use crate::support::{Cluster, ClusterOptions, Log, SECRET, Server, number, send_signal, tidemark, wait_for};
 
 /// The session keeps its default of 6 s. A shorter one would end in a stall of the machine, and rows would be repeated.
 const FAST_REPORTS: &str = "heartbeat_interval_ms = 200";
 
 /// A `tidemark serve --roles executor` process. Dropping it kills it.
-pub(crate) struct Executor(Child);
+pub(crate) struct Executor {
+    child: Child,
+    /// Fails the test if the process has panicked.
+    _log: Log,
+}
 
 impl Executor {
     pub(crate) fn start(server: &Server, service_id: &str, settings: &str) -> Self {
@@ -35,25 +39,23 @@ impl Executor {
             .env("TIDEMARK_CLUSTER_SECRET", SECRET)
             .envs(environment.iter().copied())
             .stdout(Stdio::piped());
-        if std::env::var_os("TIDEMARK_TEST_LOG").is_none() {
-            command.stderr(Stdio::null());
-        }
-        let mut executor = Self(command.spawn().unwrap());
+        let log = Log::new();
+        let mut executor = Self { child: command.stderr(log.stderr()).spawn().unwrap(), _log: log };
         let mut line = String::new();
-        BufReader::new(executor.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        BufReader::new(executor.child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
         assert_eq!(line, format!("ready executor={service_id}\n"));
         executor
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        send_signal(Pid::from_child(&self.0), signal);
+        send_signal(Pid::from_child(&self.child), signal);
     }
 }
 
 impl Drop for Executor {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
@@ -131,7 +133,7 @@ async fn a_frozen_executor_is_replaced_and_does_not_rewind_the_offsets() {
     fixture.write(400..500).await;
     receiver.await_values(0..500).await;
     frozen.signal(Signal::TERM);
-    assert!(frozen.0.wait().unwrap().success());
+    assert!(frozen.child.wait().unwrap().success());
     await_executors(&fixture, &["b"]).await;
     fixture.write(500..600).await;
     receiver.await_values(0..600).await;

@@ -39,6 +39,7 @@ pub use cluster_options::ClusterOptions;
 pub use data::{Csv, Dataset};
 #[cfg(target_os = "linux")]
 pub use fake_clock::FakeClock;
+pub use log::Log;
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
