@@ -70,6 +70,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_10() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn migration_on_a_full_disk_is_finished_later() {
     let fixture = Fixture::named("format-1");
     let mut server = fixture.unpack();
