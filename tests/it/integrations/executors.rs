@@ -146,7 +146,7 @@ async fn the_commit_of_a_replaced_executor_is_refused() {
     let frozen = Executor::start(&fixture.server, "a", "");
     fixture.create("hook", &receiver, RETRY_FOR_EVER).await;
     // Only the first request succeeds, and its executor freezes before it can commit.
-    let mut unfrozen = Some(Pid::from_child(&frozen.0));
+    let mut unfrozen = Some(Pid::from_child(&frozen.child));
     receiver.answer(move |_| match unfrozen.take() {
         Some(pid) => {
             send_signal(pid, Signal::STOP);
