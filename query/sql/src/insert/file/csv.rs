@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn padding_and_the_escapes_of_the_last_value_do_not_count_towards_the_limit() {
-        let padded = format!("{:<100000},", 1).repeat(20);
+        let padded = format!("1{},", " ".repeat(99_999)).repeat(20);
         assert_eq!(rows([padded.as_str(), "2"]).unwrap(), [format!("1 ({}2)", "1,".repeat(20))]);
         let backslashes = "\\".repeat(ROW_BYTES_MAX);
         assert_eq!(rows([backslashes.as_str(), "\n"]).unwrap(), [format!("1 ('{}')", backslashes.repeat(2))]);
