@@ -36,7 +36,7 @@ def anchors(page: Path) -> set[str]:
 def test_links_and_anchors_resolve() -> None:
     broken = [
         f"{page.relative_to(REPOSITORY)}: {target.relative_to(REPOSITORY)}#{anchor}".rstrip("#")
-        for page in [REPOSITORY / "README.md", REPOSITORY / "CONTRIBUTING.md", *MANUAL]
+        for page in [*REPOSITORY.glob("*.md"), *MANUAL]
         for target, anchor in links(page)
         if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target))
     ]
