@@ -377,6 +377,8 @@ codes! {
     ClockUncertain = 0x6F33, State, false, "a clock is or was wrong", "SHOW CLOCKS shows the clock of each node; see docs/clocks.md";
     ExpiryPaused = 0x6F34, State, false, "deletion by age is paused because the clock is in doubt",
         "see SHOW CLOCKS; correct the clock, or run CONFIRM CLOCK if it is right";
+    UpgradeNotFinalized = 0x6F35, State, false, "finalize the upgrade first",
+        "upgrade every node, then run FINALIZE UPGRADE; see docs/upgrading.md";
     // integrations
     NoExecutor = 0x7101, Unavailable, true, "no executor answered", "start one with tidemark serve --roles executor";
     IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "docs/integrations.md and docs/sinks list the keys";

@@ -10,7 +10,8 @@
 //! 1. `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`, `stream`,
 //!    `backup`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`: databases and tables.
-//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`: parts of requests and their results.
+//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `cluster_level`: parts of requests and their
+//!    results.
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `error`: errors and their codes.
 //! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
@@ -22,6 +23,7 @@ mod backoff;
 pub mod backup;
 mod catalog;
 mod clock;
+mod cluster_level;
 pub mod dead_letter;
 mod decimal;
 pub mod document;
@@ -69,6 +71,7 @@ pub use clock::{
     ClockReading, ClockRecord, ClockStatus, ClockWatch, ManualClock, PendingJump, is_far_ahead,
     next_record_time,
 };
+pub use cluster_level::{ClusterLevel, Feature, SharedLevel};
 pub use decimal::{Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
 pub use error::{Code, Error, ErrorKind, Place, Result};

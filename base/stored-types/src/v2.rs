@@ -1,6 +1,6 @@
 //! Format 2: Protocol Buffers. Maps the types that the mnode and the vnodes share to `proto/common.proto`.
 
-use model::{DataType, Result};
+use model::{ClusterLevel, Code, DataType, Error, Result};
 use prost::Message;
 
 use crate::pb::common as pb;
@@ -156,5 +156,22 @@ impl FromStored<pb::DataType> for DataType {
     fn from_stored(stored: pb::DataType) -> Result<Self> {
         proto::convert::type_from_wire(stored.id, stored.length)
             .map_err(|_| invalid(format_args!("{stored:?}")))
+    }
+}
+
+/// The last level whose release stored no level.
+const LEVEL_IF_MISSING: u32 = 10;
+
+impl ToStored<u32> for ClusterLevel {
+    fn to_stored(&self) -> u32 {
+        if self.number() == LEVEL_IF_MISSING { 0 } else { self.number() }
+    }
+}
+
+impl FromStored<u32> for ClusterLevel {
+    fn from_stored(stored: u32) -> Result<Self> {
+        let number = stored.max(LEVEL_IF_MISSING);
+        Self::from_number(number)
+            .ok_or_else(|| Error::with(Code::NewerFormat, format_args!("level={number}")))
     }
 }

@@ -7,7 +7,7 @@ use model::integration::{Integration, IntegrationId};
 use model::mqtt::Filter;
 use model::rules::{Queue, RuleCatalog};
 use model::stream::{Stream, StreamId};
-use model::{DnodeId, Result, Version, VgroupId};
+use model::{ClusterLevel, DnodeId, Result, Version, VgroupId};
 
 use super::privileges::Privileges;
 use super::rules::Rules;
@@ -26,6 +26,7 @@ pub struct Metadata {
     settings: BTreeMap<String, i64>,
     version: Version,
     cluster_id: Option<u64>,
+    level: ClusterLevel,
     dnodes: BTreeMap<DnodeId, Dnode>,
     placements: BTreeMap<VgroupId, Placement>,
     next_vgroup: VgroupId,
@@ -52,6 +53,7 @@ impl Metadata {
             settings: state.settings.clone(),
             version: state.metadata_version,
             cluster_id: state.cluster.id,
+            level: state.level(),
             dnodes: state.cluster.dnodes.clone(),
             placements: state.placements(),
             next_vgroup: VgroupId(state.counters.vgroup),
@@ -74,6 +76,12 @@ impl Metadata {
     #[must_use]
     pub const fn cluster_id(&self) -> Option<u64> {
         self.cluster_id
+    }
+
+    /// What the cluster may store and send.
+    #[must_use]
+    pub const fn level(&self) -> ClusterLevel {
+        self.level
     }
 
     /// All dnodes in id order. Empty without a cluster.

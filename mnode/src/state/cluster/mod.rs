@@ -11,7 +11,7 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
-use model::{DnodeId, Result, VgroupId};
+use model::{ClusterLevel, DnodeId, Result, VgroupId};
 
 pub use command::ClusterCommand;
 pub use dnodes::Dnode;
@@ -35,9 +35,16 @@ pub(crate) struct Cluster {
     pub(super) replicas: BTreeMap<VgroupId, Vec<DnodeId>>,
     pub(super) moves: BTreeMap<VgroupId, Move>,
     pub(super) leader_balance: Option<LeaderBalance>,
+    pub(super) level: ClusterLevel,
 }
 
 impl MnodeState {
+    /// What the cluster may store and send.
+    #[must_use]
+    pub const fn level(&self) -> ClusterLevel {
+        self.cluster.level
+    }
+
     pub(super) fn check_cluster(&self, command: &ClusterCommand) -> Result<()> {
         match command {
             ClusterCommand::Init { .. }

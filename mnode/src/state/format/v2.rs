@@ -114,7 +114,7 @@ oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     FinishLeaderBalance { id },
 });
 message!(
-    state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves, leader_balance } or default
+    state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves, leader_balance, level } or default
 );
 message!(state::LeaderBalance = pb::LeaderBalance { id, vgroup, database, create_time_ns });
 message!(state::Dnode = pb::Dnode { id, endpoint, create_time_ns, is_mnode, leaving });

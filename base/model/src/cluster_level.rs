@@ -1,0 +1,144 @@
+//! The cluster level, and the features that wait for it.
+//!
+//! During a rolling upgrade, a node must store and send only what the previous release understands. Each change to stored
+//! or sent data is therefore a [`Feature`], and its code asks [`ClusterLevel::has`] or [`ClusterLevel::require`].
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use crate::{Code, Error, Result};
+
+/// What all nodes of a cluster understand. It is also the number of the data format and of the peer protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClusterLevel(u32);
+
+/// A change that the previous release would misread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Feature {
+    /// A node takes an address that another dnode has left.
+    AddressSwap,
+
+    /// A pending `DROP DNODE` is cancelled.
+    CancelDropDnode,
+
+    /// A vnode stores the fence for the mnode's orders.
+    DurableOrderFence,
+
+    /// A resent call to the rule state is recognized.
+    RuleStateCallIds,
+}
+
+impl Feature {
+    /// The first level that has it, and its name in an error.
+    const fn definition(self) -> (u32, &'static str) {
+        match self {
+            Self::AddressSwap => (11, "taking the address of another dnode"),
+
+            Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
+
+            Self::DurableOrderFence => (11, "storing the fence for the mnode's orders"),
+
+            Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
+        }
+    }
+}
+
+impl ClusterLevel {
+    /// The level of the previous release, and of a cluster that has stored none.
+    pub const PREVIOUS: Self = Self(10);
+    /// The level of this release.
+    pub const NEWEST: Self = Self(11);
+
+    /// The level with this number, if this release supports it.
+    #[must_use]
+    pub fn from_number(number: u32) -> Option<Self> {
+        Some(Self(number)).filter(|level| (Self::PREVIOUS..=Self::NEWEST).contains(level))
+    }
+
+    /// Its number.
+    #[must_use]
+    pub const fn number(self) -> u32 {
+        self.0
+    }
+
+    /// Whether `feature` may be used.
+    #[must_use]
+    pub const fn has(self, feature: Feature) -> bool {
+        self.0 >= feature.definition().0
+    }
+
+    /// # Errors
+    /// [`Code::UpgradeNotFinalized`] unless `feature` may be used.
+    pub fn require(self, feature: Feature) -> Result<()> {
+        if self.has(feature) {
+            return Ok(());
+        }
+        let (needed, name) = feature.definition();
+        let detail = format!("{name} needs cluster level {needed}, and the cluster has level {self}");
+        Err(Error::with(Code::UpgradeNotFinalized, detail))
+    }
+}
+
+impl Default for ClusterLevel {
+    fn default() -> Self {
+        Self::PREVIOUS
+    }
+}
+
+impl fmt::Display for ClusterLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The level as a node knows it, for code that has no metadata. Clones share it, and it only rises.
+#[derive(Clone, Debug)]
+pub struct SharedLevel(Arc<AtomicU32>);
+
+impl SharedLevel {
+    /// Starts at `level`.
+    #[must_use]
+    pub fn new(level: ClusterLevel) -> Self {
+        Self(Arc::new(AtomicU32::new(level.0)))
+    }
+
+    /// The current level.
+    #[must_use]
+    pub fn get(&self) -> ClusterLevel {
+        ClusterLevel(self.0.load(Ordering::Acquire))
+    }
+
+    /// Raises it to `level`. A lower one changes nothing.
+    pub fn raise(&self, level: ClusterLevel) {
+        self.0.fetch_max(level.0, Ordering::AcqRel);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_feature_is_refused_by_name_until_its_level() {
+        let error = ClusterLevel::PREVIOUS.require(Feature::CancelDropDnode).unwrap_err();
+        assert_eq!(error.code(), Code::UpgradeNotFinalized);
+        assert!(error.to_string().contains("cancelling DROP DNODE needs cluster level 11"), "{error}");
+        ClusterLevel::NEWEST.require(Feature::CancelDropDnode).unwrap();
+    }
+
+    #[test]
+    fn only_this_level_and_the_previous_one_are_supported() {
+        let supported = [9, 10, 11, 12].map(ClusterLevel::from_number);
+        assert_eq!(supported, [None, Some(ClusterLevel::PREVIOUS), Some(ClusterLevel::NEWEST), None]);
+    }
+
+    #[test]
+    fn a_shared_level_never_falls() {
+        let level = SharedLevel::new(ClusterLevel::PREVIOUS);
+        level.clone().raise(ClusterLevel::NEWEST);
+        level.raise(ClusterLevel::PREVIOUS);
+        assert_eq!(level.get(), ClusterLevel::NEWEST);
+    }
+}
