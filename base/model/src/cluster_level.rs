@@ -23,9 +23,6 @@ pub enum Feature {
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
-    /// A vnode stores the fence for the mnode's orders.
-    DurableOrderFence,
-
     /// A resent call to the rule state is recognized.
     RuleStateCallIds,
 }
@@ -37,8 +34,6 @@ impl Feature {
             Self::AddressSwap => (11, "taking the address of another dnode"),
 
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
-
-            Self::DurableOrderFence => (11, "storing the fence for the mnode's orders"),
 
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
         }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use wal::Watermark;
 
 use super::host::{Host, HostRequest};
+use super::mnode::ClusterMnode;
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::control::{owner_change, stable_order, topic_order};
 
@@ -47,9 +48,14 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::Ready => encode(&vnodes.ready(vgroup).await?),
         Order::TransferLeader(to) => encode(&vnodes.transfer_leader(vgroup, *to).await?),
         Order::SetReplicas(target) => {
-            vnodes.get(vgroup)?.serving_term()?;
+            let term = vnodes.get(vgroup)?.serving_term()?;
+            // A late order from a deposed mnode leader could move the voters to a node that deletes its replica. The
+            // check needs current metadata: a new leader of the vgroup may not have heard of the move that replaced it.
+            ClusterMnode::new(Arc::clone(peers), peers.mnode.clone()).read_barrier().await?;
             let _changing = vnodes.lock(vgroup).await;
-            // A late order from a deposed mnode leader could move the voters to a node that deletes its replica.
+            if vnodes.get(vgroup)?.serving_term()? != term {
+                return Err(Error::not_leader(vgroup.0, None));
+            }
             if peers
                 .metadata()
                 .placement(vgroup)
