@@ -46,7 +46,7 @@ mod wire;
 pub use blocking::set_memory_release;
 pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
-pub use options::{OptionsSource, VnodeOptions};
+pub use options::{OptionsSource, VnodeOptions, WalHold};
 pub use propose::{
     ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
     DropTable, NewChildren, Order, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, StableDdl,

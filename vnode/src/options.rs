@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{DatabaseInfo, Result, VgroupId};
+use model::{DatabaseInfo, DnodeId, Result, Version, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use crate::store::VnodeMemory;
 
@@ -27,11 +28,26 @@ pub struct VnodeOptions {
     pub current_options: Option<Arc<dyn OptionsSource>>,
 }
 
-/// The authority on a database's options. A node's own copy of them can be outdated.
+/// Confirms what a deletion rests on. A node's own copy of the options, and its replica's keep version, can be outdated.
 pub trait OptionsSource: Send + Sync + fmt::Debug {
     /// The database of `vgroup`, with every change that was acknowledged before the call. The caller bounds the wait.
     ///
     /// # Errors
     /// If that cannot be confirmed.
     fn current(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<Arc<DatabaseInfo>>>;
+
+    /// What those of `voters` on other nodes keep of the WAL. It does not wait long for one that is silent.
+    ///
+    /// # Errors
+    /// If the answers and this node are no majority of `voters`.
+    fn wal_holds(&self, vgroup: VgroupId, voters: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>>;
+}
+
+/// What one replica's state keeps from WAL retention.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalHold {
+    /// The last record that the replica has applied.
+    pub applied: Version,
+    /// The keep version or the oldest hold of a snapshot, whichever is lower.
+    pub from: Option<Version>,
 }

@@ -9,6 +9,7 @@ use raft::Group;
 use tokio::sync::watch;
 use wal::Disk;
 
+use crate::options::{OptionsSource, WalHold};
 use crate::propose::Proposer;
 use crate::state::VnodeState;
 use crate::store::{SchemaSource, VnodeMemory};
@@ -22,6 +23,8 @@ pub(crate) struct Replica {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<VnodeMemory>,
+    /// `None` without a cluster.
+    pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.
     pub(crate) closing: watch::Sender<bool>,
 }
@@ -30,6 +33,13 @@ impl Replica {
     /// The database, with its current options.
     pub(crate) fn database(&self) -> Arc<DatabaseInfo> {
         self.proposer.database()
+    }
+
+    pub(crate) fn wal_hold(&self) -> WalHold {
+        // No hold times out while the clock is in doubt.
+        let now_ns = self.clock.expiry_now_ns().unwrap_or(i64::MIN);
+        let state = self.state.read();
+        WalHold { applied: state.applied(), from: state.retain_from(now_ns) }
     }
 
     pub(crate) fn schemas(&self) -> Schemas {

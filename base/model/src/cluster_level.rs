@@ -23,6 +23,9 @@ pub enum Feature {
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
+    /// A replica asks the others for their keep version before it deletes WAL segments.
+    PeerKeepVersions,
+
     /// A resent call to the rule state is recognized.
     RuleStateCallIds,
 }
@@ -34,6 +37,8 @@ impl Feature {
             Self::AddressSwap => (11, "taking the address of another dnode"),
 
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
+
+            Self::PeerKeepVersions => (11, "asking other replicas for their keep version"),
 
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
         }

@@ -122,7 +122,16 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// I/O errors.
     pub async fn retain(&self, retention: Retention) -> Result<RetainOutcome> {
-        self.erased.delete_below(self.retained_below(), retention).await
+        self.retain_below(None, retention).await
+    }
+
+    /// Like [`retain`](Self::retain), but also keeps the records from `held` on.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub async fn retain_below(&self, held: Option<Version>, retention: Retention) -> Result<RetainOutcome> {
+        let below = self.retained_below();
+        self.erased.delete_below(held.map_or(below, |held| held.min(below)), retention).await
     }
 
     /// Deletes segments as [`retain`](Self::retain) does, those with records at or above the keep version too: TRIM

@@ -17,7 +17,6 @@ use tokio::sync::Mutex;
 use super::idle_groups;
 use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
-use crate::options::OptionsSource;
 use crate::propose::expire::{Expiration, cut_off, removes_files};
 use crate::replica::Replica;
 use crate::subscribe::UnreadSearch;
@@ -31,7 +30,6 @@ pub(crate) struct Expiry {
     replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
     unread: UnreadSearch,
-    options: Option<Arc<dyn OptionsSource>>,
     /// Held during a run.
     running: Arc<Mutex<()>>,
     /// Whether the last run failed, so that a lasting failure is logged once.
@@ -43,13 +41,11 @@ impl Expiry {
         replica: Arc<Replica>,
         checkpoints: Arc<Checkpoints>,
         unread: UnreadSearch,
-        options: Option<Arc<dyn OptionsSource>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             replica,
             checkpoints,
             unread,
-            options,
             running: Arc::default(),
             is_failing: AtomicBool::new(false),
         })
@@ -192,7 +188,7 @@ impl Expiry {
 
     /// The database, with every change that was acknowledged before the call.
     async fn confirmed(&self) -> Result<Arc<DatabaseInfo>> {
-        let Some(options) = &self.options else { return Ok(self.replica.database()) };
+        let Some(options) = &self.replica.authority else { return Ok(self.replica.database()) };
         let current = self.bounded(options.current(self.replica.vgroup), Code::Unreachable).await;
         current.map_err(|error| error.about("cannot confirm KEEP and WAL_RETENTION_PERIOD with the mnode"))
     }

@@ -1,7 +1,8 @@
 //! Deletes the WAL segments that a checkpoint covers.
 //!
 //! The size limit protects the disk and needs no clock. WAL_RETENTION_PERIOD applies only after the caller has confirmed
-//! it, and while the clock is trusted. A follower that is behind applies neither.
+//! it, and while the clock is trusted. A follower that is behind applies neither. One that cannot know or cannot catch
+//! up learns the keep version from the other replicas.
 
 use model::Result;
 use wal::{RetainOutcome, Retention};
@@ -30,8 +31,7 @@ impl Checkpoints {
         let _retention = self.retention.lock().await;
         // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
-        let retained = replica.group.retain(by_size).await;
-        rolled.and(retained.map(|retained| note_deleted(replica, retained)))
+        rolled.and(retain(replica, by_size).await)
     }
 
     /// Whether [`expire_log`](Self::expire_log) has a segment to delete.
@@ -50,9 +50,7 @@ impl Checkpoints {
         }
         let retention = if_confirmed(self.wal_retention(replica), confirmed_period_s);
         update_keep_version(replica);
-        let retained = replica.group.retain(retention).await?;
-        note_deleted(replica, retained);
-        Ok(())
+        retain(replica, retention).await
     }
 
     /// Like [`expire_log`](Self::expire_log), but ignores the keep version and the holds of groups without an owner.
@@ -96,10 +94,31 @@ fn may_lack_keep_version(replica: &Replica) -> bool {
 }
 
 fn update_keep_version(replica: &Replica) {
-    // No hold times out while the clock is in doubt.
-    let now_ns = replica.clock.expiry_now_ns().unwrap_or(i64::MIN);
-    let keep = replica.state.read().retain_from(now_ns);
-    replica.group.set_keep_version(keep);
+    replica.group.set_keep_version(replica.wal_hold().from);
+}
+
+/// Deletes the segments that neither this replica holds, nor one that has applied more. Heartbeats alone do not show that:
+/// they are late, a deposed leader trusts itself, and a replica on a full disk deletes while it is behind.
+async fn retain(replica: &Replica, retention: Retention) -> Result<()> {
+    let mut held = None;
+    if let Some(authority) = &replica.authority {
+        if !replica.group.has_expired(retention) {
+            return Ok(());
+        }
+        let voters = replica.group.status().borrow().voters.clone();
+        let holds = match authority.wal_holds(replica.vgroup, voters).await {
+            Ok(holds) => holds,
+            Err(error) => {
+                tracing::debug!(vgroup = %replica.vgroup, %error, "cannot confirm the keep version, will retry");
+                return Ok(());
+            }
+        };
+        let own = replica.wal_hold();
+        let newer = holds.into_iter().filter(|hold| hold.applied > own.applied);
+        held = newer.chain([own]).filter_map(|hold| hold.from).min();
+    }
+    note_deleted(replica, replica.group.retain_below(held, retention).await?);
+    Ok(())
 }
 
 fn note_deleted(replica: &Replica, deleted: RetainOutcome) {

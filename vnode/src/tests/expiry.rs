@@ -1,12 +1,13 @@
 //! Deletion by age: through the log, by confirmed options and by a trusted clock.
 
 use futures::future::BoxFuture;
-use model::{Code, Error, Version};
+use model::{Code, DnodeId, Error, Version};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use super::cluster::{Cluster, eventually};
 use super::*;
+use crate::WalHold;
 
 const DAY_MS: i64 = 86_400_000;
 const DAY_NS: i64 = DAY_MS * 1_000_000;
@@ -26,6 +27,8 @@ struct Authority {
     calls: watch::Sender<usize>,
     /// An answer is read first, and then waits for a permit.
     delivery: Semaphore,
+    /// Of the other replicas. `None` while no majority answers.
+    holds: Mutex<Option<Vec<WalHold>>>,
 }
 
 impl OptionsSource for Authority {
@@ -36,6 +39,11 @@ impl OptionsSource for Authority {
             drop(self.delivery.acquire().await.unwrap());
             answer.ok_or_else(|| Error::of(Code::Unreachable))
         })
+    }
+
+    fn wal_holds(&self, _: VgroupId, _: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>> {
+        let holds = self.holds.lock().clone();
+        Box::pin(async move { holds.ok_or_else(|| Error::of(Code::Unreachable)) })
     }
 }
 
@@ -54,6 +62,7 @@ impl Stored {
             database: Mutex::new(Some(keeping(100))),
             calls: watch::Sender::new(0),
             delivery: Semaphore::new(1),
+            holds: Mutex::new(Some(Vec::new())),
         });
         let options = VnodeOptions {
             current_options: Some(Arc::clone(&authority) as _),
@@ -285,6 +294,42 @@ async fn the_wal_is_not_deleted_by_an_outdated_period() {
     vnode.tick().await.unwrap();
     assert!(vnode.positions().retained > retained);
     vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_keep_version_that_only_another_replica_has_applied_holds_the_wal() {
+    for is_by_size in [false, true] {
+        let stored = Stored::new().await;
+        let (vnode, retained) = (&stored.vnode, stored.vnode.positions().retained);
+        let answer = |applied| {
+            *stored.authority.holds.lock() = Some(vec![WalHold { applied, from: Some(retained) }]);
+        };
+        *stored.authority.holds.lock() = None;
+        for tick in 1..50 {
+            vnode.write(rows(&[("a", tick, 1)], Some(1))).await.unwrap();
+        }
+        vnode.replica.group.roll().await.unwrap();
+        vnode.flush().await.unwrap();
+        if is_by_size {
+            let mut small = keeping(100);
+            small.options.wal.retention_size_kib = 1;
+            stored.alter(small);
+        } else {
+            stored.clock.advance_ns(DAY_NS);
+        }
+        vnode.tick().await.unwrap();
+        assert_eq!(vnode.positions().retained, retained, "no majority answers");
+
+        answer(Version(u64::MAX));
+        vnode.tick().await.unwrap();
+        assert_eq!(vnode.positions().retained, retained);
+
+        // The keep version of a replica that is behind is outdated.
+        answer(Version::ZERO);
+        vnode.tick().await.unwrap();
+        assert!(vnode.positions().retained > retained, "is_by_size={is_by_size}");
+        vnode.close().await.unwrap();
+    }
 }
 
 #[tokio::test]

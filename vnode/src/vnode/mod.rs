@@ -36,7 +36,7 @@ use crate::background::{Compactor, Expiry, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
 use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
-use crate::options::VnodeOptions;
+use crate::options::{VnodeOptions, WalHold};
 use crate::propose::{
     self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
 };
@@ -119,8 +119,10 @@ impl Vnode {
                 Arc::clone(&clock),
                 Arc::clone(&flush_trigger),
             ));
-            let (memory, closing) = (options.memory, watch::Sender::new(false));
-            let replica = Arc::new(Replica { vgroup, group, state, proposer, disk, clock, memory, closing });
+            let (memory, authority, closing) =
+                (options.memory, options.current_options, watch::Sender::new(false));
+            let replica =
+                Arc::new(Replica { vgroup, group, state, proposer, disk, clock, memory, authority, closing });
             let checkpoints = Arc::new(loaded.checkpoints);
             checkpoints.remove_orphans(&replica).await;
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
@@ -131,8 +133,7 @@ impl Vnode {
                 topics: Arc::clone(&topics),
                 tracker: Arc::clone(&tracker),
             };
-            let expiry =
-                Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread, options.current_options);
+            let expiry = Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread);
             let maintenance = Maintenance::start(
                 Arc::clone(&replica),
                 Arc::clone(&checkpoints),
@@ -382,6 +383,12 @@ impl Vnode {
     #[must_use]
     pub fn has_expired_files(&self) -> bool {
         self.expiry.due_cut_off().is_some()
+    }
+
+    /// What this replica keeps from WAL retention, for the others.
+    #[must_use]
+    pub fn wal_hold(&self) -> WalHold {
+        self.replica.wal_hold()
     }
 
     /// The keep version; `None` if no consumer has set one.

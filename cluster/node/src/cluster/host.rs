@@ -46,6 +46,8 @@ pub(super) enum HostRequest {
     },
     Load,
     ConfirmClock,
+    /// Needs [`model::Feature::PeerKeepVersions`].
+    WalHold(VgroupId),
 }
 
 /// The node that hosts replicas.
@@ -104,6 +106,7 @@ impl Host {
                 HostRequest::Report => return encode(&host.report()),
                 HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
+                HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold()),
                 HostRequest::Create { database, vgroup, voters } => {
                     if host.is_creating(vgroup) {
                         host.vnodes.create_vnode(&database, vgroup, &voters).await?;
