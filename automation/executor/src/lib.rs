@@ -49,7 +49,7 @@ use model::Result;
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
-use model::rules::{Reply, Request};
+use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
 
 pub use compiler::compiler;
@@ -72,7 +72,8 @@ pub trait Host: Debug + Send + Sync {
     async fn retry_dead_letters(&self, call: RetryCall) -> Result<RetryPage>;
 
     /// Makes the calls of rule nodes, and returns one result for each. Those about one originator take effect in order.
-    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>>;
+    /// `ids` has one for each request, or is empty if the requests are never resent.
+    async fn call(&self, requests: Vec<Request>, ids: Vec<CallId>) -> Result<Vec<Result<Reply>>>;
 
     /// Stores the messages of a source by its current mapping, and returns one outcome for each. After an error, all of
     /// them count as failed. It waits for up to two minutes if rows without timestamps run ahead of the clock.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use engine::Engine;
 use model::executor::{Process, Report};
-use model::{Code, Error, Result};
+use model::rules::CallId;
+use model::{Code, Error, Feature, Result};
 use proto::executor::{Body, executor_server};
 use proto::status::to_status;
 use serde::Serialize;
@@ -28,7 +29,13 @@ impl executor_server::Executor for ExecutorService {
                 process: Process { address, roles: "executor".into() },
                 ..decode_body(request.get_ref())?
             };
-            encode_body(&self.0.integrations.executor_sync(&session, report).await?)
+            let orders = self.0.integrations.executor_sync(&session, report).await?;
+            let level = self.0.engine.metadata().level();
+            if level.has(Feature::RuleStateCallIds) {
+                encode_body(&(orders, level.number()))
+            } else {
+                encode_body(&orders)
+            }
         };
         reply(synced.await)
     }
@@ -71,8 +78,10 @@ impl executor_server::Executor for ExecutorService {
     async fn call_rules(&self, request: Request<Body>) -> Reply<Body> {
         refuse_if_stopping(&self.0.engine)?;
         let session = session(&self.0.engine, &request)?;
-        let called =
-            async { encode_body(&self.0.rules.rule_calls(&session, decode_body(request.get_ref())?).await?) };
+        let called = async {
+            let (requests, ids): (_, Option<Vec<CallId>>) = decode_extended_body(request.get_ref())?;
+            encode_body(&self.0.rules.rule_calls(&session, requests, ids.unwrap_or_default()).await?)
+        };
         reply(called.await)
     }
 }
@@ -93,8 +102,31 @@ pub fn encode_body(message: &impl Serialize) -> Result<Body> {
 
 /// Decodes a message between an executor and a server.
 pub fn decode_body<T: DeserializeOwned>(body: &Body) -> Result<T> {
-    postcard::from_bytes(&body.postcard).map_err(|cause| {
-        Error::with(Code::BadRequest, format!("cannot decode an executor message: cause={cause}"))
-            .hint("run the same release on the executor and the server")
-    })
+    postcard::from_bytes(&body.postcard).map_err(undecodable)
+}
+
+/// Decodes a message, and the value that follows it if the sender has appended one.
+pub fn decode_extended_body<T: DeserializeOwned, E: DeserializeOwned>(body: &Body) -> Result<(T, Option<E>)> {
+    let (message, rest) = postcard::take_from_bytes(&body.postcard).map_err(undecodable)?;
+    let extension = (!rest.is_empty()).then(|| postcard::from_bytes(rest)).transpose();
+    Ok((message, extension.map_err(undecodable)?))
+}
+
+fn undecodable(cause: postcard::Error) -> Error {
+    Error::with(Code::BadRequest, format!("cannot decode an executor message: cause={cause}"))
+        .hint("run the same release on the executor and the server")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_extension_is_optional_for_both_sides() {
+        let (plain, extended) =
+            (encode_body(&vec![1_u8]).unwrap(), encode_body(&(vec![1_u8], 11_u32)).unwrap());
+        assert_eq!(decode_extended_body::<Vec<u8>, u32>(&plain).unwrap(), (vec![1], None));
+        assert_eq!(decode_extended_body::<Vec<u8>, u32>(&extended).unwrap(), (vec![1], Some(11)));
+        assert_eq!(decode_body::<Vec<u8>>(&extended).unwrap(), [1]);
+    }
 }

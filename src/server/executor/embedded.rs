@@ -11,7 +11,7 @@ use model::Result;
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
-use model::rules::{Reply, Request};
+use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use services::Services;
 
@@ -60,8 +60,8 @@ impl Host for EngineHost {
         self.services.integrations.executor_retry(&self.session, call).await
     }
 
-    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
-        self.services.rules.rule_calls(&self.session, requests).await
+    async fn call(&self, requests: Vec<Request>, ids: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
+        self.services.rules.rule_calls(&self.session, requests, ids).await
     }
 
     async fn ingest(&self, pack: Pack) -> Result<Vec<Outcome>> {

@@ -8,13 +8,13 @@ use async_trait::async_trait;
 use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig};
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
-use grpc::{decode_body, encode_body};
+use grpc::{decode_body, decode_extended_body, encode_body};
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{EXECUTOR_USER, Event, Orders, Report};
 use model::integration::IntegrationId;
-use model::rules::{Reply, Request};
+use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Feature, Result, SharedLevel};
 use node::cluster::ClusterSecret;
 use rand::Rng as _;
 use tokio::sync::Notify;
@@ -41,7 +41,8 @@ pub(in crate::server) async fn run(config: &Config, secret: Option<ClusterSecret
         super::with_service_id(&config.executor.settings, &format!("{:08x}", rand::rng().random::<u32>()));
     let http = metrics.as_ref().map(|metrics| format!(" http={}", metrics.address())).unwrap_or_default();
     let ready_line = format!("ready executor={}{http}", settings.service_id);
-    let host = Arc::new(RemoteHost { connection, synced: Notify::new() });
+    let level = SharedLevel::new(ClusterLevel::PREVIOUS);
+    let host = Arc::new(RemoteHost { connection, level, synced: Notify::new() });
     let executor = Executor::start(Arc::<RemoteHost>::clone(&host), settings)?;
     let announce = async {
         host.synced.notified().await;
@@ -101,6 +102,8 @@ async fn connect(options: ConnectionSettings) -> Result<Connection> {
 #[derive(Debug)]
 struct RemoteHost {
     connection: Connection,
+    /// As the server has told it with the orders.
+    level: SharedLevel,
     /// Notified when the server has accepted a report.
     synced: Notify,
 }
@@ -108,7 +111,11 @@ struct RemoteHost {
 #[async_trait]
 impl Host for RemoteHost {
     async fn sync(&self, report: Report) -> Result<Orders> {
-        let orders = decode_body(&self.connection.executor_sync(encode_body(&report)?).await?)?;
+        let reply = self.connection.executor_sync(encode_body(&report)?).await?;
+        let (orders, level) = decode_extended_body::<Orders, u32>(&reply)?;
+        if let Some(level) = level.and_then(ClusterLevel::from_number) {
+            self.level.raise(level);
+        }
         self.synced.notify_one();
         Ok(orders)
     }
@@ -121,8 +128,13 @@ impl Host for RemoteHost {
         decode_body(&self.connection.retry_dead_letters(encode_body(&call)?).await?)
     }
 
-    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
-        decode_body(&self.connection.call_rules(encode_body(&requests)?).await?)
+    async fn call(&self, requests: Vec<Request>, ids: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
+        let body = if self.level.get().has(Feature::RuleStateCallIds) {
+            encode_body(&(requests, ids))
+        } else {
+            encode_body(&requests)
+        }?;
+        decode_body(&self.connection.call_rules(body).await?)
     }
 
     async fn ingest(&self, pack: Pack) -> Result<Vec<Outcome>> {

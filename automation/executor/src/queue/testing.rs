@@ -8,8 +8,8 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{
-    Call, EntityType, Message, Metadata, Originator, ProcessingStrategy, QueueSettings, Reply, Request,
-    SubmitStrategy, Uuid,
+    Call, CallId, EntityType, Message, Metadata, Originator, ProcessingStrategy, QueueSettings, Reply,
+    Request, SubmitStrategy, Uuid,
 };
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{Code, Error, Result};
@@ -68,6 +68,7 @@ type Answer = Box<dyn FnMut(&[String]) -> Result<Vec<Result<Reply>>> + Send>;
 pub(super) struct Server {
     pub(super) answer: Mutex<Answer>,
     pub(super) batches: Mutex<Vec<Vec<String>>>,
+    pub(super) ids: Mutex<Vec<Vec<CallId>>>,
     pub(super) events: Mutex<Vec<Event>>,
 }
 
@@ -77,6 +78,7 @@ impl Server {
         let server = Arc::new(Self {
             answer: Mutex::new(answer),
             batches: Mutex::default(),
+            ids: Mutex::default(),
             events: Mutex::default(),
         });
         let (host, settings) = (Arc::clone(&server) as Arc<dyn Host>, Settings::default());
@@ -108,7 +110,8 @@ impl Host for Server {
         Ok(RetryPage::default())
     }
 
-    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+    async fn call(&self, requests: Vec<Request>, ids: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
+        self.ids.lock().push(ids);
         let mut batch = Vec::new();
         for request in requests {
             match request.call {

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, EventKind, Orders, Report};
 use model::integration::{IntegrationId, SecretJson, SinkType};
-use model::rules::{Reply, Request};
+use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
@@ -88,7 +88,7 @@ impl Host for Server {
         Err(Error::of(Code::Unreachable))
     }
 
-    async fn call(&self, _: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+    async fn call(&self, _: Vec<Request>, _: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
         Err(Error::of(Code::Unreachable))
     }
 

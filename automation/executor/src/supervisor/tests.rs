@@ -2,7 +2,7 @@ use async_trait::async_trait;
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Check, Event, EventKind, Phase};
 use model::integration::{Integration, IntegrationId, SecretJson};
-use model::rules::{Reply, Request};
+use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use tokio::sync::watch;
 
@@ -58,7 +58,7 @@ impl Host for Server {
         Ok(RetryPage::default())
     }
 
-    async fn call(&self, _: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+    async fn call(&self, _: Vec<Request>, _: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
         Err(Error::of(Code::Unreachable))
     }
 

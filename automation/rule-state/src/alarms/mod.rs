@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use engine::{Outcome, Session};
 use futures::future::BoxFuture;
 use mnode::Access;
-use model::rules::{ALARM_ACK, AlarmAction, AlarmCall, Call, Reply, Request, Uuid};
+use model::rules::{ALARM_ACK, AlarmAction, AlarmCall, Call, CallId, Reply, Request, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
 
 pub use self::listing::{AlarmCount, AlarmFilter, ListedAlarm};
@@ -34,6 +34,7 @@ impl RuleState {
         &'a self,
         owner: &'a Session,
         request: &'a Request,
+        id: Option<CallId>,
     ) -> BoxFuture<'a, Result<Reply>> {
         Box::pin(async move {
             let Call::Alarm(call) = &request.call else { return Err(Error::internal("not an alarm call")) };
@@ -58,7 +59,8 @@ impl RuleState {
                 }
                 self.ensure_state_table::<Alarms>().await?;
             }
-            let answer = self.on_state_table::<Alarms>(&Operation::Call(database, call.clone())).await?;
+            let answer =
+                self.on_state_table_for::<Alarms>(&Operation::Call(database, call.clone()), id).await?;
             let Some(Answer { state, .. }) = answer.flatten() else { return Ok(Reply::Alarm(None)) };
             // A repeated call sends its event again, because the first one may have been interrupted before that.
             let event = match call.action {

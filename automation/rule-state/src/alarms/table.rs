@@ -90,6 +90,7 @@ impl StateTable for Alarms {
     type Operation = Operation;
     type Answer = Option<Answer>;
     type Row = Row;
+    type Subject = Subject;
 
     async fn load(rules: &RuleState) -> Result<Self> {
         let mut alarms = Self {
@@ -122,6 +123,11 @@ impl StateTable for Alarms {
             operation,
             Operation::Call(_, AlarmCall { action: AlarmAction::Current | AlarmAction::Get(_), .. })
         )
+    }
+
+    fn subject_of(operation: &Operation) -> Option<Subject> {
+        let Operation::Call(database, call) = operation else { return None };
+        Some(subject(*database, call.originator.id(), &call.kind))
     }
 
     async fn apply(

@@ -16,7 +16,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
-use model::rules::{AlarmCall, Call, Chain, HeldCall, NodeId, Originator, Reply, Request, Uuid};
+use model::rules::{AlarmCall, Call, CallId, Chain, HeldCall, NodeId, Originator, Reply, Request, Uuid};
 use model::{Code, Error, Result};
 
 use self::sequence::Sequence;
@@ -32,6 +32,8 @@ struct Batch<'a> {
     metadata: Arc<Metadata>,
     /// By chain.
     owners: BTreeMap<Uuid, Result<Owner>>,
+    /// By position. Empty if the executor has sent none.
+    ids: Vec<CallId>,
 }
 
 /// The user for whom a chain acts.
@@ -81,7 +83,7 @@ impl<'a> Key<'a> {
 
 impl RuleState {
     /// Executes the calls of an executor's rule nodes, each with the privileges of its chain's owner, and returns their
-    /// results in the same order.
+    /// results in the same order. `ids` has one for each request, or is empty.
     ///
     /// # Errors
     /// [`Code::PermissionDenied`] unless an executor has opened the session.
@@ -90,6 +92,7 @@ impl RuleState {
         &'a self,
         session: &'a Session,
         requests: Vec<Request>,
+        ids: Vec<CallId>,
     ) -> BoxFuture<'a, Result<Vec<Result<Reply>>>> {
         Box::pin(async move {
             if !session.is_executor() {
@@ -98,7 +101,7 @@ impl RuleState {
             let chains = BTreeSet::from_iter(requests.iter().map(|request| request.chain));
             let metadata = self.metadata_with(&chains).await;
             let owners = chains.into_iter().map(|id| (id, self.chain_owner(&metadata, id))).collect();
-            let batch = Batch { rules: self, metadata, owners };
+            let batch = Batch { rules: self, metadata, owners, ids };
             let mut sequences = divide(&batch, &requests);
             sequence::look_up_tables(&batch, &mut sequences).await;
             let mut running = FuturesUnordered::from_iter(sequences.into_iter().map(Sequence::run));

@@ -1,7 +1,7 @@
 //! Runs calls that have to take effect in order.
 
 use engine::{IngestProtocol, RejectedSource};
-use model::rules::{Call, Originator, Reply, Request};
+use model::rules::{Call, CallId, HeldCall, Originator, Reply, Request};
 use model::{Code, Error, Result};
 use row_writer::{Stored, is_bad_content};
 
@@ -40,7 +40,15 @@ impl<'a> Sequence<'a> {
             return requests.iter().map(|(position, _)| (*position, reply.clone())).collect();
         }
         let (mut replies, mut writes) = (Vec::with_capacity(requests.len()), Vec::new());
+        let mut outage: Option<Error> = None;
         for (position, request) in requests {
+            // A call that overtook one that will be resent would make the leader take that one for applied.
+            if matches!(request.call, Call::Alarm(_) | Call::Held { call: HeldCall::SaveState(_), .. })
+                && let Some(error) = &outage
+            {
+                replies.push((position, Err(error.clone())));
+                continue;
+            }
             let owner = match self.authorize(request) {
                 Ok(owner) => owner,
                 Err(error) => {
@@ -56,8 +64,12 @@ impl<'a> Sequence<'a> {
                         finish(self.batch.rules, &mut writes, &mut replies).await;
                         self.table.rows_written();
                     }
+                    let id = self.batch.ids.get(position).copied();
                     // Boxed, so that the many sequences that only write stay small.
-                    replies.push((position, Box::pin(self.execute(owner, request)).await.map_err(of_writer)));
+                    let reply = Box::pin(self.execute(owner, request, id)).await.map_err(of_writer);
+                    outage =
+                        outage.or_else(|| reply.as_ref().err().filter(|error| error.may_retry()).cloned());
+                    replies.push((position, reply));
                 }
             }
         }
@@ -125,7 +137,7 @@ impl<'a> Sequence<'a> {
         })
     }
 
-    async fn execute(&mut self, owner: &Owner, request: &Request) -> Result<Reply> {
+    async fn execute(&mut self, owner: &Owner, request: &Request, id: Option<CallId>) -> Result<Reply> {
         let (rules, table) = (self.batch.rules, &mut self.table);
         match &request.call {
             Call::SaveAttributes { originator, scope, data, is_only_changes } => {
@@ -143,8 +155,8 @@ impl<'a> Sequence<'a> {
             }
             Call::Latest { originator, keys } => table.latest(originator, keys).await.map(Reply::Points),
             Call::History { originator, query } => table.history(originator, query).await.map(Reply::Points),
-            Call::Alarm(_) => rules.alarm_call(&owner.session, request).await,
-            Call::Held { .. } => rules.held_call(request).await,
+            Call::Alarm(_) => rules.alarm_call(&owner.session, request, id).await,
+            Call::Held { .. } => rules.held_call(request, id).await,
             Call::RpcRequest { originator, body, is_one_way, timeout_ms } => {
                 rpc::request(rules, originator, body, (!is_one_way).then_some(*timeout_ms)).await
             }

@@ -3,7 +3,7 @@
 mod node;
 mod table;
 
-use model::rules::{Call, HeldCall, Reply, Request};
+use model::rules::{Call, CallId, HeldCall, Reply, Request};
 use model::{Error, Result};
 
 pub(crate) use self::table::HeldMessages;
@@ -11,7 +11,7 @@ use crate::service::RuleState;
 
 impl RuleState {
     /// Answers a [`Call::Held`]. A chain reaches only what its own nodes keep, so that needs no privilege.
-    pub(crate) async fn held_call(&self, request: &Request) -> Result<Reply> {
+    pub(crate) async fn held_call(&self, request: &Request, id: Option<CallId>) -> Result<Reply> {
         let (node, call) = match &request.call {
             Call::Held { node, call } if node.chain == request.chain => (*node, call),
             _ => return Err(Error::internal("not a call about the chain's held messages")),
@@ -19,7 +19,7 @@ impl RuleState {
         if matches!(call, HeldCall::Hold { .. } | HeldCall::SaveState(_)) {
             self.ensure_state_table::<HeldMessages>().await?;
         }
-        let reply = self.on_state_table::<HeldMessages>(&Some((node, call.clone()))).await?;
+        let reply = self.on_state_table_for::<HeldMessages>(&Some((node, call.clone())), id).await?;
         Ok(reply.unwrap_or(match call {
             HeldCall::Due { .. } => Reply::Held(Vec::new()),
             _ => Reply::Done,

@@ -22,6 +22,8 @@ pub(super) struct Entry {
     pub due_ms: i64,
     pub queue: String,
     pub originator: Uuid,
+    /// The id of the message. `None` for a state, or if the message is damaged.
+    pub message: Option<Uuid>,
     pub encoded: Vec<u8>,
 }
 
@@ -128,6 +130,7 @@ mod tests {
             due_ms,
             queue: String::new(),
             originator: Uuid([originator; 16]),
+            message: None,
             encoded: vec![0; bytes],
         }
     }

@@ -1,8 +1,11 @@
 //! The table `_executor.held`, all of which its leader keeps in memory.
 //!
 //! Releasing a message sets its row to NULL, and a later message takes that row. So the table does not grow with time.
+//!
+//! A node gives each message that it holds a new id. So any leader recognizes a resent message for as long as it is held, and
+//! the one that has released it does so for a while longer.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BinaryArray, Int64Array, StringArray};
@@ -16,7 +19,7 @@ use model::{Clock as _, Code, Error, Result};
 
 use super::node::{Entry, NodeMessages};
 use crate::service::RuleState;
-use crate::state::{Cells, Changes, DATABASE, KEY_OFFSET_NS, Kind, StateTable, TAG, damaged};
+use crate::state::{Cells, Changes, DATABASE, KEY_OFFSET_NS, Kind, Recent, StateTable, TAG, damaged};
 
 const MESSAGE_BYTES_MAX: u16 = 65_000;
 const QUEUE_BYTES_MAX: u16 = 64;
@@ -25,6 +28,8 @@ const TOTAL_BYTES_MAX: usize = 256 << 20;
 const STATE_ID: i64 = 0;
 /// The dead letters in one write.
 const DEAD_LETTERS_MAX: usize = 256;
+/// The released messages that are remembered.
+const RELEASED_MIN: usize = 100_000;
 
 /// `None` is a free row.
 pub(crate) struct Row(Option<(NodeId, i64, Entry)>);
@@ -32,6 +37,9 @@ pub(crate) struct Row(Option<(NodeId, i64, Entry)>);
 #[derive(Default)]
 pub(crate) struct HeldMessages {
     nodes: BTreeMap<NodeId, NodeMessages>,
+    /// The ids of the messages in `nodes`.
+    pending: HashSet<Uuid>,
+    released: Recent<Uuid, (), RELEASED_MIN>,
     free_keys: VecDeque<i64>,
     last_key: i64,
     last_id: i64,
@@ -63,6 +71,7 @@ impl StateTable for HeldMessages {
     type Operation = Option<(NodeId, HeldCall)>;
     type Answer = Reply;
     type Row = Row;
+    type Subject = NodeId;
 
     async fn load(rules: &RuleState) -> Result<Self> {
         let mut held =
@@ -101,6 +110,13 @@ impl StateTable for HeldMessages {
         )
     }
 
+    fn subject_of(operation: &Self::Operation) -> Option<NodeId> {
+        match operation {
+            Some((node, HeldCall::SaveState(_))) => Some(*node),
+            _ => None,
+        }
+    }
+
     async fn apply(
         &mut self,
         rules: &RuleState,
@@ -110,8 +126,18 @@ impl StateTable for HeldMessages {
         let Some((node, call)) = operation else { return Ok(Reply::Done) };
         match call {
             HeldCall::Hold { due_ms, queue, queued, pending_max, is_per_originator } => {
-                let originator = queued.message.originator.id();
-                let entry = Entry { key: 0, due_ms, queue, originator, encoded: queued.encode()? };
+                let (message, originator) = (queued.message.id, queued.message.originator.id());
+                if self.pending.contains(&message) || self.released.get(&message).is_some() {
+                    return Ok(Reply::Done);
+                }
+                let entry = Entry {
+                    key: 0,
+                    due_ms,
+                    queue,
+                    originator,
+                    message: Some(message),
+                    encoded: queued.encode()?,
+                };
                 self.admit(rules, node, &entry).await?.check_room(&entry, pending_max, is_per_originator)?;
                 let id = rules.engine.clock().now_ns().max(self.last_id.saturating_add(1));
                 self.store(node, id, entry, changes);
@@ -131,7 +157,14 @@ impl StateTable for HeldMessages {
             }
             HeldCall::SaveState(state) => {
                 let (queue, originator) = (String::new(), Uuid::default());
-                let entry = Entry { key: 0, due_ms: 0, queue, originator, encoded: state.into_bytes() };
+                let entry = Entry {
+                    key: 0,
+                    due_ms: 0,
+                    queue,
+                    originator,
+                    message: None,
+                    encoded: state.into_bytes(),
+                };
                 let old = self.admit(rules, node, &entry).await?.state.take();
                 if let Some(old) = old {
                     // The new state takes the same row, so one write replaces it.
@@ -206,6 +239,7 @@ impl HeldMessages {
     fn insert(&mut self, node: NodeId, id: i64, entry: Entry) {
         self.bytes += entry.bytes();
         self.last_id = self.last_id.max(id);
+        self.pending.extend(entry.message);
         let messages = self.nodes.entry(node).or_default();
         if id == STATE_ID { messages.state = Some(entry) } else { messages.insert(id, entry) }
     }
@@ -219,6 +253,10 @@ impl HeldMessages {
     }
 
     fn free(&mut self, entry: &Entry, changes: &mut Changes<Self>) {
+        if let Some(message) = entry.message {
+            self.pending.remove(&message);
+            self.released.insert(message, (), 1);
+        }
         self.bytes -= entry.bytes();
         self.free_keys.push_back(entry.key);
         changes.push((entry.key, Row(None)));
@@ -296,5 +334,7 @@ fn read(key: i64, mut cells: Cells<'_>) -> Option<Row> {
     let node = NodeId { chain: chain.parse().ok()?, node: cells.integer()?.cast_unsigned() };
     let (id, due_ms, queue) = (cells.integer()?, cells.integer()?, cells.text()?.to_owned());
     let (originator, encoded) = (cells.text()?.parse().ok()?, cells.bytes()?.to_vec());
-    Some(Row(Some((node, id, Entry { key, due_ms, queue, originator, encoded }))))
+    let queued = if id == STATE_ID { None } else { Queued::decode(&encoded).ok() };
+    let message = queued.map(|queued| queued.message.id);
+    Some(Row(Some((node, id, Entry { key, due_ms, queue, originator, message, encoded }))))
 }

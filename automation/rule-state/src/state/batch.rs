@@ -7,10 +7,12 @@
 use std::ops::RangeInclusive;
 
 use model::Result;
+use model::rules::CallId;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use vnode::{ChangeAttempt, WriteId};
 
-use super::Kind;
+use super::{Kind, malformed};
 
 /// The operations in one request, so that a position is a byte. With the longest rows, that is 16 MB.
 pub(super) const BATCH_MAX: usize = 256;
@@ -21,6 +23,20 @@ pub(crate) struct Header {
     pub kind: Kind,
     /// Set for changes. Its id is [`batch_id`].
     pub attempt: Option<ChangeAttempt>,
+}
+
+/// An operation of a batch. The id of the executor's call follows it, if there is one.
+pub(super) struct Sent<O> {
+    pub operation: O,
+    pub call: Option<CallId>,
+}
+
+impl<O: DeserializeOwned> Sent<O> {
+    pub fn decode(bytes: &[u8]) -> Result<Self> {
+        let (operation, rest) = postcard::take_from_bytes(bytes).map_err(malformed)?;
+        let call = (!rest.is_empty()).then(|| postcard::from_bytes(rest)).transpose().map_err(malformed)?;
+        Ok(Self { operation, call })
+    }
 }
 
 /// The encoded answer to each operation. `None` for a change that is not applied and needs a new batch, because a part of its

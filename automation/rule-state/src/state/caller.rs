@@ -4,7 +4,8 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use engine::service::CheckedStable;
-use model::{Code, Error, Result};
+use model::rules::CallId;
+use model::{Code, Error, Feature, Result};
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
 use routing::LeaderService;
@@ -25,11 +26,25 @@ impl RuleState {
         &self,
         operation: &T::Operation,
     ) -> Result<Option<T::Answer>> {
+        self.on_state_table_for::<T>(operation, None).await
+    }
+
+    /// Like [`Self::on_state_table`], for a call that an executor may send again.
+    pub(crate) async fn on_state_table_for<T: StateTable>(
+        &self,
+        operation: &T::Operation,
+        call: Option<CallId>,
+    ) -> Result<Option<T::Answer>> {
         if T::STABLE.find(&self.engine.metadata())?.is_none() {
             return Ok(None);
         }
         let answer = if T::is_change(operation) {
-            self.queue_change::<T>(encode(operation)?).await?
+            let encoded = match call.filter(|_| self.engine.metadata().level().has(Feature::RuleStateCallIds))
+            {
+                Some(call) => encode(&(operation, call)),
+                None => encode(operation),
+            }?;
+            self.queue_change::<T>(encoded).await?
         } else {
             let answer = self.call_leader::<T>(None, &[&encode(operation)?]).await?.pop().flatten();
             answer.ok_or_else(|| Error::internal("a read of rule state has no answer"))??

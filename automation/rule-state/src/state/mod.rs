@@ -2,13 +2,18 @@
 //!
 //! Each is one child table, and only the node that leads its vgroup writes it. A task there applies all operations in
 //! order to what it holds in memory, and answers them once their rows are written. Its writes are bound to its Raft
-//! term, so a former leader cannot change what the next one has loaded. A change that is resent applies once (`batch`).
+//! term, so a former leader cannot change what the next one has loaded. A change applies once, whether a node resends it (`batch`)
+//! or an executor does (`resends`).
 
 mod batch;
 mod caller;
+mod recent;
+mod resends;
 mod round;
 mod rows;
 mod writer;
+
+use std::hash::Hash;
 
 use arrow::array::ArrayRef;
 use async_trait::async_trait;
@@ -18,6 +23,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::batch::Header;
+pub(crate) use self::recent::Recent;
 pub(crate) use self::rows::{Cells, damaged};
 pub(crate) use self::writer::Writer;
 use crate::service::RuleState;
@@ -39,6 +45,7 @@ pub(crate) trait StateTable: Sized + Send + 'static {
     type Operation: Serialize + DeserializeOwned + Send + Sync;
     type Answer: Serialize + DeserializeOwned + Send;
     type Row: Send + Sync;
+    type Subject: Copy + Eq + Hash + Send + Sync;
 
     async fn load(rules: &RuleState) -> Result<Self>;
 
@@ -47,6 +54,9 @@ pub(crate) trait StateTable: Sized + Send + 'static {
 
     /// Whether the operation can change a row.
     fn is_change(operation: &Self::Operation) -> bool;
+
+    /// What an executor's change is about, if only its id can tell that it is resent.
+    fn subject_of(operation: &Self::Operation) -> Option<Self::Subject>;
 
     /// An operation that fails may run again.
     async fn apply(

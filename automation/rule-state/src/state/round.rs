@@ -16,7 +16,8 @@ use routing::PendingWrite;
 use routing::layout::vgroup_for;
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
-use super::batch::{Answers, positions_of, write_id};
+use super::batch::{Answers, Sent, positions_of, write_id};
+use super::resends::Resends;
 use super::{Changes, StateTable, encode, locate};
 use crate::service::RuleState;
 
@@ -32,11 +33,12 @@ struct Tenure {
 }
 
 /// A table in memory.
-pub(super) struct Loaded<T> {
+pub(super) struct Loaded<T: StateTable> {
     tenure: Tenure,
     /// Of the writes that belong to no batch.
     last_write: WriteId,
     table: T,
+    resends: Resends<T::Subject>,
 }
 
 /// After any error, memory may differ from the table, so it must be loaded again.
@@ -60,7 +62,8 @@ impl<'a, T: StateTable> Round<'a, T> {
             Some(loaded) => loaded,
             None => {
                 let producer = OsRng.try_next_u64().map_err(Error::internal)?;
-                Loaded { tenure, last_write: WriteId { producer, sequence: 0 }, table: T::load(rules).await? }
+                let (last_write, table) = (WriteId { producer, sequence: 0 }, T::load(rules).await?);
+                Loaded { tenure, last_write, table, resends: Resends::new() }
             }
         };
         let mut round = Self { rules, stable, loaded, changes: Vec::new(), written: 0, writes: Vec::new() };
@@ -73,7 +76,7 @@ impl<'a, T: StateTable> Round<'a, T> {
     pub async fn answer(
         &mut self,
         attempt: Option<ChangeAttempt>,
-        operations: Vec<T::Operation>,
+        operations: Vec<Sent<T::Operation>>,
     ) -> Result<Result<Answers>> {
         let Some(attempt) = attempt else { return self.apply(None, operations).await.map(Ok) };
         let admitted = self.rules.leaders.admit(self.loaded.tenure.vgroup, attempt).await;
@@ -90,15 +93,18 @@ impl<'a, T: StateTable> Round<'a, T> {
         Ok(self.loaded)
     }
 
-    async fn apply(&mut self, batch: Option<WriteId>, operations: Vec<T::Operation>) -> Result<Answers> {
+    async fn apply(
+        &mut self,
+        batch: Option<WriteId>,
+        operations: Vec<Sent<T::Operation>>,
+    ) -> Result<Answers> {
         let mut answers = Vec::with_capacity(operations.len());
         // The operations that have succeeded since the last write.
         let mut succeeded: Option<RangeInclusive<u8>> = None;
         let id = |positions: Option<RangeInclusive<u8>>| Some(write_id(batch?, &positions?));
-        for (position, operation) in (0..=u8::MAX).zip(operations) {
+        for (position, sent) in (0..=u8::MAX).zip(operations) {
             let before = self.changes.len();
-            let answer = self.loaded.table.apply(self.rules, operation, &mut self.changes).await;
-            let answer = answer.and_then(|answer| encode(&answer));
+            let answer = self.apply_once(sent, false).await;
             if answer.is_ok() {
                 succeeded = Some(succeeded.map_or(position, |positions| *positions.start())..=position);
             } else {
@@ -115,18 +121,37 @@ impl<'a, T: StateTable> Round<'a, T> {
     async fn recall(
         &mut self,
         applied: &[RangeInclusive<u8>],
-        operations: Vec<T::Operation>,
+        operations: Vec<Sent<T::Operation>>,
     ) -> Result<Answers> {
         let mut answers = Vec::with_capacity(operations.len());
-        for (position, operation) in (0..=u8::MAX).zip(operations) {
+        for (position, sent) in (0..=u8::MAX).zip(operations) {
             if applied.iter().any(|positions| positions.contains(&position)) {
-                let answer = self.loaded.table.recall(self.rules, operation, &self.changes).await?;
-                answers.push(Some(encode(&answer)));
+                answers.push(Some(Ok(self.apply_once(sent, true).await?)));
             } else {
                 answers.push(None);
             }
         }
         Ok(answers)
+    }
+
+    /// Applies an operation, unless it `is_written` by an earlier attempt of its batch or the executor has sent it before.
+    async fn apply_once(&mut self, sent: Sent<T::Operation>, is_written: bool) -> Result<Vec<u8>> {
+        let (Sent { operation, call }, Loaded { table, resends, .. }) = (sent, &mut self.loaded);
+        let call = call.zip(T::subject_of(&operation));
+        let resent = call.filter(|(id, subject)| resends.is_applied(*id, *subject));
+        if let Some(first) = resent.and_then(|(id, _)| resends.answer(id)) {
+            return first;
+        }
+        let answer = if is_written || resent.is_some() {
+            Ok(table.recall(self.rules, operation, &self.changes).await?)
+        } else {
+            table.apply(self.rules, operation, &mut self.changes).await
+        };
+        let answer = answer.and_then(|answer| encode(&answer));
+        if let Some((id, subject)) = call {
+            resends.record(id, subject, &answer);
+        }
+        answer
     }
 
     /// Queues the unwritten changes before `end` as one write.

@@ -9,7 +9,7 @@ use routing::layout::vgroup_for;
 use tokio::sync::{mpsc, oneshot};
 use vnode::ChangeAttempt;
 
-use super::batch::Answers;
+use super::batch::{Answers, Sent};
 use super::round::{Loaded, Round};
 use super::{StateTable, encode, locate, malformed};
 use crate::service::RuleState;
@@ -21,7 +21,7 @@ const ROUND_MAX: usize = 256;
 
 struct Request<T: StateTable> {
     attempt: Option<ChangeAttempt>,
-    operations: Vec<T::Operation>,
+    operations: Vec<Sent<T::Operation>>,
 }
 
 struct Job<T: StateTable> {
@@ -49,8 +49,8 @@ impl<T: StateTable> Writer<T> {
             return Err(Error::with(Code::VgroupSplit, format_args!("vgroup={vgroup}")));
         }
         let operations: Vec<&[u8]> = postcard::from_bytes(operations).map_err(malformed)?;
-        let operations: Result<_, _> = operations.into_iter().map(postcard::from_bytes).collect();
-        let request = Request { attempt, operations: operations.map_err(malformed)? };
+        let operations = operations.into_iter().map(Sent::decode).collect::<Result<_>>()?;
+        let request = Request { attempt, operations };
         let jobs = self.0.get_or_init(|| {
             let (sender, jobs) = mpsc::channel(QUEUED_MAX);
             tokio::spawn(run(rules.this.clone(), rules.engine.cache().clone(), jobs));

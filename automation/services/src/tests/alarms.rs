@@ -29,7 +29,9 @@ impl Fixture {
         let originator = Arc::new(Originator { entity: EntityType::Device, database, name, stable });
         let call = Call::Alarm(AlarmCall { originator, kind: "Hot".into(), cause, is_quiet: true, action });
         let request = Request { chain: Uuid::default(), mark: 0, executions: 0, call };
-        let Reply::Alarm(state) = self.services.rules.alarm_call(session, &request).await? else { panic!() };
+        let Reply::Alarm(state) = self.services.rules.alarm_call(session, &request, None).await? else {
+            panic!()
+        };
         Ok(state.map(|state| *state))
     }
 

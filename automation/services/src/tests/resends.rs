@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::rules::{
-    AlarmAction, AlarmCall, Call, EntityType, HeldCall, Message, NodeId, Originator, Queued, Reply, Request,
-    Route, Severity, Uuid,
+    AlarmAction, AlarmCall, Call, CallId, EntityType, HeldCall, Message, NodeId, Originator, Queued, Reply,
+    Request, Route, Severity, Uuid,
 };
 use model::{Code, Result, VgroupId};
 use parking_lot::Mutex;
@@ -110,7 +110,7 @@ fn device(number: u32) -> Arc<Originator> {
 
 fn hold(originator: u32, bytes: usize) -> HeldCall {
     let message = Message {
-        id: Uuid::default(),
+        id: Uuid(u128::from(originator).to_be_bytes()),
         ts_ns: 1,
         kind: "K".into(),
         originator: device(originator),
@@ -132,10 +132,16 @@ fn raise(cause: u64) -> Call {
 
 impl Fixture {
     async fn replies(&self, calls: Vec<Call>) -> Vec<Result<Reply>> {
+        self.replies_to(calls, &[]).await
+    }
+
+    /// Sends the calls with these sequences of one sender.
+    async fn replies_to(&self, calls: Vec<Call>, sequences: &[u64]) -> Vec<Result<Reply>> {
+        let ids = sequences.iter().map(|&sequence| CallId { sender: 7, sequence }).collect();
         let chain = self.engine.metadata().rules().chains[0].id;
         let requests =
             calls.into_iter().map(|call| Request { chain, mark: 1, executions: 0, call }).collect();
-        self.services.rules.rule_calls(&self.engine.executor_session(), requests).await.unwrap()
+        self.services.rules.rule_calls(&self.engine.executor_session(), requests, ids).await.unwrap()
     }
 
     async fn reply(&self, call: Call) -> Reply {
@@ -211,4 +217,43 @@ async fn a_resent_change_of_an_alarm_gets_its_first_answer() {
     let cleared = f.reply(alarm(2, AlarmAction::Clear { details: None })).await;
     assert!(matches!(cleared, Reply::Alarm(Some(state)) if state.alarm.id == raised.alarm.id));
     assert_eq!(f.sql("SELECT `status` FROM _executor.alarms").await, ["CLEARED_ACK"]);
+}
+
+#[tokio::test]
+async fn a_hold_that_the_executor_resends_is_held_once() {
+    let (f, _network) = start().await;
+    f.reply(f.held(hold(1, 1))).await;
+    // A handler that remembers nothing, as on the next leader.
+    let _leader = StateLeader::register(Arc::clone(&f.services.rules));
+    f.reply(f.held(hold(1, 1))).await;
+    assert_eq!(f.held_originators().await, ["t1"]);
+
+    let due = f.held(HeldCall::Due { now_ms: 1, is_per_originator: false });
+    let Reply::Held(held) = f.reply(due).await else { panic!() };
+    f.reply(f.held(HeldCall::Release { ids: vec![held[0].id], error: None })).await;
+    f.reply(f.held(hold(1, 1))).await;
+    assert_eq!(f.held_originators().await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_late_call_of_the_executor_does_not_replace_a_newer_state() {
+    let (f, _network) = start().await;
+    for (state, sequence) in [("old", 1), ("new", 2), ("old", 1)] {
+        let save = f.held(HeldCall::SaveState(state.into()));
+        f.replies_to(vec![save], &[sequence]).await.remove(0).unwrap();
+    }
+    assert!(matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new"));
+}
+
+#[tokio::test]
+async fn alarm_calls_that_the_executor_resends_get_their_first_answers() {
+    let (f, _network) = start().await;
+    let mut answers = Vec::new();
+    for _ in 0..2 {
+        let calls = vec![raise(1), alarm(2, AlarmAction::Clear { details: None }), raise(3)];
+        answers.push(format!("{:?}", f.replies_to(calls, &[1, 2, 3]).await));
+    }
+    assert_eq!(answers[0], answers[1]);
+    let statuses = f.sql("SELECT `status` FROM _executor.alarms").await;
+    assert_eq!(statuses, ["CLEARED_UNACK", "ACTIVE_UNACK"]);
 }

@@ -53,8 +53,12 @@ impl Fixture {
         let chain = self.engine.metadata().rules().chains[0].id;
         let requests =
             calls.into_iter().map(|call| Request { chain, mark: 1, executions: 0, call }).collect();
-        let replies =
-            self.services.rules.rule_calls(&self.engine.executor_session(), requests).await.unwrap();
+        let replies = self
+            .services
+            .rules
+            .rule_calls(&self.engine.executor_session(), requests, Vec::new())
+            .await
+            .unwrap();
         replies.into_iter().map(show).collect()
     }
 }
@@ -191,7 +195,7 @@ async fn queued_messages_and_debug_events_are_rows_that_chains_cannot_forge() {
         ["NodeFailed"; 2]
     );
     assert_eq!(
-        db.services.rules.rule_calls(&db.root, Vec::new()).await.unwrap_err().code(),
+        db.services.rules.rule_calls(&db.root, Vec::new(), Vec::new()).await.unwrap_err().code(),
         Code::PermissionDenied
     );
 }

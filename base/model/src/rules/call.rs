@@ -19,6 +19,16 @@ pub struct Request {
     pub call: Call,
 }
 
+/// Identifies a [`Request`] across its resends. It travels beside the request, and needs
+/// [`Feature::RuleStateCallIds`](crate::Feature::RuleStateCallIds).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct CallId {
+    /// A random number for one sender, which has one batch on its way at a time.
+    pub sender: u64,
+    /// Counts the sender's requests.
+    pub sequence: u64,
+}
+
 /// What a node asks for. Each variant names its [`Reply`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the variants describe their fields")]

@@ -1,5 +1,5 @@
 //! The calls that running messages make to the server. They are sent in batches, one batch at a time, and are repeated for
-//! as long as the server is unavailable.
+//! as long as the server is unavailable. A repeated call keeps its id, so that a change of rule state applies once.
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::channel::oneshot;
-use model::rules::{AlarmAction, Call, HeldCall, Originator, Queued, Reply, Request, Uuid};
+use model::rules::{AlarmAction, Call, CallId, HeldCall, Originator, Queued, Reply, Request, Uuid};
 use model::{Code, Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use rules::Services;
@@ -38,12 +38,14 @@ pub(super) struct Calls(Arc<Lane>);
 
 struct Lane {
     shared: Arc<Shared>,
+    sender: u64,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Waiting>,
+    last_sequence: u64,
     /// Whether a task is sending batches. It ends when no caller waits any more.
     is_sending: bool,
     /// Why requests are being repeated.
@@ -51,13 +53,16 @@ struct State {
 }
 
 struct Waiting {
+    id: CallId,
     request: Request,
     reply: oneshot::Sender<Result<Reply>>,
 }
 
 impl Calls {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self(Arc::new(Lane { shared, state: Mutex::default() }))
+        let mut random = [0; 8];
+        rand::fill(&mut random);
+        Self(Arc::new(Lane { shared, sender: u64::from_le_bytes(random), state: Mutex::default() }))
     }
 
     /// Whether a message is waiting for the server. A device's answer to an RPC does not count.
@@ -77,13 +82,19 @@ impl Services for Calls {
         // It waits for a device, so it must not hold up a batch. It is not repeated, because the device may have acted.
         if matches!(request.call, Call::RpcRequest { .. }) {
             let host = Arc::clone(&shared.context.host);
-            let called = Box::pin(on_workers(&shared.server, async move { host.call(vec![request]).await }));
+            let called =
+                Box::pin(on_workers(
+                    &shared.server,
+                    async move { host.call(vec![request], Vec::new()).await },
+                ));
             return called.await??.pop().unwrap_or_else(|| Err(no_reply()));
         }
         let (reply, replied) = oneshot::channel();
         let was_sending = {
             let mut state = self.0.state.lock();
-            state.waiting.push_back(Waiting { request, reply });
+            state.last_sequence += 1;
+            let id = CallId { sender: self.0.sender, sequence: state.last_sequence };
+            state.waiting.push_back(Waiting { id, request, reply });
             std::mem::replace(&mut state.is_sending, true)
         };
         if !was_sending {
@@ -177,7 +188,8 @@ impl Lane {
 
     async fn send(&self, batch: &[Waiting]) -> Result<Vec<Result<Reply>>> {
         let requests = batch.iter().map(|waiting| waiting.request.clone()).collect();
-        let call = AssertUnwindSafe(self.shared.context.host.call(requests)).catch_unwind();
+        let ids = batch.iter().map(|waiting| waiting.id).collect();
+        let call = AssertUnwindSafe(self.shared.context.host.call(requests, ids)).catch_unwind();
         match timeout(CALL_TIMEOUT, call).await {
             Ok(Ok(Ok(results))) if results.len() == batch.len() => Ok(results),
             Ok(Ok(Err(error))) => Err(error),

@@ -40,6 +40,9 @@ async fn a_retryable_failure_is_repeated_with_the_later_changes_of_its_originato
     let codes = codes(&Calls::new(shared), &["a1", "a2", "b1", "a3", "c1"]).await;
     assert_eq!(codes, [None, None, None, None, Some(Code::NoPrivilege)]);
     assert_eq!(server.batches.lock()[1..], [["a2", "a3"]]);
+    let ids = server.ids.lock();
+    assert_eq!(Vec::from_iter(ids[0].iter().map(|id| id.sequence)), [1, 2, 3, 4, 5]);
+    assert_eq!(ids[1], [ids[0][1], ids[0][3]], "a resend keeps its id");
 }
 
 #[tokio::test(start_paused = true)]
