@@ -381,6 +381,8 @@ pub enum ClusterChange {
     },
     /// SPLIT VGROUP
     SplitVgroup(VgroupId),
+    /// KILL TRANSACTION. Needs [`model::Feature::CancelDropDnode`].
+    KillTransaction(u64),
 }
 
 /// How a statement names a dnode.

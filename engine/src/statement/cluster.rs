@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use mnode::{ClusterChange, DnodeRef};
-use model::Result;
+use model::{Feature, Result};
 use query::ast::{ClusterStatement, DnodeName, DropMode};
 use routing::MetadataChange;
 
@@ -17,6 +17,10 @@ impl Engine {
         statement: ClusterStatement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
+            // The mnode's leader may be of a release that cannot decode the request.
+            if matches!(statement, ClusterStatement::KillTransaction(_)) {
+                self.metadata().level().require(Feature::CancelDropDnode)?;
+            }
             self.change_metadata(session, MetadataChange::Cluster(change(statement)))
                 .await
                 .map(|()| Outcome::Done)
@@ -43,5 +47,6 @@ fn change(statement: ClusterStatement) -> ClusterChange {
             ClusterChange::BalanceLeaders { vgroup, database }
         }
         ClusterStatement::SplitVgroup(vgroup) => ClusterChange::SplitVgroup(vgroup),
+        ClusterStatement::KillTransaction(id) => ClusterChange::KillTransaction(id),
     }
 }

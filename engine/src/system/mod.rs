@@ -13,6 +13,7 @@ mod group_backlogs;
 mod health;
 mod names;
 mod nodes;
+mod obstacles;
 mod overview;
 mod queries;
 mod scope;

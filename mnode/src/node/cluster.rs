@@ -3,6 +3,7 @@
 //! A statement only records what is wanted. [`run`] derives all remaining work from the state, so the work continues after
 //! a crash or on another leader.
 
+mod causes;
 mod databases;
 mod drop_dnode;
 mod leader_plan;
@@ -26,6 +27,7 @@ use model::{DnodeId, Error, Result, VgroupId};
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
+pub(super) use drop_dnode::drop_transaction;
 pub(super) use vnode_steps::{create_vgroup, replace_vgroup, split_vgroup};
 
 use super::Inner;

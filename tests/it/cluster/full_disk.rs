@@ -27,6 +27,14 @@ async fn fill(connection: &Connection) {
     query(connection, "CREATE TABLE d.n (ts TIMESTAMP, v INT)").await;
 }
 
+/// Waits until SHOW TRANSACTIONS has a cause that contains `pattern`.
+async fn await_cause(connection: &Connection, pattern: &str) {
+    let sql = format!(
+        "SELECT COUNT(*) FROM performance_schema.perf_trans WHERE last_action_info LIKE '%{pattern}%'"
+    );
+    wait_for("the cause is shown", || async { number(connection, &sql).await > 0 }).await;
+}
+
 async fn assert_serves(connection: &Connection) {
     query(connection, &format!("INSERT INTO d.c0 VALUES ({ROWS}, 'new')")).await;
     assert_eq!(number(connection, "SELECT SUM(LENGTH(v)) FROM d.s").await, ROWS * 800 + 3);
@@ -40,6 +48,7 @@ async fn a_split_finishes_once_there_is_space() {
     server.limit_file_bytes_now(Some(FILE_BYTES_MAX));
     let free_space = async {
         wait_for("the split fails", || async { server.log().contains("vnode failed to apply") }).await;
+        await_cause(&connection, "vgroup 3 on dnode 1: %failed").await;
         server.limit_file_bytes_now(None);
     };
     // The statement may report the full disk. The split continues either way.
@@ -58,6 +67,7 @@ async fn a_snapshot_is_exported_once_there_is_space() {
     cluster.node(from).limit_file_bytes_now(Some(FILE_BYTES_MAX));
     let free_space = async {
         wait_for("the export fails", || async { cluster.node(to).log().contains("File too large") }).await;
+        await_cause(&connection, "File too large").await;
         cluster.set_disk_full(from, false);
     };
     let redistribute = format!("REDISTRIBUTE VGROUP 2 DNODE {to}");

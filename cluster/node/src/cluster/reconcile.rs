@@ -199,7 +199,11 @@ impl Reconciler {
             let _changing = self.host.vnodes.lock(vgroup).await;
             match action {
                 Action::Open if self.host.vnodes.get(vgroup).is_ok() => Ok(()),
-                Action::Open => self.open_or_restore(vgroup).await,
+                Action::Open => {
+                    let opened = self.open_or_restore(vgroup).await;
+                    self.host.vnodes.note_copy(vgroup, vgroup, &opened);
+                    opened
+                }
                 Action::InstallSnapshot => self.install_snapshot(vgroup).await,
                 Action::Rebuild => self.rebuild(vgroup).await,
                 Action::ReleaseRows => self.host.vnodes.get(vgroup)?.release_rows().await,

@@ -14,7 +14,7 @@ use routing::{
 use vnode::Vnode;
 
 use super::scratch::blocking;
-use super::vnodes::{Slot, Vnodes};
+use super::vnodes::{CopyFailure, Slot, Vnodes};
 
 #[derive(Debug)]
 pub(crate) struct Reporter {
@@ -74,6 +74,7 @@ impl Reporter {
         let mut replicas = vec![mnode_report(self, mnode)];
         replicas
             .extend(self.vnodes.slots().into_iter().map(|(vgroup, slot)| vnode_report(self, vgroup, &slot)));
+        self.vnodes.copy_failures().iter().for_each(|failure| add_failure(&mut replicas, failure));
         let (now_ns, mut roles) = (self.clock.now_ns(), self.roles.lock());
         for replica in &mut replicas {
             let seen = roles.get(&replica.group).filter(|(role, _)| *role == replica.role);
@@ -116,6 +117,20 @@ fn vnode_report(reporter: &Reporter, vgroup: VgroupId, slot: &Slot) -> ReplicaRe
                 ..offline
             }
         }
+    }
+}
+
+/// Leaves an open replica alone, because its note means damage to the other nodes.
+fn add_failure(replicas: &mut Vec<ReplicaReport>, failure: &CopyFailure) {
+    let (group, cause) = (failure.vgroup.0, failure.error.message());
+    let note = format!("restoring: the last attempt failed: {cause}");
+    match replicas.binary_search_by_key(&group, |replica| replica.group) {
+        Ok(index) => {
+            if let Some(replica) = replicas.get_mut(index).filter(|replica| replica.role.is_none()) {
+                replica.note = note;
+            }
+        }
+        Err(index) => replicas.insert(index, ReplicaReport { group, note, ..ReplicaReport::default() }),
     }
 }
 

@@ -27,6 +27,13 @@ pub(crate) enum Slot {
     Restoring(Error),
 }
 
+/// Why the last attempt to download or build a replica failed.
+#[derive(Clone, Debug)]
+pub(crate) struct CopyFailure {
+    pub vgroup: VgroupId,
+    pub error: Error,
+}
+
 /// What the vnodes of a cluster node need from it.
 #[derive(Debug)]
 pub(crate) struct Member {
@@ -39,6 +46,8 @@ pub(crate) struct Member {
 pub(crate) struct Vnodes {
     slots: RwLock<BTreeMap<VgroupId, Slot>>,
     locks: Mutex<BTreeMap<VgroupId, Arc<tokio::sync::Mutex<()>>>>,
+    /// By the vgroup that is copied: the replica's own, or the parent of a split.
+    copy_failures: Mutex<BTreeMap<VgroupId, CopyFailure>>,
     data_dir: DataDir,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
@@ -61,6 +70,7 @@ impl Vnodes {
         Self {
             slots: RwLock::default(),
             locks: Mutex::default(),
+            copy_failures: Mutex::default(),
             data_dir,
             disk,
             clock,
@@ -132,6 +142,19 @@ impl Vnodes {
         self.slots.read().values().filter_map(online).collect()
     }
 
+    pub fn copy_failures(&self) -> Vec<CopyFailure> {
+        self.copy_failures.lock().values().cloned().collect()
+    }
+
+    /// Keeps the outcome of making `vgroup`'s replica from `source` for this node's reports.
+    pub fn note_copy(&self, source: VgroupId, vgroup: VgroupId, outcome: &Result<()>) {
+        let mut failures = self.copy_failures.lock();
+        failures.remove(&source);
+        if let Err(error) = outcome {
+            failures.insert(source, CopyFailure { vgroup, error: error.clone() });
+        }
+    }
+
     /// Held while a vgroup's directory is created, opened, replaced or removed.
     pub async fn lock(&self, vgroup: VgroupId) -> OwnedMutexGuard<()> {
         let lock = {
@@ -187,7 +210,10 @@ impl Vnodes {
         Box::pin(async move {
             let slot = match reason {
                 Some(reason) => self.slots.write().insert(vgroup, Slot::Restoring(reason)),
-                None => self.slots.write().remove(&vgroup),
+                None => {
+                    self.copy_failures.lock().remove(&vgroup);
+                    self.slots.write().remove(&vgroup)
+                }
             };
             if let Some(Slot::Online(vnode)) = slot {
                 vnode.0.discard().await;
@@ -209,16 +235,29 @@ impl Vnodes {
                 if self.get(child).is_ok() {
                     continue;
                 }
-                let dir = self.data_dir.vnode(child);
-                if !dir.exists() {
-                    let staged = self.scratch()?;
-                    parent.fork(Arc::clone(database_after), child, voters, staged.path()).await?;
-                    blocking(move || staged.install(&dir)).await?;
-                }
-                self.publish(self.reopen(database_after, child).await?);
+                let built = self.build_child(parent, database_after, child, voters).await;
+                self.note_copy(parent.vgroup(), child, &built);
+                built?;
             }
             Ok(())
         })
+    }
+
+    async fn build_child(
+        &self,
+        parent: &Vnode,
+        database_after: &Arc<DatabaseInfo>,
+        child: VgroupId,
+        voters: &[DnodeId],
+    ) -> Result<()> {
+        let dir = self.data_dir.vnode(child);
+        if !dir.exists() {
+            let staged = self.scratch()?;
+            parent.fork(Arc::clone(database_after), child, voters, staged.path()).await?;
+            blocking(move || staged.install(&dir)).await?;
+        }
+        self.publish(self.reopen(database_after, child).await?);
+        Ok(())
     }
 
     /// Refuses vgroup directories that the metadata does not know. Their rows would be unreachable, and a new

@@ -1,4 +1,5 @@
 //! DROP DNODE: checks that the cluster can do without the dnode, marks it as leaving, and waits until it is drained.
+//! KILL TRANSACTION cancels that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +17,14 @@ use crate::node::machine::Outcome;
 use crate::spec::DnodeRef;
 use crate::state::{ChangeId, ClusterCommand, Command, Placement, unknown_dnode};
 
+/// A drop stores no transaction id, so it has this one plus the dnode's. It fits an INT, and no intent or move gets this far.
+const TRANSACTION_BASE: u64 = 2_000_000_000;
+
+/// The id of a pending DROP DNODE in SHOW TRANSACTIONS.
+pub(in crate::node) fn drop_transaction(dnode: DnodeId) -> u64 {
+    TRANSACTION_BASE + u64::from(dnode.0)
+}
+
 impl Inner {
     pub(super) async fn drop_dnode(
         &self,
@@ -29,10 +38,28 @@ impl Inner {
             self.begin_drain(change, dnode, allow_data_loss).await
         };
         self.once(change, Box::pin(begin)).await?;
-        let leaving =
-            self.view(|view| resolve(view, which, true).ok().filter(|id| view.leaving().contains(id)));
-        let Some(dnode) = leaving else { return Ok(()) };
-        self.await_drained(dnode).await
+        let Ok(dnode) = self.view(|view| resolve(view, which, true)) else { return Ok(()) };
+        self.await_drained(dnode).await?;
+        if self.read(|state| state.dnode(dnode).is_err()) {
+            return Ok(());
+        }
+        // Not retryable, or a client would start the drop again.
+        Err(Error::with(Code::InvalidPlacement, format_args!("the drop of dnode={dnode} was cancelled"))
+            .hint("the dnode remains a member of the cluster"))
+    }
+
+    pub(super) async fn kill_transaction(&self, change: Option<ChangeId>, id: u64) -> Result<()> {
+        let begin = async {
+            let leaving = self.view(|view| view.leaving());
+            let Some(dnode) = leaving.into_iter().find(|dnode| drop_transaction(*dnode) == id) else {
+                let detail = format!("transaction {id} is not a pending DROP DNODE");
+                return Err(Error::with(Code::InvalidParameters, detail).hint(
+                    "SHOW TRANSACTIONS shows which are killable; REDISTRIBUTE VGROUP redirects a move, and other work ends by itself",
+                ));
+            };
+            self.submit_as(change, Command::Cluster(ClusterCommand::CancelDrain { dnode })).await
+        };
+        self.once(change, Box::pin(begin)).await.map(drop)
     }
 
     async fn begin_drain(
@@ -62,7 +89,7 @@ impl Inner {
 
     async fn await_drained(&self, dnode: DnodeId) -> Result<()> {
         self.wait_until(|view| {
-            if view.state.dnode(dnode).is_err() {
+            if !view.leaving().contains(&dnode) {
                 return Progress::Done;
             }
             // A lost vgroup has no move, and stays on the dnode until its replacement is ready.
@@ -117,7 +144,7 @@ fn resolve(view: &View<'_>, which: &DnodeRef, force: bool) -> Result<DnodeId> {
     Ok(id)
 }
 
-fn hosted(view: &View<'_>, dnode: DnodeId) -> impl Iterator<Item = (VgroupId, Placement)> {
+pub(super) fn hosted(view: &View<'_>, dnode: DnodeId) -> impl Iterator<Item = (VgroupId, Placement)> {
     view.state.placements().into_iter().filter(move |(vgroup, placement)| {
         placement.is_hosted_on(dnode) || view.state.planned_replicas(*vgroup).contains(&dnode)
     })

@@ -42,6 +42,7 @@ impl Mnode {
                     inner.balance_leaders(id, vgroup, database).await
                 }
                 ClusterChange::SplitVgroup(vgroup) => inner.split(id, vgroup).await,
+                ClusterChange::KillTransaction(transaction) => inner.kill_transaction(id, transaction).await,
             }
         })
     }

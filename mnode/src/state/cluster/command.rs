@@ -38,4 +38,6 @@ pub enum ClusterCommand {
     BalanceLeaders { vgroup: Option<VgroupId>, database: Option<String> },
     /// The leader balance `id` has succeeded or was given up.
     FinishLeaderBalance { id: u64 },
+    /// Makes a leaving dnode stay, and takes back the moves off it.
+    CancelDrain { dnode: DnodeId },
 }

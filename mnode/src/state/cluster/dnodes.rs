@@ -1,6 +1,6 @@
 //! Dnodes join, change their address, become mnodes and leave.
 
-use model::{Code, DnodeId, Error, Result};
+use model::{Code, DnodeId, Error, Feature, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::state::MnodeState;
@@ -165,6 +165,20 @@ impl MnodeState {
         {
             self.set_mnode(successor, true);
         }
+    }
+
+    pub(super) fn check_cancel_drain(&self, id: DnodeId) -> Result<()> {
+        self.level().require(Feature::CancelDropDnode)?;
+        if self.dnode(id)?.leaving {
+            return Ok(());
+        }
+        Err(Error::with(Code::InvalidPlacement, format_args!("dnode={id} is not being dropped")))
+    }
+
+    pub(super) fn cancel_drain(&mut self, id: DnodeId, time_ns: i64) {
+        let Some(dnode) = self.cluster.dnodes.get_mut(&id) else { return };
+        dnode.leaving = false;
+        self.take_back_moves_off(id, time_ns);
     }
 
     pub(super) fn check_remove_dnode(&self, id: DnodeId) -> Result<()> {

@@ -59,6 +59,7 @@ impl MnodeState {
                 self.check_drain(*dnode, *successor)?;
                 self.check_lost(*dnode, lost)
             }
+            ClusterCommand::CancelDrain { dnode } => self.check_cancel_drain(*dnode),
             ClusterCommand::RemoveDnode { dnode } => self.check_remove_dnode(*dnode),
             ClusterCommand::PlanMoves { targets } => {
                 targets.iter().try_for_each(|(vgroup, target)| self.check_move(*vgroup, target))
@@ -87,6 +88,7 @@ impl MnodeState {
                     events.extend(self.abandon_vgroup(*vgroup, *host, time_ns));
                 }
             }
+            ClusterCommand::CancelDrain { dnode } => self.cancel_drain(*dnode, time_ns),
             ClusterCommand::RemoveDnode { dnode } => {
                 self.cluster.dnodes.remove(dnode);
                 self.forget_kafka_address(*dnode);

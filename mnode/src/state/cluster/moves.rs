@@ -74,6 +74,19 @@ impl MnodeState {
         self.cluster.moves.insert(vgroup, Move { id, target, abandoned, started, create_time_ns: time_ns });
     }
 
+    /// Redirects the moves that take a replica off `dnode` to the present replicas. A move continues if those are not valid,
+    /// because another of them is leaving or REPLICA has changed.
+    pub(super) fn take_back_moves_off(&mut self, dnode: DnodeId, time_ns: i64) {
+        let without = self.moves().filter(|(_, pending)| !pending.target.contains(&dnode));
+        let vgroups: Vec<VgroupId> = without.map(|(vgroup, _)| vgroup).collect();
+        for vgroup in vgroups {
+            let present = self.replicas(vgroup).to_vec();
+            if present.contains(&dnode) && self.check_move(vgroup, &present).is_ok() {
+                self.plan_move(vgroup, &present, time_ns);
+            }
+        }
+    }
+
     pub(super) fn start_moves(&mut self, ids: &BTreeSet<u64>) {
         for pending in self.cluster.moves.values_mut() {
             pending.started |= ids.contains(&pending.id);

@@ -283,3 +283,28 @@ fn a_lost_vgroup_is_replaced_under_a_pending_alter_without_moving_other_tables()
     }
     log.cluster(ClusterCommand::RemoveDnode { dnode: DnodeId(2) }).unwrap();
 }
+
+#[test]
+fn cancelling_a_drain_takes_back_its_moves_from_level_11_on() {
+    let mut log = Log::new(3, &[&[2], &[2], &[3]]);
+    let cancel = || ClusterCommand::CancelDrain { dnode: DnodeId(2) };
+    log.drain(2, &[]).unwrap();
+    for vgroup in 2..=4 {
+        log.plan(vgroup, &[1]).unwrap();
+    }
+    let running = log.start(2);
+    assert_eq!(log.cluster(cancel()), Err(Code::UpgradeNotFinalized));
+
+    log.0.cluster.level = ClusterLevel::NEWEST;
+    log.cluster(cancel()).unwrap();
+    assert_eq!(log.0.staying_dnodes(), ids(&[1, 2, 3]));
+    assert_eq!([2, 3, 4].map(|vgroup| log.0.planned_replicas(VgroupId(vgroup))[0].0), [2, 2, 1]);
+    // The running move may have switched the voters, so its target keeps the replica until they are back.
+    assert_eq!((log.hosts(2), log.hosts(3)), (vec![1, 2], vec![2]));
+    let finish = |id| ClusterCommand::FinishMove { vgroup: VgroupId(2), id };
+    assert_eq!(log.cluster(finish(running)), Err(Code::Conflict));
+    let back = log.start(2);
+    log.cluster(finish(back)).unwrap();
+    assert_eq!(log.hosts(2), [2]);
+    assert_eq!(log.cluster(cancel()), Err(Code::InvalidPlacement));
+}

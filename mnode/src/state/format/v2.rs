@@ -112,6 +112,7 @@ oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     ForgetRetired { vgroup, drained, final_state },
     BalanceLeaders { vgroup, database },
     FinishLeaderBalance { id },
+    CancelDrain { dnode },
 });
 message!(
     state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves, leader_balance, level } or default

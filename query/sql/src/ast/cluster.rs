@@ -26,6 +26,8 @@ pub enum ClusterStatement {
     },
     /// SPLIT VGROUP
     SplitVgroup(VgroupId),
+    /// KILL TRANSACTION
+    KillTransaction(u64),
 }
 
 /// How a statement names a dnode.

@@ -32,6 +32,8 @@ impl Parser<'_> {
             // In TDengine, FORCE accepts the loss of consumers' backlog. A split here keeps it.
             self.take_word("FORCE");
             ClusterStatement::SplitVgroup(vgroup)
+        } else if self.take_words(&["KILL", "TRANSACTION"]) {
+            ClusterStatement::KillTransaction(self.integer()?)
         } else {
             return Ok(None);
         }))

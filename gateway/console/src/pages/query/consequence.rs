@@ -151,6 +151,7 @@ fn of_cluster(statement: &ClusterStatement) -> Option<String> {
         }
         ClusterStatement::DropMnode(dnode) => Some(format!("Remove the mnode on dnode {dnode}.")),
         ClusterStatement::SplitVgroup(id) => Some(format!("Split vgroup {id}. This cannot be undone.")),
+        ClusterStatement::KillTransaction(id) => Some(format!("Cancel the transaction {id}.")),
         ClusterStatement::CreateDnode(_)
         | ClusterStatement::CreateMnode(_)
         | ClusterStatement::Redistribute(..)

@@ -95,6 +95,8 @@ async fn a_node_grows_to_three_replicas_a_few_vgroups_at_a_time_and_shrinks_agai
         assert_eq!(f.running_moves(), MOVES_MAX);
         assert_eq!(f.mnode.pending_ddl(ROOT).iter().filter(|row| row.operation == "move-vgroup").count(), 9);
         assert!(f.mnode.pending_ddl("nobody").is_empty());
+        let queued = f.mnode.pending_ddl(ROOT).iter().filter(|row| row.cause.contains("queued")).count();
+        assert_eq!(queued, 9 - MOVES_MAX);
         f.vnodes.0.lock().hold_moves = false;
     };
     tokio::join!(alter(3), watch).0.unwrap();
@@ -163,6 +165,8 @@ async fn a_move_to_a_dnode_that_dies_reports_it_and_is_redirected() {
     let error = moving.await.unwrap().unwrap_err();
     tokio::time::resume();
     assert!(error.code() == Code::DnodeOffline && error.message().contains("continues"), "{error}");
+    let cause = f.mnode.pending_ddl(ROOT).remove(0).cause;
+    assert_eq!(cause, "moving vgroup 2 from dnode 1 to 2: the target dnode 2 is offline");
     f.run(drop_dnode(2, true, false)).await;
     assert_eq!(f.loads(), [1, 0]);
 }

@@ -47,6 +47,7 @@ fn every_statement_is_parsed() {
         ("drop dnode 2 force", drop(2, DropMode::Force)),
         ("DROP DNODE 4294967295 UNSAFE", drop(u32::MAX, DropMode::Unsafe)),
         ("DROP DNODE 'h' FORCE", Cluster::DropDnode(DnodeName::Endpoint("h:6030".into()), DropMode::Force)),
+        ("KILL TRANSACTION 2000000003", Cluster::KillTransaction(2_000_000_003)),
         ("CREATE MNODE ON DNODE 3", Cluster::CreateMnode(DnodeId(3))),
         ("DROP MNODE ON DNODE 3", Cluster::DropMnode(DnodeId(3))),
         ("REDISTRIBUTE VGROUP 5 DNODE 1", Cluster::Redistribute(VgroupId(5), vec![DnodeId(1)])),
