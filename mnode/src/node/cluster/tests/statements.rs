@@ -172,6 +172,37 @@ async fn a_move_to_a_dnode_that_dies_reports_it_and_is_redirected() {
 }
 
 #[tokio::test]
+async fn root_cancels_a_pending_drop_once_the_upgrade_is_finalized() {
+    let f = Fixture::new(2, 2, 1).await;
+    f.vnodes.0.lock().hold_moves = true;
+    let dropping = f.spawn(drop_dnode(2, false, false));
+    until("the move runs", || f.running_moves() == 1).await;
+    let rows = f.mnode.pending_ddl(ROOT);
+    let [moving, leaving] = &rows[..] else { panic!("{rows:?}") };
+    assert_eq!(
+        (leaving.id, leaving.operation.as_str(), leaving.is_killable),
+        (2_000_000_002, "drop-dnode", false)
+    );
+    assert_eq!(leaving.cause, "dropping dnode 2 (vgroups_left=1): its replicas are moving away");
+    let kill = || ClusterChange::KillTransaction(leaving.id);
+    assert_eq!(f.refusal(kill()).await, Code::UpgradeNotFinalized);
+
+    f.run(ClusterChange::FinalizeUpgrade).await;
+    assert!(f.mnode.pending_ddl(ROOT)[1].is_killable);
+    assert!(f.mnode.change_cluster("nobody", kill()).await.is_err());
+    assert_eq!(f.refusal(ClusterChange::KillTransaction(moving.id)).await, Code::InvalidParameters);
+    f.run(kill()).await;
+    assert_eq!(dropping.await.unwrap().unwrap_err().code(), Code::InvalidPlacement);
+    until("the move is taken back", || f.mnode.pending_ddl(ROOT).is_empty()).await;
+    assert_eq!(f.loads(), [1, 1]);
+
+    // The dnode takes replicas again.
+    f.vnodes.0.lock().hold_moves = false;
+    f.run(redistribute(2, &[2])).await;
+    assert_eq!(f.loads(), [0, 2]);
+}
+
+#[tokio::test]
 async fn drop_database_ends_its_moves() {
     let f = Fixture::new(2, 1, 1).await;
     f.vnodes.0.lock().hold_moves = true;
