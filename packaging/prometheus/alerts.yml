@@ -59,6 +59,15 @@ groups:
           summary: No scraped node leads the mnode.
           description: Consumers and schema changes wait. Start a majority of the nodes in SHOW MNODES.
 
+      # A cluster of one node does not fire.
+      - alert: TidemarkTooFewMnodes
+        expr: max by (job) (tidemark_mnodes) < 3 and max by (job) (sum by (job, instance) (tidemark_dnodes)) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has {{ $value }} of 3 mnodes."
+          description: The loss of one stops consumers and schema changes. Have three nodes online.
+
       - alert: TidemarkReplicaBehind
         expr: tidemark_replication_lag_versions > 10000
         for: 10m

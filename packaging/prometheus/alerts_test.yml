@@ -64,6 +64,8 @@ tests:
         values: 0x30
       - series: tidemark_stream_errors_total{job="tidemark", instance="a"}
         values: 0x15 1x15
+      - series: tidemark_mnodes{job="tidemark", instance="a"}
+        values: 1x30
       - series: tidemark_mnode_leader{job="tidemark", instance="b"}
         values: 0x30
       - series: up{job="other", instance="c"}
@@ -80,6 +82,10 @@ tests:
         values: 0x30
       - series: tidemark_dnodes{job="tidemark", instance="a", state="offline"}
         values: 1x30
+      - series: tidemark_dnodes{job="tidemark", instance="a", state="online"}
+        values: 1x30
+      - series: tidemark_mnodes{job="tidemark", instance="a"}
+        values: 2x30
       - series: tidemark_mnode_leader{job="tidemark", instance="a"}
         values: 0x30
       - series: tidemark_ready{job="tidemark", instance="a"}
@@ -139,6 +145,7 @@ tests:
           - { labels: '{alertname="TidemarkDown"}', value: 1 }
           - { labels: '{alertname="TidemarkDnodeOffline"}', value: 1 }
           - { labels: '{alertname="TidemarkNoMnodeLeader"}', value: 1 }
+          - { labels: '{alertname="TidemarkTooFewMnodes"}', value: 1 }
           - { labels: '{alertname="TidemarkNotReady"}', value: 1 }
           - { labels: '{alertname="TidemarkLinkBroken"}', value: 1 }
           - { labels: '{alertname="TidemarkClockOff"}', value: 1 }

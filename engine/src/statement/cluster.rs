@@ -21,9 +21,21 @@ impl Engine {
             if matches!(statement, ClusterStatement::KillTransaction(_)) {
                 self.metadata().level().require(Feature::CancelDropDnode)?;
             }
-            self.change_metadata(session, MetadataChange::Cluster(change(statement)))
-                .await
-                .map(|()| Outcome::Done)
+            let may_drop_mnode =
+                matches!(statement, ClusterStatement::DropMnode(_) | ClusterStatement::DropDnode(..));
+            self.change_metadata(session, MetadataChange::Cluster(change(statement))).await?;
+            Ok(self.mnode_warning().filter(|_| may_drop_mnode).map_or(Outcome::Done, Outcome::Noted))
+        })
+    }
+
+    fn mnode_warning(&self) -> Option<String> {
+        let dnodes = self.dnodes();
+        let mnodes = dnodes.iter().filter(|dnode| dnode.is_mnode).count();
+        (mnodes < 3 && dnodes.len() > 1).then(|| {
+            format!(
+                "the cluster has {mnodes} of 3 mnodes, so the loss of one stops consumers and DDL; with three \
+                 dnodes online it adds the others, or CREATE MNODE does at once"
+            )
         })
     }
 }

@@ -18,6 +18,8 @@ pub struct ClusterStatistics {
     pub dnodes_online: u64,
     /// The other dnodes.
     pub dnodes_offline: u64,
+    /// The dnodes that are mnodes, online or not.
+    pub mnodes: u64,
     /// Whether this node leads the mnode.
     pub leads_mnode: bool,
     /// The number of this node's vnodes for each status of SHOW VNODES.
@@ -44,6 +46,7 @@ impl Engine {
             ClusterStatistics {
                 dnodes_online: online.len() as u64,
                 dnodes_offline: offline.len() as u64,
+                mnodes: topology.metadata.dnodes().filter(|dnode| dnode.is_mnode).count() as u64,
                 leads_mnode: self.cluster.leader(MNODE_GROUP) == Some(this),
                 replicas,
                 replication_lags: open

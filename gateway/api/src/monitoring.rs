@@ -206,6 +206,7 @@ fn record_ignored(stream: String, ignored: Ignored) {
 fn record_cluster(cluster: ClusterStatistics) {
     gauge!("tidemark_dnodes", "state" => "online").set(cluster.dnodes_online as f64);
     gauge!("tidemark_dnodes", "state" => "offline").set(cluster.dnodes_offline as f64);
+    gauge!("tidemark_mnodes").set(cluster.mnodes as f64);
     gauge!("tidemark_mnode_leader").set(u8::from(cluster.leads_mnode));
     for (role, count) in cluster.replicas {
         gauge!("tidemark_replicas", "role" => role).set(count as f64);

@@ -8,9 +8,11 @@ mod databases;
 mod drop_dnode;
 mod leader_plan;
 mod leaders;
+mod mnodes;
 mod moves;
 mod plan;
 mod register;
+mod server_databases;
 mod statements;
 #[cfg(test)]
 mod tests;
@@ -46,12 +48,13 @@ pub(super) async fn run(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     tokio::select! {
         _ = stop.wait_for(|stop| *stop) => {}
-        _ = async { tokio::join!(manage_dnodes(&inner), moves::run(&inner), leaders::run(&inner), drop_retired(&inner)) } => {}
+        _ = async { tokio::join!(manage_dnodes(&inner), moves::run(&inner), leaders::run(&inner), server_databases::run(&inner), drop_retired(&inner)) } => {}
     }
 }
 
 async fn manage_dnodes(inner: &Inner) {
     let mut is_confirmed = false;
+    let mut shortage = mnodes::Shortage::default();
     let mut changes = inner.notices.changes();
     loop {
         changes.mark_unchanged();
@@ -60,6 +63,7 @@ async fn manage_dnodes(inner: &Inner) {
             let updated = inner.update_members(is_confirmed).await;
             is_confirmed =
                 updated.inspect_err(|error| report("cannot update the mnode group", error)).is_ok();
+            inner.read(|state| shortage.warn_if_due(state));
         }
         tokio::select! {
             _ = changes.changed() => {}
@@ -100,16 +104,12 @@ impl Inner {
         self.read(|state| state.check(&Command::Cluster(command)).is_ok())
     }
 
-    /// Promotes the first mnodes, makes the Raft membership follow the state, and removes drained dnodes.
+    /// Adds missing mnodes, makes the Raft membership follow the state, and removes drained dnodes.
     ///
     /// A half-finished change can look complete in the Raft status, so the status is trusted only if it `is_confirmed` by
     /// an earlier success in this term.
     async fn update_members(&self, is_confirmed: bool) -> Result<()> {
-        let dnodes = self.view(|view| view.first_mnodes());
-        if !dnodes.is_empty() {
-            info!(?dnodes, "promoting dnodes to mnodes");
-            self.submit_cluster(ClusterCommand::AddMnodes { dnodes }).await?;
-        }
+        self.add_missing_mnodes().await?;
         let status = self.group.status().borrow().clone();
         for dnode in self.view(|view| view.leaving()).into_iter().filter(|id| !status.voters.contains(id)) {
             if self.can_apply(ClusterCommand::RemoveDnode { dnode }) {

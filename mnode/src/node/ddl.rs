@@ -67,8 +67,14 @@ impl Mnode {
         Box::pin(async move {
             let plan = || self.inner.admit_alter_database(by, name, &changes);
             let begin = self.inner.submit_when_free(self.change, plan);
-            let outcome = self.inner.statement(self.change, Box::pin(begin)).await?;
-            if changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_))) {
+            let sets_replica = changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_)));
+            // The leader sets REPLICA of the server's databases too, and a script cannot know who was first.
+            let may_be_set = sets_replica && model::is_server_database(name);
+            let outcome = match self.inner.statement(self.change, Box::pin(begin)).await {
+                Err(error) if error.code() == Code::OptionsNotChanged && may_be_set => DdlOutcome::Unchanged,
+                outcome => outcome?,
+            };
+            if sets_replica {
                 self.inner.replicas_settled(name).await?;
             }
             Ok(outcome)

@@ -7,6 +7,7 @@ use model::{Error, Result, Version};
 use tokio::sync::watch;
 use tracing::{debug, error};
 
+use super::history::History;
 use super::notify::Notices;
 use crate::state::{Command, Event, Metadata, MnodeState, MqttSessions};
 
@@ -56,6 +57,7 @@ pub(super) struct Machine {
     pub(super) mqtt_sessions: watch::Sender<Arc<MqttSessions>>,
     /// A record that does not decode: nothing after it may be trusted.
     pub(super) failed: Option<Error>,
+    pub(super) history: History,
     outcomes: BTreeMap<u64, Outcome>,
     notices: Arc<Notices>,
 }
@@ -64,7 +66,15 @@ impl Machine {
     pub(super) fn new(state: MnodeState, notices: Arc<Notices>) -> Self {
         let metadata = watch::Sender::new(Arc::new(Metadata::of(&state)));
         let mqtt_sessions = watch::Sender::new(Arc::clone(state.mqtt_sessions()));
-        Self { state, metadata, mqtt_sessions, failed: None, outcomes: BTreeMap::new(), notices }
+        Self {
+            state,
+            metadata,
+            mqtt_sessions,
+            failed: None,
+            history: History::default(),
+            outcomes: BTreeMap::new(),
+            notices,
+        }
     }
 
     /// What became of the proposal that got this version.
@@ -88,6 +98,7 @@ impl raft::StateMachine for Machine {
                 return;
             }
         };
+        self.history.note(&self.state, &command, record.time_ns);
         let events = self.state.apply(record.version, &command, record.time_ns);
         debug!(version = %record.version, events = events.len(), "applied");
         self.outcomes.insert(record.version.get(), Outcome::of(&events));

@@ -10,6 +10,7 @@ mod executors;
 mod extend;
 #[cfg(test)]
 mod failover_tests;
+mod history;
 mod jobs;
 mod leadership;
 mod leases;

@@ -3,7 +3,7 @@
 use client::Code;
 
 use super::workload::Workload;
-use super::{await_settled, column, hosts, live_vgroups};
+use super::{await_settled, column, hosts, live_vgroups, rest};
 use crate::support::{Cluster, ReservedPort, number, query, sql_refusal, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -20,7 +20,10 @@ async fn mnodes_are_created_and_dropped() {
         assert_eq!(sql_refusal(&connection, sql).await, Some(code), "{sql}");
     }
     let leader = cluster.leader(1).await;
-    query(&connection, &format!("DROP MNODE ON DNODE {leader}")).await;
+    let dropped = rest(cluster.node(fourth), &format!("DROP MNODE ON DNODE {leader}")).unwrap();
+    assert!(dropped.contains("2 of 3 mnodes"), "{dropped}");
+    let has_warned = |id| cluster.node(id).log().contains("fewer than three mnodes");
+    wait_for("the next leader warns", || async { (1..=3).any(has_warned) }).await;
     query(&connection, "CREATE MNODE ON DNODE 4").await;
     let mnodes = Vec::from_iter((1..=4).filter(|&id| id != leader));
     assert_eq!(column::<u32>(&connection, "SHOW MNODES").await, mnodes);

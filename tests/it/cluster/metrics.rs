@@ -11,6 +11,7 @@ async fn gauges_show_nodes_roles_and_lag() {
     cluster.await_healthy().await;
     for (series, sum) in [
         (r#"dnodes{state="online"}"#, 9.0),
+        ("mnodes", 9.0),
         ("mnode_leader", 1.0),
         (r#"replicas{role="leader"}"#, 1.0),
         (r#"replicas{role="follower"}"#, 2.0),

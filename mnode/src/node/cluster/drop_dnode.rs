@@ -8,6 +8,7 @@ use model::{Code, DnodeId, Error, Result, VgroupId};
 
 use super::plan::Planner;
 use super::register::normalize;
+use super::server_databases::is_managed;
 use super::statements::require_mnode_quorum;
 use super::view::View;
 use super::wait::Progress;
@@ -39,6 +40,7 @@ impl Inner {
         };
         self.once(change, Box::pin(begin)).await?;
         let Ok(dnode) = self.view(|view| resolve(view, which, true)) else { return Ok(()) };
+        self.lower_server_databases().await?;
         self.await_drained(dnode).await?;
         if self.read(|state| state.dnode(dnode).is_err()) {
             return Ok(());
@@ -180,7 +182,10 @@ fn plan(view: &View<'_>, dnode: DnodeId, lost: &BTreeSet<VgroupId>) -> Result<(C
             return Err(Error::with(Code::DnodeOffline, detail)
                 .hint(format!("start one of its offline dnodes, or drop database {database}")));
         }
-        planner.repair(view.state.planned_replicas(vgroup), replica.into(), &leaving).ok_or_else(no_spare)?;
+        let planned = view.state.planned_replicas(vgroup);
+        let fewest = if is_managed(&placement.database) { 1 } else { replica };
+        let target = planner.repair(planned, replica.into(), &leaving);
+        target.or_else(|| planner.repair(planned, fewest.into(), &leaving)).ok_or_else(no_spare)?;
     }
     let mnodes = view.state.mnodes();
     let successor = others.into_iter().find(|id| mnodes.contains(&dnode) && !mnodes.contains(id));

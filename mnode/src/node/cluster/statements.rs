@@ -55,7 +55,11 @@ impl Inner {
             self.view(|view| view.state.check(&command).and_then(|()| view.require_online(&[dnode])))?;
             self.submit_as(change, command).await
         };
-        self.once(change, Box::pin(begin)).await?;
+        match self.once(change, Box::pin(begin)).await {
+            // A script that replaces an mnode cannot know whether the leader was faster.
+            Err(error) if error.code() == Code::MnodeExists && self.is_replacement(dnode) => {}
+            outcome => drop(outcome?),
+        }
         self.wait_until(|view| self.mnode_progress(view, dnode)).await
     }
 

@@ -6,7 +6,7 @@ use model::{Code, DnodeId, Error, Result};
 
 use super::plan::{Layout, Planner};
 use crate::node::Inner;
-use crate::state::{MNODES_DEFAULT, MnodeState};
+use crate::state::MnodeState;
 
 /// The state, and which dnodes were online when it was read.
 pub(super) struct View<'a> {
@@ -95,14 +95,6 @@ impl View<'_> {
             }
         }
         targets
-    }
-
-    /// The dnodes to promote so that a new cluster has its three mnodes. Empty until that many are online.
-    pub(super) fn first_mnodes(&self) -> Vec<DnodeId> {
-        let mnodes = self.state.mnodes();
-        let missing = MNODES_DEFAULT.saturating_sub(mnodes.len());
-        let chosen: Vec<_> = self.available().filter(|id| !mnodes.contains(id)).take(missing).collect();
-        if self.state.mnodes_formed() || chosen.len() < missing { Vec::new() } else { chosen }
     }
 
     /// The voters that the mnode group should have next. An offline dnode is not promoted, and no change may cost the

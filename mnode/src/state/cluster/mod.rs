@@ -29,7 +29,7 @@ pub(crate) struct Cluster {
     pub(super) dnodes: BTreeMap<DnodeId, Dnode>,
     /// The highest id issued.
     pub(super) last_dnode: DnodeId,
-    /// Set once the cluster has had three mnodes. From then on, only statements change them.
+    /// Set once the cluster has had three mnodes. Those that the leader adds later replace lost ones.
     pub(super) mnodes_formed: bool,
     /// A vgroup without an entry is on dnode 1.
     pub(super) replicas: BTreeMap<VgroupId, Vec<DnodeId>>,

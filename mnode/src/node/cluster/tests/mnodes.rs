@@ -94,7 +94,7 @@ async fn three_online_dnodes_become_mnodes_and_statements_change_them() {
     nodes.join(4).await;
     nodes.await_members(&[1, 2, 3], &[4]).await;
 
-    // The leader demotes itself, and nobody takes its place.
+    // The leader demotes itself, and the next one leaves the choice of a successor to the operator.
     nodes.run(ClusterChange::DropMnode(DnodeId(1))).await.unwrap();
     nodes.await_members(&[2, 3], &[1, 4]).await;
     nodes.run(ClusterChange::CreateMnode(DnodeId(4))).await.unwrap();
@@ -114,4 +114,19 @@ async fn the_only_mnode_hands_over_its_role_and_replicas_when_it_is_dropped() {
     nodes.run(drop_dnode(1, false, false)).await.unwrap();
     nodes.await_members(&[2], &[]).await;
     assert!(nodes.vnodes.0.lock().vgroups.values().all(|vgroup| vgroup.voters == ids(&[2])));
+}
+
+#[tokio::test]
+async fn a_dnode_that_joins_replaces_a_lost_mnode() {
+    let mut nodes = Nodes::new(3).await;
+    nodes.await_members(&[1, 2, 3], &[]).await;
+    nodes.set_online(3, false);
+    nodes.run(drop_dnode(3, true, false)).await.unwrap();
+    nodes.await_members(&[1, 2], &[]).await;
+    nodes.join(4).await;
+    nodes.await_members(&[1, 2, 4], &[]).await;
+
+    // A script that adds the mnode itself still works.
+    assert_eq!(nodes.run(ClusterChange::CreateMnode(DnodeId(4))).await, Ok(()));
+    assert_eq!(nodes.run(ClusterChange::CreateMnode(DnodeId(2))).await, Err(Code::MnodeExists));
 }

@@ -3,6 +3,7 @@
 mod crashes;
 mod fake;
 mod mnodes;
+mod server_databases;
 mod statements;
 
 use std::collections::BTreeMap;
