@@ -17,9 +17,6 @@ pub struct ClusterLevel(u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Feature {
-    /// A node takes an address that another dnode has left.
-    AddressSwap,
-
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
@@ -34,8 +31,6 @@ impl Feature {
     /// The first level that has it, and its name in an error.
     const fn definition(self) -> (u32, &'static str) {
         match self {
-            Self::AddressSwap => (11, "taking the address of another dnode"),
-
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
 
             Self::PeerKeepVersions => (11, "asking other replicas for their keep version"),

@@ -1,8 +1,8 @@
 //! The cluster and its nodes. A node without a cluster lists itself as the only dnode and mnode.
 
-use mnode::{Access, Dnode, ROOT};
+use mnode::{Access, Dnode, Metadata, Placement, ROOT};
 use model::{Clock as _, DIALECT_VERSION};
-use routing::MNODE_GROUP;
+use routing::{DnodeReport, MNODE_GROUP};
 
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
@@ -47,13 +47,16 @@ impl Engine {
             ("reboot_time", Kind::Time),
             ("note", Kind::Text),
         ]);
-        let topology = self.topology().await;
+        let (before, topology) = (self.cache.metadata(), self.topology().await);
         let databases = self.visible_databases(session, Access::any);
         let vgroups = databases.iter().flat_map(|database| database.info.log_vgroups());
         let placements = Vec::from_iter(vgroups.filter_map(|vgroup| topology.metadata.placement(vgroup)));
         for dnode in self.dnodes() {
             let report = topology.report(dnode.id);
             let (status, note) = match (report, dnode.leaving) {
+                (Some(report), false) if is_starting(report, &before, &topology.metadata) => {
+                    ("starting", "has not opened its replicas")
+                }
                 (Some(_), false) => ("ready", ""),
                 (Some(_), true) => ("dropping", "its replicas are moving away"),
                 (None, false) => ("offline", "does not answer"),
@@ -136,6 +139,16 @@ impl Engine {
     fn created_ns(&self) -> Option<i64> {
         self.cache.metadata().users().find(|user| user.name == ROOT).map(|root| root.create_time_ns)
     }
+}
+
+/// Whether a dnode reports no vnode, although it had a replica both `before` and `after` its report. It opens them only
+/// once the mnode's leader has registered it.
+fn is_starting(report: &DnodeReport, before: &Metadata, after: &Metadata) -> bool {
+    let holds = |placement: &Placement| !placement.creating && placement.replicas.contains(&report.dnode);
+    report.replicas.iter().all(|replica| replica.group == MNODE_GROUP)
+        && before
+            .placements()
+            .any(|(vgroup, placement)| holds(placement) && after.placement(vgroup).is_some_and(holds))
 }
 
 /// Tidemark has no licence limits. Connectors read this row to tell TDengine's editions apart.

@@ -134,6 +134,8 @@ struct Inner {
     checkpointed: AtomicU64,
     /// Held during a checkpoint or an export.
     checkpointing: tokio::sync::Mutex<()>,
+    /// Held while a dnode's address changes, which can take two records.
+    registering: tokio::sync::Mutex<()>,
     /// Checks of consumers made so far.
     checks: AtomicU64,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
@@ -200,6 +202,7 @@ impl Mnode {
                 leases: Leases::default(),
                 checkpointed,
                 checkpointing: tokio::sync::Mutex::default(),
+                registering: tokio::sync::Mutex::default(),
                 checks: AtomicU64::new(0),
                 stale_databases: Mutex::default(),
                 registry: Mutex::default(),

@@ -1,5 +1,6 @@
 //! Clusters of real processes: the operator's procedures, and faults under load.
 
+mod addresses;
 mod chaos;
 mod check;
 mod checker;

@@ -193,6 +193,14 @@ impl Cluster {
         Ok(())
     }
 
+    /// Gives each of two stopped nodes the addresses of the other.
+    pub fn swap_addresses(&mut self, a: u32, b: u32) {
+        let [a, b] = self.nodes.get_disjoint_mut([a as usize - 1, b as usize - 1]).expect("two nodes");
+        std::mem::swap(&mut a.proxy, &mut b.proxy);
+        std::mem::swap(&mut a.ports, &mut b.ports);
+        std::mem::swap(&mut a.own_args, &mut b.own_args);
+    }
+
     /// Deletes the data directory of a stopped node.
     pub fn wipe(&self, id: u32) {
         std::fs::remove_dir_all(self.node(id).data_dir()).expect("the data directory is removed");

@@ -149,7 +149,7 @@ impl MnodeOpener {
         if metadata.version() < before.version() {
             return;
         }
-        for dnode in metadata.dnodes() {
+        for dnode in metadata.dnodes().filter(|dnode| dnode.has_address()) {
             // An address that a node has announced itself may be newer than an unchanged one here.
             let is_unchanged = before.dnode(dnode.id).is_some_and(|known| known.endpoint == dnode.endpoint);
             if !is_unchanged || peers.links.endpoint(dnode.id).is_none() {

@@ -180,7 +180,7 @@ impl JoinService {
     }
 
     /// Refuses a second process with the id or the address of a running node: both would vote as one dnode.
-    async fn check_unique(&self, Registration { dnode, endpoint, .. }: &Registration) -> Result<()> {
+    pub async fn check_unique(&self, Registration { dnode, endpoint, .. }: &Registration) -> Result<()> {
         let mut known = self.peers.links.identity().peers;
         known.insert(self.peers.id(), self.endpoint.clone());
         let clashes = known.into_iter().filter(|(id, known)| (Some(*id) == *dnode) != (known == endpoint));

@@ -91,13 +91,25 @@ impl Registrar {
 
     /// The leader's metadata version.
     async fn register(&self, joins: &JoinService) -> Result<Version> {
+        // No peer checks the registration of the leader itself.
+        joins.check_unique(&self.registration).await?;
         match joins.register_here(&self.registration).await {
             Err(error) if error.code() == Code::NotLeader => {}
             registered => return registered.map(|(_, version)| version),
         }
         let leader =
             joins.peers.network.leader_of(MNODE_GROUP).and_then(|leader| self.links.endpoint(leader));
-        match self.attempt(leader.map_or_else(|| self.everyone(), |leader| vec![leader.to_string()])).await {
+        let endpoints = match leader {
+            Some(leader) => vec![leader.to_string()],
+            None => {
+                // After a swap, a peer is at this node's former address, which only the metadata has.
+                let (mut endpoints, metadata) = (self.everyone(), joins.peers.metadata());
+                let recorded = metadata.dnodes().filter(|dnode| dnode.has_address());
+                endpoints.extend(recorded.map(|dnode| dnode.endpoint.clone()));
+                endpoints
+            }
+        };
+        match self.attempt(endpoints).await {
             Attempt::Registered(registered) => Ok(registered.metadata_version),
             Attempt::NoLeader { cause: error, .. } | Attempt::Refused(error) => Err(error),
         }

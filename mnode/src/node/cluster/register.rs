@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result};
 
 use crate::node::{Inner, Mnode};
-use crate::state::{ClusterCommand, unknown_dnode};
+use crate::state::{ClusterCommand, Dnode, unknown_dnode};
 
 const DEFAULT_PORT: u16 = 6030;
 const ENDPOINT_BYTES_MAX: usize = 261;
@@ -29,9 +29,10 @@ impl Mnode {
     /// Registers a joining node, or the current address of the dnode `known`. A node without an id at a registered
     /// address has lost its directory, and gets the id of that address.
     ///
+    /// `known` takes the address from any other dnode, so the caller checks that none is running there.
+    ///
     /// # Errors
-    /// [`Code::NotLeader`], [`Code::DnodeNotExist`] if `known` was dropped, and [`Code::ClusterMismatch`] if another dnode
-    /// has the address.
+    /// [`Code::NotLeader`], and [`Code::DnodeNotExist`] if `known` was dropped.
     #[inline(never)]
     pub fn register_dnode<'a>(
         &'a self,
@@ -51,6 +52,15 @@ impl Inner {
         let holder = || self.read(|state| state.dnode_at(&endpoint).map(|dnode| dnode.id));
         if let Some(id) = holder().filter(|id| known.is_none_or(|known| known == *id)) {
             return Ok(id);
+        }
+        let _one_at_a_time = self.registering.lock().await;
+        if let Some((id, former)) = known.zip(holder())
+            && id != former
+            && self.read(|state| state.dnode(id).is_ok())
+        {
+            let endpoint = Dnode::no_address(former);
+            self.submit_cluster(ClusterCommand::Register { known: Some(former), endpoint }).await?;
+            tracing::warn!(dnode = %former, taken_by = %id, "another dnode has taken the address of a dnode");
         }
         self.submit_cluster(ClusterCommand::Register { known, endpoint: endpoint.clone() }).await?;
         let id = holder().ok_or_else(|| unknown_dnode(&endpoint))?;

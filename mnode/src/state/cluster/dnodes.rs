@@ -9,13 +9,15 @@ use crate::state::intent::stale;
 /// The number of mnodes that a cluster gets by itself.
 pub(crate) const MNODES_DEFAULT: usize = 3;
 const DNODES_MAX: usize = 1_024;
+/// Begins the endpoint of a dnode whose address another one has taken. No release dials a text with spaces.
+const NO_ADDRESS: &str = "unknown for dnode ";
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dnode {
     /// Never reused.
     pub id: DnodeId,
-    /// The `host:port` at which peers and clients reach it.
+    /// The `host:port` at which peers and clients reach it, if it [has one](Self::has_address).
     pub endpoint: String,
     /// When it was registered, in nanoseconds since the epoch.
     pub create_time_ns: i64,
@@ -23,6 +25,19 @@ pub struct Dnode {
     pub is_mnode: bool,
     /// DROP DNODE is moving its replicas away.
     pub leaving: bool,
+}
+
+impl Dnode {
+    /// False from when another dnode takes its address until it registers a new one.
+    #[must_use]
+    pub fn has_address(&self) -> bool {
+        !self.endpoint.starts_with(NO_ADDRESS)
+    }
+
+    /// The endpoint of `id` while it has no address. Endpoints are unique.
+    pub(crate) fn no_address(id: DnodeId) -> String {
+        format!("{NO_ADDRESS}{id}")
+    }
 }
 
 impl MnodeState {

@@ -296,3 +296,24 @@ async fn a_split_that_loses_one_of_three_replicas_finishes() {
     splitting.await.unwrap().unwrap();
     assert_eq!(f.mnode.catalog().database("d").unwrap().info.vgroups, [VgroupId(3), VgroupId(4)]);
 }
+
+#[tokio::test]
+async fn dnodes_take_each_others_addresses() {
+    let f = Fixture::new(3, 1, 1).await;
+    let register = |id: u32, endpoint: &'static str| f.mnode.register_dnode(Some(DnodeId(id)), endpoint);
+    let addresses = || {
+        let metadata = f.mnode.watch_metadata().borrow().clone();
+        let known =
+            metadata.dnodes().map(|dnode| if dnode.has_address() { &dnode.endpoint[..2] } else { "?" });
+        Vec::from_iter(known).join(" ")
+    };
+    let (first, second) = tokio::join!(register(1, "n2"), register(2, "n1"));
+    assert_eq!((first.unwrap(), second.unwrap()), (DnodeId(1), DnodeId(2)));
+    assert_eq!(addresses(), "n2 n1 n3");
+    for (id, endpoint, expected) in [(1, "n1", "n1 ? n3"), (1, "n3", "n3 ? ?"), (3, "n2", "n3 ? n2")] {
+        register(id, endpoint).await.unwrap();
+        assert_eq!(addresses(), expected);
+    }
+    assert_eq!(register(9, "n3").await.unwrap_err().code(), Code::DnodeNotExist);
+    assert_eq!(addresses(), "n3 ? n2");
+}
