@@ -5,8 +5,8 @@
 //! 1. `node`: starts and stops the rest.
 //! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
 //! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
-//! 4. `server`, `discovery`, `snapshot`, `freshness`, `peers`: the gRPC services, directory transfer, the age of the
-//!    metadata, and calls that find leaders.
+//! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
+//!    of the metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
 //! 6. `links`, `connection`, `route`, `credentials`, `raft_body`, `wire`, `rebuild`, `mnode_slot`: connections and the
 //!    types below them.
@@ -15,6 +15,7 @@ mod backup;
 mod connection;
 mod control;
 mod credentials;
+mod cut_off;
 mod discovery;
 mod follow;
 mod freshness;

@@ -24,6 +24,7 @@ use super::backup::ClusterSnapshots;
 use super::connection::{ChannelFactory, Connector, Dialer};
 use super::control::{ClusterControl, ControlService};
 use super::credentials::{ClusterSecret, PeerGuard};
+use super::cut_off::renew_write_lease;
 use super::follow::MnodeOpener;
 use super::freshness::watch_freshness;
 use super::host::Host;
@@ -48,6 +49,7 @@ use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::{Member, Vnodes};
+use crate::local::write_lease::WriteLease;
 
 /// How long a node without metadata waits for the cluster, whose other nodes may be starting too.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -146,9 +148,11 @@ impl ClusterNode {
                 ..defaults
             };
             let confirmed = Arc::new(ConfirmedOptions::default());
+            let write_lease = Arc::new(WriteLease::new());
             let member = Some(Member {
                 network: Arc::clone(&network),
                 options: Arc::<ConfirmedOptions>::clone(&confirmed),
+                write_lease: Arc::clone(&write_lease),
             });
             let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
             let control = Arc::new(ClusterControl::default());
@@ -170,6 +174,8 @@ impl ClusterNode {
             confirmed.0.get_or_init(|| Arc::downgrade(&peers));
             let watched = Arc::clone(&peers);
             monitors.spawn(async move { watch_freshness(&watched).await });
+            let heard = Arc::clone(&peers);
+            monitors.spawn(async move { renew_write_lease(&heard, &write_lease).await });
             let (set_opened, opened) = watch::channel(false);
             let host = Host::new(peers, vnodes, reporter, opened);
             opener.control.0.get_or_init(|| host.clone());

@@ -178,31 +178,42 @@ impl Peers {
         }
     }
 
-    /// Waits until every other node has this node's metadata, or no longer takes its own for current.
-    pub fn publish_metadata(&self) -> BoxFuture<'_, ()> {
+    /// Waits until every other node has this node's metadata, or no longer takes its own for current. Returns the latter.
+    pub fn publish_metadata(&self) -> BoxFuture<'_, Vec<DnodeId>> {
         Box::pin(async move {
             let version = self.metadata_version();
             if let Err(error) = self.await_metadata(version).await {
                 tracing::debug!(%version, %error, "the catalog cache lags behind the mnode");
             }
-            self.confirm_everywhere(version, Service::Host, Bytes::new()).await;
+            self.confirm_everywhere(version, Service::Host, Bytes::new()).await
         })
     }
 
     /// Waits until every other node has the metadata of `version` and has answered the call, or has lost its lease.
-    pub fn confirm_everywhere(&self, version: Version, service: Service, body: Bytes) -> BoxFuture<'_, ()> {
+    /// Returns the latter.
+    pub fn confirm_everywhere(
+        &self,
+        version: Version,
+        service: Service,
+        body: Bytes,
+    ) -> BoxFuture<'_, Vec<DnodeId>> {
         Box::pin(async move {
             let body = &body;
             let wait = |(dnode, link): (DnodeId, Arc<Link>)| async move {
                 // Later leases come with the new version.
                 let lease_end = link.lease_end();
-                let Err(error) = self.confirm_on(dnode, version, service, body).await else { return };
+                let error = self.confirm_on(dnode, version, service, body).await.err()?;
                 tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
                 if let Some(lease_end) = lease_end {
                     sleep_until(lease_end).await;
                 }
+                Some(dnode)
             };
-            join_all(Vec::from_iter(self.links.all().into_iter().map(wait))).await;
+            join_all(Vec::from_iter(self.links.all().into_iter().map(wait)))
+                .await
+                .into_iter()
+                .flatten()
+                .collect()
         })
     }
 

@@ -5,7 +5,7 @@
 //! 1. `node`: opens and closes a node without a cluster.
 //! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
 //! 3. `control`, `convert`, `disk_reserve`: apply the mnode's changes to the vnodes, and keep room for their expiry.
-//! 4. `vnodes`, `vnode_client`, `write_meter`, `clock_file`: the open vnodes, their clients, and the stored clock.
+//! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `clock_file`: the open vnodes, their clients, and the stored clock.
 //! 5. [`data_dir`], `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
 mod checked_text;
@@ -25,6 +25,7 @@ mod snapshot;
 pub(crate) mod snapshots;
 pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
+pub(crate) mod write_lease;
 mod write_meter;
 
 pub use node::LocalNode;

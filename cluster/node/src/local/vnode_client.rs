@@ -21,14 +21,29 @@ use vnode::{
     RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
+use super::write_lease::WriteLease;
 use super::write_meter::WriteMeter;
 
 /// A follower answers every request with `NotLeader`, except those for maintenance. The flag is set while the node has
-/// lent its disk reserve to expiry.
+/// lent its disk reserve to expiry. Only a node of a cluster has a lease.
 #[derive(Debug)]
-pub(crate) struct LocalVnode(pub Arc<Vnode>, pub(super) Arc<WriteMeter>, pub(super) Arc<AtomicBool>);
+pub(crate) struct LocalVnode(
+    pub Arc<Vnode>,
+    pub(super) Arc<WriteMeter>,
+    pub(super) Arc<AtomicBool>,
+    pub(super) Option<Arc<WriteLease>>,
+);
 
 impl LocalVnode {
+    /// The vnode, for a change that a client is told about. Fails while the vgroup may have been dropped without this
+    /// node's knowledge.
+    pub(crate) fn writable(&self) -> Result<&Arc<Vnode>> {
+        match &self.3 {
+            Some(lease) if !lease.is_held() => Err(Error::not_leader(self.0.vgroup().0, None)),
+            _ => Ok(&self.0),
+        }
+    }
+
     /// Queues a write only if this replica leads in `term`, and only once for each `id`.
     pub(crate) async fn begin_write_in(
         &self,
@@ -36,6 +51,7 @@ impl LocalVnode {
         id: WriteId,
         request: &WriteRequest,
     ) -> Result<PendingWrite> {
+        let vnode = self.writable()?;
         // Refusing an applied write would make its client send a second copy.
         if self.2.load(Ordering::Relaxed) && self.0.serving_term().is_ok() && self.0.is_new_write(id) {
             let detail = format!(
@@ -44,7 +60,7 @@ impl LocalVnode {
             );
             return self.metered(Err(Error::with(Code::NoDiskSpace, detail)));
         }
-        self.metered(self.0.begin_write_in(term, id, request).await)
+        self.metered(vnode.begin_write_in(term, id, request).await)
     }
 
     fn metered(&self, write: Result<vnode::PendingWrite>) -> Result<PendingWrite> {
@@ -146,17 +162,17 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
-        let mut results = Vec::with_capacity(commits.len());
+        let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
         for commit in commits {
-            results.push(unless_deposed(self.0.commit(commit).await)?);
+            results.push(unless_deposed(vnode.commit(commit).await)?);
         }
         Ok(results)
     }
 
     async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>> {
-        let mut results = Vec::with_capacity(commits.len());
+        let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
         for commit in commits {
-            results.push(unless_deposed(self.0.commit_row(commit).await)?);
+            results.push(unless_deposed(vnode.commit_row(commit).await)?);
         }
         Ok(results)
     }

@@ -16,6 +16,7 @@ use wal::Disk;
 use super::data_dir::{DataDir, unknown_vgroup};
 use super::scratch::{Scratch, blocking};
 use super::vnode_client::LocalVnode;
+use super::write_lease::WriteLease;
 use super::write_meter::WriteMeter;
 
 #[derive(Clone, Debug)]
@@ -39,6 +40,7 @@ pub(crate) struct CopyFailure {
 pub(crate) struct Member {
     pub network: Arc<Network>,
     pub options: Arc<dyn OptionsSource>,
+    pub write_lease: Arc<WriteLease>,
 }
 
 /// The vnodes of this node, by vgroup.
@@ -194,9 +196,10 @@ impl Vnodes {
 
     pub fn publish(&self, vnode: Arc<Vnode>) {
         let meter = Arc::new(WriteMeter::new(self.clock.now_ns()));
+        let lease = self.member.as_ref().map(|member| Arc::clone(&member.write_lease));
         self.slots.write().insert(
             vnode.vgroup(),
-            Slot::Online(Arc::new(LocalVnode(vnode, meter, Arc::clone(&self.refuses_writes)))),
+            Slot::Online(Arc::new(LocalVnode(vnode, meter, Arc::clone(&self.refuses_writes), lease))),
         );
     }
 

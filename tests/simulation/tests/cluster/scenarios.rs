@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join;
-use mnode::ClusterChange;
-use model::{DnodeId, Error, Result, VgroupId};
-use routing::MNODE_GROUP;
+use mnode::{ClusterChange, StableSpec};
+use model::{DnodeId, Error, Result, TableUid, VgroupId};
+use routing::{MNODE_GROUP, MetadataChange};
 use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
-use crate::cluster::{Cluster, DNODES};
+use crate::cluster::{Cluster, DNODES, Node};
 use crate::common::runtime::ensure;
 use crate::faults::{Fault, Faults, YEAR_MS};
-use crate::schema::{Kind, LONG_KEEP_MINUTES, Wal};
+use crate::schema::{self, Kind, LONG_KEEP_MINUTES, METER, Wal};
 use crate::workload::{create_and_look_up, delete_and_rewrite, short_keep, write_old_rows};
 use crate::world::{expect_service, recover, set_up, wait_until};
 use crate::{interfaces, run};
@@ -244,5 +244,61 @@ fn a_node_that_hears_only_a_deposed_mnode_leader_denies_no_new_table() {
         let has_moved = || cluster.leader(MNODE_GROUP).is_some_and(|node| node.boot.dnode != mnode_leader);
         wait_until("the majority elects a leader", has_moved).await?;
         create_and_look_up(client).await
+    });
+}
+
+/// A database beside the simulated one, which the oracle does not follow.
+const LONE: &str = "lone";
+
+/// Creates [`LONE`] with its only replica on `host`. Returns its vgroup and its super table.
+async fn create_lone(client: &Client, host: DnodeId) -> Result<(VgroupId, TableUid)> {
+    let mut spec = schema::database(Wal::Retained);
+    (spec.name, spec.options.vgroups, spec.options.replica) = (LONE.into(), 1, 1);
+    client.execute("CREATE DATABASE", MetadataChange::CreateDatabase(Box::new(spec))).await?;
+    let stable = StableSpec { database: LONE.into(), ..schema::stable(METER.into(), None) };
+    client.execute("CREATE STABLE", MetadataChange::CreateStable(stable)).await?;
+    let metadata = client.node.metadata();
+    let database = metadata.catalog().database(LONE)?;
+    let (vgroup, meter) = (database.info.vgroups[0], database.stable(METER)?.uid);
+    let change = ClusterChange::Redistribute { vgroup, dnodes: vec![host] };
+    client.execute("REDISTRIBUTE VGROUP", MetadataChange::Cluster(change)).await?;
+    Ok((vgroup, meter))
+}
+
+async fn write_lone(node: &Node, (vgroup, meter): (VgroupId, TableUid)) -> Result<()> {
+    let request = Arc::new(schema::row(meter, 0, schema::recent_ms(0)));
+    let pending = node.components.router.route(vgroup)?.begin_write(request).await?;
+    pending.await.map(drop)
+}
+
+#[test]
+fn a_cut_off_node_acknowledges_nothing_once_its_database_is_dropped() {
+    play(async |faults, cluster, Cast { mnode_leader, .. }| {
+        let (client, host) = (Client::on(cluster, mnode_leader)?, Client::on(cluster, DNODES[3])?);
+        let lone = create_lone(&client, host.dnode()).await?;
+        faults.inject(Fault::Isolate(host.dnode())).await;
+        write_lone(&host.node, lone).await?;
+        let statement = MetadataChange::DropDatabase { name: LONE.into(), if_exists: false };
+        client.execute("DROP DATABASE", statement).await?;
+
+        let (vgroup, meter) = lone;
+        let vnode = host.node.components.router.route(vgroup)?;
+        let (written, deleted) =
+            join(write_lone(&host.node, lone), vnode.delete(schema::delete_slot(meter, 0))).await;
+        ensure(written.is_err() && deleted.is_err(), "the changes are refused")?;
+        ensure(vnode.commit_rows(Vec::new()).await.is_err(), "offsets are refused")
+    });
+}
+
+#[test]
+fn half_of_the_nodes_take_writes_without_an_mnode_majority() {
+    play(async |faults, cluster, Cast { mnode_leader, leader, .. }| {
+        let (client, host) = (Client::on(cluster, mnode_leader)?, Client::on(cluster, DNODES[3])?);
+        let lone = create_lone(&client, host.dnode()).await?;
+        for dnode in [mnode_leader, leader] {
+            faults.inject(Fault::PowerLoss(dnode)).await;
+        }
+        sleep(Duration::from_secs(10)).await;
+        write_lone(&host.node, lone).await
     });
 }

@@ -13,6 +13,7 @@ use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
 
 use super::protocol::{Reply, Request, Watch};
+use crate::cluster::cut_off::Dropped;
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
@@ -46,14 +47,19 @@ impl MnodeService {
             match request {
                 Request::Execute { user, origin, change } => {
                     mnode.0.read_barrier().await.map_err(redirect_at_shutdown)?;
-                    let result =
+                    let before = Arc::clone(&mnode.0.watch_metadata().borrow());
+                    let dropped = Dropped::by(&change, &before);
+                    let mut result =
                         mnode.execute(&user, origin, change).await.map_err(|error| match error.code() {
                             // The change may be in the log, and then the next leader finishes it.
                             Code::ShuttingDown => Error::with(Code::OutcomeUnknown, "mnode"),
                             _ => error,
                         });
                     if result.is_ok() {
-                        self.peers.publish_metadata().await;
+                        let missed = self.peers.publish_metadata().await;
+                        if let Some(dropped) = dropped {
+                            result = dropped.await_leases(&missed, before.dnodes().count()).await;
+                        }
                     }
                     self.reply(result)
                 }

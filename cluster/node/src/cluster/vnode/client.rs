@@ -133,7 +133,7 @@ impl VnodeClient for ClusterVnode {
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
         let (change, ddl) = (&self.changes.next_change(), &ddl);
         let local = |vnode: Arc<LocalVnode>| async move {
-            vnode.0.define_once(change.attempt(), ddl.clone(), origin).await.map(drop)
+            vnode.writable()?.define_once(change.attempt(), ddl.clone(), origin).await.map(drop)
         };
         let call = || Ok(Call::Define(change.attempt(), ddl.clone(), origin));
         change.conclude(self.send(Some(change), call, local).await)
@@ -142,7 +142,7 @@ impl VnodeClient for ClusterVnode {
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
         let (change, request) = (&self.changes.next_change(), &request);
         let local = |vnode: Arc<LocalVnode>| async move {
-            vnode.0.delete_once(change.attempt(), request.clone()).await
+            vnode.writable()?.delete_once(change.attempt(), request.clone()).await
         };
         let call = || Ok(Call::Delete(change.attempt(), request.clone()));
         change.conclude(self.send(Some(change), call, local).await)

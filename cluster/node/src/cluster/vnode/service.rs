@@ -40,9 +40,9 @@ impl PeerHandler for VnodeService {
         let vnode = self.vnodes.client(vgroup)?;
         match call {
             Call::Define(attempt, ddl, origin) => {
-                encode(&vnode.0.define_once(attempt, ddl, origin).await.map(drop)?)
+                encode(&vnode.writable()?.define_once(attempt, ddl, origin).await.map(drop)?)
             }
-            Call::Delete(attempt, request) => encode(&vnode.0.delete_once(attempt, request).await?),
+            Call::Delete(attempt, request) => encode(&vnode.writable()?.delete_once(attempt, request).await?),
             Call::ReserveTimes(requests) => encode(&vnode.reserve_times(requests).await?),
             Call::LookupTables(names) => {
                 encode(&vnode.lookup_tables(&Vec::from_iter(names.iter().map(String::as_str))).await?)

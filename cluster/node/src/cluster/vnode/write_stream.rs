@@ -119,7 +119,7 @@ struct Receiver {
 }
 
 pub(super) async fn serve(vnode: Arc<LocalVnode>, fence: Fence, requests: Messages) -> Result<Messages> {
-    let term = vnode.0.serving_term()?;
+    let term = vnode.writable()?.serving_term()?;
     let number = {
         let mut newest = fence.lock().await;
         *newest += 1;
