@@ -383,6 +383,8 @@ pub enum ClusterChange {
     SplitVgroup(VgroupId),
     /// KILL TRANSACTION. Needs [`model::Feature::CancelDropDnode`].
     KillTransaction(u64),
+    /// FINALIZE UPGRADE
+    FinalizeUpgrade,
 }
 
 /// How a statement names a dnode.

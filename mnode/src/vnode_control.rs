@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::{
-    ConsumerId, DatabaseInfo, DefinedStable, DnodeId, Epoch, Origin, Result, StableInfo, TableUid, TopicId,
-    TypeCheck, VgroupId,
+    ClusterLevel, ConsumerId, DatabaseInfo, DefinedStable, DnodeId, Epoch, Origin, Release, Result,
+    StableInfo, TableUid, TopicId, TypeCheck, VgroupId,
 };
 use serde::{Deserialize, Serialize};
 use wal::Watermark;
@@ -199,6 +199,20 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     fn may_lead(&self, _dnode: DnodeId) -> bool {
         true
     }
+
+    /// Asks an online dnode for its release.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    async fn release_of(&self, _dnode: DnodeId) -> Result<Release> {
+        Ok(Release::current())
+    }
+
+    /// Has a dnode that supports `level` durably mark its data directory, which earlier releases then refuse.
+    ///
+    /// # Errors
+    /// If it does not answer, or of its disk.
+    async fn raise_format(&self, dnode: DnodeId, level: ClusterLevel) -> Result<()>;
 
     /// The vgroup's leader, if it has a reachable one.
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId>;

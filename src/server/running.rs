@@ -100,6 +100,10 @@ impl Server {
             node.close().await?;
             return Err(Error::with(Code::InsecureListen, address));
         }
+        // After the last refusal, because the previous release cannot open the directory afterwards.
+        if let Err(error) = node.mnode()?.raise_level_if_alone().await {
+            tracing::warn!(%error, "cannot raise the cluster level; restart, or run FINALIZE UPGRADE");
+        }
         // Recovery has freed its buffers. The threads that start next would take over that memory and keep it.
         allocator::release_freed();
         let settings = ServiceSettings {

@@ -6,14 +6,18 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Process, Report};
 use model::integration::IntegrationId;
 use model::source_pack::{Outcome, Pack, WalEpoch};
-use model::{Code, Error, Result};
+use model::{Code, Error, Release, Result};
 
 use crate::service::Integrations;
 
 impl Integrations {
     /// Describes an executor in this process.
     pub fn executor_process(&self) -> Process {
-        Process { address: self.engine.endpoint().to_owned(), roles: "mnode,vnode,gateway,executor".into() }
+        Process {
+            address: self.engine.endpoint().to_owned(),
+            roles: "mnode,vnode,gateway,executor".into(),
+            release: Release::current(),
+        }
     }
 
     /// Passes an executor's report to the mnode, and waits for its orders.

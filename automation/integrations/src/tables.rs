@@ -123,6 +123,7 @@ impl Integrations {
             ("partitions", Kind::Int),
             ("heartbeat_age_ms", Kind::Big),
             ("epoch", Kind::Big),
+            ("release", Kind::Text),
         ]);
         let partitions = self.partition_counts().await?;
         for row in self.engine.mnode().executors().await?.executors {
@@ -136,6 +137,7 @@ impl Integrations {
                 partitions.into(),
                 row.heartbeat_age_ms.into(),
                 row.epoch.into(),
+                row.process.release.name.into(),
             ]);
         }
         table.relation(EXECUTORS)

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::integration::{Integration, IntegrationId, SecretJson, SinkType};
 use crate::mqtt::Filter;
+use crate::release::Release;
 use crate::rules::{RuleCatalog, Uuid};
 
 /// The user name of an executor that runs in its own process. Its password is derived from the cluster secret.
@@ -140,6 +141,25 @@ pub struct Process {
     pub address: String,
     /// Its roles, separated by commas.
     pub roles: String,
+    /// Not part of the encoding, which 0.3.0 has fixed. Each transport announces it beside the message.
+    #[serde(skip)]
+    pub release: Release,
+}
+
+impl Process {
+    const SEPARATE_ROLES: &'static str = "executor";
+
+    /// A process that has no other role.
+    #[must_use]
+    pub fn separate(address: String, release: Release) -> Self {
+        Self { address, roles: Self::SEPARATE_ROLES.to_owned(), release }
+    }
+
+    /// Whether it is not a dnode.
+    #[must_use]
+    pub fn is_separate(&self) -> bool {
+        self.roles == Self::SEPARATE_ROLES
+    }
 }
 
 /// An integration on one executor.

@@ -10,8 +10,8 @@
 //! 1. `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`, `stream`,
 //!    `backup`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`: databases and tables.
-//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `cluster_level`: parts of requests and their
-//!    results.
+//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`: parts of
+//!    requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `error`: errors and their codes.
 //! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
@@ -44,6 +44,7 @@ mod partial;
 mod placement;
 mod precision;
 mod quoting;
+mod release;
 mod retype;
 pub mod rules;
 mod schema;
@@ -85,6 +86,7 @@ pub use partial::{Retry, VgroupOutcomes};
 pub use placement::vgroup_slot;
 pub use precision::Precision;
 pub use quoting::{quote_name, quote_text, split_qualified, unquote_name};
+pub use release::Release;
 pub use retype::{DOUBLE_INTEGER_MAX, TypeCheck};
 pub use schema::{
     ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Weak;
 
 use async_trait::async_trait;
-use model::{ClockStatus, DnodeId, Result, Version};
+use model::{ClockStatus, DnodeId, Release, Result, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::load::{DnodeLoad, MemoryMeter};
@@ -29,6 +29,9 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// Ends the grace period that follows a jump of the clock of `dnode`, and returns whether one was running.
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool>;
+
+    /// Asks `dnode` for its release. Fails unless it answers within two seconds.
+    async fn release_of(&self, dnode: DnodeId) -> Result<Release>;
 
     /// The leader of a Raft group: 1 for the mnode, else a vgroup's id. Does no I/O.
     fn leader(&self, group: u32) -> Option<DnodeId>;

@@ -7,12 +7,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use model::backup::{File, Group};
-use model::{ClockHistory, DatabaseInfo, Result};
+use model::{ClockHistory, ClusterLevel, DatabaseInfo, Result};
 use serde::{Deserialize, Serialize};
 
-/// The format of the data directories and snapshots that this version writes. Raise it when an older version could
-/// misread what is stored.
-pub const DATA_FORMAT: u32 = 10;
+/// The newest format of data directories and snapshots. A cluster writes the format of its level.
+pub const DATA_FORMAT: u32 = ClusterLevel::NEWEST.number();
 
 /// The KEEP of `database` as a backup records it in [`Group::keep_minutes`].
 #[must_use]
@@ -33,6 +32,9 @@ pub trait Snapshots: fmt::Debug + Send + Sync {
 pub trait Snapshot: fmt::Debug + Send + Sync {
     /// What it holds.
     fn contents(&self) -> &SnapshotContents;
+
+    /// In a snapshot of the mnode, the level that it has logged. No earlier snapshot of a vgroup needs a higher one.
+    fn level(&self) -> ClusterLevel;
 
     /// Streams a range of a file. A read from offset 0 ends with an error if any part of the file is damaged.
     async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>>;

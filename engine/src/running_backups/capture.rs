@@ -1,7 +1,8 @@
 //! Takes snapshots of the mnode and of all vgroups that agree with each other.
 //!
 //! The mnode comes last. A vnode that is behind the catalog catches up when it is opened, but one that is ahead could not
-//! go back. So only a change of a database's vgroups needs another round.
+//! go back. So only a change of a database's vgroups needs another round. The level of the mnode's snapshot is the format of
+//! all files, even if the upgrade was finalized meanwhile.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use model::backup::{Group, Listing, MNODE_GROUP};
 use model::{Code, DatabaseInfo, Error, Result, VgroupId};
-use routing::{DATA_FORMAT, Snapshot, Snapshots, keep_minutes};
+use routing::{Snapshot, Snapshots, keep_minutes};
 
 /// Each takes a few fsyncs, and delays the flushes of its vgroup meanwhile.
 const CONCURRENT_SNAPSHOTS: usize = 8;
@@ -113,7 +114,7 @@ fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, taken_ns: i64) -> Capture {
     let mut listing = Listing {
         server: format!("{:016x}", catalog.origin_ns),
         release: env!("CARGO_PKG_VERSION").to_owned(),
-        format: DATA_FORMAT,
+        format: mnode.level().number(),
         taken_ns,
         clocks: Vec::new(),
         groups,

@@ -60,5 +60,6 @@ fn change(statement: ClusterStatement) -> ClusterChange {
         }
         ClusterStatement::SplitVgroup(vgroup) => ClusterChange::SplitVgroup(vgroup),
         ClusterStatement::KillTransaction(id) => ClusterChange::KillTransaction(id),
+        ClusterStatement::FinalizeUpgrade => ClusterChange::FinalizeUpgrade,
     }
 }

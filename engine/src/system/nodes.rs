@@ -1,5 +1,6 @@
 //! The cluster and its nodes. A node without a cluster lists itself as the only dnode and mnode.
 
+use futures::future::{join, join_all};
 use mnode::{Access, Dnode, Metadata, Placement, ROOT};
 use model::{Clock as _, DIALECT_VERSION};
 use routing::{DnodeReport, MNODE_GROUP};
@@ -17,6 +18,7 @@ impl Engine {
             ("create_time", Kind::Time),
             ("version", Kind::Text),
             ("expire_time", Kind::Time),
+            ("level", Kind::Int),
         ]);
         let uptime_s = self.clock.now_ns().saturating_sub(self.started_ns) / 1_000_000_000;
         let created_ns = self.created_ns();
@@ -32,6 +34,8 @@ impl Engine {
             uptime_s.into(),
             created_ns.map(Cell::Time).into(),
             DIALECT_VERSION.into(),
+            Cell::Null,
+            self.cache.metadata().level().number().into(),
         ]);
         table
     }
@@ -46,12 +50,15 @@ impl Engine {
             ("create_time", Kind::Time),
             ("reboot_time", Kind::Time),
             ("note", Kind::Text),
+            ("release", Kind::Text),
         ]);
-        let (before, topology) = (self.cache.metadata(), self.topology().await);
+        let (before, dnodes) = (self.cache.metadata(), self.dnodes());
+        let releases = Vec::from_iter(dnodes.iter().map(|dnode| self.cluster.release_of(dnode.id)));
+        let (topology, releases) = join(self.topology(), join_all(releases)).await;
         let databases = self.visible_databases(session, Access::any);
         let vgroups = databases.iter().flat_map(|database| database.info.log_vgroups());
         let placements = Vec::from_iter(vgroups.filter_map(|vgroup| topology.metadata.placement(vgroup)));
-        for dnode in self.dnodes() {
+        for (dnode, release) in dnodes.into_iter().zip(releases) {
             let report = topology.report(dnode.id);
             let (status, note) = match (report, dnode.leaving) {
                 (Some(report), false) if is_starting(report, &before, &topology.metadata) => {
@@ -78,6 +85,7 @@ impl Engine {
                 Cell::Time(dnode.create_time_ns),
                 report.map(|report| Cell::Time(report.started_ns)).into(),
                 note.into(),
+                release.ok().map(|release| release.name).into(),
             ]);
         }
         table

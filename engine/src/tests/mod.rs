@@ -70,6 +70,7 @@ impl Fixture {
         )
         .await
         .unwrap();
+        node.mnode().raise_level_if_alone().await.unwrap();
         let router = Arc::new(RecordingRouter::new(node.components(String::new()).router));
         let engine = Engine::with_settings(
             Components { router: router.clone(), ..node.components(String::new()) },

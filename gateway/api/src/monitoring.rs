@@ -17,7 +17,7 @@ use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use model::integration::SinkType;
 use model::stream::Ignored;
-use model::{Error, Result};
+use model::{ClusterLevel, Error, Result};
 use services::{IntegrationStatistics, Statistics};
 use tokio::time::Instant;
 
@@ -125,10 +125,12 @@ async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) ->
     gateway.services.statistics(Some(&session)).await
 }
 
-/// This node's readiness and clock.
+/// This node's readiness, level and clock.
 fn record_health(engine: &Engine) {
     let clock = engine.clock().status();
     gauge!("tidemark_ready").set(u8::from(engine.check_ready().is_ok()));
+    gauge!("tidemark_cluster_level").set(engine.metadata().level().number());
+    gauge!("tidemark_cluster_level_supported").set(ClusterLevel::NEWEST.number());
     gauge!("tidemark_expiry_paused").set(u8::from(clock.is_expiry_paused()));
     gauge!("tidemark_clock_grace_seconds").set(clock.grace_left_ms as f64 / 1e3);
     gauge!("tidemark_clock_offset_seconds").set(clock.agreement.offset_ms() as f64 / 1e3);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use engine::Engine;
 use model::executor::{Process, Report};
 use model::rules::CallId;
-use model::{Code, Error, Feature, Result};
+use model::{Code, Error, Feature, Release, Result};
 use proto::executor::{Body, executor_server};
 use proto::status::to_status;
 use serde::Serialize;
@@ -25,10 +25,9 @@ impl executor_server::Executor for ExecutorService {
         let session = session(&self.0.engine, &request)?;
         let address = request.remote_addr().map(|peer| peer.ip().to_string()).unwrap_or_default();
         let synced = async {
-            let report = Report {
-                process: Process { address, roles: "executor".into() },
-                ..decode_body(request.get_ref())?
-            };
+            let body = request.get_ref();
+            let release = Release::announced(body.release.clone(), body.supported_level);
+            let report = Report { process: Process::separate(address, release), ..decode_body(body)? };
             let orders = self.0.integrations.executor_sync(&session, report).await?;
             let level = self.0.engine.metadata().level();
             if level.has(Feature::RuleStateCallIds) {
@@ -95,9 +94,11 @@ pub(super) fn admit(engine: &Engine, request: Request<()>) -> Result<Request<()>
     Err(to_status(&error.hint("start the executor with the cluster secret")))
 }
 
-/// Encodes a message between an executor and a server.
+/// Encodes a message between an executor and a server, and announces this release.
 pub fn encode_body(message: &impl Serialize) -> Result<Body> {
-    Ok(Body { postcard: postcard::to_stdvec(message).map_err(Error::internal)?.into() })
+    let postcard = postcard::to_stdvec(message).map_err(Error::internal)?.into();
+    let Release { name, level } = Release::current();
+    Ok(Body { postcard, release: name, supported_level: level })
 }
 
 /// Decodes a message between an executor and a server.

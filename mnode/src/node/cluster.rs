@@ -16,6 +16,7 @@ mod server_databases;
 mod statements;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod view;
 mod vnode_steps;
 mod wait;

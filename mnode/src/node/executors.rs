@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
-use model::{Error, Result};
+use model::{ClusterLevel, Code, Error, Result};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::{GROUP, Inner, Mnode};
-use crate::registry::{Executors, Registry};
-use crate::state::{Command, IntegrationChange, Metadata};
+use crate::registry::{ExecutorRow, Executors, Registry};
+use crate::state::{Command, IntegrationChange, Metadata, MnodeState};
 
 /// The registry of one term, with its clock.
 #[derive(Debug)]
@@ -63,11 +63,13 @@ impl Mnode {
     /// Takes in an executor's report. Returns its orders once they differ from the report, or after `wait_ms`.
     ///
     /// # Errors
-    /// 0x6F09 if the service id is invalid, or a later process has taken it; 0x0131 at shutdown; not the leader.
+    /// 0x6F09 if the service id is invalid, or a later process has taken it; 0x6F30 if the executor is too old for the
+    /// cluster level; 0x0131 at shutdown; not the leader.
     #[inline(never)]
     pub fn executor_sync(&self, report: Report) -> BoxFuture<'_, Result<Orders>> {
         Box::pin(async move {
             let shared = self.inner.registry().await?;
+            check_release(&report, self.inner.read(MnodeState::level))?;
             let (service_id, incarnation) = (report.service_id.clone(), report.incarnation);
             // The session must outlast the wait and the next report's way here.
             let wait_ms = report.wait_ms.min(report.session_timeout_ms / 2);
@@ -161,7 +163,29 @@ impl Mnode {
     }
 }
 
+/// A dnode that is too old is refused by its peers, and its executor with it.
+fn check_release(Report { service_id, process, .. }: &Report, level: ClusterLevel) -> Result<()> {
+    if !process.is_separate() || process.release.supports(level) {
+        return Ok(());
+    }
+    let release = &process.release.name;
+    let text =
+        format!("executor {service_id} runs release {release}, which is too old for cluster level {level}");
+    Err(Error::text(Code::ClusterMismatch, text).hint("run the release of the servers on this executor"))
+}
+
 impl Inner {
+    /// The live executors that are not part of a dnode. A new leader first waits for their reports.
+    pub(super) async fn separate_executors(&self) -> Result<Vec<ExecutorRow>> {
+        let shared = self.registry().await?;
+        let settled_ms = shared.registry.lock().settled_ms();
+        sleep_until(shared.started + Duration::from_millis(settled_ms)).await;
+        let metadata = Arc::clone(&self.machine.read().metadata.borrow());
+        let mut executors = shared.with(|registry, now_ms| registry.list(&metadata, now_ms)).executors;
+        executors.retain(|row| row.process.is_separate());
+        Ok(executors)
+    }
+
     /// Confirms that this node leads, and returns the registry of its term. The first call of a term creates it.
     async fn registry(&self) -> Result<Arc<TermRegistry>> {
         self.read_barrier().await?;
@@ -181,7 +205,6 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use futures::poll;
-    use model::Code;
 
     use super::*;
     use crate::node::tests::{Node, QUERY};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Error, Result, Version};
+use model::{Error, Result, SharedLevel, Version};
 use tokio::sync::watch;
 use tracing::{debug, error};
 
@@ -60,10 +60,12 @@ pub(super) struct Machine {
     pub(super) history: History,
     outcomes: BTreeMap<u64, Outcome>,
     notices: Arc<Notices>,
+    level: SharedLevel,
 }
 
 impl Machine {
-    pub(super) fn new(state: MnodeState, notices: Arc<Notices>) -> Self {
+    pub(super) fn new(state: MnodeState, notices: Arc<Notices>, level: SharedLevel) -> Self {
+        level.raise(state.level());
         let metadata = watch::Sender::new(Arc::new(Metadata::of(&state)));
         let mqtt_sessions = watch::Sender::new(Arc::clone(state.mqtt_sessions()));
         Self {
@@ -74,6 +76,7 @@ impl Machine {
             history: History::default(),
             outcomes: BTreeMap::new(),
             notices,
+            level,
         }
     }
 
@@ -100,6 +103,7 @@ impl raft::StateMachine for Machine {
         };
         self.history.note(&self.state, &command, record.time_ns);
         let events = self.state.apply(record.version, &command, record.time_ns);
+        self.level.raise(self.state.level());
         debug!(version = %record.version, events = events.len(), "applied");
         self.outcomes.insert(record.version.get(), Outcome::of(&events));
         while self.outcomes.len() > OUTCOMES_MAX {

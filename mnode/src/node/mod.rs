@@ -43,7 +43,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use model::{Clock, Code, DatabaseId, DnodeId, Error, Result, VgroupId};
+use model::{Clock, ClusterLevel, Code, DatabaseId, DnodeId, Error, Result, SharedLevel, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Fsync, Group, GroupOptions, Proposal, Replication, Status};
 use tokio::sync::watch;
@@ -91,6 +91,8 @@ pub struct MnodeOptions {
     pub salt_seed: u64,
     /// The network to the other replicas. By default there are none.
     pub replication: Replication,
+    /// Raised to the level of the state, before anything else learns of that level.
+    pub level: SharedLevel,
 }
 
 impl MnodeOptions {
@@ -105,6 +107,7 @@ impl MnodeOptions {
             ticking: true,
             salt_seed: 0,
             replication: Replication::default(),
+            level: SharedLevel::new(ClusterLevel::PREVIOUS),
         }
     }
 }
@@ -136,6 +139,8 @@ struct Inner {
     checkpointing: tokio::sync::Mutex<()>,
     /// Held while a dnode's address changes, which can take two records.
     registering: tokio::sync::Mutex<()>,
+    /// Held for reading by each join, and for writing by FINALIZE UPGRADE.
+    joins: tokio::sync::RwLock<()>,
     /// Checks of consumers made so far.
     checks: AtomicU64,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
@@ -169,7 +174,8 @@ impl Mnode {
             let (state, start) = snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
             let checkpointed = AtomicU64::new(state.applied().0);
             let notices = Arc::new(Notices::new(options.replication.network.is_some()));
-            let machine = Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices))));
+            let machine =
+                Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices), options.level.clone())));
             let mut group_options = GroupOptions::new(GROUP, &options.dir);
             group_options.fsync = options.fsync;
             // The driver acts on applied state, and vnodes must never receive an intent or an epoch that a power loss
@@ -203,6 +209,7 @@ impl Mnode {
                 checkpointed,
                 checkpointing: tokio::sync::Mutex::default(),
                 registering: tokio::sync::Mutex::default(),
+                joins: tokio::sync::RwLock::default(),
                 checks: AtomicU64::new(0),
                 stale_databases: Mutex::default(),
                 registry: Mutex::default(),

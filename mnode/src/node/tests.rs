@@ -8,8 +8,8 @@ use std::task::{Context, Poll, Waker};
 
 use async_trait::async_trait;
 use model::{
-    Clock, Code, ConsumerId, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions, DnodeId, Epoch, Error,
-    ManualClock, Origin, Result, TopicId, TypeCheck, Version, VgroupId,
+    Clock, ClusterLevel, Code, ConsumerId, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions, DnodeId,
+    Epoch, Error, ManualClock, Origin, Result, TopicId, TypeCheck, Version, VgroupId,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -146,6 +146,10 @@ impl VnodeControl for TestVnodes {
 
     fn is_online(&self, _: DnodeId) -> bool {
         true
+    }
+
+    async fn raise_format(&self, _: DnodeId, _: ClusterLevel) -> Result<()> {
+        Ok(())
     }
 
     async fn leader(&self, _: VgroupId) -> Option<DnodeId> {

@@ -224,6 +224,11 @@ impl Registry {
         Ok(Answer { orders, is_urgent })
     }
 
+    /// When the executors have had the time to report to a new leader.
+    pub(crate) const fn settled_ms(&self) -> u64 {
+        self.settled_ms
+    }
+
     /// The next time at which orders can change without a report or a change of the metadata.
     pub(crate) fn next_deadline_ms(&self, now_ms: u64) -> Option<u64> {
         let expiries = self.executors.values().map(|executor| executor.expires_ms);

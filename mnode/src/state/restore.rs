@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::integration::{Direction, StartOffset};
-use model::{DatabaseInfo, Epoch, Version, VgroupId};
+use model::{ClusterLevel, DatabaseInfo, Epoch, Version, VgroupId};
 
 use super::{Cluster, IntentKind, MnodeState, ROOT};
 
@@ -119,7 +119,8 @@ impl MnodeState {
 
     /// Puts every vgroup on dnode 1 alone. Returns the databases that had more replicas.
     fn leave_cluster(&mut self) -> Vec<String> {
-        self.cluster = Cluster::default();
+        // A surviving vnode can be ahead of this state, and hold what only the newest level has.
+        self.cluster = Cluster { level: ClusterLevel::NEWEST, ..Cluster::default() };
         Arc::make_mut(&mut self.kafka).addresses.clear();
         let unreplicate = |database: &mut Arc<DatabaseInfo>| Arc::make_mut(database).options.replica = 1;
         for intent in self.intents.values_mut() {

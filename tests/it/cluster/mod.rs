@@ -11,6 +11,7 @@ mod damage;
 mod deletes;
 mod demo;
 mod failover;
+mod finalize;
 mod forwarding;
 mod full_disk;
 mod history;

@@ -58,6 +58,7 @@ pub const CASES: &[Case] = &[
     case("TRIM DATABASE {db} WAL", OWNS),
     case("CHECK DATABASE {db}", OWNS),
     case("CONFIRM CLOCK", ROOT),
+    case("FINALIZE UPGRADE", ROOT),
     case("COMPACT {db}.VGROUPS IN (99999)", seen(DENIED, 0x0503, DENIED, DENIED, 0x0503)),
     case("KILL COMPACT 99", [0x0118; 7]),
     case("KILL QUERY '1:99'", [0x0118; 7]),

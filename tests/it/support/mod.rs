@@ -25,6 +25,8 @@ mod port;
 #[cfg(target_os = "linux")]
 pub mod postgres;
 #[cfg(target_os = "linux")]
+mod previous_level;
+#[cfg(target_os = "linux")]
 mod proxy;
 mod sdk;
 mod server;

@@ -73,6 +73,7 @@ impl Fixture {
             LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, Arc::default(), limits.storage_bytes())
                 .await
                 .unwrap();
+        node.mnode().raise_level_if_alone().await.unwrap();
         let settings = ServiceSettings {
             chain_compiler: Arc::new(NoFiles),
             mqtt: MqttStoreSettings::default(),

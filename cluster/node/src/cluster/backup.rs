@@ -7,13 +7,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use model::{Code, DnodeId, Error, Result, Version};
+use model::{ClusterLevel, Code, DnodeId, Error, Result, Version};
 use parking_lot::Mutex;
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::{FileRange, Snapshot, SnapshotContents, Snapshots};
 use serde::{Deserialize, Serialize};
 
+use super::announcement;
 use super::connection::Lane;
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
@@ -24,7 +25,8 @@ type Messages = BoxStream<'static, Result<Bytes>>;
 
 #[derive(Debug, Serialize, Deserialize)]
 enum Request {
-    /// Answered by the snapshot's id and contents. The callee keeps the snapshot while the stream is open.
+    /// Answered by the snapshot's id and contents, with its level as an announcement. The callee keeps the snapshot while
+    /// the stream is open.
     Take { group: u32 },
     /// Answered by the bytes.
     Read { snapshot: u64, range: FileRange },
@@ -55,9 +57,13 @@ impl ClusterSnapshots {
         }
         let request = stream::iter([encode(&Request::Take { group })?]).boxed();
         let mut call = self.peers.stream(dnode, Service::Backup, request).await?;
-        let (id, contents) = decode(&call.next().await.ok_or_else(|| malformed("no snapshot"))??)?;
+        let answer = call.next().await.ok_or_else(|| malformed("no snapshot"))??;
+        let ((id, contents), number): ((u64, SnapshotContents), Option<u32>) = announcement::split(&answer)?;
+        let level = number
+            .map_or(Some(ClusterLevel::PREVIOUS), ClusterLevel::from_number)
+            .ok_or_else(|| malformed("the level of a snapshot"))?;
         let peers = Arc::clone(&self.peers);
-        Ok(Arc::new(RemoteSnapshot { peers, dnode, id, contents, _call: Mutex::new(call) }))
+        Ok(Arc::new(RemoteSnapshot { peers, dnode, id, contents, level, _call: Mutex::new(call) }))
     }
 }
 
@@ -82,7 +88,8 @@ impl PeerHandler for ClusterSnapshots {
                 let mut lent = self.lent.lock();
                 lent.retain(|_, snapshot| snapshot.strong_count() > 0);
                 lent.insert(id, Arc::downgrade(&snapshot));
-                let answer = stream::iter([encode(&(id, snapshot.contents()))]);
+                let (message, level) = (encode(&(id, snapshot.contents()))?, snapshot.level().number());
+                let answer = stream::iter([announcement::append(&message, &Some(level))]);
                 Ok(answer.chain(stream::pending()).inspect(move |_| _ = &snapshot).boxed())
             }
             Request::Read { snapshot, range } => {
@@ -99,6 +106,7 @@ struct RemoteSnapshot {
     dnode: DnodeId,
     id: u64,
     contents: SnapshotContents,
+    level: ClusterLevel,
     _call: Mutex<Messages>,
 }
 
@@ -106,6 +114,10 @@ struct RemoteSnapshot {
 impl Snapshot for RemoteSnapshot {
     fn contents(&self) -> &SnapshotContents {
         &self.contents
+    }
+
+    fn level(&self) -> ClusterLevel {
+        self.level
     }
 
     async fn read(self: Arc<Self>, range: FileRange) -> Result<Messages> {

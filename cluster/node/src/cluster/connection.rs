@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use model::{Code, DnodeId, Error, Result, Version};
+use model::{ClusterLevel, Code, DnodeId, Error, Release, Result, SharedLevel, Version};
 use proto::MESSAGE_BYTES_MAX;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::{Request, Response};
@@ -19,6 +19,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{ConnectError, Status};
 use tower::ServiceExt as _;
 
+use super::announcement;
 use super::credentials::{Claim, ClusterSecret, HEADER};
 use super::raft_body::{self, Outgoing};
 use super::route::Route;
@@ -46,9 +47,23 @@ pub type ChannelFactory = Arc<dyn Fn(&Endpoint) -> Channel + Send + Sync>;
 #[derive(Clone, Debug)]
 pub(crate) struct PeerChannel {
     channel: Channel,
-    credentials: HeaderValue,
+    credentials: Credentials,
     /// Set if `channel` leads to a relay, which passes the calls on in this lane.
     relayed: Option<Lane>,
+}
+
+/// A claim that is signed for both levels, because the level can rise while the connection is open.
+#[derive(Clone, Debug)]
+struct Credentials {
+    level: SharedLevel,
+    previous: HeaderValue,
+    newest: HeaderValue,
+}
+
+impl Credentials {
+    fn current(&self) -> HeaderValue {
+        if self.level.get() == ClusterLevel::NEWEST { self.newest.clone() } else { self.previous.clone() }
+    }
 }
 
 impl tower::Service<http::Request<Body>> for PeerChannel {
@@ -61,7 +76,8 @@ impl tower::Service<http::Request<Body>> for PeerChannel {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        request.headers_mut().insert(HEADER, self.credentials.clone());
+        request.headers_mut().insert(HEADER, self.credentials.current());
+        announcement::add_to_request(request.headers_mut());
         raft_body::attach(&mut request);
         if let Some(uri) = self.relayed.and_then(|lane| relay_uri(lane, request.uri())) {
             *request.uri_mut() = uri;
@@ -78,6 +94,7 @@ pub(super) struct Connector {
     pub channels: ChannelFactory,
     /// This node's advertised address.
     pub origin: String,
+    pub level: SharedLevel,
 }
 
 impl Connector {
@@ -91,8 +108,12 @@ impl Connector {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-        let signed = self.secret.sign(claim, &self.origin)?;
-        let credentials = HeaderValue::from_bytes(signed.as_bytes()).map_err(Error::internal)?;
+        let sign = |level: ClusterLevel| -> Result<HeaderValue> {
+            let signed = self.secret.sign(level, claim, &self.origin)?;
+            HeaderValue::from_bytes(signed.as_bytes()).map_err(Error::internal)
+        };
+        let (previous, newest) = (sign(ClusterLevel::PREVIOUS)?, sign(ClusterLevel::NEWEST)?);
+        let credentials = Credentials { level: self.level.clone(), previous, newest };
         let channel = PeerChannel { channel: (self.channels)(&target), credentials, relayed: None };
         Ok(Connection { endpoint: endpoint.into(), channel, route: Route::Direct })
     }
@@ -123,6 +144,12 @@ impl Connection {
     pub async fn call(&self, service: Service, metadata: Version, body: Bytes) -> Result<Bytes> {
         let request = Request { service: service as u32, metadata_version: metadata.0, body };
         body_of(self.exchange(tonic::Request::new(request)).await?)
+    }
+
+    /// Asks the peer for its release, with the empty request that every release answers.
+    pub async fn release(&self) -> Result<Release> {
+        let request = Request { service: Service::Host as u32, ..Request::default() };
+        self.exchange(tonic::Request::new(request)).await.map(announcement::of_response)
     }
 
     /// Fails only if the peer did not answer.

@@ -6,7 +6,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use mnode::{FinalState, OwnerChange, StableDdl, TopicDdl, VnodeControl};
-use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId};
+use model::{
+    ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Release, Result, TopicId, TypeCheck, Version,
+    VgroupId,
+};
+use routing::ClusterView as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use wal::Watermark;
@@ -143,6 +147,14 @@ impl VnodeControl for ClusterControl {
 
     fn may_lead(&self, dnode: DnodeId) -> bool {
         self.0.get().is_some_and(|host| host.peers.network.may_lead(dnode))
+    }
+
+    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
+        self.host()?.release_of(dnode).await
+    }
+
+    async fn raise_format(&self, dnode: DnodeId, level: ClusterLevel) -> Result<()> {
+        self.host()?.ask_now(dnode, HostRequest::RaiseFormat(level.number())).await.map(drop)
     }
 
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
-use model::{Code, DnodeId, Error, Result};
+use model::{ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use proto::status::to_status;
 use ring::hmac;
@@ -15,7 +15,7 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use super::wire::PROTOCOL_VERSION;
+use super::announcement::check_caller;
 
 pub(super) const HEADER: &str = "x-tidemark-peer";
 /// No signed claim has this text, because a claim begins with a number.
@@ -58,10 +58,10 @@ impl ClusterSecret {
         hex::encode(hmac::sign(&self.0, EXECUTOR_LABEL))
     }
 
-    /// `VERSION.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
-    pub(super) fn sign(&self, claim: Claim, origin: &str) -> Result<AsciiMetadataValue> {
+    /// `LEVEL.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
+    pub(super) fn sign(&self, level: ClusterLevel, claim: Claim, origin: &str) -> Result<AsciiMetadataValue> {
         let [from, to] = [claim.from, claim.to].map(|id| id.map_or(0, |id| id.0));
-        let text = format!("{PROTOCOL_VERSION}.{}.{from}.{to}.{origin}", claim.cluster.unwrap_or(0));
+        let text = format!("{level}.{}.{from}.{to}.{origin}", claim.cluster.unwrap_or(0));
         let signature = BASE64.encode(hmac::sign(&self.0, text.as_bytes()));
         format!("{text}.{signature}").parse().map_err(Error::internal)
     }
@@ -78,7 +78,7 @@ impl ClusterSecret {
         })?;
         let claim = || {
             let mut fields = text.splitn(5, '.');
-            fields.next().filter(|version| version.parse() == Ok(PROTOCOL_VERSION))?;
+            ClusterLevel::from_number(fields.next()?.parse().ok()?)?;
             let cluster = Some(fields.next()?.parse().ok()?).filter(|cluster| *cluster != 0);
             let mut dnode = || Some(Some(DnodeId(fields.next()?.parse().ok()?)).filter(|id| id.0 != 0));
             let claim = Claim { cluster, from: dnode()?, to: dnode()? };
@@ -87,7 +87,11 @@ impl ClusterSecret {
         claim().ok_or_else(|| {
             Error::with(
                 Code::ClusterMismatch,
-                format_args!("the peer protocol is not version {PROTOCOL_VERSION}"),
+                format_args!(
+                    "the peer protocol is not version {} or {}",
+                    ClusterLevel::PREVIOUS,
+                    ClusterLevel::NEWEST
+                ),
             )
             .hint("run the same release on every node")
         })
@@ -106,12 +110,13 @@ pub struct PeerGuard {
     secret: ClusterSecret,
     cluster: u64,
     id: DnodeId,
+    level: SharedLevel,
     foreign_logged_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl PeerGuard {
-    pub(super) fn new(secret: ClusterSecret, cluster: u64, id: DnodeId) -> Self {
-        Self { secret, cluster, id, foreign_logged_at: Arc::default() }
+    pub(super) fn new(secret: ClusterSecret, cluster: u64, id: DnodeId, level: SharedLevel) -> Self {
+        Self { secret, cluster, id, level, foreign_logged_at: Arc::default() }
     }
 
     fn admit(&self, metadata: &MetadataMap) -> Result<Claim> {
@@ -131,6 +136,7 @@ impl PeerGuard {
                 format_args!("dnode {} has the address of dnode {to}", self.id),
             ));
         }
+        check_caller(metadata, self.level.get())?;
         Ok(claim)
     }
 
@@ -172,14 +178,20 @@ mod tests {
     const SECRET: &str = "0123456789abcdef";
 
     fn admit(header: Option<AsciiMetadataValue>) -> Result<Claim, Code> {
-        let guard = PeerGuard::new(ClusterSecret::new(SECRET).unwrap(), 7, DnodeId(1));
+        let level = SharedLevel::new(ClusterLevel::PREVIOUS);
+        let guard = PeerGuard::new(ClusterSecret::new(SECRET).unwrap(), 7, DnodeId(1), level);
         let mut metadata = MetadataMap::new();
         header.map(|header| metadata.insert(HEADER, header));
         guard.admit(&metadata).map_err(|error| error.code())
     }
 
     fn signed(secret: &str, claim: Claim) -> Option<AsciiMetadataValue> {
-        Some(ClusterSecret::new(secret).unwrap().sign(claim, "db1.example:6030").unwrap())
+        Some(
+            ClusterSecret::new(secret)
+                .unwrap()
+                .sign(ClusterLevel::PREVIOUS, claim, "db1.example:6030")
+                .unwrap(),
+        )
     }
 
     #[test]
@@ -194,6 +206,31 @@ mod tests {
         assert_eq!(admit(signed(SECRET, Claim { to: Some(DnodeId(3)), ..claim })), Err(Code::Unreachable));
         let edited = signed(SECRET, claim).unwrap().to_str().unwrap().replacen(".2.", ".3.", 1);
         assert_eq!(admit(edited.parse().ok()), Err(Code::ClusterMismatch));
+    }
+
+    #[test]
+    fn either_level_is_admitted_unless_the_caller_is_too_old() {
+        let (secret, level) = (ClusterSecret::new(SECRET).unwrap(), SharedLevel::new(ClusterLevel::PREVIOUS));
+        let guard = PeerGuard::new(secret.clone(), 7, DnodeId(1), level.clone());
+        let is_admitted = |signed_at: ClusterLevel, announces: bool| {
+            let mut headers = tonic::codegen::http::HeaderMap::new();
+            if announces {
+                crate::cluster::announcement::add_to_request(&mut headers);
+            }
+            let signed = secret.sign(signed_at, Claim { cluster: None, from: None, to: None }, "").unwrap();
+            assert!(signed.to_str().unwrap().starts_with(&format!("{signed_at}.")));
+            let mut metadata = MetadataMap::from_headers(headers);
+            metadata.insert(HEADER, signed);
+            guard.admit(&metadata).is_ok()
+        };
+        let callers =
+            [(ClusterLevel::PREVIOUS, false), (ClusterLevel::PREVIOUS, true), (ClusterLevel::NEWEST, true)];
+        assert_eq!(callers.map(|(signed_at, announces)| is_admitted(signed_at, announces)), [true; 3]);
+        level.raise(ClusterLevel::NEWEST);
+        assert_eq!(
+            callers.map(|(signed_at, announces)| is_admitted(signed_at, announces)),
+            [false, true, true]
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use mnode::{Metadata, Mnode, MnodeOptions, MqttSessions};
-use model::{Clock, Code, DnodeId, Result};
+use model::{Clock, ClusterLevel, Code, DnodeId, Result};
 use routing::{ClusterView as _, MNODE_GROUP};
 use tokio::time::sleep;
 
@@ -45,8 +45,15 @@ impl MnodeOpener {
         Box::pin(async move {
             let (connection, request) =
                 (links.connection(leader, Lane::Bulk)?, SnapshotRequest { group: MNODE_GROUP, lost_state });
-            snapshot::download(connection, request, Arc::clone(self.vnodes.disk()), self.vnodes.scratch()?)
-                .await
+            let disk = Arc::clone(self.vnodes.disk());
+            let staged =
+                snapshot::download(connection, request, Arc::clone(&disk), self.vnodes.scratch()?).await?;
+            // Before it is installed, because the previous release would read the snapshot and drop what it does not know.
+            let dir = staged.path().to_owned();
+            let level =
+                blocking(move || Ok(mnode::stored_state(&disk, &dir)?.unwrap_or_default().level())).await?;
+            self.vnodes.data_dir().raise_format(level).await?;
+            Ok(staged)
         })
     }
 
@@ -125,6 +132,7 @@ impl MnodeOpener {
                 let metadata = Arc::clone(&updates.borrow_and_update());
                 publish_mqtt_sessions(peers, Arc::clone(&sessions.borrow_and_update()));
                 if published.replace(metadata.version()) != Some(metadata.version()) {
+                    self.await_format(metadata.level()).await;
                     self.publish(peers, metadata);
                 }
                 let changed = tokio::select! {
@@ -140,6 +148,15 @@ impl MnodeOpener {
         tokio::select! {
             () = publishing => {}
             () = async { drop(status.wait_for(|status| status.needs_snapshot).await) } => {}
+        }
+    }
+
+    /// A directory that was put back from a copy has missed the first step of FINALIZE UPGRADE. Its vnodes open only once
+    /// current metadata is published, so they store nothing before this has returned.
+    async fn await_format(&self, level: ClusterLevel) {
+        while let Err(error) = self.vnodes.data_dir().raise_format(level).await {
+            tracing::warn!(%error, "cannot raise the data format to the cluster level, retrying");
+            sleep(RETRY_PAUSE).await;
         }
     }
 

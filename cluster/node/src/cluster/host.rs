@@ -9,12 +9,13 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
-use model::{Code, DatabaseInfo, DnodeId, Error, Result, Version, VgroupId};
+use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Release, Result, Version, VgroupId};
 use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
+use super::connection::Lane;
 use super::freshness::check_ready;
 use super::peers::{LEADER_TIMEOUT, Peers};
 use super::route::Route;
@@ -48,6 +49,8 @@ pub(super) enum HostRequest {
     ConfirmClock,
     /// Needs [`model::Feature::PeerKeepVersions`].
     WalHold(VgroupId),
+    /// With the number of a level that the callee has announced.
+    RaiseFormat(u32),
 }
 
 /// The node that hosts replicas.
@@ -87,7 +90,7 @@ impl Host {
     }
 
     /// Like [`Self::ask`], for what a node must answer also while its metadata is out of date.
-    async fn ask_now(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
+    pub async fn ask_now(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
         if dnode == self.peers.id() {
             return self.serve(request).await;
         }
@@ -107,6 +110,11 @@ impl Host {
                 HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
                 HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold()),
+                HostRequest::RaiseFormat(number) => {
+                    let level = ClusterLevel::from_number(number)
+                        .ok_or_else(|| malformed(format_args!("level={number}")))?;
+                    host.vnodes.data_dir().raise_format(level).await?;
+                }
                 HostRequest::Create { database, vgroup, voters } => {
                     if host.is_creating(vgroup) {
                         host.vnodes.create_vnode(&database, vgroup, &voters).await?;
@@ -214,6 +222,18 @@ impl ClusterView for Host {
 
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
         decode(&self.ask_now(dnode, HostRequest::ConfirmClock).await?)
+    }
+
+    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
+        if dnode == self.peers.id() {
+            return Ok(Release::current());
+        }
+        let offline = || Error::with(Code::DnodeOffline, format_args!("dnode={dnode}"));
+        if !self.is_online(dnode) {
+            return Err(offline());
+        }
+        let connection = self.peers.links.connection(dnode, Lane::Requests)?;
+        timeout(REPORT_TIMEOUT, connection.release()).await.map_err(|_| offline())?
     }
 
     fn leader(&self, group: u32) -> Option<DnodeId> {

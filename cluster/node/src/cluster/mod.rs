@@ -8,9 +8,10 @@
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
 //!    of the metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
-//! 6. `links`, `connection`, `route`, `credentials`, `raft_body`, `wire`, `rebuild`, `mnode_slot`: connections and the
-//!    types below them.
+//! 6. `links`, `connection`, `route`, `credentials`, `announcement`, `raft_body`, `wire`, `rebuild`, `mnode_slot`:
+//!    connections and the types below them.
 
+mod announcement;
 mod backup;
 mod connection;
 mod control;

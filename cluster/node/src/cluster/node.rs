@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use mnode::{Mnode, MnodeOptions};
-use model::{Clock, Code, DnodeId, Error, Result};
+use model::{Clock, ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use raft::{Network, Replication};
 use rand::rngs::OsRng;
@@ -101,7 +101,7 @@ pub struct ClusterNode {
 
 impl ClusterNode {
     /// Joins the cluster if the directory is new, and opens the metadata. The vnodes open in the background.
-    /// `storage_bytes` is the memory budget of all vnodes together.
+    /// `storage_bytes` is the memory budget of all vnodes together. Call [`Mnode::raise_level_if_alone`] next.
     ///
     /// # Errors
     /// [`Code::ClusterMismatch`] for a wrong secret or a directory of another cluster, [`Code::Unreachable`] if a new
@@ -125,13 +125,17 @@ impl ClusterNode {
                 zone,
             } = options;
             join.retain(|address| *address != endpoint);
-            let connector = Connector { secret, dialer, channels, origin: endpoint.clone() };
+            let level = SharedLevel::new(ClusterLevel::PREVIOUS);
+            let connector =
+                Connector { secret, dialer, channels, origin: endpoint.clone(), level: level.clone() };
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
             let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), zone.clone(), join);
             // Before this node sends Raft messages: a copy of another node's directory is refused here.
             let expects_quorum = registrar.announce().await?;
+            // After the refusals above, which leave an older directory to its release.
+            data_dir.raise_format(ClusterLevel::PREVIOUS).await?;
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
             network.compare_clocks(Arc::<SystemClock>::clone(&clock));
             network.set_peers(links.identity().peers.into_keys().collect());
@@ -144,6 +148,7 @@ impl ClusterNode {
             let options = MnodeOptions {
                 ticking: !clock.is_held(),
                 replication,
+                level: level.clone(),
                 checkpoint_records: mnode_checkpoint_records.unwrap_or(defaults.checkpoint_records),
                 ..defaults
             };
@@ -159,6 +164,7 @@ impl ClusterNode {
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
             let mnode = open_metadata(&opener, &links, &registrar).await?;
+            vnodes.data_dir().raise_format(level.get()).await?;
 
             let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
             let mqtt_sessions = watch::Sender::new(Arc::clone(&mnode.watch_mqtt_sessions().borrow()));
@@ -250,7 +256,8 @@ impl ClusterNode {
     #[must_use]
     pub fn peer_service(&self) -> (PeerService, PeerGuard) {
         let links = &self.host.peers.links;
-        let guard = PeerGuard::new(links.connector.secret.clone(), links.cluster, links.id);
+        let Connector { secret, level, .. } = &links.connector;
+        let guard = PeerGuard::new(secret.clone(), links.cluster, links.id, level.clone());
         (PeerService::new(self.dispatcher.clone(), guard.clone()), guard)
     }
 

@@ -61,7 +61,7 @@ async fn try_forward(links: &Links, mut request: http::Request<Body>) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use model::DnodeId;
+    use model::{ClusterLevel, DnodeId, SharedLevel};
     use tokio::net::TcpListener;
     use tonic::Status;
     use tonic::transport::Endpoint;
@@ -84,11 +84,12 @@ mod tests {
             }),
             channels: Arc::new(Endpoint::connect_lazy),
             origin: String::new(),
+            level: SharedLevel::new(ClusterLevel::PREVIOUS),
         };
         let links = Arc::new(Links::new(&Identity { cluster: 7, dnode: DnodeId(2), peers }, connector));
         let refusal = async |secret: &str, cluster: u64, to: u32| {
             let claim = Claim { cluster: Some(cluster), from: Some(DnodeId(1)), to: Some(DnodeId(to)) };
-            let signed = ClusterSecret::new(secret).unwrap().sign(claim, "").unwrap();
+            let signed = ClusterSecret::new(secret).unwrap().sign(ClusterLevel::PREVIOUS, claim, "").unwrap();
             let request =
                 http::Request::post(format!("{RELAY_PATH}1/a.B/C")).header(HEADER, signed.as_bytes());
             let response = forward(Arc::clone(&links), request.body(Body::empty()).unwrap()).await;

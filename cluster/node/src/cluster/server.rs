@@ -21,6 +21,7 @@ use tonic::server::NamedService;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Status, Streaming};
 
+use super::announcement;
 use super::connection::RELAY_PATH;
 use super::credentials::{Claim, PeerGuard};
 use super::links::Links;
@@ -115,7 +116,7 @@ impl Peer for Dispatcher {
             let (from, handler) = self.admit(claim, &request).await?;
             handler.call(from, request.body).await
         };
-        let reply = response(reply.await)?;
+        let reply = announcement::add_to_response(response(reply.await)?);
         // Read after a lease is granted, so that a change either is reported or waits for that lease.
         Ok(tonic::Response::new(Response {
             metadata_version: self.peers.metadata.borrow().version().0,

@@ -7,9 +7,6 @@ use model::{Code, DnodeId, Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Raise it when a message between peers changes. Nodes with different versions refuse each other.
-pub(super) const PROTOCOL_VERSION: u32 = 10;
-
 /// The receiver of a peer call other than Raft's. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {

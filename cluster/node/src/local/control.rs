@@ -6,7 +6,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use mnode::{Database, FinalState, GroupKey, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
-use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId};
+use model::{
+    ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId,
+};
 use vnode::{Order, Vnode};
 use wal::{Disk, Watermark};
 
@@ -90,6 +92,10 @@ impl VnodeControl for Vnodes {
 
     fn is_online(&self, dnode: DnodeId) -> bool {
         dnode == self.dnode()
+    }
+
+    async fn raise_format(&self, _dnode: DnodeId, level: ClusterLevel) -> Result<()> {
+        self.data_dir().raise_format(level).await
     }
 
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {

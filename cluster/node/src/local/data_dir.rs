@@ -17,7 +17,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use model::{Code, DnodeId, Error, Result, VgroupId};
+use model::{ClusterLevel, Code, DnodeId, Error, Result, VgroupId};
+use parking_lot::Mutex;
 use query::memory::SPILL_FILE_PREFIX;
 use routing::{DATA_FORMAT, DiskSpace};
 use rustix::fs::{FlockOperation, flock};
@@ -25,7 +26,7 @@ use wal::{Disk, StdDisk};
 
 use super::identity::Identity;
 use super::permissions;
-use super::scratch::Scratch;
+use super::scratch::{Scratch, blocking};
 
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
@@ -42,11 +43,13 @@ pub struct DataDir {
     /// Held for as long as the server lives; the kernel gives it up with the process, so a killed server leaves no
     /// stale lock.
     _lock: Lock,
+    /// The number in `FORMAT`. Locked while that is replaced.
+    format: Arc<Mutex<u32>>,
     next_scratch: AtomicU64,
 }
 
 impl DataDir {
-    /// Takes `path`, making it where it is missing. Raises an earlier format and makes the directory private.
+    /// Takes `path`, making it where it is missing. Makes the directory private, and leaves its format as it is.
     ///
     /// # Errors
     /// [`Code::DataDirLocked`] where another server has it, [`Code::NewerFormat`] where a later version wrote it, and
@@ -56,13 +59,33 @@ impl DataDir {
         let lock = take_lock(&path.join("LOCK"), path)?;
         // First, because the next steps may need the space.
         remove_spill_files(path);
-        raise_format(&StdDisk, path)?;
+        let format = Arc::new(Mutex::new(open_format(&StdDisk, path)?));
         // The subfolders too, because the mode of `path` cannot always be changed.
         for dir in [path, &path.join("mnode"), &path.join("vnode")] {
             permissions::restrict_directory(dir);
         }
         remove_scratch(&path.join(SCRATCH_DIR))?;
-        Ok(Self { path: path.to_owned(), _lock: lock, next_scratch: AtomicU64::new(0) })
+        Ok(Self { path: path.to_owned(), _lock: lock, format, next_scratch: AtomicU64::new(0) })
+    }
+
+    /// Durably raises `FORMAT` to that of `level`. This precedes every write that needs the level, so that an earlier
+    /// release refuses the directory instead of misreading it.
+    pub(crate) async fn raise_format(&self, level: ClusterLevel) -> Result<()> {
+        let to = level.number();
+        if self.format.try_lock().is_some_and(|format| *format >= to) {
+            return Ok(());
+        }
+        let (format, path) = (Arc::clone(&self.format), self.path.clone());
+        blocking(move || {
+            let mut format = format.lock();
+            if *format < to {
+                write_format(&StdDisk, &path, to)?;
+                tracing::info!(from = *format, to, "raised the format of the data directory");
+                *format = to;
+            }
+            Ok(())
+        })
+        .await
     }
 
     /// The size of its file system. Blocks.
@@ -399,29 +422,28 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
             format!("path={} format={newer} (this version reads formats up to {DATA_FORMAT})", dir.display()),
         )),
         _ => Err(Error::with(Code::Damaged, format!("path={} is not a format file", file.display())).hint(
-            format!("restore it from a backup; this version writes the line `{FORMAT_PREFIX}{DATA_FORMAT}`"),
+            format!(
+                "restore it from a backup; the line for the newest format is `{FORMAT_PREFIX}{DATA_FORMAT}`"
+            ),
         )),
     }
 }
 
-/// Durably marks a new or older directory with the current format. This precedes every other write, so that an earlier
-/// release refuses the directory instead of misreading it.
-fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
-    let file = dir.join("FORMAT");
-    let failed = |e| io("cannot write the format file", &file, e);
-    match read_format(disk, dir)? {
-        // An earlier start may have been killed between the rename and this sync.
-        Some(DATA_FORMAT) => return disk.sync_dir(dir).map_err(failed),
-        Some(from) => tracing::info!(from, to = DATA_FORMAT, "upgrading the data directory"),
-        None => {}
-    }
-    write_format(disk, dir)
+/// The durable format of `dir`. A new directory gets that of the previous level, because it may join a cluster at that level.
+fn open_format(disk: &dyn Disk, dir: &Path) -> Result<u32> {
+    let Some(format) = read_format(disk, dir)? else {
+        let format = ClusterLevel::PREVIOUS.number();
+        return write_format(disk, dir, format).map(|()| format);
+    };
+    // An earlier start may have been killed between the rename and this sync.
+    disk.sync_dir(dir).map_err(|e| io("cannot write the format file", &dir.join("FORMAT"), e))?;
+    Ok(format)
 }
 
-/// Durably marks `dir` with the current format.
-pub(crate) fn write_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
+/// Durably marks `dir` with `format`.
+pub(crate) fn write_format(disk: &dyn Disk, dir: &Path, format: u32) -> Result<()> {
     let file = dir.join("FORMAT");
-    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{DATA_FORMAT}\n").as_bytes())
+    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{format}\n").as_bytes())
         .map_err(|e| io("cannot write the format file", &file, e))
 }
 
@@ -460,14 +482,32 @@ mod tests {
         let (dir, raised) = (Path::new("data"), std::cell::Cell::new(false));
         format_testing::crash_at_each_step(
             &format_testing::format_1_files("data/FORMAT"),
-            |disk| raised.set(raise_format(disk, dir).is_ok()),
+            |disk| raised.set(write_format(disk, dir, DATA_FORMAT).is_ok()),
             |disk| {
                 let found = read_format(disk, dir).unwrap();
                 assert!(found == Some(DATA_FORMAT) || (found == Some(1) && !raised.get()), "{found:?}");
-                raise_format(disk, dir).unwrap();
+                write_format(disk, dir, DATA_FORMAT).unwrap();
                 assert_eq!(read_format(disk, dir).unwrap(), Some(DATA_FORMAT));
             },
         );
+    }
+
+    #[tokio::test]
+    async fn only_a_level_raises_the_format_and_nothing_lowers_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let format = || read_format(&StdDisk, dir.path()).unwrap().unwrap();
+        drop(DataDir::open(dir.path()).unwrap());
+        assert_eq!(format(), ClusterLevel::PREVIOUS.number());
+        write_format(&StdDisk, dir.path(), 9).unwrap();
+        let data_dir = DataDir::open(dir.path()).unwrap();
+        assert_eq!(format(), 9);
+        for level in [ClusterLevel::PREVIOUS, ClusterLevel::NEWEST] {
+            data_dir.raise_format(level).await.unwrap();
+            assert_eq!(format(), level.number());
+        }
+        drop(data_dir);
+        DataDir::open(dir.path()).unwrap().raise_format(ClusterLevel::PREVIOUS).await.unwrap();
+        assert_eq!(format(), DATA_FORMAT);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
-use model::{Clock, Code, Error, Result, VgroupId};
+use model::{Clock, ClusterLevel, Code, Error, Result, VgroupId};
 use routing::{Components, SystemClock};
 use wal::Disk;
 
@@ -30,7 +30,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// Opens the mnode, then every vnode. A vnode that fails to open only takes its vgroup offline.
-    /// `storage_bytes` is the memory budget of all vnodes together.
+    /// `storage_bytes` is the memory budget of all vnodes together. Call [`Mnode::raise_level_if_alone`] next.
     ///
     /// # Errors
     /// If the metadata cannot be opened or does not match the vgroup directories.
@@ -44,6 +44,7 @@ impl LocalNode {
         Box::pin(async move {
             check_alone(&*disk, &data_dir)?;
             data_dir.check_mnode()?;
+            data_dir.raise_format(ClusterLevel::PREVIOUS).await?;
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
             let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
@@ -56,6 +57,8 @@ impl LocalNode {
             ));
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
+            let level = mnode.watch_metadata().borrow().level();
+            vnodes.data_dir().raise_format(level).await?;
             // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
             vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
             let catalog = mnode.catalog();

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use mnode::Mnode;
-use model::{Clock as _, Code, DnodeId, Error, Result, VgroupId};
+use model::{Clock as _, Code, DnodeId, Error, Release, Result, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
 use routing::{
@@ -183,6 +183,10 @@ impl ClusterView for SingleNode {
             return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
         }
         Ok(self.reporter.clock.end_grace())
+    }
+
+    async fn release_of(&self, _dnode: DnodeId) -> Result<Release> {
+        Ok(Release::current())
     }
 
     fn leader(&self, group: u32) -> Option<DnodeId> {

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Result};
 use ring::digest;
 use routing::{FileRange, Snapshot, SnapshotContents};
 use wal::disk::{Access, DiskFile};
@@ -23,6 +23,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 #[derive(Debug)]
 pub(super) struct LocalSnapshot {
     pub contents: SnapshotContents,
+    pub level: ClusterLevel,
     /// For each of `contents.files`.
     pub sources: Vec<(PathBuf, Check)>,
     pub disk: Arc<dyn Disk>,
@@ -42,6 +43,10 @@ pub(super) enum Check {
 impl Snapshot for LocalSnapshot {
     fn contents(&self) -> &SnapshotContents {
         &self.contents
+    }
+
+    fn level(&self) -> ClusterLevel {
+        self.level
     }
 
     async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use mnode::Mnode;
 use model::backup::{File, Group};
-use model::{ClockHistory, Error, Result, VgroupId};
+use model::{ClockHistory, ClusterLevel, Error, Result, VgroupId};
 use routing::{MNODE_GROUP, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
 use vnode::ExportedCheckpoint;
 use wal::{Disk, ExportedLog};
@@ -72,7 +72,7 @@ fn describe(
         next_version: log.next.0,
         ..Group::default()
     };
-    let catalog = if id == MNODE_GROUP { catalog(&disk, root)? } else { SnapshotCatalog::default() };
+    let (catalog, level) = if id == MNODE_GROUP { read_metadata(&disk, root)? } else { Default::default() };
 
     let mut found = BTreeMap::new();
     for segment in log.closed {
@@ -104,11 +104,11 @@ fn describe(
         sources.push((root.join(name), check));
     }
     let contents = SnapshotContents { group, log_started_ns: log.started_ns, files, catalog, clock };
-    Ok(LocalSnapshot { contents, sources, disk, _export: export })
+    Ok(LocalSnapshot { contents, level, sources, disk, _export: export })
 }
 
-fn catalog(disk: &Arc<dyn Disk>, dir: &Path) -> Result<SnapshotCatalog> {
+fn read_metadata(disk: &Arc<dyn Disk>, dir: &Path) -> Result<(SnapshotCatalog, ClusterLevel)> {
     let state = mnode::stored_state(disk, dir)?.unwrap_or_default();
     let databases = state.catalog().databases().map(|database| Arc::clone(&database.info)).collect();
-    Ok(SnapshotCatalog { origin_ns: state.origin_ns(), databases })
+    Ok((SnapshotCatalog { origin_ns: state.origin_ns(), databases }, state.level()))
 }

@@ -9,7 +9,7 @@ use mnode::{Metadata, MnodeRestore};
 use model::backup::{MNODE_GROUP, directory_of};
 use model::{Clock as _, Result, Version};
 use raft::RestoreSource;
-use routing::SystemClock;
+use routing::{DATA_FORMAT, SystemClock};
 use vnode::VnodeRestore;
 use wal::disk::Access;
 use wal::{Disk, StdDisk};
@@ -77,7 +77,7 @@ impl Survey {
         let changes = mnode.finish(&ends)?;
         // The metadata may lack a change of KEEP, so the first start pauses expiry.
         copy_with_grace(&*disk, &self.mnode.data_dir, staged)?;
-        write_format(&*disk, staged)?;
+        write_format(&*disk, staged, DATA_FORMAT)?;
         Ok(RestoreReport::new(&metadata, &changes, ends.len(), !self.groups.is_empty()))
     }
 }

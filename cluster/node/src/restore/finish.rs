@@ -9,7 +9,7 @@ use mnode::{MnodeRestore, MnodeState};
 use model::backup::{MNODE_GROUP, directory_of};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId, is_far_ahead};
 use raft::RestoreSource;
-use routing::{SystemClock, keep_minutes};
+use routing::{DATA_FORMAT, SystemClock, keep_minutes};
 use vnode::VnodeRestore;
 use wal::{Disk, StdDisk};
 
@@ -70,7 +70,7 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     let has_groups = mnode.state().groups().next().is_some();
     let changes = mnode.finish(&ends)?;
     write_stop_time(&*disk, staged, plan.time_ns, plan.clock_history.clone())?;
-    write_format(&*disk, staged)?;
+    write_format(&*disk, staged, DATA_FORMAT)?;
     let mut report = RestoreReport::new(&metadata, &changes, ends.len(), has_groups);
     report.notes.extend(plan.clock_warning.clone().or(step_note));
     if is_far_ahead(plan.time_ns, now_ns) {

@@ -32,7 +32,8 @@ impl Mnode {
     /// `known` takes the address from any other dnode, so the caller checks that none is running there.
     ///
     /// # Errors
-    /// [`Code::NotLeader`], and [`Code::DnodeNotExist`] if `known` was dropped.
+    /// [`Code::NotLeader`], and [`Code::DnodeNotExist`] if `known` was dropped. A node without an id gets
+    /// [`Code::Conflict`] during FINALIZE UPGRADE.
     #[inline(never)]
     pub fn register_dnode<'a>(
         &'a self,
@@ -41,6 +42,7 @@ impl Mnode {
     ) -> BoxFuture<'a, Result<DnodeId>> {
         Box::pin(async move {
             self.inner.read_barrier().await?;
+            let _joining = known.is_none().then(|| self.inner.begin_join()).transpose()?;
             self.inner.register(known, endpoint).await
         })
     }

@@ -43,6 +43,7 @@ impl Mnode {
                 }
                 ClusterChange::SplitVgroup(vgroup) => inner.split(id, vgroup).await,
                 ClusterChange::KillTransaction(transaction) => inner.kill_transaction(id, transaction).await,
+                ClusterChange::FinalizeUpgrade => inner.finalize_upgrade().await,
             }
         })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{DnodeId, VgroupId};
+use model::{ClusterLevel, DnodeId, VgroupId};
 
 use crate::vnode_control::FinalState;
 
@@ -40,4 +40,6 @@ pub enum ClusterCommand {
     FinishLeaderBalance { id: u64 },
     /// Makes a leaving dnode stay, and takes back the moves off it.
     CancelDrain { dnode: DnodeId },
+    /// Every dnode has raised its data format to `level`. A lower level than the present one changes nothing.
+    RaiseLevel { level: ClusterLevel },
 }

@@ -22,7 +22,7 @@ pub use placement::Placement;
 
 use super::{Event, MnodeState};
 
-/// Empty on a node that has never been part of a cluster.
+/// A node that has never been part of a cluster has only a level.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cluster {
     pub(super) id: Option<u64>,
@@ -48,6 +48,7 @@ impl MnodeState {
     pub(super) fn check_cluster(&self, command: &ClusterCommand) -> Result<()> {
         match command {
             ClusterCommand::Init { .. }
+            | ClusterCommand::RaiseLevel { .. }
             | ClusterCommand::StartMoves { .. }
             | ClusterCommand::FinishLeaderBalance { .. } => Ok(()),
             ClusterCommand::Register { known, endpoint } => self.check_register(*known, endpoint),
@@ -108,6 +109,7 @@ impl MnodeState {
             ClusterCommand::FinishLeaderBalance { id } => {
                 self.cluster.leader_balance.take_if(|balance| balance.id == *id);
             }
+            ClusterCommand::RaiseLevel { level } => self.cluster.level = self.cluster.level.max(*level),
         }
         events
     }

@@ -113,6 +113,7 @@ oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     BalanceLeaders { vgroup, database },
     FinishLeaderBalance { id },
     CancelDrain { dnode },
+    RaiseLevel { level },
 });
 message!(
     state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves, leader_balance, level } or default

@@ -28,6 +28,8 @@ pub enum ClusterStatement {
     SplitVgroup(VgroupId),
     /// KILL TRANSACTION
     KillTransaction(u64),
+    /// FINALIZE UPGRADE
+    FinalizeUpgrade,
 }
 
 /// How a statement names a dnode.

@@ -34,6 +34,9 @@ impl Parser<'_> {
             ClusterStatement::SplitVgroup(vgroup)
         } else if self.take_words(&["KILL", "TRANSACTION"]) {
             ClusterStatement::KillTransaction(self.integer()?)
+        } else if self.take_word("FINALIZE") {
+            self.expect_word("UPGRADE")?;
+            ClusterStatement::FinalizeUpgrade
         } else {
             return Ok(None);
         }))

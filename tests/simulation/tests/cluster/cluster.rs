@@ -213,7 +213,11 @@ impl Cluster {
             ..ClusterOptions::new(secret, network::address(boot.dnode), join, Arc::new(network::dial))
         };
         let (data_dir, disk) = (DataDir::open(&volume.root)?, Arc::new(volume.clone()));
-        ClusterNode::open(data_dir, disk, Arc::clone(clock), STORAGE_BYTES, options).await
+        let node = ClusterNode::open(data_dir, disk, Arc::clone(clock), STORAGE_BYTES, options).await?;
+        if let Ok(mnode) = node.mnode() {
+            mnode.raise_level_if_alone().await?;
+        }
+        Ok(node)
     }
 
     /// Call it a moment before a power loss, so that anything acknowledged ahead of its fsync is lost.

@@ -33,6 +33,7 @@ impl Server {
     pub async fn open(volume: &Volume, now_ns: i64) -> Result<Self> {
         let (disk, clock) = (Arc::new(volume.clone()), Arc::new(SystemClock::simulated(now_ns)));
         let node = LocalNode::open(DataDir::open(&volume.root)?, disk, clock, STORAGE_BYTES).await?;
+        node.mnode().raise_level_if_alone().await?;
         let components = node.components(String::new());
         let router = Arc::clone(&components.router);
         for vgroup in node.mnode().catalog().databases().flat_map(|database| database.info.log_vgroups()) {

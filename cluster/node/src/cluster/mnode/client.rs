@@ -11,13 +11,13 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use mnode::{
-    ChangeId, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply,
-    MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
+    ChangeId, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat,
+    HeartbeatReply, MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
-use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
+use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Release, Result, TopicId, Version, VgroupId};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
@@ -26,6 +26,7 @@ use tokio::time::{sleep, timeout};
 
 use super::MnodeService;
 use super::protocol::{Reply, Request, Watch};
+use crate::cluster::announcement;
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
@@ -78,7 +79,7 @@ impl ClusterMnode {
         Box::pin(async move {
             let is_unknown = &AtomicBool::new(false);
             let attempt = |leader| {
-                let body = encode(&(id, &request));
+                let body = encode_request(id, &request);
                 id = id.map(|id| ChangeId { attempt: id.attempt + 1, ..id });
                 async move {
                     let body = body?;
@@ -129,6 +130,9 @@ impl MnodeClient for ClusterMnode {
     }
 
     async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()> {
+        if matches!(change, MetadataChange::Cluster(ClusterChange::FinalizeUpgrade)) {
+            self.mnode.get()?.check_upgrade(user).await?;
+        }
         self.change(Request::Execute { user: user.to_owned(), origin, change }).await
     }
 
@@ -228,7 +232,13 @@ impl MnodeClient for ClusterMnode {
     }
 
     async fn executors(&self) -> Result<Executors> {
-        self.call(Request::Executors).await
+        let reply = self.send(None, Request::Executors).await?;
+        let mut listed: Executors = self.accept(&reply).await?;
+        let (_, releases): (Reply<Executors>, Vec<Release>) = announcement::split(&reply)?;
+        for (row, release) in listed.executors.iter_mut().zip(releases) {
+            row.process.release = release;
+        }
+        Ok(listed)
     }
 
     async fn streams(&self) -> Result<Vec<Stream>> {
@@ -242,6 +252,14 @@ impl MnodeClient for ClusterMnode {
 
     async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
         self.mnode.get()?.checkpoint_stream(id, epoch, progress).await
+    }
+}
+
+fn encode_request(id: Option<ChangeId>, request: &Request) -> Result<Bytes> {
+    let message = encode(&(id, request))?;
+    match request {
+        Request::ExecutorSync(report) => announcement::append(&message, &Some(&report.process.release)),
+        _ => Ok(message),
     }
 }
 

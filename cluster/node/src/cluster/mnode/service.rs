@@ -7,12 +7,13 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use mnode::{ChangeId, MqttSessionBatch};
-use model::{Code, DnodeId, Error, Result, Version};
+use mnode::{ChangeId, Executors, MqttSessionBatch};
+use model::{Code, DnodeId, Error, Release, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
 
 use super::protocol::{Reply, Request, Watch};
+use crate::cluster::announcement;
 use crate::cluster::cut_off::Dropped;
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
@@ -39,7 +40,8 @@ impl MnodeService {
     /// Answers an encoded [`Request`] with an encoded [`Reply`].
     pub(super) fn answer<'a>(&'a self, request: &'a [u8]) -> BoxFuture<'a, Result<Bytes>> {
         Box::pin(async move {
-            let (id, request): (Option<ChangeId>, Request) = decode(request)?;
+            let ((id, request), release): ((Option<ChangeId>, Request), Option<Release>) =
+                announcement::split(request)?;
             let mnode = match id {
                 Some(id) => LocalMnode(self.local()?.0.identified(id)),
                 None => self.local()?,
@@ -89,7 +91,10 @@ impl MnodeService {
                 Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
                 Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
                 Request::ReadBarrier => self.reply(mnode.0.read_barrier().await),
-                Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
+                Request::ExecutorSync(mut report) => {
+                    report.process.release = release.unwrap_or_default();
+                    self.reply(mnode.executor_sync(report).await)
+                }
                 Request::CheckIntegration { id, check } => {
                     self.reply(mnode.check_integration(id, check).await)
                 }
@@ -100,7 +105,7 @@ impl MnodeService {
                     self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
                 }
                 Request::Streams => self.reply(mnode.streams().await),
-                Request::Executors => self.reply(mnode.executors().await),
+                Request::Executors => self.reply_with_releases(mnode.executors().await),
             }
         })
     }
@@ -124,6 +129,12 @@ impl MnodeService {
         let service = self.clone();
         let assignments = self.local()?.watch_assignment(watch.consumer, watch.mode);
         Ok(assignments.map(move |assignment| service.reply(assignment)).boxed())
+    }
+
+    fn reply_with_releases(&self, result: Result<Executors>) -> Result<Bytes> {
+        let rows = result.iter().flat_map(|listed| &listed.executors);
+        let releases = Vec::from_iter(rows.map(|row| row.process.release.clone()));
+        announcement::append(&self.reply(result)?, &releases)
     }
 
     /// Errors that call for another leader stay outside the [`Reply`], where [`Peers::on_leader`] sees them.

@@ -152,6 +152,9 @@ fn of_cluster(statement: &ClusterStatement) -> Option<String> {
         ClusterStatement::DropMnode(dnode) => Some(format!("Remove the mnode on dnode {dnode}.")),
         ClusterStatement::SplitVgroup(id) => Some(format!("Split vgroup {id}. This cannot be undone.")),
         ClusterStatement::KillTransaction(id) => Some(format!("Cancel the transaction {id}.")),
+        ClusterStatement::FinalizeUpgrade => {
+            Some("Finalize the upgrade. No node can go back to the previous release afterwards.".to_owned())
+        }
         ClusterStatement::CreateDnode(_)
         | ClusterStatement::CreateMnode(_)
         | ClusterStatement::Redistribute(..)

@@ -4,7 +4,7 @@ use super::*;
 
 impl Fixture {
     /// Stops without a checkpoint, with requests cut off wherever they are. The vnodes live on.
-    async fn crash_and_restart(&mut self) {
+    pub(super) async fn crash_and_restart(&mut self) {
         let inner = &self.mnode.inner;
         inner.stop.send_replace(true);
         let driver = inner.driver.lock().take();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, VgroupId};
+use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Release, Result, TopicId, VgroupId};
 use parking_lot::Mutex;
 use wal::Watermark;
 
@@ -24,6 +24,11 @@ pub(super) struct World {
     pub(super) vgroups: BTreeMap<VgroupId, FakeVgroup>,
     pub(super) offline: BTreeSet<DnodeId>,
     pub(super) wrong_clocks: BTreeSet<DnodeId>,
+    /// The dnodes that run the previous release.
+    pub(super) old: BTreeSet<DnodeId>,
+    pub(super) full_disks: BTreeSet<DnodeId>,
+    /// The dnodes whose data format is the newest.
+    pub(super) raised: BTreeSet<DnodeId>,
     pub(super) drained: BTreeSet<VgroupId>,
     /// New replicas never catch up.
     pub(super) hold_moves: bool,
@@ -140,6 +145,22 @@ impl VnodeControl for FakeVnodes {
 
     fn may_lead(&self, dnode: DnodeId) -> bool {
         !self.0.lock().wrong_clocks.contains(&dnode)
+    }
+
+    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
+        Ok(if self.0.lock().old.contains(&dnode) { Release::default() } else { Release::current() })
+    }
+
+    async fn raise_format(&self, dnode: DnodeId, _: ClusterLevel) -> Result<()> {
+        self.change(|world| {
+            assert!(!world.old.contains(&dnode), "dnode {dnode} cannot decode the request");
+            if world.full_disks.contains(&dnode) {
+                return Err(Error::of(Code::Io));
+            }
+            world.raised.insert(dnode);
+            Ok(())
+        })
+        .await
     }
 
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {

@@ -5,6 +5,7 @@ mod fake;
 mod mnodes;
 mod server_databases;
 mod statements;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -61,6 +61,7 @@ fn every_statement_is_parsed() {
         ("BALANCE VGROUP LEADER DATABASE Power", leaders(None, Some("power"))),
         ("SPLIT VGROUP 5", Cluster::SplitVgroup(VgroupId(5))),
         ("SPLIT VGROUP 5 FORCE", Cluster::SplitVgroup(VgroupId(5))),
+        ("finalize upgrade", Cluster::FinalizeUpgrade),
     ] {
         assert_eq!(cluster(sql), statement, "{sql}");
     }
@@ -78,7 +79,7 @@ fn replicas_and_clocks_are_checked_without_new_reserved_words() {
     ] {
         assert_eq!(parse(sql).unwrap(), statement, "{sql}");
     }
-    parse("SELECT check, confirm, clock FROM clocks").unwrap();
+    parse("SELECT check, confirm, clock, finalize, upgrade FROM clocks").unwrap();
 }
 
 #[test]
@@ -95,6 +96,8 @@ fn malformed_statements_are_refused() {
         ("SPLIT VGROUP -1", Code::Syntax),
         ("CHECK TABLE t", Code::Syntax),
         ("CHECK DATABASE", Code::IncompleteSql),
+        ("FINALIZE", Code::IncompleteSql),
+        ("FINALIZE UPGRADE 11", Code::Syntax),
         ("CONFIRM CLOCK 2", Code::Syntax),
         ("CONFIRM CLOCK ON DNODE", Code::IncompleteSql),
     ] {

@@ -1,0 +1,88 @@
+//! How nodes tell each other their release, in places that 0.3.0 ignores.
+//!
+//! A caller sends a header, and a callee sets fields of its response. Nothing is remembered, because a node can go back to
+//! the previous release at any time until the upgrade is finalized.
+
+use bytes::Bytes;
+use model::{ClusterLevel, Code, Error, Release, Result};
+use proto::peer::Response;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tonic::codegen::http::HeaderMap;
+use tonic::metadata::MetadataMap;
+
+use super::wire::{decode, encode, malformed};
+
+/// The newest level that the caller supports.
+const HEADER: &str = "x-tidemark-level";
+
+pub(super) fn add_to_request(headers: &mut HeaderMap) {
+    headers.insert(HEADER, ClusterLevel::NEWEST.number().into());
+}
+
+/// Refuses a caller that is too old for `level`. The version in its claim does not decide this: a node signs with the
+/// previous one until it has applied the record that raises the level.
+pub(super) fn check_caller(metadata: &MetadataMap, level: ClusterLevel) -> Result<()> {
+    let announced = metadata.get(HEADER).and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+    let supported = announced.unwrap_or_else(|| Release::default().level);
+    if supported >= level.number() {
+        return Ok(());
+    }
+    let text =
+        format!("the cluster has level {level}, and this node's release supports only level {supported}");
+    let hint = format!("its upgrade was finalized; run release {} on this node", Release::current().name);
+    Err(Error::text(Code::ClusterMismatch, text).hint(hint))
+}
+
+pub(super) fn add_to_response(response: Response) -> Response {
+    let Release { name, level } = Release::current();
+    Response { release: name, supported_level: level, ..response }
+}
+
+pub(super) fn of_response(response: Response) -> Release {
+    Release::announced(response.release, response.supported_level)
+}
+
+/// Appends `announcement` to an encoded message. [`decode`] ignores it.
+pub(super) fn append<A: Serialize>(message: &[u8], announcement: &A) -> Result<Bytes> {
+    Ok([message, &encode(announcement)?[..]].concat().into())
+}
+
+/// Decodes a message, and what was [appended](append) to it. That is the default if the sender has appended nothing.
+pub(super) fn split<T: DeserializeOwned, A: DeserializeOwned + Default>(bytes: &[u8]) -> Result<(T, A)> {
+    let (message, rest) = postcard::take_from_bytes(bytes).map_err(malformed)?;
+    Ok((message, if rest.is_empty() { A::default() } else { decode(rest)? }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_caller_is_refused_only_at_the_newest_level() {
+        let mut headers = HeaderMap::new();
+        add_to_request(&mut headers);
+        let (silent, new) = (MetadataMap::new(), MetadataMap::from_headers(headers));
+        check_caller(&silent, ClusterLevel::PREVIOUS).unwrap();
+        check_caller(&new, ClusterLevel::PREVIOUS).unwrap();
+        check_caller(&new, ClusterLevel::NEWEST).unwrap();
+        let error = check_caller(&silent, ClusterLevel::NEWEST).unwrap_err();
+        assert_eq!(error.code(), Code::ClusterMismatch);
+        assert!(error.message().ends_with("supports only level 10"), "{error}");
+    }
+
+    #[test]
+    fn a_response_tells_the_release() {
+        assert_eq!(of_response(add_to_response(Response::default())), Release::current());
+        assert_eq!(of_response(Response::default()), Release::default());
+    }
+
+    #[test]
+    fn either_side_may_be_unaware_of_an_appended_announcement() {
+        let plain = encode(&7_u32).unwrap();
+        let announced = append(&plain, &Release::current()).unwrap();
+        assert_eq!(decode::<u32>(&announced).unwrap(), 7);
+        assert_eq!(split::<u32, Release>(&announced).unwrap(), (7, Release::current()));
+        assert_eq!(split::<u32, Release>(&plain).unwrap(), (7, Release::default()));
+    }
+}
