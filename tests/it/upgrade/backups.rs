@@ -34,7 +34,7 @@ fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) {
 
 #[test]
 fn backups_are_listed_and_intact() {
-    for name in ["format-9-services", "format-10"] {
+    for name in ["format-9-services", "format-10", "format-11"] {
         assert_listed_and_intact(&Fixture::named(name));
     }
 }
@@ -76,4 +76,9 @@ fn full_backup_of_format_10_is_restored() {
 #[test]
 fn incremental_backup_of_format_10_is_restored() {
     assert_restores(&Fixture::named("format-10"), &[], "answers-last.txt");
+}
+
+#[test]
+fn incremental_backup_of_format_11_is_restored() {
+    assert_restores(&Fixture::named("format-11"), &[], "answers-last.txt");
 }

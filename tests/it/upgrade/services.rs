@@ -16,7 +16,7 @@ use crate::support::{PATIENCE, POLL_INTERVAL, Server, wait_for};
 
 const FORMAT_9: &str = "format-9-services";
 /// The fixtures that hold the state of services.
-const FIXTURES: [&str; 2] = [FORMAT_9, "format-10"];
+const FIXTURES: [&str; 3] = [FORMAT_9, "format-10", "format-11"];
 
 /// A server with a listener and an executor. With the fixture's service id, the executor need not wait for the session
 /// timeout of the one that was killed.
