@@ -68,6 +68,15 @@ groups:
           summary: "The cluster has {{ $value }} of 3 mnodes."
           description: The loss of one stops consumers and schema changes. Have three nodes online.
 
+      # For the whole job, so that the restart of a node does not begin the week again.
+      - alert: TidemarkUpgradeNotFinalized
+        expr: max by (job) (tidemark_cluster_level) < max by (job) (tidemark_cluster_level_supported)
+        for: 7d
+        labels: { severity: warning }
+        annotations:
+          summary: An upgrade began a week ago, and the cluster still has level {{ $value }}.
+          description: SHOW DNODES has each node's release. Upgrade the rest and run FINALIZE UPGRADE, or go back.
+
       - alert: TidemarkReplicaBehind
         expr: tidemark_replication_lag_versions > 10000
         for: 10m

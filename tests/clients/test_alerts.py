@@ -11,7 +11,8 @@ from own_server import OwnServer, eventually
 
 DIRECTORY = Path(__file__).parent / "../../packaging/prometheus"
 RULES = (DIRECTORY / "alerts.yml").read_text()
-CASES = (DIRECTORY / "alerts_test.yml").read_text()
+CASE_FILES = ["alerts_test.yml", "alerts_week_test.yml"]
+CASES = "".join((DIRECTORY / name).read_text() for name in CASE_FILES)
 
 
 def promtool(*arguments):
@@ -20,7 +21,7 @@ def promtool(*arguments):
 
 def test_each_rule_is_valid_and_fires():
     promtool("check", "rules", "--lint-fatal", "alerts.yml")
-    promtool("test", "rules", "alerts_test.yml")
+    promtool("test", "rules", *CASE_FILES)
     assert set(re.findall(r"alert: (\w+)", RULES)) == set(re.findall(r'alertname="(\w+)"', CASES))
 
 
