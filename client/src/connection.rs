@@ -15,6 +15,7 @@ use crate::failure::{Failure, Repeat};
 use crate::node::{Node, Session};
 use crate::nodes::Nodes;
 use crate::options::ConnectOptions;
+use crate::renewable::Renewable;
 use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
 use crate::settings::ConnectionSettings;
 
@@ -60,7 +61,16 @@ impl Connection {
     /// [`Code::Unreachable`] if no server answers or TLS fails, [`Code::AuthFailure`] for wrong credentials,
     /// [`Code::InvalidParameters`] for an invalid address, CA file or time zone.
     pub async fn open(settings: ConnectionSettings) -> Result<Self> {
-        Self::establish(settings.clone(), ConnectOptions::from_settings(settings)).await
+        Self::open_renewable(settings, Renewable::default()).await
+    }
+
+    /// Like [`Self::open`], for an executor. Not part of the SDK's stable interface.
+    #[doc(hidden)]
+    pub fn open_renewable(
+        settings: ConnectionSettings,
+        renewable: Renewable,
+    ) -> BoxFuture<'static, Result<Self>> {
+        Self::establish(settings.clone(), ConnectOptions::from_settings(settings), renewable)
     }
 
     /// Like [`Self::open`], with the options of earlier releases.
@@ -68,16 +78,20 @@ impl Connection {
     /// # Errors
     /// See [`Self::open`].
     pub async fn connect(options: ConnectOptions) -> Result<Self> {
-        Self::establish(options.clone().into(), options).await
+        Self::establish(options.clone().into(), options, Renewable::default()).await
     }
 
     #[inline(never)]
-    fn establish(settings: ConnectionSettings, options: ConnectOptions) -> BoxFuture<'static, Result<Self>> {
+    fn establish(
+        settings: ConnectionSettings,
+        options: ConnectOptions,
+        renewable: Renewable,
+    ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
             if !settings.zone.is_empty() && Zone::parse(&settings.zone).is_none() {
                 return Err(Error::with(Code::InvalidParameters, format!("zone={}", settings.zone)));
             }
-            let nodes = Nodes::connect(&settings).await?;
+            let nodes = Nodes::connect(&settings, &renewable).await?;
             let database = Mutex::new(settings.database.clone());
             let zone = Mutex::new(settings.zone.clone());
             let (jitter_seed, dialect) = (rand::random_range(0..=u64::MAX), Mutex::default());

@@ -2,16 +2,17 @@
 
 use std::error::Error as StdError;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, Error, Result};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::address::Address;
 use crate::channels::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
-use crate::options::ConnectOptions;
 use crate::settings::ConnectionSettings;
 use crate::tls;
 
@@ -25,17 +26,20 @@ const FRAME_BYTES_MAX: u32 = 256 << 10;
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const TLS_ALERT: u8 = 0x15;
 
-/// The endpoint of the single address in `options`, with its TLS settings.
-pub fn endpoint_for(options: &ConnectOptions) -> Result<Endpoint> {
-    configure(&options.clone().into())
+/// The endpoint of `HOST:PORT`, with TLS if there is a `verifier`.
+pub fn endpoint_for(address: &str, verifier: Option<Arc<dyn ServerCertVerifier>>) -> Result<Endpoint> {
+    configure(&ConnectionSettings { tls: verifier.is_some(), ..ConnectionSettings::new(address) }, verifier)
 }
 
-/// The endpoint of the single address in `settings`, with its TLS settings.
-pub(crate) fn configure(settings: &ConnectionSettings) -> Result<Endpoint> {
+/// The endpoint of the single address in `settings`, with its TLS settings. `verifier` replaces their CA file.
+pub(crate) fn configure(
+    settings: &ConnectionSettings,
+    verifier: Option<Arc<dyn ServerCertVerifier>>,
+) -> Result<Endpoint> {
     let endpoint = endpoint(settings)?;
     let Address { is_tls: true, ca_file, .. } = settings.address() else { return Ok(endpoint) };
     let name = host_and_port(&endpoint).0.split('%').next().unwrap_or_default().to_owned();
-    tls::configure(endpoint, &name, ca_file, settings.connect_timeout)
+    tls::configure(endpoint, &name, verifier, ca_file, settings.connect_timeout)
 }
 
 /// Connects eagerly, so that a wrong address fails here. Channels reconnect by themselves later.

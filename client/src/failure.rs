@@ -5,6 +5,7 @@ use std::error::Error as StdError;
 use model::{Code, Error};
 use tonic::Status;
 
+use crate::refusal::Refusal;
 use crate::retry::{is_server_gone, is_transient};
 
 /// When a call may be repeated.
@@ -51,6 +52,9 @@ impl Failure {
 
 /// The error in a status. tonic reports some broken HTTP/2 connections as internal errors.
 pub(crate) fn error_of(status: &Status) -> Error {
+    if let Some(refusal) = Refusal::of(status) {
+        return Error::with(Code::Unreachable, &refusal).hint(refusal.hint());
+    }
     if status.code() == tonic::Code::Internal && causes(status).any(|cause| cause.is::<hyper::Error>()) {
         return Error::with(Code::Unreachable, status.message());
     }

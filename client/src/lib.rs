@@ -28,8 +28,8 @@
 //! 1. `consumer`, `prepare`, `writer`, `sql`, `backup`, `executor`: the calls, one module for each kind.
 //! 2. `connection`: retries and failover.
 //! 3. `nodes`, `node`, `endpoint`, `channels`, `tls`, `pem`: logins and transport.
-//! 4. `options`, `settings`, `address`: configuration.
-//! 5. `failure`, `retry`: which errors are retried, and when.
+//! 4. `options`, `settings`, `renewable`, `address`: configuration.
+//! 5. `failure`, `refusal`, `retry`: why calls fail, which are retried, and when.
 //! 6. `row`, `decode`: results.
 //! -->
 
@@ -51,6 +51,8 @@ mod options;
 #[doc(hidden)]
 pub mod pem;
 mod prepare;
+mod refusal;
+mod renewable;
 mod retry;
 mod row;
 mod settings;
@@ -72,10 +74,16 @@ pub use endpoint::endpoint_for;
 pub use model::{Code, DataType, Decimal, Error, Precision, Result, SqlDialect, TimeUnit, Value};
 pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
+#[doc(hidden)]
+pub use refusal::Refusal;
+#[doc(hidden)]
+pub use renewable::Renewable;
 pub use retry::RetryPolicy;
 pub use row::{FromValue, Row, Rows, value_at};
 pub use settings::ConnectionSettings;
 pub use sql::{QueryResult, Summary};
+#[doc(hidden)]
+pub use tls::verifier_trusting;
 pub use writer::{Batch, ColumnBuilder, Table, Target, Writer, WriterOptions};
 
 #[cfg(test)]

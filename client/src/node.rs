@@ -21,6 +21,7 @@ use tonic::{Request, Status};
 use crate::channels::{Channels, Lease};
 use crate::endpoint;
 use crate::failure::error_of;
+use crate::renewable::Renewable;
 use crate::settings::ConnectionSettings;
 
 /// How long a call waits before its node is probed, and how long the result of a probe is reused.
@@ -34,6 +35,9 @@ const PROBE_STEPS: u32 = 6;
 pub(crate) struct Node {
     /// With this node's address alone.
     settings: ConnectionSettings,
+    renewable: Renewable,
+    /// The renewable password with which the session was opened.
+    session_password: Mutex<Option<String>>,
     channels: Channels,
     token: Mutex<Option<MetadataValue<Ascii>>>,
     /// Held while logging in, so that many calls that find the token stale log in once.
@@ -66,10 +70,16 @@ impl Health {
 
 impl Node {
     /// Checks the address, but does not connect.
-    pub(crate) fn new(settings: ConnectionSettings, server_version: Arc<Mutex<String>>) -> Result<Arc<Self>> {
+    pub(crate) fn new(
+        settings: ConnectionSettings,
+        renewable: Renewable,
+        server_version: Arc<Mutex<String>>,
+    ) -> Result<Arc<Self>> {
         Ok(Arc::new(Self {
-            channels: Channels::new(endpoint::configure(&settings)?),
+            channels: Channels::new(endpoint::configure(&settings, renewable.verifier.clone())?),
             settings,
+            renewable,
+            session_password: Mutex::new(None),
             token: Mutex::new(None),
             login: tokio::sync::Mutex::new(()),
             server_version,
@@ -79,8 +89,9 @@ impl Node {
         }))
     }
 
-    pub(crate) fn settings(&self) -> &ConnectionSettings {
-        &self.settings
+    /// A node at another address, with the same settings otherwise.
+    pub(crate) fn at(&self, authority: &str) -> Result<Arc<Self>> {
+        Self::new(self.settings.at(authority), self.renewable.clone(), Arc::clone(&self.server_version))
     }
 
     /// Connects and logs in, with an error that explains what is wrong with the address.
@@ -96,9 +107,13 @@ impl Node {
         }
     }
 
-    /// The session, after a login if there is none.
+    /// The session, after a login if there is none or the password has changed.
     pub(crate) async fn session(self: &Arc<Self>) -> Result<Session, Status> {
-        let known = || self.token.lock().clone();
+        let current_password = || self.renewable.password.as_ref().map(|password| password());
+        let known = || {
+            let is_current = current_password() == *self.session_password.lock();
+            self.token.lock().clone().filter(|_| is_current)
+        };
         if let Some(token) = known() {
             return Ok(self.session_of(token));
         }
@@ -106,10 +121,10 @@ impl Node {
         if let Some(token) = known() {
             return Ok(self.session_of(token));
         }
-        let settings = &self.settings;
+        let (settings, renewed) = (&self.settings, current_password());
         let (user, password) = match &settings.token {
             Some(token) => (String::new(), token.clone()),
-            None => (settings.user.clone(), settings.password.clone()),
+            None => (settings.user.clone(), renewed.clone().unwrap_or_else(|| settings.password.clone())),
         };
         let request = v1::LoginRequest { user, password, replicates: settings.replicates };
         let lease = self.channels.lease();
@@ -120,6 +135,7 @@ impl Node {
         *self.server_version.lock() = login.server_version;
         self.has_standard_sql.store(login.has_standard_sql, Ordering::SeqCst);
         *self.token.lock() = Some(token.clone());
+        *self.session_password.lock() = renewed;
         Ok(Session { node: Arc::clone(self), lease, token })
     }
 

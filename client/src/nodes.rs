@@ -18,6 +18,7 @@ use tonic::Status;
 
 use crate::failure::{Repeat, error_of};
 use crate::node::{Health, Node, PROBE_INTERVAL};
+use crate::renewable::Renewable;
 use crate::retry::{is_server_gone, is_transient};
 use crate::settings::ConnectionSettings;
 
@@ -39,9 +40,10 @@ pub(crate) struct Nodes {
 
 impl Nodes {
     /// Checks all addresses, and logs in at the first that answers.
-    pub(crate) async fn connect(settings: &ConnectionSettings) -> Result<Self> {
+    pub(crate) async fn connect(settings: &ConnectionSettings, renewable: &Renewable) -> Result<Self> {
         let server_version = Arc::default();
-        let node = |authority| Node::new(settings.at(authority), Arc::clone(&server_version));
+        let node =
+            |authority| Node::new(settings.at(authority), renewable.clone(), Arc::clone(&server_version));
         let mut authorities = settings.address().authorities();
         let first = node(authorities.next().unwrap_or_default())?;
         let others = authorities.map(node).collect::<Result<_>>()?;
@@ -175,7 +177,7 @@ impl Nodes {
         let known = self.advertised.lock().get(&leader.endpoint).cloned();
         let node = match known {
             Some(node) => node,
-            None => Node::new(self.first.settings().at(&leader.endpoint), Arc::clone(&self.server_version))?,
+            None => self.first.at(&leader.endpoint)?,
         };
         if !is_leader(node.health().await) {
             return Err(unreachable());

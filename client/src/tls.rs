@@ -11,34 +11,36 @@ use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVe
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    self, AlertDescription, CertificateError, DigitallySignedStruct, Error as TlsError, RootCertStore,
-    SignatureScheme,
+    self, AlertDescription, DigitallySignedStruct, Error as TlsError, RootCertStore, SignatureScheme,
 };
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use crate::pem;
+use crate::refusal::{CA_HINT, Refusal, is_ca_certificate};
 
 pub(crate) const PLAIN_SERVER_HINT: &str =
     "connect without TLS, or start the server with --tls-cert and --tls-key";
-const CA_HINT: &str =
-    "name a PEM file with the issuer's certificate: --tls-ca FILE, or tls_ca_file or with_tls_ca in the SDK";
 
-/// Requires a certificate for `name`, issued by a CA in `ca_file` or else by one that the system trusts.
+/// Requires a certificate for `name` that `verifier` accepts. Without one, its issuer must be in `ca_file`, or else be
+/// trusted by the system.
 pub(crate) fn configure(
     endpoint: Endpoint,
     name: &str,
+    verifier: Option<Arc<dyn ServerCertVerifier>>,
     ca_file: Option<&Path>,
     timeout: Duration,
 ) -> Result<Endpoint> {
     let config = ClientTlsConfig::new().domain_name(name).timeout(timeout);
     let invalid = |text| Error::text(Code::InvalidParameters, text).hint(CA_HINT);
-    let configured = match ca_file {
-        None => endpoint.tls_config(config.with_native_roots()),
-        Some(file) => {
-            let verifier = FileVerifier::load(file)
+    let configured = match (verifier, ca_file) {
+        (Some(verifier), _) => endpoint.tls_config_with_verifier(config, verifier),
+        (None, Some(file)) => {
+            let verifier = pem::read(file)
+                .and_then(|text| verifier_trusting(pem::certificates(&text)?))
                 .map_err(|e| invalid(format!("cannot use the CA file: path={} cause={e}", file.display())))?;
-            endpoint.tls_config_with_verifier(config, Arc::new(verifier))
+            endpoint.tls_config_with_verifier(config, verifier)
         }
+        (None, None) => endpoint.tls_config(config.with_native_roots()),
     };
     configured
         .map_err(|e| invalid(format!("cannot set up TLS: host={name} cause={}", e.source().unwrap_or(&e))))
@@ -46,19 +48,11 @@ pub(crate) fn configure(
 
 /// The cause and the remedy, if `error` comes from TLS.
 pub(crate) fn explain(error: &io::Error) -> Option<(String, &'static str)> {
-    use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
+    if let Some(refusal) = Refusal::of(error) {
+        return Some((refusal.to_string(), refusal.hint()));
+    }
     let error = error.get_ref()?.downcast_ref::<TlsError>()?;
     Some(match error {
-        _ if is_ca_certificate(error) => ("the server's certificate is self-signed".into(), CA_HINT),
-        TlsError::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            ("the server's certificate is from an unknown CA".into(), CA_HINT)
-        }
-        TlsError::InvalidCertificate(cause @ NotValidForNameContext { .. }) => {
-            (cause.to_string(), "connect by a name in the certificate's subjectAltName, or add this one")
-        }
-        TlsError::InvalidCertificate(_) => {
-            (error.to_string(), "check this machine's clock, or replace the server's certificate")
-        }
         TlsError::InvalidMessage(_) => ("the server does not use TLS".into(), PLAIN_SERVER_HINT),
         TlsError::AlertReceived(AlertDescription::NoApplicationProtocol) => {
             ("the port does not serve gRPC".into(), "use the gRPC address that `tidemark serve` prints")
@@ -67,10 +61,18 @@ pub(crate) fn explain(error: &io::Error) -> Option<(String, &'static str)> {
     })
 }
 
-/// Whether the server's own certificate is marked as a CA. webpki has checked its validity period by then.
-fn is_ca_certificate(error: &TlsError) -> bool {
-    let TlsError::InvalidCertificate(CertificateError::Other(other)) = error else { return false };
-    matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))
+/// Accepts the certificates of a CA file, and those that they have issued. Not part of the SDK's stable interface.
+///
+/// # Errors
+/// If none of them can be parsed.
+pub fn verifier_trusting(trusted: Vec<CertificateDer<'static>>) -> io::Result<Arc<dyn ServerCertVerifier>> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(trusted.iter().cloned());
+    #[allow(deprecated, reason = "ring lacks post-quantum key exchange; tonic uses it as well")]
+    let provider = rustls::crypto::ring::default_provider();
+    let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
+    let standard = standard.map_err(|_| io::Error::other("no certificate is valid"))?;
+    Ok(Arc::new(FileVerifier { standard, trusted }))
 }
 
 /// The standard verification, except that the server may present a certificate of the CA file itself. `openssl req -x509`
@@ -79,18 +81,6 @@ fn is_ca_certificate(error: &TlsError) -> bool {
 struct FileVerifier {
     standard: Arc<WebPkiServerVerifier>,
     trusted: Vec<CertificateDer<'static>>,
-}
-
-impl FileVerifier {
-    fn load(file: &Path) -> io::Result<Self> {
-        let trusted = pem::certificates(&pem::read(file)?)?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(trusted.iter().cloned());
-        #[allow(deprecated, reason = "ring lacks post-quantum key exchange; tonic uses it as well")]
-        let provider = rustls::crypto::ring::default_provider();
-        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
-        Ok(Self { standard: standard.map_err(|_| io::Error::other("no certificate is valid"))?, trusted })
-    }
 }
 
 impl ServerCertVerifier for FileVerifier {

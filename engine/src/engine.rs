@@ -163,8 +163,9 @@ impl Engine {
     }
 
     /// Lets other processes open an executor session by logging in as [`model::executor::EXECUTOR_USER`].
-    pub fn accept_executors(&self, password: &str) {
-        self.auth.accept_executors(password);
+    /// A later call replaces the passwords, and ends the sessions of any that it leaves out.
+    pub fn accept_executors(&self, password: &str, second: Option<&str>) {
+        self.auth.accept_executors(password, second);
     }
 
     /// The time zone of connections that name none.

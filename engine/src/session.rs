@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use model::{Clock as _, Code, Error, Origin, Result, SqlDialect, Version, Zone};
 use query::ast::ObjectName;
 use routing::{CatalogCache, SystemClock};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::connections::{ClientInfo, Connection, Registration};
 
@@ -38,8 +38,12 @@ pub(crate) enum Proof {
         hash: String,
         version: Version,
     },
-    /// An executor, which does not depend on root's password.
+    /// An executor in this process, which does not depend on root's password.
     Executor,
+    /// An executor in its own process. The channel closes when its password is no longer accepted.
+    ExecutorPassword {
+        is_second: watch::Receiver<bool>,
+    },
 }
 
 struct State {
@@ -94,10 +98,19 @@ impl Session {
             let Some(until_ns) = self.open_until_ns() else { return };
             tokio::select! {
                 () = logged_out => {}
+                () = self.executor_password_removed() => {}
                 Ok(()) = cache.changed() => {}
                 () = self.state.clock.sleep_until(until_ns), if until_ns < i64::MAX => {}
             }
         }
+    }
+
+    async fn executor_password_removed(&self) {
+        let Proof::ExecutorPassword { is_second } = &self.state.proof else {
+            return std::future::pending().await;
+        };
+        let mut is_second = is_second.clone();
+        while is_second.changed().await.is_ok() {}
     }
 
     /// Waits for the session's end, and returns the error for its streams. Every SDK release reopens a writer's or
@@ -136,7 +149,13 @@ impl Session {
     /// Whether an executor opened it.
     #[must_use]
     pub fn is_executor(&self) -> bool {
-        matches!(self.state.proof, Proof::Executor)
+        matches!(self.state.proof, Proof::Executor | Proof::ExecutorPassword { .. })
+    }
+
+    /// Whether an executor opened it with what is now the second cluster secret.
+    #[must_use]
+    pub fn uses_second_secret(&self) -> bool {
+        matches!(&self.state.proof, Proof::ExecutorPassword { is_second } if *is_second.borrow())
     }
 
     /// When the last other clone was dropped, or `None` while there is one.
@@ -157,6 +176,7 @@ impl Session {
         let user = metadata.user(&self.user).filter(|user| user.enable);
         match &self.state.proof {
             Proof::Executor => Some(i64::MAX),
+            Proof::ExecutorPassword { is_second } => is_second.has_changed().is_ok().then_some(i64::MAX),
             Proof::Password(version) => (user?.credential_version == *version).then_some(i64::MAX),
             Proof::ApiToken { hash, version } => {
                 let token =

@@ -10,7 +10,8 @@ use super::config::Role;
 #[derive(Debug, Default, Args)]
 #[command(
     after_help = "Prints `ready grpc=ADDR http=ADDR` on stdout when it accepts requests, and logs to stderr.\n\
-                  SIGTERM and Ctrl-C shut down cleanly. Acknowledged writes survive SIGKILL.\n\n\
+                  SIGTERM and Ctrl-C shut down cleanly. Acknowledged writes survive SIGKILL.\n\
+                  SIGHUP reloads the files of certificates, keys and cluster secrets.\n\n\
                   Flags override environment variables, which override the configuration file. Each flag that\n\
                   is a setting has a variable, such as TIDEMARK_DATA_DIR for --data-dir. TIDEMARK_LOG sets the log filter.\n\
                   The output of --print-config is a valid configuration file. See docs/configuration.md.\n\n\
@@ -120,6 +121,9 @@ pub struct ServeArgs {
     /// File with the secret that all nodes of a cluster share; or set TIDEMARK_CLUSTER_SECRET
     #[arg(long, value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
+    /// File with a secret that is also accepted, while the secret changes; or set TIDEMARK_CLUSTER_SECOND_SECRET
+    #[arg(long, value_name = "FILE")]
+    pub cluster_second_secret_file: Option<PathBuf>,
     /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]
     pub held_clock: bool,

@@ -11,13 +11,14 @@ use mnode::KafkaAddress;
 use model::{Backoff, Result};
 use rand::Rng as _;
 use services::Services;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::accept::{self, Listener};
 use super::config::{Advertised, Config};
 use super::descriptors;
-use super::tls::Tls;
+use super::tls::{Protocol, Tls};
 
 /// How long the ready line waits for the registration, which needs a majority of the mnodes.
 const REGISTRATION_WAIT: Duration = Duration::from_secs(2);
@@ -27,7 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// The Kafka port, before the engine exists.
 pub(super) struct KafkaListener {
     listener: Listener,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     advertised: Option<Advertised>,
     connections_max: usize,
 }
@@ -38,7 +39,7 @@ impl KafkaListener {
         let Some(address) = config.kafka.value else { return Ok(None) };
         Ok(Some(Self {
             listener: Listener::bind("kafka", address).await?,
-            tls: tls.map(Tls::kafka),
+            tls: tls.map(|tls| tls.acceptor(Protocol::Unnamed)),
             advertised: config.kafka_advertise.value.clone(),
             connections_max: config.kafka_connections_max.value.min(descriptors::connections()),
         }))

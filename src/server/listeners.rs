@@ -9,13 +9,16 @@ use futures::future::OptionFuture;
 use model::{Code, Error, Result};
 use node::cluster::{ClusterSecret, Discovery, PeerGuard, PeerService};
 use services::Services;
+use tokio::sync::watch;
+use tokio_rustls::TlsAcceptor;
 
 use super::accept::Listener;
 use super::config::{Config, is_loopback};
+use super::credentials::Credentials;
 use super::kafka::KafkaListener;
 use super::mqtt::MqttListeners;
 use super::postgres::PostgresListener;
-use super::tls::Tls;
+use super::tls::Protocol;
 use super::{accept, descriptors};
 
 /// The ports, before the engine exists.
@@ -25,14 +28,15 @@ pub(super) struct Listeners {
     pub kafka: Option<KafkaListener>,
     mqtt: MqttListeners,
     postgres: Option<PostgresListener>,
-    tls: Option<Tls>,
+    grpc_tls: Option<watch::Receiver<TlsAcceptor>>,
+    http_tls: Option<watch::Receiver<TlsAcceptor>>,
     settings: gateway_api::Settings,
 }
 
 impl Listeners {
     /// A default HTTP address that is taken is not an error, so that servers need to differ only in `grpc`.
-    pub async fn bind(config: &Config) -> Result<Self> {
-        let tls = load_tls(config)?;
+    pub async fn bind(config: &Config, credentials: &Credentials) -> Result<Self> {
+        let tls = credentials.tls.as_ref();
         let grpc = Listener::bind("grpc", config.grpc.value).await?;
         let mut http = None;
         if let Some(address) = config.http.value {
@@ -44,14 +48,17 @@ impl Listeners {
                 Err(error) => return Err(error),
             }
         }
-        let mqtt = MqttListeners::bind(config, tls.as_ref()).await?;
-        let postgres = PostgresListener::bind(config, tls.as_ref()).await?;
-        let kafka = KafkaListener::bind(config, tls.as_ref()).await?;
+        let mqtt = MqttListeners::bind(config, tls).await?;
+        let postgres = PostgresListener::bind(config, tls).await?;
+        let kafka = KafkaListener::bind(config, tls).await?;
         if http.is_some() {
             // Before the data directory opens, because its components look up their gauges once.
             gateway_api::install_metrics()?;
+            credentials.export();
         }
-        Ok(Self { grpc, http, kafka, mqtt, postgres, tls, settings: http_settings(config) })
+        let [grpc_tls, http_tls] =
+            [Protocol::Grpc, Protocol::Http].map(|protocol| tls.map(|tls| tls.acceptor(protocol)));
+        Ok(Self { grpc, http, kafka, mqtt, postgres, grpc_tls, http_tls, settings: http_settings(config) })
     }
 
     /// The addresses that the ready line has only if they are configured, with their names there.
@@ -63,7 +70,7 @@ impl Listeners {
 
     /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
     pub async fn discover(&self, secret: ClusterSecret) -> Result<Option<String>> {
-        let tls = self.tls.as_ref().map(|tls| tls.grpc.clone());
+        let tls = self.grpc_tls.clone();
         grpc::discover(Discovery::new(secret), tls, accept::incoming(&self.grpc.socket)).await
     }
 
@@ -78,7 +85,7 @@ impl Listeners {
         let postgres = OptionFuture::from(postgres).map(Ok);
         let kafka =
             OptionFuture::from(self.kafka.map(|listener| listener.serve(Arc::clone(&services)))).map(Ok);
-        let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
+        let (grpc_tls, http_tls) = (self.grpc_tls, self.http_tls);
         let flight = gateway_flight::flight_routes(Arc::clone(&services.engine));
         let grpc =
             grpc::serve(Arc::clone(&services), flight, peers, grpc_tls, accept::incoming(self.grpc.socket));
@@ -103,13 +110,13 @@ impl Listeners {
 /// The HTTP port of a process that only runs an executor.
 pub(super) struct MetricsListener {
     listener: Listener,
-    tls: Option<Tls>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     settings: gateway_api::Settings,
 }
 
 impl MetricsListener {
     /// `None` unless an address was chosen, so that the default one stays free for a dnode on the same machine.
-    pub async fn bind(config: &Config) -> Result<Option<Self>> {
+    pub async fn bind(config: &Config, credentials: &Credentials) -> Result<Option<Self>> {
         let Some(address) = config.http.value.filter(|_| !config.is_http_default()) else { return Ok(None) };
         if !is_loopback(address) && !config.public_metrics.value {
             return Err(Error::with(
@@ -118,8 +125,10 @@ impl MetricsListener {
             )
             .hint("use a loopback address, or add --public-metrics"));
         }
-        let (tls, listener) = (load_tls(config)?, Listener::bind("http", address).await?);
+        let listener = Listener::bind("http", address).await?;
         gateway_api::install_metrics()?;
+        credentials.export();
+        let tls = credentials.tls.as_ref().map(|tls| tls.acceptor(Protocol::Http));
         Ok(Some(Self { listener, tls, settings: http_settings(config) }))
     }
 
@@ -129,18 +138,8 @@ impl MetricsListener {
 
     /// Serves until the future is dropped.
     pub async fn serve(self) {
-        gateway_api::serve_metrics(
-            self.settings,
-            self.tls.map(|tls| tls.http),
-            accept::incoming(self.listener.socket),
-        )
-        .await;
+        gateway_api::serve_metrics(self.settings, self.tls, accept::incoming(self.listener.socket)).await;
     }
-}
-
-fn load_tls(config: &Config) -> Result<Option<Tls>> {
-    let files = config.tls_cert.value.as_ref().zip(config.tls_key.value.as_ref());
-    files.map(|(cert, key)| Tls::load(cert, key)).transpose()
 }
 
 fn http_settings(config: &Config) -> gateway_api::Settings {

@@ -11,7 +11,7 @@ use services::Services;
 use super::accept::Listener;
 use super::config::{Config, MqttPort};
 use super::descriptors;
-use super::tls::Tls;
+use super::tls::{Protocol, Tls};
 
 /// The MQTT ports, before the engine exists.
 pub(super) struct MqttListeners {
@@ -24,10 +24,10 @@ impl MqttListeners {
         let mqtt = &config.executor.mqtt;
         let mut listeners = Vec::new();
         for &(port, address) in &mqtt.listeners {
-            let client_ca =
-                mqtt.tls_client_ca.as_deref().filter(|_| !(port.is_websocket && mqtt.wss_ignores_client_ca));
+            let protocol =
+                if mqtt.client_ca(port).is_some() { Protocol::MqttDevices } else { Protocol::Unnamed };
             let transport = MqttTransport {
-                tls: tls.filter(|_| port.has_tls).map(|tls| tls.mqtt(client_ca)).transpose()?,
+                tls: tls.filter(|_| port.has_tls).map(|tls| tls.acceptor(protocol)),
                 is_websocket: port.is_websocket,
                 allowed_origins: config.http_allowed_origins.value.clone(),
             };

@@ -10,17 +10,18 @@ use futures::future::BoxFuture;
 use gateway_postgres::Settings;
 use model::Result;
 use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use super::accept::{self, Listener};
 use super::config::Config;
 use super::descriptors;
-use super::tls::Tls;
+use super::tls::{Protocol, Tls};
 
 /// The PostgreSQL port, before the engine exists.
 pub(super) struct PostgresListener {
     listener: Listener,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     settings: Settings,
 }
 
@@ -36,7 +37,7 @@ impl PostgresListener {
             connections_max: config.postgres_connections_max.value.min(descriptors::connections()),
             statement_bytes_max: config.query_memory_bytes.value / 2,
         };
-        Ok(Some(Self { listener, tls: tls.map(Tls::postgres), settings }))
+        Ok(Some(Self { listener, tls: tls.map(|tls| tls.acceptor(Protocol::Postgres)), settings }))
     }
 
     pub const fn address(&self) -> SocketAddr {

@@ -8,7 +8,7 @@ use ::executor::Executor;
 use engine::{Engine, Limits};
 use futures::future::OptionFuture;
 use model::{Code, Error, Result};
-use node::cluster::{ClusterNode, ClusterSecret};
+use node::cluster::ClusterNode;
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use routing::SystemClock;
@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 use wal::disk::DescriptorCache;
 
 use super::config::{Config, Roles, is_loopback};
+use super::credentials::Credentials;
 use super::listeners::Listeners;
 use super::node::Node;
 use super::{allocator, cluster, descriptors, executor, kafka};
@@ -42,24 +43,24 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Opens the data directory and starts listening. With a `secret`, the server is a node of a cluster.
+    /// Opens the data directory and starts listening. With a secret, the server is a node of a cluster.
     ///
     /// # Errors
     /// If either fails, or [`Code::InsecureListen`] for a non-loopback address while root has the default password
     /// and `insecure` is not set.
     pub async fn start(
         config: &Config,
-        secret: Option<ClusterSecret>,
+        credentials: &Credentials,
         limits: &Limits,
         clock: Arc<SystemClock>,
     ) -> Result<Self> {
         let sql = config.sql_settings()?;
         // Bound first, so that a busy port leaves no data directory behind.
-        let listeners = Listeners::bind(config).await?;
+        let listeners = Listeners::bind(config, credentials).await?;
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
         let optional_ports = listeners.optional_ports();
-        let executor_password = secret.as_ref().map(ClusterSecret::executor_password);
-        let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
+        let (secret, peer_ca) = (credentials.secret.clone(), credentials.peer_ca.clone());
+        let mut cluster = secret.map(|secret| cluster::options(config, secret, peer_ca, grpc)).transpose()?;
         if let Some(options) = &mut cluster
             && !options.has_node_to_join()
             && DataDir::is_empty(&config.data_dir.value)
@@ -112,9 +113,7 @@ impl Server {
             sql,
         };
         let services = Services::new(node.components(grpc), limits, settings)?;
-        if let Some(password) = executor_password {
-            services.engine.accept_executors(&password);
-        }
+        credentials.admit_executors(&services.engine);
         let peers = node.cluster().map(ClusterNode::peer_service);
         let kafka_address =
             listeners.kafka.as_ref().map(|listener| listener.registered_address(&services.engine));

@@ -14,6 +14,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::args::ServeArgs;
 use super::config::{Config, Layer, Origin, Roles};
+use super::credentials::Credentials;
 use super::held_clock::{ClockChange, HeldClock};
 use super::running::Server;
 
@@ -24,7 +25,7 @@ pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
     Ok(config)
 }
 
-/// Runs a server until SIGTERM or SIGINT.
+/// Runs a server until SIGTERM or SIGINT. SIGHUP reloads its [`Credentials`].
 ///
 /// # Errors
 /// Why it could not start, or not stop cleanly.
@@ -41,9 +42,9 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
     }
     log_to_stderr(crate::log_filter::without_stop_errors(filter))?;
     ignore_file_size_signal();
-    let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
+    let (credentials, _reloading) = Credentials::start(&config)?;
     if config.roles.value == Roles::Executor {
-        return super::executor::standalone::run(&config, secret).await;
+        return super::executor::standalone::run(&config, &credentials).await;
     }
     let mut terminate = signal(SignalKind::terminate()).map_err(Error::internal)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Error::internal)?;
@@ -62,10 +63,10 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     node::local::permissions::restrict_new_files();
     let mut server = tokio::select! {
-        server = Server::start(&config, secret.clone(), &limits, clock) => server?,
+        server = Server::start(&config, &credentials, &limits, clock) => server?,
         // Joining can take half a minute, and may be interrupted at any point.
-        _ = terminate.recv(), if secret.is_some() => return Ok(()),
-        _ = interrupt.recv(), if secret.is_some() => return Ok(()),
+        _ = terminate.recv(), if credentials.secret.is_some() => return Ok(()),
+        _ = interrupt.recv(), if credentials.secret.is_some() => return Ok(()),
     };
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
     let others =
@@ -140,6 +141,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         join: args.join.clone(),
         advertise: args.advertise.clone(),
         cluster_secret_file: args.cluster_secret_file.clone(),
+        cluster_second_secret_file: args.cluster_second_secret_file.clone(),
         roles: args.roles.clone(),
         executor: Layer::mqtt_addresses(
             [&args.mqtt, &args.mqtt_tls, &args.mqtt_ws, &args.mqtt_wss].map(Clone::clone),

@@ -57,6 +57,7 @@ pub use settings::{
     AckStrategy, EventSettings, IntegrationSettings, MessageSettings, RuleSettings, Settings, SmtpSecurity,
     SmtpSettings, StatsSettings,
 };
+pub use sink::tls::certificate_validity;
 pub use supervisor::Executor;
 
 /// The server, as an executor sees it. The executor may cancel any call by dropping its future.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Weak;
 
 use async_trait::async_trait;
-use model::{ClockStatus, DnodeId, Release, Result, Version};
+use model::{ClockStatus, DnodeId, Error, Release, Result, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::load::{DnodeLoad, MemoryMeter};
@@ -23,6 +23,9 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// The node through which this one reaches `dnode`, if their direct link is broken. Does no I/O.
     fn relay_of(&self, dnode: DnodeId) -> Option<DnodeId>;
+
+    /// Why this node refuses the certificate of `dnode`, if it does. Does no I/O.
+    fn certificate_refusal(&self, dnode: DnodeId) -> Option<Error>;
 
     /// Fails with the reason while this node cannot serve clients. Does no I/O.
     fn check_ready(&self) -> Result<()>;

@@ -1,5 +1,6 @@
 //! Authentication: turns passwords and tokens into sessions.
 
+mod executor_passwords;
 mod failure_log;
 mod keyed_lock;
 mod passwords;
@@ -13,10 +14,9 @@ use std::time::Duration;
 
 use model::executor::EXECUTOR_USER;
 use model::{Clock as _, Code, Error, Origin, Result};
-use parking_lot::RwLock;
-use ring::hmac;
 use routing::{CatalogCache, MnodeClient, SystemClock};
 
+use self::executor_passwords::ExecutorPasswords;
 use self::failure_log::FailureLog;
 use self::passwords::{Attempt, Passwords};
 use self::session_table::SessionTable;
@@ -54,8 +54,7 @@ pub(crate) struct Authenticator {
     sessions: SessionTable,
     failures: FailureLog,
     connections: Arc<Connections>,
-    /// The executors' password as an HMAC, which can be verified in constant time.
-    executor_password: RwLock<Option<(hmac::Key, hmac::Tag)>>,
+    executor_passwords: ExecutorPasswords,
 }
 
 impl Authenticator {
@@ -66,7 +65,7 @@ impl Authenticator {
             failures: FailureLog::new(Arc::clone(&clock)),
             clock,
             connections: Arc::default(),
-            executor_password: RwLock::default(),
+            executor_passwords: ExecutorPasswords::new(&secret::random_bytes()),
             passwords: Passwords::new(&secret::random_bytes(), GUESS_INTERVAL),
             sessions: SessionTable::new(idle_timeout, SESSIONS_PER_USER_MAX),
         }
@@ -81,7 +80,10 @@ impl Authenticator {
     ) -> Result<String> {
         let mut session = match user {
             "" => delay_failure(self.api_token(password, peer)).await?,
-            EXECUTOR_USER if self.is_executor_password(password) => self.executor_session(),
+            EXECUTOR_USER => match self.executor_passwords.check(password) {
+                Some(is_second) => self.open_executor(Proof::ExecutorPassword { is_second }),
+                None => self.password(user, password, peer).await?,
+            },
             _ => self.password(user, password, peer).await?,
         };
         session.origin = origin;
@@ -122,9 +124,13 @@ impl Authenticator {
     }
 
     pub fn executor_session(&self) -> Session {
+        self.open_executor(Proof::Executor)
+    }
+
+    fn open_executor(&self, proof: Proof) -> Session {
         // A registry of its own keeps it out of SHOW CONNECTIONS.
         let registration = Arc::new(Connections::default()).register(mnode::ROOT, None, self.clock.now_ns());
-        Session::new(registration, Proof::Executor, self.cache.clone(), Arc::clone(&self.clock))
+        Session::new(registration, proof, self.cache.clone(), Arc::clone(&self.clock))
     }
 
     /// The session with which a rule chain acts for its owner.
@@ -138,15 +144,8 @@ impl Authenticator {
         )
     }
 
-    pub fn accept_executors(&self, password: &str) {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &secret::random_bytes());
-        let tag = hmac::sign(&key, password.as_bytes());
-        *self.executor_password.write() = Some((key, tag));
-    }
-
-    fn is_executor_password(&self, password: &str) -> bool {
-        let known = self.executor_password.read();
-        known.as_ref().is_some_and(|(key, tag)| hmac::verify(key, password.as_bytes(), tag.as_ref()).is_ok())
+    pub fn accept_executors(&self, password: &str, second: Option<&str>) {
+        self.executor_passwords.set(password, second);
     }
 
     async fn password(&self, user: &str, password: &str, peer: Option<SocketAddr>) -> Result<Session> {

@@ -70,8 +70,10 @@ impl Engine {
                 (None, true) => ("offline", "its replicas are being replaced"),
             };
             let relay = report.and_then(|_| self.cluster.relay_of(dnode.id));
+            let refusal = self.cluster.certificate_refusal(dnode.id);
             let notes = [
                 note.to_owned(),
+                refusal.map(|error| format!("{}; {}", error.message(), error.help())).unwrap_or_default(),
                 relay.map(|relay| format!("reached through dnode {relay}")).unwrap_or_default(),
                 report.map(|report| report.clock.note()).unwrap_or_default(),
             ];

@@ -13,6 +13,7 @@ use gateway_http::{Gateway, Mount, Settings, check_origins};
 use model::{Code, Error};
 use services::Services;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use crate::{monitoring, readiness};
@@ -24,7 +25,7 @@ pub fn serve(
     services: Arc<Services>,
     settings: Settings,
     mount: Mount,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'static, ()> {
     let (engine, settings) = (Arc::clone(&services.engine), Arc::new(settings));
@@ -61,7 +62,7 @@ pub fn serve(
 #[inline(never)]
 pub fn serve_metrics(
     settings: Settings,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'static, ()> {
     let settings = Arc::new(settings);

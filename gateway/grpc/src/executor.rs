@@ -87,7 +87,11 @@ impl executor_server::Executor for ExecutorService {
 
 /// Refuses other users before their message is read, because decoding it takes several times its size.
 pub(super) fn admit(engine: &Engine, request: Request<()>) -> Result<Request<()>, Status> {
-    if session(engine, &request)?.is_executor() {
+    let session = session(engine, &request)?;
+    if session.uses_second_secret() {
+        metrics::counter!("tidemark_second_secret_calls_total", "caller" => "executor").increment(1);
+    }
+    if session.is_executor() {
         return Ok(request);
     }
     let error = Error::with(Code::NoPrivilege, "only executors may call this service");

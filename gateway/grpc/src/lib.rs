@@ -6,12 +6,14 @@
 //! 2. `consume_route`: encodes the messages of `subscription`.
 //! 3. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
 //! 4. `failover`, `in_flight`, `pause`, `call`: what the services share.
+//! 5. `handshake`: TLS.
 
 mod backup;
 mod call;
 mod consume_route;
 mod executor;
 mod failover;
+mod handshake;
 mod in_flight;
 mod pause;
 mod server;

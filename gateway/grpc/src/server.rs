@@ -16,12 +16,15 @@ use proto::v1::sql_server::SqlServer;
 use proto::v1::writer_server::WriterServer;
 use services::Services;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio_rustls::TlsAcceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::service::{InterceptorLayer, Routes};
-use tonic::transport::{Server, ServerTlsConfig};
+use tonic::transport::Server;
 use tonic::{Request, Status};
 
 use crate::consume_route::SubscriptionRoutes;
+use crate::handshake::secure;
 use crate::{backup, call, executor, session, sql, writer};
 
 /// Large enough that round trips do not limit a stream's throughput.
@@ -52,7 +55,7 @@ pub fn serve(
     services: Arc<Services>,
     other_routes: Routes,
     peers: Option<(PeerService, PeerGuard)>,
-    tls: Option<ServerTlsConfig>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'static, Result<()>> {
     Box::pin(serve_until_shutdown(services, other_routes, peers, tls, connections))
@@ -62,7 +65,7 @@ async fn serve_until_shutdown(
     services: Arc<Services>,
     other_routes: Routes,
     peers: Option<(PeerService, PeerGuard)>,
-    tls: Option<ServerTlsConfig>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
 ) -> Result<()> {
     let engine = Arc::clone(&services.engine);
@@ -80,7 +83,7 @@ async fn serve_until_shutdown(
         let admit = move |request| executor::admit(&engine, request);
         InterceptedService::new(service.max_decoding_message_size(EXECUTOR_REQUEST_BYTES_MAX), admit)
     });
-    builder(tls)?
+    Server::builder()
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
@@ -109,7 +112,10 @@ async fn serve_until_shutdown(
         .add_optional_service(peer_service)
         .add_optional_service(query_worker)
         .add_optional_service(executor_service)
-        .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
+        .serve_with_incoming_shutdown(
+            secure(connections, tls).map(std::io::Result::Ok),
+            engine.shutting_down(),
+        )
         .await
         .map_err(listener_failed)
 }
@@ -121,28 +127,24 @@ async fn serve_until_shutdown(
 #[inline(never)]
 pub fn discover(
     discovery: Discovery,
-    tls: Option<ServerTlsConfig>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'_, TcpStream>,
 ) -> BoxFuture<'_, Result<Option<String>>> {
     Box::pin(async move {
         let peer = discovery.peer().shared();
-        let serving = builder(tls)?
+        let serving = Server::builder()
             .layer(InterceptorLayer::new(discovery.clone()))
             .add_routes(Routes::default())
-            .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), peer.clone().map(drop));
+            .serve_with_incoming_shutdown(
+                secure(connections, tls).map(std::io::Result::Ok),
+                peer.clone().map(drop),
+            );
         tokio::select! {
             served = serving => served.map_err(listener_failed)?,
             () = peer.clone().then(|_| tokio::time::sleep(DISCOVERY_DRAIN)) => {}
         }
         Ok(peer.await)
     })
-}
-
-fn builder(tls: Option<ServerTlsConfig>) -> Result<Server> {
-    match tls {
-        Some(tls) => Server::builder().tls_config(tls).map_err(Error::internal),
-        None => Ok(Server::builder()),
-    }
 }
 
 fn listener_failed(e: tonic::transport::Error) -> Error {

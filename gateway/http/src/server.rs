@@ -21,7 +21,7 @@ use hyper_util::service::TowerToHyperService;
 use model::{Code, Error};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -47,7 +47,7 @@ pub fn serve<'a>(
     settings: &'a Settings,
     engine: Option<Arc<Engine>>,
     router: Router,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
@@ -73,7 +73,7 @@ pub fn serve<'a>(
                 (slot, full.clone(), REFUSAL_TIMEOUT)
             };
             let connection = Connection { engine: engine.clone(), router, peer: Peer(peer), timeout };
-            let tls = tls.clone();
+            let tls = tls.as_ref().map(|current| current.borrow().clone());
             tasks.spawn(async move {
                 if let Err(error) = connection.serve(Socket::new(stream, timeout, slot), tls).await {
                     tracing::debug!(%peer, %error, "HTTP connection failed");

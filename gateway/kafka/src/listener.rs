@@ -9,6 +9,7 @@ use futures::stream::BoxStream;
 use mnode::KafkaAddress;
 use services::Services;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
@@ -28,7 +29,7 @@ pub struct Settings {
 pub fn serve(
     services: Arc<Services>,
     settings: Settings,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     incoming: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {

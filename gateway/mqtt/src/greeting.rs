@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use model::{Code, Error};
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
@@ -27,7 +27,7 @@ const CONNECT: u8 = 0x10;
 /// What carries the packets of a listener.
 pub struct MqttTransport {
     /// `None` for a port without TLS.
-    pub tls: Option<TlsAcceptor>,
+    pub tls: Option<watch::Receiver<TlsAcceptor>>,
     /// Whether clients open a WebSocket.
     pub is_websocket: bool,
     /// The web origins, in lower case, whose pages may log in anonymously or by certificate.
@@ -179,10 +179,11 @@ fn mismatch(expected: &str, first: u8) -> String {
 /// Also returns the common name of the client's certificate.
 async fn secure(
     stream: TcpStream,
-    tls: Option<&TlsAcceptor>,
+    tls: Option<&watch::Receiver<TlsAcceptor>>,
 ) -> Result<(Box<dyn Transport>, Option<String>), Failure> {
     let Some(tls) = tls else { return Ok((Box::new(stream), None)) };
-    let stream = Box::pin(tls.accept(stream)).await;
+    let handshake = Box::pin(tls.borrow().accept(stream));
+    let stream = handshake.await;
     let stream =
         stream.map_err(|error| Failure::Transport("tls", format!("the TLS handshake failed: {error}")))?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);

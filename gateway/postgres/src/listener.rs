@@ -8,6 +8,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
@@ -30,7 +31,7 @@ pub struct Settings {
 pub fn serve(
     engine: Arc<Engine>,
     settings: Settings,
-    tls: Option<TlsAcceptor>,
+    tls: Option<watch::Receiver<TlsAcceptor>>,
     mut incoming: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {

@@ -46,6 +46,7 @@ pub struct Layer {
     pub join: Option<Vec<String>>,
     pub advertise: Option<String>,
     pub cluster_secret_file: Option<PathBuf>,
+    pub cluster_second_secret_file: Option<PathBuf>,
     pub roles: Option<Vec<Role>>,
     #[serde(default)]
     pub executor: toml::Table,
@@ -119,6 +120,7 @@ impl Layer {
             join: lookup("TIDEMARK_JOIN").map(|list| list.split_terminator(',').map(str::to_owned).collect()),
             advertise: lookup("TIDEMARK_ADVERTISE"),
             cluster_secret_file: lookup("TIDEMARK_CLUSTER_SECRET_FILE").map(PathBuf::from),
+            cluster_second_secret_file: lookup("TIDEMARK_CLUSTER_SECOND_SECRET_FILE").map(PathBuf::from),
             roles: lookup("TIDEMARK_ROLES")
                 .map(|list| Role::parse_all(list.split_terminator(',')))
                 .transpose()?,

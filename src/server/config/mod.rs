@@ -139,6 +139,8 @@ pub struct Config {
     pub advertise: Setting<Option<String>>,
     /// The file with the cluster secret.
     pub cluster_secret_file: Setting<Option<PathBuf>>,
+    /// The file with a secret that is accepted as well, while the cluster secret changes.
+    pub cluster_second_secret_file: Setting<Option<PathBuf>>,
     /// Which parts of the server this process runs.
     pub roles: Setting<Roles>,
     /// The `[executor]` table.
@@ -186,6 +188,7 @@ impl Config {
             join: Setting::by_default(Vec::new()),
             advertise: Setting::by_default(None),
             cluster_secret_file: Setting::by_default(None),
+            cluster_second_secret_file: Setting::by_default(None),
             roles: Setting::by_default(Roles::All),
             executor: ExecutorConfig::defaults()?,
         };
@@ -232,6 +235,11 @@ impl Config {
                 layer.advertise.map(|text| node_address("advertise", &text)).transpose()?,
             );
             lay(&mut config.cluster_secret_file, origin, layer.cluster_secret_file.map(non_empty));
+            lay(
+                &mut config.cluster_second_secret_file,
+                origin,
+                layer.cluster_second_secret_file.map(non_empty),
+            );
             lay(&mut config.roles, origin, layer.roles.as_deref().map(Roles::of).transpose()?);
             config.executor.lay(origin, layer.executor)?;
         }
@@ -440,6 +448,7 @@ impl fmt::Display for Config {
         print(f, "join", &self.join, |list| serde_json::json!(list).to_string())?;
         print(f, "advertise", &self.advertise, |address| quoted(&address.as_deref().unwrap_or_default()))?;
         print(f, "cluster_secret_file", &self.cluster_secret_file, path)?;
+        print(f, "cluster_second_secret_file", &self.cluster_second_secret_file, path)?;
         print(f, "roles", &self.roles, |roles| serde_json::json!(roles.names()).to_string())?;
         print(f, "postgres", &self.postgres, listener)?;
         print(f, "postgres_connections_max", &self.postgres_connections_max, ToString::to_string)?;

@@ -1,7 +1,7 @@
 //! The `[executor.mqtt]` table: where the MQTT listeners bind, and the settings of [`MqttSettings`].
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use gateway_mqtt::MqttSettings;
 use model::{Code, Error, Result};
@@ -103,6 +103,12 @@ impl MqttConfig {
     /// The addresses of the listeners that are on.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.listeners.iter().map(|(_, address)| *address)
+    }
+
+    /// The issuers of the client certificates that `port` asks for, if it does.
+    pub fn client_ca(&self, port: MqttPort) -> Option<&Path> {
+        let is_ignored = port.is_websocket && self.wss_ignores_client_ca;
+        self.tls_client_ca.as_deref().filter(|_| port.has_tls && !is_ignored)
     }
 
     /// Checks these settings, and that they go with the rest of `config`.

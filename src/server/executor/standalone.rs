@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig};
+use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig, Renewable};
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
 use grpc::{decode_body, decode_extended_body, encode_body};
@@ -15,26 +15,26 @@ use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{ClusterLevel, Code, Error, Feature, Result, SharedLevel};
-use node::cluster::ClusterSecret;
 use rand::Rng as _;
 use tokio::sync::Notify;
 use tool_common::Signals;
 
-use crate::server::cluster::peer_ca;
 use crate::server::config::Config;
+use crate::server::credentials::Credentials;
 use crate::server::listeners::MetricsListener;
+use crate::server::peer_ca::PeerCa;
 
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 /// After a failed logout, the session ends at the server's idle timeout.
 const LOGOUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until SIGTERM or SIGINT.
-pub(in crate::server) async fn run(config: &Config, secret: Option<ClusterSecret>) -> Result<()> {
-    let options = connect_options(config, secret)?;
+pub(in crate::server) async fn run(config: &Config, credentials: &Credentials) -> Result<()> {
+    let (options, renewable) = connect_options(config, credentials)?;
     let mut signals = Signals::new()?;
-    let metrics = MetricsListener::bind(config).await?;
+    let metrics = MetricsListener::bind(config, credentials).await?;
     let connection = tokio::select! {
-        connection = connect(options) => connection?,
+        connection = connect(options, renewable, credentials.peer_ca.as_deref()) => connection?,
         () = signals.next() => return Ok(()),
     };
     let settings =
@@ -62,8 +62,8 @@ pub(in crate::server) async fn run(config: &Config, secret: Option<ClusterSecret
     Ok(())
 }
 
-fn connect_options(config: &Config, secret: Option<ClusterSecret>) -> Result<ConnectionSettings> {
-    let Some(secret) = secret.filter(|_| !config.join.value.is_empty()) else {
+fn connect_options(config: &Config, credentials: &Credentials) -> Result<(ConnectionSettings, Renewable)> {
+    let Some(secret) = credentials.secret.clone().filter(|_| !config.join.value.is_empty()) else {
         return Err(Error::with(
             Code::InvalidConfig,
             "the role executor alone needs join and the cluster secret",
@@ -72,22 +72,31 @@ fn connect_options(config: &Config, secret: Option<ClusterSecret>) -> Result<Con
     };
     let mut options = ConnectionSettings::new(config.join.value.join(","));
     EXECUTOR_USER.clone_into(&mut options.user);
-    options.password = secret.executor_password();
-    options.tls_ca_file = peer_ca(config).map(Into::into);
-    Ok(options)
+    options.tls = credentials.peer_ca.is_some();
+    let verifier = credentials.peer_ca.as_ref().map(PeerCa::verifier);
+    Ok((options, Renewable { password: Some(Arc::new(move || secret.executor_password())), verifier }))
 }
 
 /// Waits for a server, so that the processes can start in any order.
-async fn connect(options: ConnectionSettings) -> Result<Connection> {
+async fn connect(
+    options: ConnectionSettings,
+    renewable: Renewable,
+    peer_ca: Option<&PeerCa>,
+) -> Result<Connection> {
     let mut reported = String::new();
     loop {
-        match Connection::open(options.clone()).await {
+        match Connection::open_renewable(options.clone(), renewable.clone()).await {
             Err(error) if error.code() == Code::AuthFailure => {
                 let text = format!("the server refused the executor's cluster secret: join={}", options.host);
                 return Err(Error::text(Code::AuthFailure, text)
                     .hint("set TIDEMARK_CLUSTER_SECRET or cluster_secret_file to the same secret here and on the server"));
             }
             Err(error) if error.may_retry() => {
+                // The SDK's hint names the options of a client.
+                let error = match peer_ca.and_then(|peer_ca| peer_ca.diagnose(&error)) {
+                    Some(refusal) => error.hint(refusal.help()),
+                    None => error,
+                };
                 if reported != error.message() {
                     tracing::warn!(%error, "cannot reach a server, retrying");
                     error.message().clone_into(&mut reported);

@@ -1,6 +1,7 @@
 //! Clusters of real processes: the operator's procedures, and faults under load.
 
 mod addresses;
+mod certificates;
 mod chaos;
 mod check;
 mod checker;

@@ -19,6 +19,8 @@ pub(crate) mod receiver;
 #[cfg(target_os = "linux")]
 mod redis_sink;
 pub(crate) mod rest;
+#[cfg(target_os = "linux")]
+mod secret_change;
 mod secrets;
 mod source_api;
 mod sources;

@@ -12,7 +12,7 @@ mod protocol;
 mod refusals;
 mod retained;
 mod scripted;
-mod secured;
+pub mod secured;
 mod session_failover;
 mod sessions;
 mod shared;

@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::net::TcpStream;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tempfile::TempDir;
@@ -28,6 +29,13 @@ pub fn authority(name: &str) -> Certified {
 
 pub fn issue(name: &str, issuer: &Certified) -> Certified {
     CertifiedIssuer::signed_by(subject(name), KeyPair::generate().unwrap(), issuer).unwrap()
+}
+
+/// Like [`issue`], with the end of its validity in seconds since 1970.
+pub fn issue_until(name: &str, issuer: &Certified, not_after: u64) -> Certified {
+    let mut params = subject(name);
+    params.not_after = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(not_after);
+    CertifiedIssuer::signed_by(params, KeyPair::generate().unwrap(), issuer).unwrap()
 }
 
 /// A TLS connection that trusts `ca`, and presents `identity`.

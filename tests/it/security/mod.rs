@@ -1,5 +1,7 @@
 //! Sessions, tokens and TLS.
 
+#[cfg(target_os = "linux")]
+mod reload;
 mod sessions;
 mod tls;
 

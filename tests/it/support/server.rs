@@ -130,6 +130,23 @@ impl Server {
         send_signal(Pid::from_child(&self.child), signal);
     }
 
+    /// Sends SIGHUP, and waits for the outcome. `Err` is the log line of a failure.
+    pub fn reload(&self) -> Result<(), String> {
+        let (start, started) = (self.log().len(), Instant::now());
+        self.signal(Signal::HUP);
+        loop {
+            let log = self.log().split_off(start);
+            if let Some(line) = log.lines().find(|line| line.contains("cannot reload")) {
+                return Err(line.to_owned());
+            }
+            if log.contains("reloaded the certificates and secrets") {
+                return Ok(());
+            }
+            assert!(started.elapsed() < PATIENCE, "the server does not reload:\n{log}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
     /// Starts one that tries the default HTTP address.
     pub fn start_with_default_http() -> Self {
         Self::start_with(&[DEFAULT_HTTP])

@@ -19,6 +19,7 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
+pub use self::certificate::certificate_validity;
 pub(crate) use self::verifier::{Refusal, Verifier};
 
 // A key file states how much work its decryption takes, so that work needs limits.

@@ -197,10 +197,21 @@ async fn other_users_and_sessions_are_refused() {
     );
     assert_eq!(engine.require_group_access(root, &id.group()).unwrap_err().code(), Code::ManagedGroup);
 
-    engine.accept_executors("derived");
+    engine.accept_executors("derived", None);
     assert!(engine.log_in(EXECUTOR_USER, "guessed", Origin::Client, None).await.is_err());
     let listed = fixture.sql("SHOW CONNECTIONS").await.len();
     let executor = log_in(engine, EXECUTOR_USER, "derived").await;
     engine.require_group_access(&executor, &id.group()).unwrap();
     assert_eq!(fixture.sql("SHOW CONNECTIONS").await.len(), listed);
+
+    // The cluster secret changes. A session lasts as long as its password is accepted.
+    engine.accept_executors("derived", Some("new"));
+    let renewed = log_in(engine, EXECUTOR_USER, "new").await;
+    assert_eq!([executor.uses_second_secret(), renewed.uses_second_secret()], [false, true]);
+    engine.accept_executors("new", Some("derived"));
+    assert_eq!([executor.uses_second_secret(), renewed.uses_second_secret()], [true, false]);
+    executor.check_open().unwrap();
+    tokio::join!(biased; executor.closed(), async { engine.accept_executors("new", None) });
+    assert_eq!(executor.check_open().unwrap_err().code(), Code::AuthFailure);
+    renewed.check_open().unwrap();
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use model::{ClusterLevel, Code, DnodeId, Error, Release, Result, SharedLevel, Version};
+use model::{Code, DnodeId, Error, Release, Result, SharedLevel, Version};
 use proto::MESSAGE_BYTES_MAX;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::{Request, Response};
@@ -22,6 +22,7 @@ use tower::ServiceExt as _;
 use super::announcement;
 use super::credentials::{Claim, ClusterSecret, HEADER};
 use super::raft_body::{self, Outgoing};
+use super::refusals::Refusals;
 use super::route::Route;
 use super::wire::{Service, decode};
 
@@ -47,22 +48,24 @@ pub type ChannelFactory = Arc<dyn Fn(&Endpoint) -> Channel + Send + Sync>;
 #[derive(Clone, Debug)]
 pub(crate) struct PeerChannel {
     channel: Channel,
-    credentials: Credentials,
+    signer: Arc<Signer>,
     /// Set if `channel` leads to a relay, which passes the calls on in this lane.
     relayed: Option<Lane>,
 }
 
-/// A claim that is signed for both levels, because the level can rise while the connection is open.
-#[derive(Clone, Debug)]
-struct Credentials {
+/// Signs each call anew, because the secret and the level can change while a connection is open.
+#[derive(Debug)]
+struct Signer {
+    secret: ClusterSecret,
     level: SharedLevel,
-    previous: HeaderValue,
-    newest: HeaderValue,
+    claim: Claim,
+    origin: String,
 }
 
-impl Credentials {
-    fn current(&self) -> HeaderValue {
-        if self.level.get() == ClusterLevel::NEWEST { self.newest.clone() } else { self.previous.clone() }
+impl Signer {
+    fn credentials(&self) -> Result<HeaderValue> {
+        HeaderValue::from_bytes(self.secret.sign(self.level.get(), self.claim, &self.origin)?.as_bytes())
+            .map_err(Error::internal)
     }
 }
 
@@ -76,7 +79,10 @@ impl tower::Service<http::Request<Body>> for PeerChannel {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        request.headers_mut().insert(HEADER, self.credentials.current());
+        // Only an invalid origin fails, which `connect` has ruled out. The peer would refuse the call.
+        if let Ok(credentials) = self.signer.credentials() {
+            request.headers_mut().insert(HEADER, credentials);
+        }
         announcement::add_to_request(request.headers_mut());
         raft_body::attach(&mut request);
         if let Some(uri) = self.relayed.and_then(|lane| relay_uri(lane, request.uri())) {
@@ -92,6 +98,7 @@ pub(super) struct Connector {
     pub secret: ClusterSecret,
     pub dialer: Dialer,
     pub channels: ChannelFactory,
+    pub refusals: Arc<Refusals>,
     /// This node's advertised address.
     pub origin: String,
     pub level: SharedLevel,
@@ -108,14 +115,20 @@ impl Connector {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-        let sign = |level: ClusterLevel| -> Result<HeaderValue> {
-            let signed = self.secret.sign(level, claim, &self.origin)?;
-            HeaderValue::from_bytes(signed.as_bytes()).map_err(Error::internal)
-        };
-        let (previous, newest) = (sign(ClusterLevel::PREVIOUS)?, sign(ClusterLevel::NEWEST)?);
-        let credentials = Credentials { level: self.level.clone(), previous, newest };
-        let channel = PeerChannel { channel: (self.channels)(&target), credentials, relayed: None };
-        Ok(Connection { endpoint: endpoint.into(), channel, route: Route::Direct })
+        let signer = Arc::new(Signer {
+            secret: self.secret.clone(),
+            level: self.level.clone(),
+            claim,
+            origin: self.origin.clone(),
+        });
+        signer.credentials()?;
+        let channel = PeerChannel { channel: (self.channels)(&target), signer, relayed: None };
+        Ok(Connection {
+            endpoint: endpoint.into(),
+            channel,
+            route: Route::Direct,
+            refusals: Arc::clone(&self.refusals),
+        })
     }
 }
 
@@ -125,14 +138,20 @@ pub(super) struct Connection {
     pub endpoint: Arc<str>,
     pub channel: PeerChannel,
     pub route: Route,
+    refusals: Arc<Refusals>,
 }
 
 impl Connection {
     /// Reaches the same peer over `hop`, this node's connection to `relay` in `lane`.
     pub fn through(&self, relay: DnodeId, hop: &Self, lane: Lane) -> Self {
-        let (channel, credentials) = (hop.channel.channel.clone(), self.channel.credentials.clone());
-        let channel = PeerChannel { channel, credentials, relayed: Some(lane) };
-        Self { endpoint: Arc::clone(&self.endpoint), channel, route: Route::Through(relay) }
+        let (channel, signer) = (hop.channel.channel.clone(), Arc::clone(&self.channel.signer));
+        let channel = PeerChannel { channel, signer, relayed: Some(lane) };
+        Self {
+            endpoint: Arc::clone(&self.endpoint),
+            channel,
+            route: Route::Through(relay),
+            refusals: Arc::clone(&self.refusals),
+        }
     }
 
     /// Sends another node's request, with that node's credentials.
@@ -191,6 +210,12 @@ impl Connection {
 
     /// [`Code::Unreachable`] only if the request was not sent.
     fn error_of(&self, status: &Status) -> Error {
+        // On a relayed call, the certificate would be the relay's.
+        if self.route == Route::Direct
+            && let Some(refusal) = self.refusals.note(&self.endpoint, status)
+        {
+            return refusal;
+        }
         let causes = || std::iter::successors(status.source(), |&cause| cause.source());
         let cause = causes().last().map_or_else(|| status.message().to_owned(), ToString::to_string);
         let peer = &self.endpoint;

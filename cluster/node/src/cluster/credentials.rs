@@ -9,24 +9,21 @@ use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use model::{ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use proto::status::to_status;
-use ring::hmac;
 use tokio::time::Instant;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use super::announcement::check_caller;
+use super::keys::Keys;
 
 pub(super) const HEADER: &str = "x-tidemark-peer";
-/// No signed claim has this text, because a claim begins with a number.
-const EXECUTOR_LABEL: &[u8] = b"tidemark executor password";
-const SECRET_BYTES_MIN: usize = 16;
 /// The least time between two log entries about calls from another cluster.
 const FOREIGN_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The secret that all nodes of a cluster share.
+/// The secret that all nodes of a cluster share, and a second one that is accepted while it changes.
 #[derive(Clone)]
-pub struct ClusterSecret(hmac::Key);
+pub struct ClusterSecret(Keys);
 
 /// Who calls whom. An id is `None` while a node joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,27 +39,39 @@ impl ClusterSecret {
     /// # Errors
     /// [`Code::InvalidConfig`] if it is shorter than 16 bytes.
     pub fn new(text: &str) -> Result<Self> {
-        let text = text.trim();
-        if text.len() < SECRET_BYTES_MIN {
-            let detail = format!("the cluster secret is shorter than {SECRET_BYTES_MIN} bytes");
-            return Err(
-                Error::with(Code::InvalidConfig, detail).hint("generate one with openssl rand -hex 32")
-            );
-        }
-        Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes())))
+        Keys::new(text).map(Self)
+    }
+
+    /// A secret that signs like this one, and also accepts `text`.
+    ///
+    /// # Errors
+    /// See [`Self::new`].
+    pub fn with_second(&self, text: &str) -> Result<Self> {
+        self.0.with_second(text).map(Self)
+    }
+
+    /// Makes this secret and all its clones equal to `other`, from the next call on.
+    pub fn replace(&self, other: &Self) {
+        self.0.replace(&other.0);
     }
 
     /// The password of executors that run in their own process. It does not reveal the secret.
     #[must_use]
     pub fn executor_password(&self) -> String {
-        hex::encode(hmac::sign(&self.0, EXECUTOR_LABEL))
+        self.0.executor_password()
+    }
+
+    /// The same for the second secret, if there is one.
+    #[must_use]
+    pub fn second_executor_password(&self) -> Option<String> {
+        self.0.second_executor_password()
     }
 
     /// `LEVEL.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
     pub(super) fn sign(&self, level: ClusterLevel, claim: Claim, origin: &str) -> Result<AsciiMetadataValue> {
         let [from, to] = [claim.from, claim.to].map(|id| id.map_or(0, |id| id.0));
         let text = format!("{level}.{}.{from}.{to}.{origin}", claim.cluster.unwrap_or(0));
-        let signature = BASE64.encode(hmac::sign(&self.0, text.as_bytes()));
+        let signature = BASE64.encode(self.0.sign(&text));
         format!("{text}.{signature}").parse().map_err(Error::internal)
     }
 
@@ -70,7 +79,7 @@ impl ClusterSecret {
     pub(super) fn verify<'a>(&self, metadata: &'a MetadataMap) -> Result<(Claim, &'a str)> {
         let signed = || {
             let (text, signature) = metadata.get(HEADER)?.to_str().ok()?.rsplit_once('.')?;
-            hmac::verify(&self.0, text.as_bytes(), &BASE64.decode(signature).ok()?).ok().map(|()| text)
+            self.0.accepts(text, &BASE64.decode(signature).ok()?).then_some(text)
         };
         let text = signed().ok_or_else(|| {
             Error::with(Code::ClusterMismatch, "wrong cluster secret")

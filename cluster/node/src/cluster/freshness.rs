@@ -66,7 +66,8 @@ pub(super) fn check_ready(peers: &Peers) -> Result<()> {
         return Ok(());
     }
     let text = format!("the node reaches no mnode leader and only {reachable} of {total} dnodes");
-    Err(Error::text(Code::Unreachable, text).hint(Code::DnodeOffline.help()))
+    let error = Error::text(Code::Unreachable, text).hint(Code::DnodeOffline.help());
+    Err(peers.links.explain(error, &peers.links.peers()))
 }
 
 /// The oldest version that this node has heard of and still lacks, and when it heard of it.

@@ -211,6 +211,10 @@ impl ClusterView for Host {
         }
     }
 
+    fn certificate_refusal(&self, dnode: DnodeId) -> Option<Error> {
+        self.peers.links.refusal(dnode)
+    }
+
     fn check_ready(&self) -> Result<()> {
         check_ready(&self.peers)?;
         if *self.opened.borrow() {

@@ -134,6 +134,9 @@ pub(super) fn register<'a>(
 
 /// Replaces the error if `endpoint` is an HTTP port. The gRPC client reports that as a lost connection.
 async fn explain_failed_join(connector: &Connector, endpoint: &str, error: Error) -> Error {
+    if let Some(refusal) = connector.refusals.recent(endpoint) {
+        return refusal;
+    }
     let speaks_http_1 = async {
         let target = (connector.dialer)(endpoint).ok()?;
         let mut socket = TcpStream::connect(target.uri().authority()?.as_str()).await.ok()?;

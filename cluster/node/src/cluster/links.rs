@@ -86,6 +86,18 @@ impl Links {
         self.links.read().get(&peer).map(|link| Arc::clone(link.endpoint()))
     }
 
+    /// Why this node refuses the certificate of `peer`, if it does.
+    pub fn refusal(&self, peer: DnodeId) -> Option<Error> {
+        self.connector.refusals.recent(&self.endpoint(peer)?)
+    }
+
+    /// Adds the cause to an error about missing `peers`, if the certificate of one is refused.
+    pub fn explain(&self, error: Error, peers: &[DnodeId]) -> Error {
+        let Some(refusal) = peers.iter().find_map(|peer| self.refusal(*peer)) else { return error };
+        let hint = format!("{}; {}", refusal.help(), error.help());
+        error.about(format_args!("({})", refusal.message())).hint(hint)
+    }
+
     pub fn peers(&self) -> Vec<DnodeId> {
         self.links.read().keys().copied().collect()
     }

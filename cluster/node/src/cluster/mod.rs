@@ -8,8 +8,8 @@
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
 //!    of the metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
-//! 6. `links`, `connection`, `route`, `credentials`, `announcement`, `raft_body`, `wire`, `rebuild`, `mnode_slot`:
-//!    connections and the types below them.
+//! 6. `links`, `connection`, `route`, `credentials`, `keys`, `refusals`, `announcement`, `raft_body`, `wire`, `rebuild`,
+//!    `mnode_slot`: connections and the types below them.
 
 mod announcement;
 mod backup;
@@ -22,6 +22,7 @@ mod follow;
 mod freshness;
 mod host;
 mod join;
+mod keys;
 mod leaders;
 mod links;
 mod mnode;
@@ -35,6 +36,7 @@ mod query;
 mod raft_body;
 mod rebuild;
 mod reconcile;
+mod refusals;
 mod registrar;
 mod relay;
 mod route;
@@ -47,4 +49,5 @@ pub use connection::{ChannelFactory, Dialer};
 pub use credentials::{ClusterSecret, PeerGuard};
 pub use discovery::Discovery;
 pub use node::{ClusterNode, ClusterOptions};
+pub use refusals::CertificateDiagnosis;
 pub use server::PeerService;

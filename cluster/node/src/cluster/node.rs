@@ -38,6 +38,7 @@ use super::peers::Peers;
 use super::prober::find_routes;
 use super::query::QueryPeers;
 use super::reconcile::Reconciler;
+use super::refusals::{CertificateDiagnosis, Refusals};
 use super::registrar::Registrar;
 use super::server::{Dispatcher, PeerService};
 use super::vnode::{ClusterRouter, VnodeService};
@@ -72,6 +73,8 @@ pub struct ClusterOptions {
     pub join: Vec<String>,
     /// Turns addresses into endpoints.
     pub dialer: Dialer,
+    /// Recognizes the certificates that the dialer's TLS refuses.
+    pub certificate_diagnosis: Option<CertificateDiagnosis>,
     /// Makes the connections. The simulation replaces TCP here.
     pub channels: ChannelFactory,
     /// Overrides [`MnodeOptions::checkpoint_records`], so that a short run can need metadata snapshots.
@@ -120,14 +123,22 @@ impl ClusterNode {
                 endpoint,
                 mut join,
                 dialer,
+                certificate_diagnosis,
                 channels,
                 mnode_checkpoint_records,
                 zone,
             } = options;
             join.retain(|address| *address != endpoint);
             let level = SharedLevel::new(ClusterLevel::PREVIOUS);
-            let connector =
-                Connector { secret, dialer, channels, origin: endpoint.clone(), level: level.clone() };
+            let refusals = Arc::new(Refusals::new(certificate_diagnosis));
+            let connector = Connector {
+                secret,
+                dialer,
+                channels,
+                refusals,
+                origin: endpoint.clone(),
+                level: level.clone(),
+            };
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
@@ -503,6 +514,7 @@ impl ClusterOptions {
             endpoint,
             join,
             dialer,
+            certificate_diagnosis: None,
             channels,
             mnode_checkpoint_records: None,
             zone: "UTC".to_owned(),

@@ -143,7 +143,15 @@ impl Peers {
                     outcome => return outcome,
                 },
             };
-            search.pause_after(error).await?;
+            search.pause_after(error).await.map_err(|error| self.explain(group, error))?;
+        }
+    }
+
+    /// Adds the cause to an error of an unavailable `group`, if the certificate of one of its replicas is refused.
+    pub fn explain(&self, group: u32, error: Error) -> Error {
+        match self.replicas(group) {
+            Ok(replicas) => self.links.explain(error, &replicas),
+            Err(_) => error,
         }
     }
 
@@ -273,7 +281,9 @@ impl Peers {
         if self.network.is_reachable(to) {
             return Ok(());
         }
-        Err(Error::with(Code::Unreachable, format_args!("dnode={to}")).hint(Code::DnodeOffline.help()))
+        let error =
+            Error::with(Code::Unreachable, format_args!("dnode={to}")).hint(Code::DnodeOffline.help());
+        Err(self.links.explain(error, &[to]))
     }
 }
 

@@ -83,6 +83,7 @@ mod tests {
                 Endpoint::from_shared(format!("http://{address}")).map_err(Error::internal)
             }),
             channels: Arc::new(Endpoint::connect_lazy),
+            refusals: Arc::default(),
             origin: String::new(),
             level: SharedLevel::new(ClusterLevel::PREVIOUS),
         };

@@ -174,6 +174,10 @@ impl ClusterView for SingleNode {
         None
     }
 
+    fn certificate_refusal(&self, _dnode: DnodeId) -> Option<Error> {
+        None
+    }
+
     fn check_ready(&self) -> Result<()> {
         Ok(())
     }

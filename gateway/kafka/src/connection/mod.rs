@@ -39,7 +39,8 @@ static INVALID_REQUESTS: LogLimit = LogLimit::new();
 pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
     let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return };
     let deadline = Instant::now() + LOGIN_TIMEOUT;
-    let opened = Box::pin(Socket::open(stream, shared.tls.as_ref()));
+    let tls = shared.tls.as_ref().map(|current| current.borrow().clone());
+    let opened = Box::pin(Socket::open(stream, tls));
     let mut socket = match before(deadline, &shared, opened).await {
         Ok(socket) => socket,
         Err(end) => return tracing::debug!(%peer, ?end, "no TLS handshake on the Kafka port"),

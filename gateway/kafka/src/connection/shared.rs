@@ -7,6 +7,7 @@ use engine::Engine;
 use metrics::{Counter, Gauge, counter, gauge};
 use mnode::KafkaAddress;
 use services::Services;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use crate::api::Api;
@@ -18,7 +19,7 @@ pub(crate) struct Shared {
     pub engine: Arc<Engine>,
     pub groups: Arc<Groups>,
     pub producers: Arc<Producers>,
-    pub tls: Option<TlsAcceptor>,
+    pub tls: Option<watch::Receiver<TlsAcceptor>>,
     pub address: Option<KafkaAddress>,
     pub metrics: Metrics,
 }
@@ -32,7 +33,11 @@ pub(crate) struct Metrics {
 }
 
 impl Shared {
-    pub fn new(services: &Arc<Services>, tls: Option<TlsAcceptor>, address: Option<KafkaAddress>) -> Self {
+    pub fn new(
+        services: &Arc<Services>,
+        tls: Option<watch::Receiver<TlsAcceptor>>,
+        address: Option<KafkaAddress>,
+    ) -> Self {
         let requests =
             |api: &Api| (*api, counter!("tidemark_kafka_requests_total", "api" => format!("{api:?}")));
         let metrics = Metrics {

@@ -50,7 +50,7 @@ pub(super) struct Output {
 
 impl Socket {
     /// Makes the TLS handshake, if the port has TLS.
-    pub async fn open(stream: TcpStream, tls: Option<&TlsAcceptor>) -> Handled<Self> {
+    pub async fn open(stream: TcpStream, tls: Option<TlsAcceptor>) -> Handled<Self> {
         Ok(match tls {
             Some(tls) => Self::new(Box::new(tls.accept(stream).await?)),
             None => Self::new(Box::new(stream)),

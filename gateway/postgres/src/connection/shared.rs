@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engine::Engine;
 use metrics::{Counter, Gauge, counter, gauge};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_rustls::TlsAcceptor;
 
 use crate::errors::{PgError, PgResult};
@@ -14,7 +14,7 @@ use crate::errors::{PgError, PgResult};
 /// The state of a port.
 pub(crate) struct Shared {
     pub engine: Arc<Engine>,
-    pub tls: Option<TlsAcceptor>,
+    pub tls: Option<watch::Receiver<TlsAcceptor>>,
     pub metrics: Metrics,
     /// One permit for each byte of the prepared statements and portals.
     pub statement_bytes: Arc<Semaphore>,
@@ -48,7 +48,7 @@ pub(super) struct Backend {
 impl Shared {
     pub fn new(
         engine: Arc<Engine>,
-        tls: Option<TlsAcceptor>,
+        tls: Option<watch::Receiver<TlsAcceptor>>,
         connections_max: usize,
         statement_bytes_max: usize,
     ) -> Self {

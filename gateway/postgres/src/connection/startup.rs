@@ -77,7 +77,8 @@ async fn negotiate(
     is_direct_tls: bool,
 ) -> Handled<(u16, Vec<(String, String)>)> {
     let (mut has_tls, mut asked) = (false, Vec::new());
-    if let Some(tls) = shared.tls.as_ref().filter(|_| is_direct_tls) {
+    let acceptor = shared.tls.as_ref().map(|current| current.borrow().clone());
+    if let Some(tls) = acceptor.as_ref().filter(|_| is_direct_tls) {
         socket.start_tls(tls).await?;
         has_tls = true;
     }
@@ -106,7 +107,7 @@ async fn negotiate(
         if !socket.input.is_empty() {
             return Err(Failure::protocol("received unencrypted data after a request for encryption"));
         }
-        let tls = shared.tls.as_ref().filter(|_| request == Opening::Ssl);
+        let tls = acceptor.as_ref().filter(|_| request == Opening::Ssl);
         socket.output.bytes.put_u8(if tls.is_some() { b'S' } else { b'N' });
         socket.flush().await?;
         if let Some(tls) = tls {

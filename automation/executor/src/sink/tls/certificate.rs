@@ -43,6 +43,12 @@ impl<'a> Certificate<'a> {
     }
 }
 
+/// When a DER certificate is valid, in seconds since 1970. `None` if it is malformed.
+#[must_use]
+pub fn certificate_validity(der: &[u8]) -> Option<RangeInclusive<u64>> {
+    Certificate::parse(der).map(|certificate| certificate.validity)
+}
+
 /// The members of a sequence or a set, up to the first malformed one.
 fn elements(outer: AnyRef<'_>) -> impl Iterator<Item = AnyRef<'_>> {
     let mut reader = SliceReader::new(outer.value()).ok();

@@ -336,8 +336,10 @@ async fn isolated(peers: Arc<Peers>) -> Error {
         let reachable = mnodes().filter(|dnode| peers.network().is_reachable(dnode.id)).count();
         failed = if reachable * 2 > mnodes().count() { 0 } else { failed + 1 };
     }
-    Error::text(Code::Unreachable, format!("dnode {} cannot reach a majority of the mnodes", peers.id()))
-        .hint("connect to another node; SHOW DNODES shows which are offline")
+    let error =
+        Error::text(Code::Unreachable, format!("dnode {} cannot reach a majority of the mnodes", peers.id()))
+            .hint("connect to another node; SHOW DNODES shows which are offline");
+    peers.explain(MNODE_GROUP, error)
 }
 
 /// Returns when the local replica hears of another leader. The old one may be cut off and not know that it is deposed.

@@ -96,7 +96,9 @@ impl ClusterVnode {
     /// Gives up early on a request for an error hint or a system table, which must work while a vgroup has no leader.
     async fn report<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
         let answer = tokio::time::timeout(REPORT_TIMEOUT, request).await;
-        answer.unwrap_or_else(|_| Err(Error::not_leader(self.vgroup.0, None)))
+        answer.unwrap_or_else(|_| {
+            Err(self.peers.explain(self.vgroup.0, Error::not_leader(self.vgroup.0, None)))
+        })
     }
 
     /// Runs `task` on the reachable replicas at once. One that is lost on the way, or still being restored, is skipped.

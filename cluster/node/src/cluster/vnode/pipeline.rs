@@ -336,9 +336,10 @@ impl Waiter {
     }
 
     async fn until_deadline<T>(&self, work: impl Future<Output = T>) -> Result<T> {
-        timeout_at(self.deadline, work)
-            .await
-            .map_err(|_| self.pipeline.queue.lock().timeout_error(self.sequence))
+        timeout_at(self.deadline, work).await.map_err(|_| {
+            let error = self.pipeline.queue.lock().timeout_error(self.sequence);
+            self.pipeline.peers.explain(self.pipeline.vgroup.0, error)
+        })
     }
 }
 

@@ -59,7 +59,8 @@ impl Routes {
             return Ok(());
         }
         let dnodes = Vec::from_iter(placement.replicas.iter().map(ToString::to_string)).join(",");
-        Err(Error::with(Code::DnodeOffline, format_args!("vgroup={vgroup} dnodes={dnodes}")))
+        let error = Error::with(Code::DnodeOffline, format_args!("vgroup={vgroup} dnodes={dnodes}"));
+        Err(self.peers.explain(vgroup.0, error))
     }
 
     pub(super) fn client(self: &Arc<Self>, vgroup: VgroupId) -> Result<Arc<ClusterVnode>> {

@@ -1,0 +1,102 @@
+//! The peers whose certificates this node refuses. Without this, they would only seem to be offline.
+
+use std::collections::BTreeMap;
+use std::error::Error as StdError;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Code, Error};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// How long a refusal explains other errors. While its cause lasts, each heartbeat renews it.
+const MEMORY: Duration = Duration::from_secs(3);
+/// The least time between two log entries about one peer and cause.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Given the error of a call, returns what is wrong with the peer's certificate and the remedy, if that was the cause.
+pub type CertificateDiagnosis = Arc<dyn Fn(&(dyn StdError + 'static)) -> Option<Error> + Send + Sync>;
+
+#[derive(Default)]
+pub(super) struct Refusals {
+    /// `None` without TLS.
+    diagnosis: Option<CertificateDiagnosis>,
+    by_endpoint: Mutex<BTreeMap<String, Refusal>>,
+}
+
+struct Refusal {
+    error: Error,
+    seen_at: Instant,
+    logged_at: Instant,
+}
+
+impl Refusals {
+    pub fn new(diagnosis: Option<CertificateDiagnosis>) -> Self {
+        Self { diagnosis, by_endpoint: Mutex::default() }
+    }
+
+    /// Remembers, logs and returns the refusal, if one has caused `failure`.
+    pub fn note(&self, peer: &str, failure: &(dyn StdError + 'static)) -> Option<Error> {
+        let diagnosis = self.diagnosis.as_ref()?;
+        let cause = diagnosis(failure)?;
+        let text = format!("cannot connect with TLS: peer={peer} cause={}", cause.message());
+        let error = Error::text(Code::Unreachable, text).hint(cause.help());
+        if self.record(peer, &error) {
+            tracing::warn!(%error, "refusing the certificate of a peer");
+        }
+        Some(error)
+    }
+
+    /// Returns whether a log entry is due.
+    fn record(&self, peer: &str, error: &Error) -> bool {
+        let (mut refusals, now) = (self.by_endpoint.lock(), Instant::now());
+        refusals.retain(|_, refusal| now - refusal.seen_at < LOG_INTERVAL);
+        let known = refusals.get(peer).filter(|known| known.error.message() == error.message());
+        let logged_at = known.map(|known| known.logged_at).filter(|at| now - *at < LOG_INTERVAL);
+        let refusal = Refusal { error: error.clone(), seen_at: now, logged_at: logged_at.unwrap_or(now) };
+        refusals.insert(peer.to_owned(), refusal);
+        logged_at.is_none()
+    }
+
+    /// Why `peer` was refused a moment ago, if it was.
+    pub fn recent(&self, peer: &str) -> Option<Error> {
+        let refusals = self.by_endpoint.lock();
+        refusals
+            .get(peer)
+            .filter(|refusal| refusal.seen_at.elapsed() < MEMORY)
+            .map(|refusal| refusal.error.clone())
+    }
+}
+
+impl fmt::Debug for Refusals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Refusals").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_is_logged_once_a_minute_and_forgotten_when_it_ends() {
+        let refusals = Refusals::default();
+        let [expired, foreign] = ["expired", "foreign"].map(|text| Error::text(Code::Unreachable, text));
+        let mut logged = 0;
+        for _ in 0..600 {
+            logged += u32::from(refusals.record("a:1", &expired));
+            advance(Duration::from_millis(200)).await;
+        }
+        assert_eq!(logged, 2);
+        assert!(
+            refusals.record("b:1", &expired) && refusals.record("b:1", &foreign),
+            "another peer or cause"
+        );
+        assert_eq!(refusals.recent("b:1").unwrap().message(), "foreign");
+        advance(MEMORY).await;
+        assert!(refusals.recent("b:1").is_none());
+    }
+}
