@@ -85,6 +85,21 @@ groups:
           summary: The replica of vgroup {{ $labels.vgroup }} on {{ $labels.instance }} is behind.
           description: See SHOW VNODES, and check that node's disk and network.
 
+      - alert: TidemarkCertificateExpiring
+        expr: tidemark_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate in {{ $labels.path }} on {{ $labels.instance }} has expired or expires within 30 days.
+          description: Renew it, and send the server SIGHUP. See docs/security.md.
+
+      - alert: TidemarkReloadFailed
+        expr: tidemark_reload_failed > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not reload its certificates and secrets, and uses the old ones."
+          description: The server's log names the file. Correct it and send SIGHUP, because a restart would fail.
+
       - alert: TidemarkLoginFailures
         expr: rate(tidemark_auth_failures_total[5m]) > 1
         for: 10m

@@ -24,6 +24,10 @@ tests:
         values: 0x30
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 50x30
+      - series: tidemark_certificate_expiry_timestamp_seconds{job="tidemark", instance="a", path="cert.pem"}
+        values: 2678400x30
+      - series: tidemark_reload_failed{job="tidemark", instance="a"}
+        values: 0x5 1 0x30
       - series: tidemark_auth_failures_total{job="tidemark", instance="a"}
         values: 0+5x30
       - series: tidemark_http_refused_connections_total{job="tidemark", instance="a"}
@@ -100,6 +104,10 @@ tests:
         values: 0x24 1x5
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 20000x30
+      - series: tidemark_certificate_expiry_timestamp_seconds{job="tidemark", instance="a", path="cert.pem"}
+        values: 2505600x30
+      - series: tidemark_reload_failed{job="tidemark", instance="a"}
+        values: 1x30
       - series: tidemark_auth_failures_total{job="tidemark", instance="a"}
         values: 0+120x30
       - series: tidemark_http_refused_connections_total{job="tidemark", instance="a"}
@@ -152,6 +160,8 @@ tests:
           - { labels: '{alertname="TidemarkExpiryPaused"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicasDiffer"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicaBehind"}', value: 1 }
+          - { labels: '{alertname="TidemarkCertificateExpiring"}', value: 1 }
+          - { labels: '{alertname="TidemarkReloadFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkLoginFailures"}', value: 1 }
           - { labels: '{alertname="TidemarkConnectionsRefused"}', value: 1 }
           - { labels: '{alertname="TidemarkVgroupOffline"}', value: 1 }

@@ -50,6 +50,8 @@ def test_the_server_exports_every_metric_and_label(tmp_path, monkeypatch, http):
 
         def exports_all():
             missing = set(series(RULES + CASES)) - set(series(requests.get(f"http://{server.http}/metrics").text))
+            # This server has no certificate. tests/it/security/reload.rs checks that metric.
+            missing = {found for found in missing if found[0] != "tidemark_certificate_expiry_timestamp_seconds"}
             print("missing:", missing)
             return not missing
 
