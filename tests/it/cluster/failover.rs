@@ -63,6 +63,31 @@ async fn a_minority_acknowledges_nothing_and_reads_nothing_stale() {
     assert_eq!(number(&connection, "SELECT v FROM d.n WHERE ts = 1").await, 10);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_two_nodes_writes_alone_and_its_database_is_not_dropped_meanwhile() {
+    let mut cluster = Cluster::start_with(ClusterOptions { nodes: 2, ..ClusterOptions::default() }).await;
+    let connection = cluster.connect_to(1).await;
+    query(&connection, "CREATE DATABASE d VGROUPS 1").await;
+    query(&connection, "CREATE TABLE d.n (ts TIMESTAMP, v INT)").await;
+    if super::hosts(&connection, 2).await != [2] {
+        query(&connection, "REDISTRIBUTE VGROUP 2 DNODE 2").await;
+    }
+    rest(cluster.node(2), "INSERT INTO d.n VALUES (1700000000000, 1)").unwrap();
+
+    cluster.isolate(2);
+    // No event shows that a write lease would have ended.
+    let lease_end = tokio::time::sleep(std::time::Duration::from_secs(4));
+    let refusal = rest(cluster.node(1), "DROP DATABASE d").unwrap_err();
+    assert!(refusal.contains("was not dropped"), "{refusal}");
+    lease_end.await;
+    rest(cluster.node(2), "INSERT INTO d.n VALUES (1700000000001, 2)").unwrap();
+
+    cluster.heal();
+    cluster.await_healthy().await;
+    assert_eq!(number(&connection, "SELECT COUNT(*) FROM d.n").await, 2);
+    wait_for("it is dropped", || async { rest(cluster.node(1), "DROP DATABASE d").is_ok() }).await;
+}
+
 // Subscription scenarios: 70
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_leave_a_leader_that_hangs() {

@@ -2,7 +2,8 @@
 //!
 //! A node takes changes for [`WRITE_LEASE`] after it has heard from the mnode's leader, or from half of the dnodes, and
 //! has the metadata that they had. A statement that drops vgroups tells every node that it reaches. If it misses their
-//! replicas, it waits for that time. Those then have heard of the drop, or have lost their lease.
+//! replicas, it waits for that time. Those then have heard of the drop, or have lost their lease. If they are
+//! half of the dnodes, their lease never ends, so DROP DATABASE is refused.
 
 use std::time::Duration;
 
@@ -50,9 +51,9 @@ pub(super) fn renew_write_lease<'a>(peers: &'a Peers, lease: &'a WriteLease) -> 
     })
 }
 
-/// The fewest of `dnodes` that take writes without the mnode's leader. One that has lost all its peers never does.
+/// The fewest of `dnodes` that take writes without the mnode's leader. One of two does, so that the other can restart.
 const fn group_min(dnodes: usize) -> usize {
-    if dnodes == 2 { 2 } else { dnodes.div_ceil(2) }
+    dnodes.div_ceil(2)
 }
 
 /// When this node last was in such a group, by the time at which each peer answered.
@@ -60,6 +61,24 @@ fn group_heard_at(mut answers: Vec<Option<Instant>>) -> Option<Instant> {
     answers.push(Some(Instant::now()));
     answers.sort_unstable();
     *answers.get(answers.len() - group_min(answers.len()))?
+}
+
+/// The dnodes that have not confirmed this node's metadata.
+#[derive(Debug)]
+pub(super) struct Missed {
+    all: Vec<DnodeId>,
+    /// Those that answer nothing. The others know that they are behind, and do not renew their leases.
+    silent: Vec<DnodeId>,
+}
+
+impl Missed {
+    pub async fn by_publishing(peers: &Peers) -> Self {
+        let start = Some(Instant::now());
+        let all = peers.publish_metadata().await;
+        let has_answered = |id: DnodeId| peers.links.link(id).is_ok_and(|link| link.answered_at() > start);
+        let silent = all.iter().copied().filter(|id| !has_answered(*id)).collect();
+        Self { all, silent }
+    }
 }
 
 /// What a statement drops.
@@ -75,7 +94,7 @@ pub(super) enum Dropped {
 
 impl Dropped {
     /// Call it before the statement runs.
-    pub fn by(change: &MetadataChange, metadata: &Metadata) -> Option<Self> {
+    pub fn by(change: &MetadataChange, user: &str, metadata: &Metadata) -> Option<Self> {
         let name = match change {
             MetadataChange::DropDatabase { name, .. } => name,
             MetadataChange::Cluster(ClusterChange::DropDnode { allow_data_loss: true, .. }) => {
@@ -83,37 +102,62 @@ impl Dropped {
             }
             _ => return None,
         };
+        if metadata.privileges(user).database(name).is_err() {
+            return Some(Self::Unknown);
+        }
         let mut voters = Vec::new();
         for (_, placement) in metadata.placements().filter(|(_, placement)| placement.database.name == *name)
         {
             voters.push(placement.replicas.clone());
             voters.extend(placement.target.clone());
         }
-        Some(if voters.is_empty() { Self::Unknown } else { Self::Vgroups(voters) })
+        Some(Self::Vgroups(voters))
+    }
+
+    /// Call it before the statement runs.
+    ///
+    /// # Errors
+    /// [`Code::DnodeOffline`] if unreachable dnodes could take writes for the database without end.
+    pub async fn admit(&self, peers: &Peers, dnodes: usize) -> Result<()> {
+        if !matches!(self, Self::Vgroups(_)) {
+            return Ok(());
+        }
+        self.require_leases_end(&Missed::by_publishing(peers).await, dnodes, "the database was not dropped")
     }
 
     /// Waits until the `missed` ones of the cluster's `dnodes` take no more changes for it.
     ///
     /// # Errors
-    /// [`Code::DnodeOffline`] if they are enough to renew each other's leases.
-    pub async fn await_leases(self, missed: &[DnodeId], dnodes: usize) -> Result<()> {
-        let could_commit =
-            |voters: &[DnodeId]| 2 * voters.iter().filter(|id| missed.contains(id)).count() >= voters.len();
-        match self {
-            Self::Unknown if missed.is_empty() => {}
-            Self::Vgroups(vgroups) if !vgroups.iter().any(|voters| could_commit(voters)) => {}
-            Self::Vgroups(_) if missed.len() >= group_min(dnodes) => {
-                let names = Vec::from_iter(missed.iter().map(ToString::to_string)).join(",");
-                let detail = format!(
-                    "the database is dropped, but half of the cluster does not know it: dnodes={names}"
-                );
-                return Err(Error::with(Code::DnodeOffline, detail).hint(
-                    "if those dnodes are running, they take writes for it until you reconnect or stop them",
-                ));
-            }
-            _ => sleep(WRITE_LEASE).await,
+    /// As [`Self::admit`], if they have become unreachable since then.
+    pub async fn await_leases(&self, missed: &Missed, dnodes: usize) -> Result<()> {
+        self.require_leases_end(missed, dnodes, "the database is dropped")?;
+        let must_wait = match self {
+            Self::Vgroups(_) => self.can_commit_on(&missed.all),
+            Self::Unknown => !missed.all.is_empty(),
+            Self::Dnode => true,
+        };
+        if must_wait {
+            sleep(WRITE_LEASE).await;
         }
         Ok(())
+    }
+
+    fn require_leases_end(&self, Missed { silent, .. }: &Missed, dnodes: usize, outcome: &str) -> Result<()> {
+        if silent.len() < group_min(dnodes) || !self.can_commit_on(silent) {
+            return Ok(());
+        }
+        let names = Vec::from_iter(silent.iter().map(ToString::to_string)).join(",");
+        let detail = format!("{outcome}; unreachable dnodes may still take writes for it: dnodes={names}");
+        Err(Error::with(Code::DnodeOffline, detail).hint(
+            "start or reconnect them; if they are gone for good, join new nodes or run DROP DNODE .. UNSAFE",
+        ))
+    }
+
+    fn can_commit_on(&self, dnodes: &[DnodeId]) -> bool {
+        let Self::Vgroups(vgroups) = self else { return false };
+        vgroups
+            .iter()
+            .any(|voters| 2 * voters.iter().filter(|id| dnodes.contains(id)).count() >= voters.len())
     }
 }
 
@@ -126,11 +170,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_lease_needs_half_of_the_dnodes_and_one_peer() {
+    async fn a_lease_needs_half_of_the_dnodes() {
         let heard = Instant::now();
         sleep(INTERVAL).await;
-        assert_eq!(group_heard_at(Vec::new()), Some(Instant::now()));
-        for (dnodes, needed) in [(2, 1), (3, 1), (4, 1), (5, 2), (6, 2), (7, 3)] {
+        for answers in [Vec::new(), vec![None], vec![Some(heard)]] {
+            assert_eq!(group_heard_at(answers), Some(Instant::now()), "one or two dnodes need no peer");
+        }
+        for (dnodes, needed) in [(3, 1), (4, 1), (5, 2), (6, 2), (7, 3)] {
             let with =
                 |peers: usize| group_heard_at((1..dnodes).map(|n| (n <= peers).then_some(heard)).collect());
             assert_eq!((with(needed - 1), with(needed)), (None, Some(heard)), "{dnodes} dnodes");
@@ -140,20 +186,23 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_drop_waits_only_for_nodes_that_could_still_commit() {
         let on = |voters: &[u32]| Dropped::Vgroups(vec![ids(voters)]);
+        let silent = |dnodes: &[u32]| Missed { all: ids(dnodes), silent: ids(dnodes) };
         for (dropped, missed, dnodes, expected) in [
-            (on(&[1, 2, 3]), ids(&[3]), 3, Ok(false)),
-            (on(&[1]), ids(&[3]), 3, Ok(false)),
-            (on(&[3]), ids(&[3]), 3, Ok(true)),
-            (on(&[2]), ids(&[2]), 2, Ok(true)),
-            (on(&[1, 4, 5]), ids(&[4, 5]), 5, Ok(true)),
-            (on(&[4]), ids(&[3, 4]), 4, Err(Code::DnodeOffline)),
-            (Dropped::Unknown, ids(&[]), 3, Ok(false)),
-            (Dropped::Unknown, ids(&[3]), 3, Ok(true)),
-            (Dropped::Dnode, ids(&[]), 2, Ok(true)),
+            (on(&[1, 2, 3]), silent(&[3]), 3, Ok(false)),
+            (on(&[1]), silent(&[3]), 3, Ok(false)),
+            (on(&[3]), silent(&[3]), 3, Ok(true)),
+            (on(&[1]), silent(&[2]), 2, Ok(false)),
+            (on(&[2]), silent(&[2]), 2, Err(Code::DnodeOffline)),
+            (on(&[2]), Missed { all: ids(&[2]), silent: Vec::new() }, 2, Ok(true)),
+            (on(&[1, 4, 5]), silent(&[4, 5]), 5, Ok(true)),
+            (on(&[4]), silent(&[3, 4]), 4, Err(Code::DnodeOffline)),
+            (Dropped::Unknown, silent(&[]), 3, Ok(false)),
+            (Dropped::Unknown, silent(&[3]), 3, Ok(true)),
+            (Dropped::Dnode, silent(&[]), 2, Ok(true)),
         ] {
-            let (case, start) = (format!("{dropped:?} {missed:?}"), Instant::now());
+            let start = Instant::now();
             let outcome = dropped.await_leases(&missed, dnodes).await.map_err(|error| error.code());
-            assert_eq!(outcome.map(|()| start.elapsed() >= WRITE_LEASE), expected, "{case}");
+            assert_eq!(outcome.map(|()| start.elapsed() >= WRITE_LEASE), expected, "{dropped:?} {missed:?}");
         }
     }
 }

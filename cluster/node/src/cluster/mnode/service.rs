@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::protocol::{Reply, Request, Watch};
 use crate::cluster::announcement;
-use crate::cluster::cut_off::Dropped;
+use crate::cluster::cut_off::{Dropped, Missed};
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
@@ -50,7 +50,12 @@ impl MnodeService {
                 Request::Execute { user, origin, change } => {
                     mnode.0.read_barrier().await.map_err(redirect_at_shutdown)?;
                     let before = Arc::clone(&mnode.0.watch_metadata().borrow());
-                    let dropped = Dropped::by(&change, &before);
+                    let (dropped, dnodes) = (Dropped::by(&change, &user, &before), before.dnodes().count());
+                    if let Some(dropped) = &dropped
+                        && let Err(error) = dropped.admit(&self.peers, dnodes).await
+                    {
+                        return self.reply::<()>(Err(error));
+                    }
                     let mut result =
                         mnode.execute(&user, origin, change).await.map_err(|error| match error.code() {
                             // The change may be in the log, and then the next leader finishes it.
@@ -58,9 +63,9 @@ impl MnodeService {
                             _ => error,
                         });
                     if result.is_ok() {
-                        let missed = self.peers.publish_metadata().await;
+                        let missed = Missed::by_publishing(&self.peers).await;
                         if let Some(dropped) = dropped {
-                            result = dropped.await_leases(&missed, before.dnodes().count()).await;
+                            result = dropped.await_leases(&missed, dnodes).await;
                         }
                     }
                     self.reply(result)
