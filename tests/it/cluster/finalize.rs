@@ -1,6 +1,7 @@
 //! FINALIZE UPGRADE, and the format of directories and backups before and after it.
 
 use std::fs;
+use std::process::Command;
 
 use client::{Code, Connection};
 use serde_json::Value;
@@ -59,6 +60,9 @@ async fn a_cluster_keeps_the_previous_format_until_it_is_finalized() {
     assert!(refusal.message().contains(&format!("dnode 3 at {}", cluster.endpoint(3))), "{refusal}");
     assert_eq!((level(&connection).await, formats(&cluster)), (10, [10; 3]));
 
+    let (dir, copy) = (cluster.node(3).data_dir(), cluster.node(3).scratch().join("copy"));
+    assert!(Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
+
     // A start that is refused raises nothing, and one that succeeds raises only to the cluster's level.
     set_format(cluster.node(3), 9);
     for secret in [None, Some("another secret, long enough")] {
@@ -75,6 +79,17 @@ async fn a_cluster_keeps_the_previous_format_until_it_is_finalized() {
         assert_eq!((level(&connection).await, formats(&cluster)), (11, [11; 3]));
     }
     assert_eq!(backup_format(&cluster).await, Some(11));
+
+    // A directory from before the statement follows the level in the log.
+    cluster.terminate(3);
+    cluster.wipe(3);
+    fs::rename(&copy, &dir).unwrap();
+    assert_eq!(format_of(cluster.node(3)), 10);
+    cluster.restart(3);
+    cluster.await_healthy().await;
+    let returned = cluster.connect_to(3).await;
+    wait_for("the copy has the level", || async { level(&returned).await == 11 }).await;
+    assert_eq!(formats(&cluster), [11; 3]);
 
     // A wiped node takes the level.
     cluster.terminate(3);

@@ -29,6 +29,8 @@ pub(super) struct World {
     pub(super) full_disks: BTreeSet<DnodeId>,
     /// The dnodes whose data format is the newest.
     pub(super) raised: BTreeSet<DnodeId>,
+    /// The replies of the dnodes that have raised it are held back.
+    pub(super) hold_raised: bool,
     pub(super) drained: BTreeSet<VgroupId>,
     /// New replicas never catch up.
     pub(super) hold_moves: bool,
@@ -160,7 +162,9 @@ impl VnodeControl for FakeVnodes {
             world.raised.insert(dnode);
             Ok(())
         })
-        .await
+        .await?;
+        super::until("the reply is released", || !self.0.lock().hold_raised).await;
+        Ok(())
     }
 
     async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {

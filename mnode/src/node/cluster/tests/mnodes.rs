@@ -130,3 +130,33 @@ async fn a_dnode_that_joins_replaces_a_lost_mnode() {
     assert_eq!(nodes.run(ClusterChange::CreateMnode(DnodeId(4))).await, Ok(()));
     assert_eq!(nodes.run(ClusterChange::CreateMnode(DnodeId(2))).await, Err(Code::MnodeExists));
 }
+
+#[tokio::test]
+async fn finalization_is_void_once_another_leader_may_have_let_a_node_join() {
+    let mut nodes = Nodes::new(3).await;
+    nodes.await_members(&[1, 2, 3], &[]).await;
+    let first = nodes.leader().await.clone();
+    let (first_id, running) = (first.status().borrow().leader, first.clone());
+    nodes.vnodes.0.lock().hold_raised = true;
+    let statement =
+        tokio::spawn(async move { running.change_cluster(ROOT, ClusterChange::FinalizeUpgrade).await });
+    until("all have raised their format", || nodes.vnodes.0.lock().raised.len() == 3).await;
+
+    // An old node joins at another leader, and the first one leads again before it hears the replies.
+    first.transfer_leader(None).await.unwrap();
+    until("it has stepped down", || first.inner.lead().is_err()).await;
+    nodes.vnodes.0.lock().old.insert(DnodeId(4));
+    nodes.join(4).await;
+    nodes.await_members(&[1, 2, 3], &[4]).await;
+    nodes.leader().await.transfer_leader(first_id).await.unwrap();
+    until("it leads again", || first.inner.lead().is_ok()).await;
+    nodes.vnodes.0.lock().hold_raised = false;
+    statement.await.unwrap().unwrap_err();
+    assert_eq!(nodes.run(ClusterChange::FinalizeUpgrade).await, Err(Code::UpgradeNotFinalized));
+
+    nodes.vnodes.0.lock().old.clear();
+    nodes.run(ClusterChange::FinalizeUpgrade).await.unwrap();
+    assert_eq!(nodes.vnodes.0.lock().raised.len(), 4);
+    let is_raised = |mnode: &Mnode| mnode.inner.options.level.get() == model::ClusterLevel::NEWEST;
+    until("every replica has the level", || nodes.mnodes.values().all(is_raised)).await;
+}
