@@ -16,7 +16,7 @@ impl Integrations {
         Process {
             address: self.engine.endpoint().to_owned(),
             roles: "mnode,vnode,gateway,executor".into(),
-            release: Release::current(),
+            release: Some(Release::current()),
         }
     }
 

@@ -163,12 +163,12 @@ impl Mnode {
     }
 }
 
-/// A dnode that is too old is refused by its peers, and its executor with it.
+/// The release is unknown only behind a dnode of 0.3.0, which its peers refuse themselves.
 fn check_release(Report { service_id, process, .. }: &Report, level: ClusterLevel) -> Result<()> {
-    if !process.is_separate() || process.release.supports(level) {
+    let Some(old) = process.release.as_ref().filter(|release| !release.supports(level)) else {
         return Ok(());
-    }
-    let release = &process.release.name;
+    };
+    let release = &old.name;
     let text =
         format!("executor {service_id} runs release {release}, which is too old for cluster level {level}");
     Err(Error::text(Code::ClusterMismatch, text).hint("run the release of the servers on this executor"))

@@ -10,6 +10,7 @@ use tracing::info;
 
 use crate::node::jobs::bounded;
 use crate::node::{Inner, Mnode};
+use crate::registry::ExecutorRow;
 use crate::state::{ClusterCommand, Command, Dnode, MnodeState};
 
 const LEVEL: ClusterLevel = ClusterLevel::NEWEST;
@@ -46,7 +47,7 @@ impl Mnode {
             if inner.is_upgraded() {
                 return Ok(());
             }
-            require_supported(&inner.releases(&inner.dnodes()).await)
+            require_supported(&inner.releases(&inner.dnodes()).await, &[])
         })
     }
 }
@@ -61,11 +62,7 @@ impl Inner {
         }
         let executors = self.separate_executors().await?;
         let dnodes = self.dnodes();
-        let mut releases = self.releases(&dnodes).await;
-        releases.extend(executors.into_iter().map(|row| {
-            (format!("executor {} at {}", row.service_id, row.process.address), Some(row.process.release))
-        }));
-        require_supported(&releases)?;
+        require_supported(&self.releases(&dnodes).await, &executors)?;
         self.raise_level(term, &dnodes).await
     }
 
@@ -119,10 +116,10 @@ impl Inner {
     }
 }
 
-/// Names every process that is offline or too old.
-fn require_supported(releases: &[(String, Option<Release>)]) -> Result<()> {
+/// Names every process that is offline, or not known to be new enough.
+fn require_supported(dnodes: &[(String, Option<Release>)], executors: &[ExecutorRow]) -> Result<()> {
     let (mut code, mut obstacles) = (Code::DnodeOffline, Vec::new());
-    for (name, release) in releases {
+    for (name, release) in dnodes {
         match release {
             Some(release) if release.supports(LEVEL) => {}
             Some(release) => {
@@ -131,6 +128,15 @@ fn require_supported(releases: &[(String, Option<Release>)]) -> Result<()> {
             }
             None => obstacles.push(format!("{name} is offline")),
         }
+    }
+    for ExecutorRow { service_id, process, .. } in executors {
+        let obstacle = match &process.release {
+            Some(release) if release.supports(LEVEL) => continue,
+            Some(release) => format!("runs release {}", release.name),
+            None => "last reported through a node of the previous release".to_owned(),
+        };
+        code = Code::UpgradeNotFinalized;
+        obstacles.push(format!("executor {service_id} at {} {obstacle}", process.address));
     }
     if obstacles.is_empty() {
         return Ok(());

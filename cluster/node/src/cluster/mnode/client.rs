@@ -234,7 +234,7 @@ impl MnodeClient for ClusterMnode {
     async fn executors(&self) -> Result<Executors> {
         let reply = self.send(None, Request::Executors).await?;
         let mut listed: Executors = self.accept(&reply).await?;
-        let (_, releases): (Reply<Executors>, Vec<Release>) = announcement::split(&reply)?;
+        let (_, releases): (Reply<Executors>, Vec<Option<Release>>) = announcement::split(&reply)?;
         for (row, release) in listed.executors.iter_mut().zip(releases) {
             row.process.release = release;
         }
@@ -258,7 +258,7 @@ impl MnodeClient for ClusterMnode {
 fn encode_request(id: Option<ChangeId>, request: &Request) -> Result<Bytes> {
     let message = encode(&(id, request))?;
     match request {
-        Request::ExecutorSync(report) => announcement::append(&message, &Some(&report.process.release)),
+        Request::ExecutorSync(report) => announcement::append(&message, &report.process.release),
         _ => Ok(message),
     }
 }

@@ -97,7 +97,7 @@ impl MnodeService {
                 Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
                 Request::ReadBarrier => self.reply(mnode.0.read_barrier().await),
                 Request::ExecutorSync(mut report) => {
-                    report.process.release = release.unwrap_or_default();
+                    report.process.release = release;
                     self.reply(mnode.executor_sync(report).await)
                 }
                 Request::CheckIntegration { id, check } => {

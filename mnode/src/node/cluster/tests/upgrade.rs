@@ -62,10 +62,10 @@ async fn a_refusal_names_every_old_or_offline_dnode_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn an_old_executor_is_named_and_afterwards_refused() {
+async fn an_old_or_unknown_executor_is_named_and_an_old_one_is_afterwards_refused() {
     let f = Fixture::new(2, 1, 1).await;
-    let sync = |release| {
-        let process = Process::separate("10.0.0.9".into(), release);
+    let sync = |release: Option<Release>| {
+        let process = Process { release, ..Process::separate("10.0.0.9".into(), Release::current()) };
         f.mnode.executor_sync(Report {
             process,
             wait_ms: 0,
@@ -73,15 +73,20 @@ async fn an_old_executor_is_named_and_afterwards_refused() {
             ..report("e", &[])
         })
     };
-    sync(Release::default()).await.unwrap();
-    let error = f.finalize_error().await;
-    assert!(error.message().ends_with("executor e at 10.0.0.9 runs release 0.3.0"), "{error}");
-    assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
+    for (release, obstacle) in
+        [(Some(Release::default()), "runs release 0.3.0"), (None, "last reported through")]
+    {
+        sync(release).await.unwrap();
+        let error = f.finalize_error().await;
+        assert_eq!(error.code(), Code::UpgradeNotFinalized);
+        assert!(error.message().contains(&format!("executor e at 10.0.0.9 {obstacle}")), "{error}");
+        assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
+    }
 
-    sync(Release::current()).await.unwrap();
+    sync(Some(Release::current())).await.unwrap();
     f.run(FINALIZE).await;
-    sync(Release::current()).await.unwrap();
-    assert_eq!(sync(Release::default()).await.unwrap_err().code(), Code::ClusterMismatch);
+    sync(Some(Release::current())).await.unwrap();
+    assert_eq!(sync(Some(Release::default())).await.unwrap_err().code(), Code::ClusterMismatch);
 }
 
 #[tokio::test]
