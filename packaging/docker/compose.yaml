@@ -1,4 +1,5 @@
 # A three-node cluster on one host. docs/install.md shows how to create the two secrets and start it.
+# NODE1_IMAGE to NODE3_IMAGE change one node at a time, as in docs/guides/rolling-upgrade.md.
 name: tidemark
 
 x-container: &container
@@ -51,6 +52,7 @@ services:
 
   node1:
     <<: *node
+    image: ${NODE1_IMAGE:-tidemark}
     hostname: node1
     environment:
       <<: *settings
@@ -60,6 +62,7 @@ services:
 
   node2:
     <<: *node
+    image: ${NODE2_IMAGE:-tidemark}
     hostname: node2
     environment:
       <<: *settings
@@ -69,6 +72,7 @@ services:
 
   node3:
     <<: *node
+    image: ${NODE3_IMAGE:-tidemark}
     hostname: node3
     environment:
       <<: *settings
