@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{DatabaseInfo, DnodeId, Result, Version, VgroupId};
+use model::{ClusterLevel, DatabaseInfo, DnodeId, Result, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::store::VnodeMemory;
@@ -35,6 +35,9 @@ pub trait OptionsSource: Send + Sync + fmt::Debug {
     /// # Errors
     /// If that cannot be confirmed.
     fn current(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<Arc<DatabaseInfo>>>;
+
+    /// The cluster level as this node knows it.
+    fn level(&self) -> ClusterLevel;
 
     /// What those of `voters` on other nodes keep of the WAL. It does not wait long for one that is silent.
     ///

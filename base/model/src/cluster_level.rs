@@ -20,6 +20,9 @@ pub enum Feature {
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
+    /// The fences of streams never evict the fence for the mnode's orders.
+    LastingOrderFence,
+
     /// A replica asks the others for their keep version before it deletes WAL segments.
     PeerKeepVersions,
 
@@ -32,6 +35,8 @@ impl Feature {
     const fn definition(self) -> (u32, &'static str) {
         match self {
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
+
+            Self::LastingOrderFence => (11, "keeping the fence for the mnode's orders"),
 
             Self::PeerKeepVersions => (11, "asking other replicas for their keep version"),
 

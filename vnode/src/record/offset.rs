@@ -98,6 +98,8 @@ pub enum OffsetRecord {
         /// Text that the client stores with the offset.
         metadata: String,
     },
+    /// Like [`Self::Fence`], but it never evicts the fence of the mnode's orders. Needs [`model::Feature::LastingOrderFence`].
+    StreamFence(Fence),
 }
 
 /// Timestamps that were generated for a table, or that its only replica may generate without another record.

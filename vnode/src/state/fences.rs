@@ -23,12 +23,22 @@ impl Fences {
     }
 
     pub(super) fn raise(&mut self, fence: Fence) {
+        self.raise_evicting(fence, 0);
+    }
+
+    pub(super) fn raise_sparing_orders(&mut self, fence: Fence) {
+        let are_orders_oldest = self.fences.first().is_some_and(|oldest| oldest.stream == Fence::ORDERS);
+        self.raise_evicting(fence, usize::from(are_orders_oldest));
+    }
+
+    /// Evicts the fence at `position` if there is no room.
+    fn raise_evicting(&mut self, fence: Fence, position: usize) {
         if self.epoch(fence.stream) >= Some(fence.epoch) {
             return;
         }
         self.fences.retain(|known| known.stream != fence.stream);
         if self.fences.len() >= STREAMS_MAX {
-            self.fences.remove(0);
+            self.fences.remove(position);
         }
         self.fences.push(fence);
     }
@@ -46,5 +56,15 @@ mod tests {
         fences.raise(Fence { stream: 2, epoch: 4 });
         fences.raise(Fence { stream: 9_999, epoch: 1 });
         assert_eq!([0, 1, 2, 9_999].map(|stream| fences.epoch(stream)), [Some(6), None, Some(5), Some(1)]);
+    }
+
+    #[test]
+    fn only_the_record_of_level_10_evicts_the_fence_of_orders() {
+        let mut fences = Fences::default();
+        fences.raise(Fence { stream: Fence::ORDERS, epoch: 7 });
+        (0..STREAMS_MAX as u64).for_each(|stream| fences.raise_sparing_orders(Fence { stream, epoch: 5 }));
+        assert_eq!([Fence::ORDERS, 0, 1].map(|stream| fences.epoch(stream)), [Some(7), None, Some(5)]);
+        fences.raise(Fence { stream: 9_999, epoch: 1 });
+        assert_eq!(fences.epoch(Fence::ORDERS), None);
     }
 }

@@ -438,6 +438,7 @@ impl VnodeState {
             OffsetRecord::Keep { from } => self.keep = Some(KeepVersion { from, set_ns: time_ns }),
             OffsetRecord::Snapshot(record) => self.apply_snapshot(version, time_ns, record),
             OffsetRecord::Fence(fence) => self.fences.raise(fence),
+            OffsetRecord::StreamFence(fence) => self.fences.raise_sparing_orders(fence),
             OffsetRecord::Superseded(attempt) => {
                 self.change_ids.record(attempt.id, ChangeOutcome::Superseded { by: attempt.number });
             }

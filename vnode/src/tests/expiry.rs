@@ -1,13 +1,14 @@
 //! Deletion by age: through the log, by confirmed options and by a trusted clock.
 
 use futures::future::BoxFuture;
-use model::{Code, DnodeId, Error, Version};
+use model::{ClusterLevel, Code, DnodeId, Error, Version};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use super::cluster::{Cluster, eventually};
 use super::*;
 use crate::WalHold;
+use crate::record::OffsetRecord;
 
 const DAY_MS: i64 = 86_400_000;
 const DAY_NS: i64 = DAY_MS * 1_000_000;
@@ -29,6 +30,7 @@ struct Authority {
     delivery: Semaphore,
     /// Of the other replicas. `None` while no majority answers.
     holds: Mutex<Option<Vec<WalHold>>>,
+    level: Mutex<ClusterLevel>,
 }
 
 impl OptionsSource for Authority {
@@ -39,6 +41,10 @@ impl OptionsSource for Authority {
             drop(self.delivery.acquire().await.unwrap());
             answer.ok_or_else(|| Error::of(Code::Unreachable))
         })
+    }
+
+    fn level(&self) -> ClusterLevel {
+        *self.level.lock()
     }
 
     fn wal_holds(&self, _: VgroupId, _: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>> {
@@ -63,6 +69,7 @@ impl Stored {
             calls: watch::Sender::new(0),
             delivery: Semaphore::new(1),
             holds: Mutex::new(Some(Vec::new())),
+            level: Mutex::new(ClusterLevel::PREVIOUS),
         });
         let options = VnodeOptions {
             current_options: Some(Arc::clone(&authority) as _),
@@ -422,4 +429,20 @@ async fn a_lone_replica_expires_files_on_a_full_disk() {
     assert_eq!((vnode.counts().files, state.read().store.has_obsolete()), (1, false));
     disk.set_capacity(None);
     vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_level_decides_the_record_of_a_fence() {
+    let stored = Stored::new().await;
+    let (first, second) = (Fence { stream: 1, epoch: 1 }, Fence { stream: 1, epoch: 2 });
+    for (level, fence, expected) in [
+        (ClusterLevel::PREVIOUS, first, OffsetRecord::Fence(first)),
+        (ClusterLevel::NEWEST, second, OffsetRecord::StreamFence(second)),
+    ] {
+        *stored.authority.level.lock() = level;
+        stored.vnode.fence(fence).await.unwrap();
+        let record = stored.vnode.replica.group.log().get(stored.applied()).unwrap().unwrap();
+        assert_eq!(OffsetRecord::decode(&record.body).unwrap(), expected);
+    }
+    stored.vnode.close().await.unwrap();
 }

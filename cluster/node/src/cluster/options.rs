@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use model::{Code, DatabaseInfo, DnodeId, Error, Feature, Result, Version, VgroupId};
+use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Result, Version, VgroupId};
 use routing::MNODE_GROUP;
 use tokio::time::timeout;
 use vnode::{OptionsSource, WalHold};
@@ -37,6 +37,10 @@ impl OptionsSource for ConfirmedOptions {
                 peers.metadata().placement(vgroup).map(|placement| Arc::clone(&placement.database));
             database.ok_or_else(|| Error::with(Code::InvalidVgroup, format_args!("vgroup={vgroup}")))
         })
+    }
+
+    fn level(&self) -> ClusterLevel {
+        self.peers().map_or(ClusterLevel::PREVIOUS, |peers| peers.metadata().level())
     }
 
     fn wal_holds(&self, vgroup: VgroupId, voters: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>> {
