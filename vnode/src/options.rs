@@ -46,11 +46,11 @@ pub trait OptionsSource: Send + Sync + fmt::Debug {
     fn wal_holds(&self, vgroup: VgroupId, voters: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>>;
 }
 
-/// What one replica's state keeps from WAL retention.
+/// What one replica keeps from WAL retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalHold {
-    /// The last record that the replica has applied.
-    pub applied: Version,
+    /// The last record that this rests on.
+    pub last: Version,
     /// The keep version or the oldest hold of a snapshot, whichever is lower.
     pub from: Option<Version>,
 }

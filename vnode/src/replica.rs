@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use model::{Clock, DatabaseInfo, TableSchema, TableUid, VgroupId};
+use model::{Clock, DatabaseInfo, Error, Result, TableSchema, TableUid, VgroupId};
 use parking_lot::RwLock;
 use query::source::TimeRange;
 use raft::Group;
 use tokio::sync::watch;
-use wal::Disk;
+use wal::{Disk, Kind};
 
+use crate::blocking::blocking;
 use crate::options::{OptionsSource, WalHold};
 use crate::propose::Proposer;
+use crate::record::OffsetRecord;
 use crate::state::VnodeState;
 use crate::store::{SchemaSource, VnodeMemory};
 
@@ -35,11 +37,36 @@ impl Replica {
         self.proposer.database()
     }
 
-    pub(crate) fn wal_hold(&self) -> WalHold {
+    /// What the applied records hold.
+    pub(crate) fn applied_hold(&self) -> WalHold {
         // No hold times out while the clock is in doubt.
         let now_ns = self.clock.expiry_now_ns().unwrap_or(i64::MIN);
         let state = self.state.read();
-        WalHold { applied: state.applied(), from: state.retain_from(now_ns) }
+        WalHold { last: state.applied(), from: state.retain_from(now_ns) }
+    }
+
+    /// Includes the keep versions that are not applied yet. A leader may have committed one just before it failed.
+    pub(crate) async fn wal_hold(&self) -> Result<WalHold> {
+        let (mut hold, log) = (self.applied_hold(), self.group.log());
+        let end = log.next_version();
+        if hold.last.next() >= end {
+            return Ok(hold);
+        }
+        blocking(move || {
+            let mut reader = log.reader(hold.last.next());
+            while reader.position() < end
+                && let Some(record) = reader.next().map_err(Error::internal)?
+            {
+                hold.last = record.version;
+                if record.kind == Kind::Offset
+                    && let OffsetRecord::Keep { from } = OffsetRecord::decode(&record.body)?
+                {
+                    hold.from = Some(hold.from.map_or(from, |held| held.min(from)));
+                }
+            }
+            Ok(hold)
+        })
+        .await
     }
 
     pub(crate) fn schemas(&self) -> Schemas {

@@ -4,10 +4,11 @@
 //! it, and while the clock is trusted. A follower that is behind applies neither. One that cannot know or cannot catch
 //! up learns the keep version from the other replicas.
 
-use model::Result;
+use model::{Result, Version};
 use wal::{RetainOutcome, Retention};
 
 use super::Checkpoints;
+use crate::options::OptionsSource;
 use crate::replica::Replica;
 
 const KEEP_ALL: Retention = Retention { period_s: -1, size_kb: 0 };
@@ -94,10 +95,10 @@ fn may_lack_keep_version(replica: &Replica) -> bool {
 }
 
 fn update_keep_version(replica: &Replica) {
-    replica.group.set_keep_version(replica.wal_hold().from);
+    replica.group.set_keep_version(replica.applied_hold().from);
 }
 
-/// Deletes the segments that neither this replica holds, nor one that has applied more. Heartbeats alone do not show that:
+/// Deletes the segments that neither this replica holds, nor one whose log reaches further. Heartbeats alone do not show that:
 /// they are late, a deposed leader trusts itself, and a replica on a full disk deletes while it is behind.
 async fn retain(replica: &Replica, retention: Retention) -> Result<()> {
     let mut held = None;
@@ -105,20 +106,24 @@ async fn retain(replica: &Replica, retention: Retention) -> Result<()> {
         if !replica.group.has_expired(retention) {
             return Ok(());
         }
-        let voters = replica.group.status().borrow().voters.clone();
-        let holds = match authority.wal_holds(replica.vgroup, voters).await {
-            Ok(holds) => holds,
+        match confirmed_hold(replica, &**authority).await {
+            Ok(confirmed) => held = confirmed,
             Err(error) => {
                 tracing::debug!(vgroup = %replica.vgroup, %error, "cannot confirm the keep version, will retry");
                 return Ok(());
             }
-        };
-        let own = replica.wal_hold();
-        let newer = holds.into_iter().filter(|hold| hold.applied > own.applied);
-        held = newer.chain([own]).filter_map(|hold| hold.from).min();
+        }
     }
     note_deleted(replica, replica.group.retain_below(held, retention).await?);
     Ok(())
+}
+
+async fn confirmed_hold(replica: &Replica, authority: &dyn OptionsSource) -> Result<Option<Version>> {
+    let voters = replica.group.status().borrow().voters.clone();
+    let holds = authority.wal_holds(replica.vgroup, voters).await?;
+    let (applied, own) = (replica.applied_hold().last, replica.wal_hold().await?);
+    let newer = holds.into_iter().filter(|hold| hold.last > applied);
+    Ok(newer.chain([own]).filter_map(|hold| hold.from).min())
 }
 
 fn note_deleted(replica: &Replica, deleted: RetainOutcome) {

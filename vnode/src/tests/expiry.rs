@@ -308,8 +308,8 @@ async fn a_keep_version_that_only_another_replica_has_applied_holds_the_wal() {
     for is_by_size in [false, true] {
         let stored = Stored::new().await;
         let (vnode, retained) = (&stored.vnode, stored.vnode.positions().retained);
-        let answer = |applied| {
-            *stored.authority.holds.lock() = Some(vec![WalHold { applied, from: Some(retained) }]);
+        let answer = |last| {
+            *stored.authority.holds.lock() = Some(vec![WalHold { last, from: Some(retained) }]);
         };
         *stored.authority.holds.lock() = None;
         for tick in 1..50 {
@@ -337,6 +337,26 @@ async fn a_keep_version_that_only_another_replica_has_applied_holds_the_wal() {
         assert!(vnode.positions().retained > retained, "is_by_size={is_by_size}");
         vnode.close().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn a_keep_version_holds_the_wal_before_it_is_applied() {
+    let cluster = Cluster::start(database(1)).await;
+    let (node, leader) = cluster.leader().await;
+    with_meter(&leader).await;
+    let (from, end) = (Version(1), leader.positions().appended);
+    cluster.isolate(Some(node));
+    let proposed = leader
+        .replica
+        .proposer
+        .pipelined(|state, _, is_idle| crate::propose::control::keep_from(state, from, is_idle));
+    tokio::select! {
+        _ = proposed => {}
+        () = eventually("the record is appended", || (leader.positions().appended > end).then_some(())) => {}
+    }
+    assert!(leader.keep_version().is_none());
+    assert_eq!(leader.wal_hold().await.unwrap().from, Some(from));
+    cluster.stop().await;
 }
 
 #[tokio::test]

@@ -386,9 +386,11 @@ impl Vnode {
     }
 
     /// What this replica keeps from WAL retention, for the others.
-    #[must_use]
-    pub fn wal_hold(&self) -> WalHold {
-        self.replica.wal_hold()
+    ///
+    /// # Errors
+    /// If the records that it has yet to apply cannot be read.
+    pub fn wal_hold(&self) -> BoxFuture<'_, Result<WalHold>> {
+        Box::pin(self.replica.wal_hold())
     }
 
     /// The keep version; `None` if no consumer has set one.

@@ -109,7 +109,7 @@ impl Host {
                 HostRequest::Report => return encode(&host.report()),
                 HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
-                HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold()),
+                HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold().await?),
                 HostRequest::RaiseFormat(number) => {
                     let level = ClusterLevel::from_number(number)
                         .ok_or_else(|| malformed(format_args!("level={number}")))?;

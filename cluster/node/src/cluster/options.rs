@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Result, Version, VgroupId};
 use routing::MNODE_GROUP;
@@ -54,18 +55,56 @@ impl OptionsSource for ConfirmedOptions {
             for &dnode in &voters {
                 if dnode != peers.id() {
                     // A node on a full disk cannot update its metadata, and must answer all the same.
-                    let call = peers.call_after(Version::ZERO, dnode, Service::Host, request.clone());
-                    calls.push(timeout(HOLD_TIMEOUT, call));
+                    calls.push(peers.call_after(Version::ZERO, dnode, Service::Host, request.clone()));
                 }
             }
-            let asked = calls.len();
-            let replies = join_all(calls).await.into_iter().flatten().flatten();
-            let holds = replies.map(|reply| decode(&reply)).collect::<Result<Vec<WalHold>>>()?;
-            if (asked - holds.len()) * 2 >= voters.len() {
-                let text = format!("no majority of the replicas answers: vgroup={vgroup}");
-                return Err(Error::text(Code::Unreachable, text));
-            }
-            Ok(holds)
+            gather(vgroup, voters.len(), calls).await
         })
+    }
+}
+
+/// The answers to the `calls` of the other voters. Fails unless those without an answer are a minority.
+async fn gather(
+    vgroup: VgroupId,
+    voters: usize,
+    calls: Vec<BoxFuture<'_, Result<Bytes>>>,
+) -> Result<Vec<WalHold>> {
+    let mut bounded = Vec::new();
+    for call in calls {
+        bounded.push(timeout(HOLD_TIMEOUT, call));
+    }
+    let asked = bounded.len();
+    let replies = join_all(bounded).await.into_iter().flatten().flatten();
+    let holds = replies.map(|reply| decode(&reply)).collect::<Result<Vec<WalHold>>>()?;
+    if (asked - holds.len()) * 2 >= voters {
+        return Err(Error::text(
+            Code::Unreachable,
+            format!("no majority of the replicas answers: vgroup={vgroup}"),
+        ));
+    }
+    Ok(holds)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_minority_does_not_stop_retention() {
+        let (vgroup, hold) = (VgroupId(2), WalHold { last: Version(9), from: Some(Version(4)) });
+        let answers = || ready(encode(&hold)).boxed();
+        let fails = || ready(Err::<Bytes, _>(Error::of(Code::Unreachable))).boxed();
+        let hangs = || pending::<Result<Bytes>>().boxed();
+        assert!(gather(vgroup, 1, Vec::new()).await.unwrap().is_empty());
+        assert_eq!(gather(vgroup, 3, vec![hangs(), answers()]).await.unwrap(), [hold]);
+        // A learner is no voter, so it asks all three.
+        assert_eq!(gather(vgroup, 3, vec![answers(), fails(), answers()]).await.unwrap(), [hold; 2]);
+        for calls in [vec![hangs(), fails()], vec![answers(), hangs(), fails()]] {
+            assert_eq!(gather(vgroup, 3, calls).await.unwrap_err().code(), Code::Unreachable);
+        }
     }
 }

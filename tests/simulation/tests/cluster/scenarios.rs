@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join;
 use mnode::{ClusterChange, StableSpec};
-use model::{DnodeId, Error, Result, TableUid, VgroupId};
+use model::{DnodeId, Error, Feature, Result, TableUid, VgroupId};
 use routing::{MNODE_GROUP, MetadataChange};
 use tokio::time::{sleep, timeout};
 
@@ -245,6 +245,29 @@ fn a_node_that_hears_only_a_deposed_mnode_leader_denies_no_new_table() {
         wait_until("the majority elects a leader", has_moved).await?;
         create_and_look_up(client).await
     });
+}
+
+#[test]
+fn replicas_delete_wal_segments_once_the_others_have_told_their_keep_version() {
+    let outcome = run(0, None, async |faults: &mut Faults| {
+        let cluster = Arc::clone(&faults.cluster);
+        set_up(&cluster, Wal::UntilFlushed).await?;
+        let Cast { vgroup, leader, follower, .. } = cast(faults).await?;
+        let client = Client::on(&cluster, leader)?;
+        ensure(client.node.metadata().level().has(Feature::PeerKeepVersions), "the replicas ask")?;
+        let mut replicas = Vec::new();
+        for dnode in [leader, follower] {
+            let vnode = cluster.node(dnode).unwrap().server.vnode(vgroup)?;
+            replicas.push((vnode.positions().retained, vnode));
+        }
+        for _ in 0..150 {
+            client.write(Kind::Row, client.next_slot_in(vgroup)?).await?;
+        }
+        client.flush().await?;
+        let have_deleted = || replicas.iter().all(|(first, vnode)| vnode.positions().retained > *first);
+        wait_until("segments are deleted", have_deleted).await
+    });
+    assert!(outcome.violation.is_none(), "{outcome:?}");
 }
 
 /// A database beside the simulated one, which the oracle does not follow.
