@@ -52,21 +52,18 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::Ready => encode(&vnodes.ready(vgroup).await?),
         Order::TransferLeader(to) => encode(&vnodes.transfer_leader(vgroup, *to).await?),
         Order::SetReplicas(target) => {
-            let term = vnodes.get(vgroup)?.serving_term()?;
-            // A late order from a deposed mnode leader could move the voters to a node that deletes its replica. The
-            // check needs current metadata: a new leader of the vgroup may not have heard of the move that replaced it.
-            ClusterMnode::new(Arc::clone(peers), peers.mnode.clone()).read_barrier().await?;
-            let _changing = vnodes.lock(vgroup).await;
-            if vnodes.get(vgroup)?.serving_term()? != term {
-                return Err(Error::not_leader(vgroup.0, None));
-            }
-            if peers
-                .metadata()
-                .placement(vgroup)
-                .is_none_or(|placement| placement.target.as_ref() != Some(target))
-            {
-                return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
-            }
+            let catch_up = async {
+                ClusterMnode::new(Arc::clone(peers), peers.mnode.clone()).read_barrier().await?;
+                Ok(vnodes.lock(vgroup).await)
+            };
+            let serving_term = || vnodes.get(vgroup)?.serving_term();
+            let is_planned = || {
+                peers
+                    .metadata()
+                    .placement(vgroup)
+                    .is_some_and(|placement| placement.target.as_ref() == Some(target))
+            };
+            let _changing = confirm_move(vgroup, serving_term, catch_up, is_planned).await?;
             encode(&vnodes.set_replicas(vgroup, target).await?)
         }
         Order::Seal => encode(&vnodes.get(vgroup)?.seal().await?),
@@ -75,6 +72,26 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
         Order::Fenced(order) => encode(&vnodes.carry_out(vgroup, (**order).clone(), issued_at).await?),
     }
+}
+
+/// A late order from a deposed mnode leader could move the voters to a node that deletes its replica. The check needs current
+/// metadata, because a new leader of the vgroup may not have heard of the move that replaced it. Returns what `catch_up` gives.
+async fn confirm_move<T>(
+    vgroup: VgroupId,
+    serving_term: impl Fn() -> Result<u64>,
+    catch_up: impl Future<Output = Result<T>>,
+    is_planned: impl FnOnce() -> bool,
+) -> Result<T> {
+    let term = serving_term()?;
+    let caught_up = catch_up.await?;
+    // Another leader may have carried out a later move meanwhile.
+    if serving_term()? != term {
+        return Err(Error::not_leader(vgroup.0, None));
+    }
+    if !is_planned() {
+        return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
+    }
+    Ok(caught_up)
 }
 
 /// The version that this node's mnode replica has applied. Fails unless it leads, because its orders are then outdated.
@@ -232,5 +249,31 @@ impl VnodeControl for ClusterControl {
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
         self.order(vgroup, Order::Fenced(Box::new(vnode::Order::SetOwner(owner_change(change))))).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_move_is_checked_against_current_metadata_within_one_term() {
+        for (barrier, term_after, is_planned_after, expected) in [
+            (Ok(()), 1, true, Ok(())),
+            (Ok(()), 1, false, Err(Code::Conflict)),
+            (Ok(()), 3, true, Err(Code::NotLeader)),
+            (Err(Code::Unreachable), 1, true, Err(Code::Unreachable)),
+        ] {
+            let (term, is_planned) = (Cell::new(1_u64), Cell::new(true));
+            let catch_up = async {
+                term.set(term_after);
+                is_planned.set(is_planned_after);
+                barrier.map_err(Error::of)
+            };
+            let confirmed = confirm_move(VgroupId(2), || Ok(term.get()), catch_up, || is_planned.get()).await;
+            assert_eq!(confirmed.map_err(|error| error.code()), expected);
+        }
     }
 }
