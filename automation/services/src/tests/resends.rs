@@ -257,3 +257,17 @@ async fn alarm_calls_that_the_executor_resends_get_their_first_answers() {
     let statuses = f.sql("SELECT `status` FROM _executor.alarms").await;
     assert_eq!(statuses, ["CLEARED_UNACK", "ACTIVE_UNACK"]);
 }
+
+#[tokio::test]
+async fn a_new_leader_repeats_no_alarm_for_a_resent_batch() {
+    let (f, _network) = start().await;
+    let clear = |cause| alarm(cause, AlarmAction::Clear { details: None });
+    for (calls, sequences) in [(vec![raise(1), raise(2)], [1, 2]), (vec![clear(3), clear(4)], [3, 4])] {
+        for _ in 0..2 {
+            // A handler that remembers nothing, as on the next leader.
+            let _leader = StateLeader::register(Arc::clone(&f.services.rules));
+            assert!(f.replies_to(calls.clone(), &sequences).await.iter().all(Result::is_ok));
+        }
+    }
+    assert_eq!(f.sql("SELECT `status` FROM _executor.alarms").await, ["CLEARED_UNACK"]);
+}

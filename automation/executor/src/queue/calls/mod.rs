@@ -1,6 +1,7 @@
 //! The calls that running messages make to the server. They are sent in batches, one batch at a time, and are repeated for
 //! as long as the server is unavailable. A repeated call keeps its id, so that a change of rule state applies once.
 
+mod alarm_order;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 use rules::Services;
 use tokio::time::{sleep, timeout};
 
+use self::alarm_order::AlarmOrder;
 use super::Shared;
 use crate::backoff::backoff;
 use crate::managed::on_workers;
@@ -60,9 +62,7 @@ struct Waiting {
 
 impl Calls {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        let mut random = [0; 8];
-        rand::fill(&mut random);
-        Self(Arc::new(Lane { shared, sender: u64::from_le_bytes(random), state: Mutex::default() }))
+        Self(Arc::new(Lane { shared, sender: rand::random_range(0..=u64::MAX), state: Mutex::default() }))
     }
 
     /// Whether a message is waiting for the server. A device's answer to an RPC does not count.
@@ -171,15 +171,22 @@ impl Lane {
     fn next_batch(&self, requests_max: usize) -> Option<Vec<Waiting>> {
         let mut state = self.state.lock();
         let (mut batch, mut bytes) = (Vec::with_capacity(state.waiting.len().min(requests_max)), 0);
+        let (mut alarms, mut deferred) = (AlarmOrder::default(), Vec::new());
         while batch.len() < requests_max
             && bytes < BATCH_BYTES_MAX
             && let Some(waiting) = state.waiting.pop_front()
         {
-            if !waiting.reply.is_canceled() {
+            if waiting.reply.is_canceled() {
+                continue;
+            }
+            if alarms.admits(&waiting.request.call) {
                 bytes += payload_bytes(&waiting.request.call);
                 batch.push(waiting);
+            } else {
+                deferred.push(waiting);
             }
         }
+        deferred.into_iter().rev().for_each(|waiting| state.waiting.push_front(waiting));
         if batch.is_empty() {
             (state.is_sending, state.outage) = (false, None);
         }
