@@ -54,8 +54,8 @@ impl Inner {
         let begin = async {
             let leaving = self.view(|view| view.leaving());
             let Some(dnode) = leaving.into_iter().find(|dnode| drop_transaction(*dnode) == id) else {
-                let detail = format!("transaction {id} is not a pending DROP DNODE");
-                return Err(Error::with(Code::InvalidParameters, detail).hint(
+                let detail = format!("KILL TRANSACTION cancels only a pending DROP DNODE: transaction={id}");
+                return Err(Error::with(Code::NotSupported, detail).hint(
                     "SHOW TRANSACTIONS shows which are killable; REDISTRIBUTE VGROUP redirects a move, and other work ends by itself",
                 ));
             };

@@ -190,7 +190,7 @@ async fn root_cancels_a_pending_drop_once_the_upgrade_is_finalized() {
     f.run(ClusterChange::FinalizeUpgrade).await;
     assert!(f.mnode.pending_ddl(ROOT)[1].is_killable);
     assert!(f.mnode.change_cluster("nobody", kill()).await.is_err());
-    assert_eq!(f.refusal(ClusterChange::KillTransaction(moving.id)).await, Code::InvalidParameters);
+    assert_eq!(f.refusal(ClusterChange::KillTransaction(moving.id)).await, Code::NotSupported);
     f.run(kill()).await;
     assert_eq!(dropping.await.unwrap().unwrap_err().code(), Code::InvalidPlacement);
     until("the move is taken back", || f.mnode.pending_ddl(ROOT).is_empty()).await;
