@@ -7,7 +7,7 @@
 //! 3. `executor`, `listeners`, `kafka`, `mqtt`, `postgres`, `cluster`, `node`: the parts of a server.
 //! 4. `credentials`, `secret`, `tls`, `peer_ca`, `certificate_file`: what SIGHUP reloads.
 //! 5. `accept`, `config`: ports and settings.
-//! 6. `allocator`, `descriptors`, `machine`: the resources of the process.
+//! 6. `allocator`, `descriptors`, `machine`, `terminal`: the resources of the process.
 
 mod accept;
 mod allocator;
@@ -29,6 +29,7 @@ mod postgres;
 mod running;
 mod secret;
 pub(crate) mod serve;
+mod terminal;
 mod tls;
 
 pub(crate) use self::args::ServeArgs;

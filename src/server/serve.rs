@@ -25,7 +25,7 @@ pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
     Ok(config)
 }
 
-/// Runs a server until SIGTERM or SIGINT. SIGHUP reloads its [`Credentials`].
+/// Runs a server until SIGTERM or SIGINT, or until its terminal closes. SIGHUP reloads its [`Credentials`].
 ///
 /// # Errors
 /// Why it could not start, or not stop cleanly.
@@ -43,6 +43,7 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
     log_to_stderr(crate::log_filter::without_stop_errors(filter))?;
     ignore_file_size_signal();
     let (credentials, _reloading) = Credentials::start(&config)?;
+    let _watching = super::terminal::stop_when_closed()?;
     if config.roles.value == Roles::Executor {
         return super::executor::standalone::run(&config, &credentials).await;
     }

@@ -3,6 +3,8 @@
 #[cfg(target_os = "linux")]
 mod reload;
 mod sessions;
+#[cfg(target_os = "linux")]
+mod terminal;
 mod tls;
 
 #[cfg(target_os = "linux")]
