@@ -124,6 +124,10 @@ impl Credentials {
     fn replace(&self, contents: Contents) {
         let mut state = self.state.lock();
         if let Some((secret, new)) = self.secret.as_ref().zip(contents.secret) {
+            // An executor has no engine, and needs no second secret.
+            if state.engine.strong_count() > 0 {
+                warn_if_unknown(secret, &new);
+            }
             secret.replace(&new);
         }
         if let Some((tls, acceptors)) = self.tls.as_ref().zip(contents.acceptors) {
@@ -178,6 +182,16 @@ impl Sources {
         let acceptors = self.tls.as_ref().map(|files| files.read(&mut validities)).transpose()?;
         let issuers = self.peer_ca.as_ref().map(|file| PeerCa::read(file, &mut validities)).transpose()?;
         Ok(Contents { secret, acceptors, issuers, validities })
+    }
+}
+
+/// A file that was cut off can still hold a valid secret. In a planned change, the new secret was the second before.
+fn warn_if_unknown(old: &ClusterSecret, new: &ClusterSecret) {
+    let accepted = [Some(old.executor_password()), old.second_executor_password()];
+    if !accepted.contains(&Some(new.executor_password())) {
+        let hint =
+            "check that cluster_secret_file is complete, and see docs/cluster.md for the steps of a change";
+        tracing::warn!(hint, "the new cluster secret was not the second one, so other nodes may refuse it");
     }
 }
 

@@ -80,4 +80,11 @@ async fn no_call_is_refused_while_the_secret_changes() {
 
     let log = Server::try_start(&["--join", &cluster.endpoint(1)], Some(OLD)).err().expect("it is refused");
     assert!(log.contains("wrong cluster secret"), "{log}");
+
+    // A file that is cut off is still long enough.
+    let warning = "other nodes may refuse it";
+    assert!(!cluster.node(3).log().contains(warning));
+    save(&NEW[..20], "");
+    cluster.node(3).reload().unwrap();
+    cluster.node(3).await_log(warning);
 }
