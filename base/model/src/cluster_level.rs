@@ -17,6 +17,12 @@ pub struct ClusterLevel(u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Feature {
+    /// The mnode stores a field or enum value that the previous format lacks. It checks each record for this by itself.
+    NewerFields,
+
+    /// Stored text or a plan has one of the [`NEWER_NAMES`](crate::NEWER_NAMES).
+    NewerNames,
+
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
@@ -34,6 +40,10 @@ impl Feature {
     /// The first level that has it, and its name in an error.
     const fn definition(self) -> (u32, &'static str) {
         match self {
+            Self::NewerFields => (11, "storing a new kind of metadata"),
+
+            Self::NewerNames => (11, "a new function or rule node"),
+
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
 
             Self::LastingOrderFence => (11, "keeping the fence for the mnode's orders"),

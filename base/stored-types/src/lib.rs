@@ -12,6 +12,7 @@ mod integration;
 mod macros;
 mod mqtt;
 mod rules;
+pub mod schema;
 mod stream;
 pub mod v1;
 pub mod v2;

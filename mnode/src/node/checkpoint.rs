@@ -68,8 +68,11 @@ impl Inner {
 
     /// The state and its place in the log, taken under one lock.
     fn snapshot(&self) -> Result<Snapshot> {
-        self.group
-            .checkpoint_with(|machine, checkpoint| Snapshot { checkpoint, state: machine.state.clone() })
+        let snapshot = self
+            .group
+            .checkpoint_with(|machine, checkpoint| Snapshot { checkpoint, state: machine.state.clone() })?;
+        debug_assert_eq!(snapshot.check_level().map_err(|error| error.to_string()), Ok(()));
+        Ok(snapshot)
     }
 }
 

@@ -124,7 +124,11 @@ impl Inner {
         };
         let mut proposed = Vec::with_capacity(due.len());
         for command in due {
-            match self.group.enqueue_in(term, self.proposal(&command)).await {
+            let enqueued = match self.proposal(&command) {
+                Ok(proposal) => self.group.enqueue_in(term, proposal).await,
+                Err(error) => Err(error),
+            };
+            match enqueued {
                 Ok(pending) => proposed.push((pending, matches!(command, Command::Rebalance(_)))),
                 Err(error) => warn!(%error, "cannot propose the rebalance; will retry"),
             }

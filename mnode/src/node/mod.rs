@@ -389,19 +389,21 @@ impl Inner {
             self.read_barrier().await?;
             check()?;
         }
-        let version = self.group.enqueue_in(term, self.proposal(command)).await?.await?;
+        let version = self.group.enqueue_in(term, self.proposal(command)?).await?.await?;
         let mut outcome = self.machine.write().take_outcome(version)?;
         outcome.refused.take().map_or(Ok(Outcome { term, ..outcome }), Err)
     }
 
-    fn proposal(&self, command: &Command) -> Proposal {
-        Proposal {
+    /// Every record is made here, so none has a field that a replica of the previous release would drop.
+    fn proposal(&self, command: &Command) -> Result<Proposal> {
+        command.check_level(self.read(MnodeState::level))?;
+        Ok(Proposal {
             kind: wal::Kind::Command,
             flags: 0,
             time_ns: self.clock.now_ns(),
             body: Bytes::from(command.encode()),
             schemas: Vec::new(),
-        }
+        })
     }
 
     async fn bootstrap(&self) -> Result<()> {

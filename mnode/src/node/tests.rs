@@ -309,7 +309,7 @@ async fn json_tag_beside_others_is_refused_but_replays_from_the_log() {
     let inner = &node.mnode.inner;
     assert_eq!(inner.submit(&command).await.unwrap_err().code(), Code::JsonTagOnly);
     // As a release without the rule wrote it.
-    inner.group.propose(inner.proposal(&command)).await.unwrap();
+    inner.group.propose(inner.proposal(&command).unwrap()).await.unwrap();
     let node = node.crash_and_restart(dir.path()).await;
     assert_eq!(node.mnode.catalog().stable("d", "m").unwrap().schema.tags.len(), 2);
     node.mnode.close().await.unwrap();

@@ -3,6 +3,7 @@
 mod command;
 mod documents;
 mod kafka;
+mod level;
 mod mqtt;
 mod mqtt_sessions;
 mod rules;

@@ -135,3 +135,14 @@ async fn it_blocks_joins_and_is_completed_by_a_repetition_after_a_crash_at_each_
         f.mnode.close().await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn no_record_with_a_newer_field_is_proposed_before_the_level() {
+    let f = Fixture::new(2, 1, 1).await;
+    let newer = crate::Command::Cluster(crate::ClusterCommand::CancelDrain { dnode: DnodeId(2) });
+    let error = f.mnode.inner.proposal(&newer).map(drop).unwrap_err();
+    assert_eq!(error.code(), Code::UpgradeNotFinalized);
+    assert!(error.message().contains("mnode.ClusterCommand.cancel_drain"), "{error}");
+    f.run(FINALIZE).await;
+    f.mnode.inner.proposal(&newer).map(drop).unwrap();
+}
