@@ -27,6 +27,7 @@ use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::running_backups::Backups;
 use crate::schemaless_state::SchemalessState;
 use crate::session::{Session, StatementContext};
+use crate::stored_text;
 use crate::stream_registry::StreamRegistry;
 
 /// A running database without listeners.
@@ -271,7 +272,10 @@ impl Engine {
         session: &'a Session,
         change: MetadataChange,
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { self.mnode.execute(&session.user, session.origin, change).await })
+        Box::pin(async move {
+            stored_text::check(&model::NEWER_NAMES, self.cache.metadata().level(), &change)?;
+            self.mnode.execute(&session.user, session.origin, change).await
+        })
     }
 
     /// The current limit on a statement's length.

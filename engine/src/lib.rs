@@ -15,7 +15,7 @@
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `request_memory`, `rejected`, `config`: its parts.
+//!    `schemaless_state`, `request_memory`, `rejected`, `stored_text`, `config`: its parts.
 
 mod auth;
 pub mod backup;
@@ -40,6 +40,7 @@ pub mod service;
 mod session;
 mod statement;
 mod statistics;
+mod stored_text;
 mod stream_registry;
 mod subscription;
 mod system;

@@ -7,8 +7,8 @@
 //!
 //! <!-- For maintainers. Each module imports only those after it:
 //!
-//! 1. `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`, `stream`,
-//!    `backup`: the objects that users create, and what executors exchange with the server.
+//! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
+//!    `stream`, `backup`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`: databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`: parts of
 //!    requests and their results.
@@ -38,6 +38,7 @@ pub mod integration;
 pub mod invariant;
 pub mod limits;
 pub mod mqtt;
+mod newer_names;
 mod options;
 mod origin;
 mod partial;
@@ -80,6 +81,7 @@ pub use extension::{ColumnEdit, DefinedStable, NeededColumn, NeededTable, defini
 pub use ids::{
     ColumnId, ConsumerId, DatabaseId, DnodeId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId,
 };
+pub use newer_names::{NEWER_NAMES, NewerNames};
 pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minutes_text};
 pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};

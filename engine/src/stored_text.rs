@@ -1,0 +1,66 @@
+//! Keeps SQL and rule chains that the previous release cannot run out of the catalog, until the upgrade is finalized.
+
+use mnode::{ReloadSpec, RuleChange, StreamChange, TopicSpec, ViewSpec};
+use model::{ClusterLevel, NewerNames, Result, SqlDialect};
+use query::topic::TopicDefinition;
+use routing::MetadataChange;
+
+/// Refuses a change that stores one of `names` too early.
+pub(crate) fn check(names: &NewerNames, level: ClusterLevel, change: &MetadataChange) -> Result<()> {
+    match change {
+        // An alert is a topic too. The topic of a database has no definition.
+        MetadataChange::CreateTopic(TopicSpec { definition, .. })
+        | MetadataChange::ReloadTopic(ReloadSpec { definition, .. }) => {
+            let Ok(topic) = serde_json::from_str::<TopicDefinition>(definition) else { return Ok(()) };
+            names.check_sql(level, &topic.sql, topic.dialect)
+        }
+        MetadataChange::CreateView(ViewSpec { definition, .. }) => {
+            names.check_sql(level, &definition.sql, definition.dialect)
+        }
+        MetadataChange::Stream(StreamChange::Create { stream, .. }) => {
+            names.check_sql(level, &stream.sql, SqlDialect::Tdengine)
+        }
+        MetadataChange::Rules(RuleChange::SaveChains { chains, .. }) => {
+            chains.iter().try_for_each(|chain| names.check_chain(level, chain))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mnode::ViewDefinition;
+    use model::Code;
+    use serde_json::json;
+
+    use super::*;
+
+    const SQL: &str = "SELECT ts, total(v) FROM t";
+
+    #[test]
+    fn topics_and_views_with_a_newer_function_wait_for_the_level() {
+        let names = NewerNames { standard_functions: &["total"], ..NewerNames::default() };
+        let topic = json!({
+            "sql": SQL, "relation": 1, "child": null, "kind": "Normal", "precision": model::Precision::Ms,
+            "columns": [], "zone": "UTC", "now_ns": 0, "dialect": SqlDialect::Standard,
+        });
+        let reload = ReloadSpec {
+            name: "t".to_owned(),
+            if_exists: false,
+            database: "d".to_owned(),
+            of_stable: false,
+            sql: SQL.to_owned(),
+            schema_json: None,
+            definition: topic.to_string(),
+        };
+        let definition =
+            ViewDefinition { sql: SQL.to_owned(), dialect: SqlDialect::Standard, sources: Vec::new() };
+        let view = ViewSpec { database: "d".to_owned(), name: "v".to_owned(), or_replace: false, definition };
+        for change in [MetadataChange::ReloadTopic(reload), MetadataChange::CreateView(view)] {
+            let refused = check(&names, ClusterLevel::PREVIOUS, &change).unwrap_err();
+            assert_eq!(refused.code(), Code::UpgradeNotFinalized);
+            check(&names, ClusterLevel::NEWEST, &change).unwrap();
+            check(&NewerNames::default(), ClusterLevel::PREVIOUS, &change).unwrap();
+        }
+    }
+}
