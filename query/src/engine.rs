@@ -211,6 +211,11 @@ impl Engine {
         Box::pin(async move { self.optimize(plan).await.map_err(error_converter(plan.has_standard)) })
     }
 
+    #[cfg(test)]
+    pub(crate) async fn physical_plan(&self, plan: &Plan) -> Result<Arc<dyn ExecutionPlan>> {
+        Ok(self.prepare(plan).await?.physical)
+    }
+
     async fn optimize_logical(&self, plan: &Plan) -> DfResult<LogicalPlan> {
         let state = self.state(plan);
         let analyzed =

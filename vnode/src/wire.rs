@@ -2,6 +2,9 @@
 //!
 //! A message is a postcard header followed by one [frame](proto::frame) for each block. Decoding copies no rows.
 
+#[cfg(test)]
+mod frozen_tests;
+
 use std::fmt::Display;
 use std::sync::Arc;
 

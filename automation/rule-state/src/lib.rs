@@ -19,6 +19,8 @@ mod catalog;
 mod cleanup;
 mod data;
 mod drop_guard;
+#[cfg(test)]
+mod frozen_tests;
 mod held;
 mod leader;
 mod log;

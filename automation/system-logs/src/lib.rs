@@ -13,6 +13,8 @@
 
 mod alarms;
 mod events;
+#[cfg(test)]
+mod frozen_tests;
 pub mod mqtt;
 mod queues;
 mod rejected;

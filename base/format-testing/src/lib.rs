@@ -1,6 +1,8 @@
 //! Golden files, the format 1 fixture and crash injection for format tests.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+pub mod frozen;
+
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,6 +1,9 @@
 //! Bytes on disk that are this crate's: bodies of Membership records, and the `vote`, `floor` and `commit` files.
 //! Little-endian throughout.
 
+#[cfg(test)]
+mod frozen_tests;
+
 use std::collections::BTreeSet;
 
 use model::{Code, Error, Result, Version};

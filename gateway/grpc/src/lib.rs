@@ -13,6 +13,8 @@ mod call;
 mod consume_route;
 mod executor;
 mod failover;
+#[cfg(test)]
+mod frozen_tests;
 mod handshake;
 mod in_flight;
 mod pause;

@@ -277,6 +277,11 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
         Ok(None)
     }
 
+    /// As [`table_batches`](Self::table_batches), for a source that has to wait for them. `None` for any other.
+    fn table_stream(&self, _request: &ScanRequest) -> Result<Option<SendableRecordBatchStream>> {
+        Ok(None)
+    }
+
     /// Roughly how much it holds of a super table or normal table. `None` if that is not known here.
     fn size(&self, _relation: TableUid) -> Option<RelationSize> {
         None

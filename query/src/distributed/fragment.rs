@@ -58,6 +58,10 @@ impl Fragment {
         }
     }
 
+    pub(super) const fn of_scan(scan: ScanParts) -> Self {
+        Self { scan, operators: Vec::new() }
+    }
+
     /// A plan with one partition and fresh state, which reads `vnode`.
     pub(super) fn plan(&self, vnode: Arc<dyn VnodeSource>) -> DfResult<Arc<dyn ExecutionPlan>> {
         let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(self.scan.clone(), vnode)?);
@@ -119,7 +123,7 @@ fn executable(plan: Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> 
 }
 
 #[derive(Serialize, Deserialize)]
-struct WireFragment {
+pub(super) struct WireFragment {
     request: WireScanRequest,
     output: Vec<u8>,
     reading: Reading,

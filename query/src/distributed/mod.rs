@@ -2,15 +2,21 @@
 //!
 //! The node that received the query is its coordinator. It plans as a single node does, then cuts the plan above each
 //! scan of a remote vgroup (`stage`). The part below a cut runs as one task for each vgroup (`task`). Tasks travel
-//! through `channel` to a `worker`, in the format of `fragment`.
+//! through `channel` to a `worker`, in the format of `fragment`. During a rolling upgrade, some queries use `plain` scans
+//! instead.
 
 mod channel;
 mod codec;
+mod encoding;
 mod failure;
 mod fragment;
+#[cfg(test)]
+mod frozen_tests;
+mod plain;
 mod request;
 mod stage;
 mod task;
+mod withheld;
 mod worker;
 
 use std::fmt;
@@ -36,7 +42,7 @@ use tokio::runtime::Handle;
 
 pub use datafusion_distributed::grpc::BoxCloneSyncChannel as WorkerConnection;
 pub use failure::is_transient;
-pub use request::{decode_table_list_request, encode_table_list_request};
+pub use request::{check_table_list_request, decode_table_list_request, encode_table_list_request};
 pub use worker::WorkerService;
 
 /// Bytes that the coordinator reads ahead from one task.
@@ -47,6 +53,9 @@ const READ_AHEAD_BYTES: usize = 256 << 10;
 pub trait Dnodes: fmt::Debug + Send + Sync {
     /// This node.
     fn id(&self) -> DnodeId;
+
+    /// The functions that other nodes may lack, by their names in a plan.
+    fn withheld_functions(&self) -> Vec<&'static str>;
 
     /// An authenticated connection to the [`WorkerService`] of another node. Does no I/O.
     fn connection(&self, dnode: DnodeId) -> Result<WorkerConnection>;
@@ -62,13 +71,15 @@ pub trait Dnodes: fmt::Debug + Send + Sync {
 }
 
 /// One node's part in distributed queries, as coordinator and as worker.
+#[derive(Clone)]
 pub(crate) struct Distributor {
-    dnodes: Arc<dyn Dnodes>,
+    dnodes: Arc<encoding::Encodings>,
     codec: task::TaskCodec,
     worker: Worker,
+    plain_scans: plain::PlainScanService,
     /// The random half of query ids, which tells apart nodes and restarts.
     instance: u64,
-    queries: AtomicU64,
+    queries: Arc<AtomicU64>,
 }
 
 /// A plan and the context to execute it in.
@@ -86,20 +97,32 @@ impl Distributor {
         budget: Arc<Budget>,
     ) -> Self {
         let codec = task::TaskCodec { dnodes: Arc::clone(&dnodes), config: Arc::new(config) };
-        let worker = worker::new(codec.clone(), runtime, budget);
-        Self { dnodes, codec, worker, instance: RandomState::new().hash_one(0), queries: AtomicU64::new(0) }
+        let worker = worker::new(codec.clone(), Arc::clone(&runtime), Arc::clone(&budget));
+        let plain_scans = plain::PlainScanService { codec: codec.clone(), runtime, budget };
+        let (dnodes, instance) = (Arc::new(encoding::Encodings::new(dnodes)), RandomState::new().hash_one(0));
+        Self { dnodes, codec, worker, plain_scans, instance, queries: Arc::default() }
     }
 
     /// The gRPC service for other coordinators. Their tasks run on `threads`.
     pub(crate) fn service(&self, threads: Handle) -> WorkerService {
-        WorkerService::new(self.worker.clone(), threads)
+        WorkerService::new(self.worker.clone(), self.plain_scans.clone(), threads)
     }
 
     /// Moves the scans of remote vgroups into stages. A plan without such scans is returned unchanged.
     pub(crate) fn distribute(&self, local: Executable, collect_metrics: bool) -> DfResult<Executable> {
-        if !stage::has_remote_scan(&local.plan)? {
+        if !stage::scans_node(&local.plan, &|_| true)? {
             return Ok(local);
         }
+        if withheld::plan_calls(&local.plan, &self.dnodes.withheld_functions())?
+            || stage::scans_node(&local.plan, &|dnode| !self.dnodes.reads_our_plans(dnode))?
+        {
+            let plan = plain::localize(&local.plan, self, &local.context)?;
+            return Ok(Executable { plan, context: local.context });
+        }
+        self.in_stages(local, collect_metrics)
+    }
+
+    fn in_stages(&self, local: Executable, collect_metrics: bool) -> DfResult<Executable> {
         let Executable { plan, context } = local;
         let query = self.queries.fetch_add(1, Ordering::Relaxed);
         let query_id = format!("{:016x}{query:016x}", self.instance);
@@ -116,7 +139,8 @@ impl Distributor {
         config.set_distributed_option_extension(options);
         config.set_distributed_route_tasks_handler(channel::route_tasks);
         config.set_distributed_user_codec(self.codec.clone());
-        let channels = channel::Channels::new(Arc::clone(&self.dnodes), self.worker.clone(), collect_metrics);
+        let dnodes = Arc::clone(&self.dnodes);
+        let channels = channel::Channels::new(dnodes, self.worker.clone(), collect_metrics);
         config.set_distributed_channel_resolver(channels);
         Ok(Executable {
             plan: Arc::new(DistributedExec::new(plan).with_metrics_collection(collect_metrics)),

@@ -1,4 +1,4 @@
-//! The wire format of scan and table list requests. It is meant for nodes of one version and is never stored.
+//! The wire format of scan and table list requests. The previous release reads it too. It is never stored.
 
 use bytes::Bytes;
 use compute::error::from_datafusion;
@@ -9,10 +9,24 @@ use compute::source::{
 };
 use datafusion::common::Result as DfResult;
 use datafusion::execution::TaskContext;
-use model::{ColumnId, Error, Result, TableUid, Version};
+use model::{ClusterLevel, ColumnId, Error, Feature, NEWER_NAMES, Result, TableUid, Version};
 use serde::{Deserialize, Serialize};
 
 use super::codec::{decode_expr, decode_schema, encode_expr, encode_schema, malformed};
+use super::withheld::filter_calls;
+
+/// Checks that `request` can be sent to another node at `level`.
+///
+/// # Errors
+/// [`model::Code::UpgradeNotFinalized`] if its filter calls a function that the previous release lacks.
+pub fn check_table_list_request(request: &TableListRequest, level: ClusterLevel) -> Result<()> {
+    if filter_calls(request.filter.as_ref(), &NEWER_NAMES.withheld_in_plans(level))
+        .map_err(from_datafusion)?
+    {
+        level.require(Feature::NewerNames)?;
+    }
+    Ok(())
+}
 
 /// Encodes `request` for another node.
 ///
@@ -102,7 +116,7 @@ struct WireCondition<Ids> {
 }
 
 #[derive(Serialize, Deserialize)]
-struct WireTableFilter {
+pub(super) struct WireTableFilter {
     names: Option<Vec<String>>,
     tags: Vec<WireCondition<ColumnId>>,
     tags_suffice: bool,

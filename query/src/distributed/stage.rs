@@ -18,9 +18,11 @@ use model::DnodeId;
 use super::fragment::Fragment;
 use super::task::{StageTasks, TaskExec};
 
-pub(super) fn has_remote_scan(plan: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
+/// Whether `plan` scans a vgroup on another node that passes `test`.
+pub(super) fn scans_node(plan: &Arc<dyn ExecutionPlan>, test: &dyn Fn(DnodeId) -> bool) -> DfResult<bool> {
     plan.any_node(&mut |node| {
-        Ok(node.downcast_ref::<VnodeScan>().is_some_and(|scan| any_remote(scan.vnodes())))
+        let vnodes = node.downcast_ref::<VnodeScan>().map(VnodeScan::vnodes).unwrap_or_default();
+        Ok(vnodes.iter().filter_map(|vnode| vnode.remote()).any(|remote| test(remote.dnode)))
     })
 }
 

@@ -12,6 +12,7 @@ use compute::source::{
 };
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_err};
+use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PhysicalExpr, PlanProperties};
@@ -235,11 +236,14 @@ impl VnodeSource for TaskVnode {
 
 /// Precedes the encoded fragment.
 #[derive(Serialize, Deserialize)]
-struct WireTask {
-    coordinator: DnodeId,
-    vgroup: VgroupId,
-    batch_rows: usize,
+pub(super) struct WireTask {
+    pub(super) coordinator: DnodeId,
+    pub(super) vgroup: VgroupId,
+    pub(super) batch_rows: usize,
 }
+
+/// Makes the plan of an incoming task, over its vnode and in its context.
+type BuildPlan<'a> = dyn Fn(Arc<dyn VnodeSource>, &TaskContext) -> DfResult<Arc<dyn ExecutionPlan>> + 'a;
 
 /// Encodes tasks on the coordinator and decodes them on a worker.
 #[derive(Clone, Debug)]
@@ -251,10 +255,22 @@ pub(super) struct TaskCodec {
 impl TaskCodec {
     fn decode(&self, bytes: &[u8], session: &TaskContext) -> DfResult<TaskExec> {
         let (task, fragment): (WireTask, _) = postcard::take_from_bytes(bytes).map_err(malformed)?;
+        self.incoming(&task, session.runtime_env(), &|vnode, context| {
+            Fragment::decode_plan(fragment, vnode, context)
+        })
+    }
+
+    /// A task of another node's query, which reserves its memory in `runtime`.
+    pub(super) fn incoming(
+        &self,
+        task: &WireTask,
+        runtime: Arc<RuntimeEnv>,
+        plan: &BuildPlan<'_>,
+    ) -> DfResult<TaskExec> {
         let config = self.config.as_ref().clone().with_batch_size(task.batch_rows.max(1));
-        let context = task_context(config, session.runtime_env());
+        let context = task_context(config, runtime);
         let vnode = Arc::new(TaskVnode::default());
-        let input = Fragment::decode_plan(fragment, Arc::clone(&vnode) as _, &context)?;
+        let input = plan(Arc::clone(&vnode) as Arc<dyn VnodeSource>, context.as_ref())?;
         let task = IncomingTask {
             dnodes: Arc::clone(&self.dnodes),
             coordinator: task.coordinator,

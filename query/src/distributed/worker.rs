@@ -19,6 +19,8 @@ use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::{Service, ServiceExt as _};
 
+use super::encoding;
+use super::plain::{self, PlainScanService};
 use super::task::TaskCodec;
 
 /// A worker whose tasks each reserve memory in `budget`, as a query does.
@@ -41,12 +43,24 @@ pub(super) fn new(codec: TaskCodec, runtime: Arc<RuntimeEnv>, budget: Arc<Budget
 #[derive(Clone)]
 pub struct WorkerService {
     worker: Worker,
+    plain_scans: PlainScanService,
     threads: Handle,
 }
 
 impl WorkerService {
-    pub(super) fn new(worker: Worker, threads: Handle) -> Self {
-        Self { worker, threads }
+    pub(super) fn new(worker: Worker, plain_scans: PlainScanService, threads: Handle) -> Self {
+        Self { worker, plain_scans, threads }
+    }
+
+    fn route(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        if request.uri().path() == plain::PATH {
+            self.plain_scans.clone().serve(request).map(Ok).boxed()
+        } else if encoding::is_foreign(request.headers()) {
+            let refusal = Status::failed_precondition("the node encodes plans differently");
+            std::future::ready(Ok(refusal.into_http())).boxed()
+        } else {
+            self.worker.clone().into_worker_server().oneshot(request).boxed()
+        }
     }
 }
 
@@ -72,9 +86,14 @@ impl Service<Request<Body>> for WorkerService {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         // Whatever the call spawns runs on these threads too.
         let _threads = self.threads.enter();
-        let call = SpawnedTask::spawn(self.worker.clone().into_worker_server().oneshot(request));
+        let call = SpawnedTask::spawn(self.route(request));
         call.map(|joined| {
-            joined.unwrap_or_else(|error| Ok(Status::unavailable(error.to_string()).into_http()))
+            let answered =
+                joined.unwrap_or_else(|error| Ok(Status::unavailable(error.to_string()).into_http()));
+            answered.map(|mut response| {
+                encoding::announce(response.headers_mut());
+                response
+            })
         })
         .boxed()
     }

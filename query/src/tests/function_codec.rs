@@ -64,7 +64,7 @@ const CORPUS_FILES: &[&str] = &[
 ];
 
 /// The columns of every table. Empty text stands for NULL.
-const COLUMNS: [(&str, DataType, [&str; 3]); 5] = [
+pub(crate) const COLUMNS: [(&str, DataType, [&str; 3]); 5] = [
     ("ts", DataType::Timestamp, ["2024-03-30T23:30:00", "2024-03-31T22:30:00", "2024-04-02T01:00:00"]),
     ("i", DataType::BigInt, ["3", "65", ""]),
     ("d", DataType::Double, ["0.25", "", "-7.55"]),
@@ -95,7 +95,7 @@ fn array(values: &[&str], data_type: &Arrow) -> ArrayRef {
     cast(&texts, data_type).unwrap()
 }
 
-fn relation(name: &str) -> Relation {
+pub(crate) fn relation(name: &str) -> Relation {
     let precision = if name == "micros" { Precision::Us } else { Precision::Ms };
     let options = DatabaseOptions { precision, ..DatabaseOptions::default() };
     let database = DatabaseInfo {
@@ -132,7 +132,7 @@ fn planned(sql: &str, zone: &str) -> Plan {
     plan(&query, &relations, &Session { zone: Zone::parse(zone).unwrap(), ..Session::default() }).expect(sql)
 }
 
-fn corpus() -> impl Iterator<Item = String> {
+pub(crate) fn corpus() -> impl Iterator<Item = String> {
     // Too many conjuncts for the optimizer to see.
     let terms: Vec<_> = (10..310).map(|n| format!("i = {n}")).collect();
     CORPUS

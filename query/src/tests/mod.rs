@@ -1,6 +1,6 @@
 //! Tests that span several layers and need private items.
 
-mod function_codec;
+pub(crate) mod function_codec;
 
 #[test]
 fn no_module_imports_a_higher_layer() {

@@ -1,14 +1,17 @@
 //! Two query engines in one process. Dnode 1 coordinates, and calls the gRPC service of dnode 2 without a socket.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 
 use async_trait::async_trait;
+use http::{HeaderMap, HeaderValue, Request, Response};
 use model::{DnodeId, Error, Result, VgroupId};
 use query::distributed::{Dnodes, WorkerConnection, WorkerService};
 use query::engine::{Engine, EngineSettings};
 use query::source::{RemoteVnode, VnodeSource};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
+use tonic::body::Body;
 use tower::ServiceExt as _;
 
 pub(crate) const WORKER_THREAD: &str = "worker";
@@ -35,6 +38,10 @@ pub(crate) struct State {
     pub(crate) refusal: Mutex<Option<Error>>,
     /// The node that the other one considers unreachable.
     pub(crate) lost: watch::Sender<Option<DnodeId>>,
+    /// The functions that dnode 2 is to lack.
+    pub(crate) withheld: Mutex<Vec<&'static str>>,
+    /// Whether each node sees another plan encoding in the headers of the other.
+    pub(crate) is_foreign: AtomicBool,
 }
 
 impl Cluster {
@@ -72,6 +79,11 @@ fn engine(memory_bytes: usize) -> Engine {
     Engine::new(&EngineSettings { parallelism: 2, memory_bytes }).unwrap()
 }
 
+fn set_foreign_encoding(headers: &mut HeaderMap) {
+    let replaced = headers.insert("x-tidemark-plan-encoding", HeaderValue::from_static("1000"));
+    assert!(replaced.is_some(), "a node names its encoding");
+}
+
 #[derive(Debug)]
 struct Node {
     id: DnodeId,
@@ -85,9 +97,24 @@ impl Dnodes for Node {
         self.id
     }
 
+    fn withheld_functions(&self) -> Vec<&'static str> {
+        self.state.withheld.lock().unwrap().clone()
+    }
+
     fn connection(&self, dnode: DnodeId) -> Result<WorkerConnection> {
         assert_eq!(dnode, DnodeId(2));
-        Ok(WorkerConnection::new(self.service.clone().unwrap().map_err(|never| match never {})))
+        let connection = WorkerConnection::new(self.service.clone().unwrap().map_err(|never| match never {}));
+        if !self.state.is_foreign.load(Ordering::Relaxed) {
+            return Ok(connection);
+        }
+        let connection = WorkerConnection::new(connection.map_response(|mut response: Response<Body>| {
+            set_foreign_encoding(response.headers_mut());
+            response
+        }));
+        Ok(WorkerConnection::new(connection.map_request(|mut request: Request<Body>| {
+            set_foreign_encoding(request.headers_mut());
+            request
+        })))
     }
 
     async fn lost(&self, dnode: DnodeId) {

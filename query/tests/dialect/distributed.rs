@@ -1,5 +1,6 @@
 //! Queries over vgroups that another node leads. `oracle.rs` checks the captured answers that way too.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -60,6 +61,64 @@ fn answers_do_not_depend_on_where_vgroups_are_led() {
         let [local, mixed, remote] = stores.each_ref().map(|store| rows(&store.query(sql).expect(sql)));
         assert!(!local.is_empty(), "{sql}");
         assert_eq!((&mixed, &remote), (&local, &local), "{sql}");
+    }
+}
+
+/// Each calls ABS or SUM, in an operator or in a condition of its scan.
+const UPGRADE_QUERIES: [&str; 11] = [
+    "SELECT ts, ABS(v) FROM d1",
+    "SELECT ts FROM m WHERE ABS(v) > 20 ORDER BY ts",
+    "SELECT ts, v FROM d3 WHERE ABS(v) > 20 LIMIT 2",
+    "SELECT ts, s FROM m WHERE ABS(g) = 1 AND s = 's1' ORDER BY ts DESC LIMIT 3",
+    "SELECT COUNT(*) FROM m WHERE ABS(v) > 3 AND tbname LIKE '%1'",
+    "SELECT SUM(v), LAST(s) FROM m WHERE tbname IN ('d1', 'd2')",
+    "SELECT s, g, SUM(v) FROM m WHERE s <> 's0' GROUP BY s, g ORDER BY s, g",
+    "SELECT tbname, SUM(v) FROM m PARTITION BY tbname ORDER BY tbname",
+    "SELECT _wstart, SUM(v) FROM m WHERE ts >= 0 AND ts < 12000 INTERVAL(2s) FILL(PREV)",
+    "SELECT TAGS tbname FROM m WHERE ABS(g) = 1 ORDER BY tbname",
+    "SELECT a.ts, ABS(b.v) FROM d1 a JOIN d1 b ON a.ts = b.ts ORDER BY a.ts",
+];
+
+fn runs_in_stages(store: &Store, sql: &str) -> bool {
+    store.explain(sql).join("\n").contains("TaskPerVgroup")
+}
+
+fn assert_equal_answers_over_plain_scans(store: &Store) {
+    let local = meters(Layout::Local);
+    for sql in UPGRADE_QUERIES {
+        let expected = rows(&local.query(sql).expect(sql));
+        assert!(!expected.is_empty() && !runs_in_stages(store, sql), "{sql}");
+        assert_eq!(rows(&store.query(sql).expect(sql)), expected, "{sql}");
+    }
+}
+
+#[test]
+fn a_function_that_other_nodes_lack_runs_over_plain_scans() {
+    for layout in [Layout::Mixed, Layout::Remote] {
+        let store = meters(layout);
+        *store.cluster().state.withheld.lock().unwrap() = vec!["abs", "sum"];
+        assert_equal_answers_over_plain_scans(&store);
+        assert!(runs_in_stages(&store, "SELECT MAX(v) FROM m"));
+    }
+}
+
+#[test]
+fn a_node_with_another_plan_encoding_is_read_by_plain_scans() {
+    for layout in [Layout::Mixed, Layout::Remote] {
+        let (store, sql) = (meters(layout), "SELECT MAX(v) FROM m");
+        let state = &store.cluster().state;
+        // The refusal of the first plan tells the encoding.
+        state.is_foreign.store(true, Ordering::Relaxed);
+        assert!(store.query(sql).is_err_and(|error| is_transient(&error)));
+        assert_equal_answers_over_plain_scans(&store);
+
+        *state.refusal.lock().unwrap() = Some(Error::not_leader(2, Some(DnodeId(3))));
+        assert!(store.query(sql).is_err_and(|error| error.leader() == Some(DnodeId(3))));
+        *state.refusal.lock().unwrap() = None;
+
+        // So does the answer to a plain scan, once both nodes have the same release.
+        state.is_foreign.store(false, Ordering::Relaxed);
+        assert!(store.query(sql).is_ok() && runs_in_stages(&store, sql));
     }
 }
 

@@ -89,6 +89,11 @@ impl Store {
         self.cluster = Some((cluster, layout));
     }
 
+    /// The cluster that [`Self::distribute`] has made.
+    pub(crate) fn cluster(&self) -> &Cluster {
+        &self.cluster.as_ref().unwrap().0
+    }
+
     /// Sets the most rows in one batch of a scan, for the databases that exist. The default is 3.
     pub(crate) fn set_batch_rows(&mut self, rows: usize) {
         let vnodes = self.databases.values_mut().flat_map(|database| &mut database.vnodes);

@@ -1,5 +1,8 @@
 //! The tables and keys of a checkpoint's redb database, as `docs/internals/checkpoint.md` lists them.
 
+#[cfg(test)]
+mod frozen_tests;
+
 use std::io::ErrorKind;
 use std::ops::Bound;
 

@@ -30,7 +30,7 @@ pub struct Digest {
     pub tables: u64,
     /// Rows, including those that KEEP hides but expiry has not deleted.
     pub rows: u64,
-    /// Covers schemas, table names, tags and rows. It is not cryptographic, and may change between releases.
+    /// Covers schemas, table names, tags and rows. It is not cryptographic, and replicas of the previous release compute the same.
     pub hash: u64,
     /// The number of the next row that is written.
     pub next_row: u64,

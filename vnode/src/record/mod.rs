@@ -12,6 +12,8 @@ mod column_change;
 pub mod data;
 pub mod delete;
 mod error;
+#[cfg(test)]
+mod frozen_tests;
 mod jump;
 pub mod meta;
 pub mod offset;

@@ -15,6 +15,8 @@
 mod fan_out;
 mod feeds;
 mod format;
+#[cfg(test)]
+mod frozen_tests;
 mod lane;
 mod ledger;
 mod link;

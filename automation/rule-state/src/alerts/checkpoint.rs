@@ -20,7 +20,7 @@ const FORMAT: u8 = 1;
 const CHUNK_BYTES: u16 = 60_000;
 
 /// The tag is the alert's id. The rows with the `saved_ns` of the first one are the chunks of the last checkpoint.
-pub(super) const STATE: SystemStable = SystemStable {
+pub(crate) const STATE: SystemStable = SystemStable {
     database: DATABASE,
     name: "alert_state",
     columns: &[("row_key", Timestamp), ("saved_ns", BigInt), ("chunk", Varbinary(CHUNK_BYTES))],

@@ -8,7 +8,7 @@
 //! - `machine` decides what to raise and clear. It is synchronous.
 //! - `definition` reads an alert from the catalog, and `waits` waits for writes.
 
-mod checkpoint;
+pub(crate) mod checkpoint;
 mod definition;
 mod feed;
 mod listing;

@@ -10,7 +10,7 @@ use serde_json::{Map, Value as Json};
 
 use crate::service::RuleState;
 
-const DEBUG: SystemStable = SystemStable {
+pub(crate) const DEBUG: SystemStable = SystemStable {
     database: "_executor",
     name: "debug",
     columns: &[

@@ -3,7 +3,7 @@
 //! The calls are divided into sequences, which run concurrently. Within a sequence they take effect in order. Writes
 //! are queued without waiting for each other, so the writer commits those of a batch together.
 
-mod debug;
+pub(crate) mod debug;
 mod rpc;
 mod sequence;
 

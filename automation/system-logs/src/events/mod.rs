@@ -1,6 +1,6 @@
 //! Events and dead letters. They are rows in the database `_executor`, which is created at first use.
 
-mod letters;
+pub(crate) mod letters;
 mod reader;
 mod writer;
 
@@ -24,7 +24,7 @@ const SERVER_BYTES_MAX: u16 = 255;
 const EVENT_BYTES_MAX: u16 = 32;
 const ERROR_BYTES_MAX: u16 = 4_800;
 
-const STABLE: SystemStable = SystemStable {
+pub(crate) const STABLE: SystemStable = SystemStable {
     database: DATABASE,
     name: EVENTS,
     columns: &[

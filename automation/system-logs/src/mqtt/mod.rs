@@ -28,7 +28,7 @@ const CLIENT_ID_BYTES_MAX: u16 = 1_024;
 /// The longest address of a node.
 pub const NODE_BYTES_MAX: u16 = 255;
 
-const MESSAGES: SystemStable = SystemStable {
+pub(crate) const MESSAGES: SystemStable = SystemStable {
     database: DATABASE,
     name: "messages",
     columns: &columns([("retain", Bool), ("node", Varchar(NODE_BYTES_MAX))]),

@@ -1,6 +1,6 @@
 //! The database and the topic of a queue's own log, which are created at first use.
 
-mod rows;
+pub(crate) mod rows;
 
 use std::cmp::Reverse;
 use std::sync::Arc;

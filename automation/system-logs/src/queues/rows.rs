@@ -27,7 +27,7 @@ pub(super) const fn stable(database: &str) -> SystemStable<&str> {
 }
 
 /// The same as it is created. A retried dead letter can be larger than other messages.
-pub(super) const fn new_stable(database: &str) -> SystemStable<&str> {
+pub(crate) const fn new_stable(database: &str) -> SystemStable<&str> {
     SystemStable { columns: &[("ts", Timestamp), (Queued::COLUMN, Blob)], ..stable(database) }
 }
 

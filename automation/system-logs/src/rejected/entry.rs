@@ -26,7 +26,7 @@ pub(super) const SENDER_COLUMNS: [&str; 7] =
 
 /// Each node has a child table. `slot` is the start of a day plus the number of a slot, so that a write can replace
 /// a row, and KEEP removes the old days. The text columns are those of SHOW REJECTED VALUES.
-pub(super) const STABLE: SystemStable = SystemStable {
+pub(crate) const STABLE: SystemStable = SystemStable {
     database: REJECTED_DATABASE,
     name: "rejected_values",
     columns: &[

@@ -3,7 +3,7 @@
 //! A sender only adds to a queue in memory, which one task writes at a limited rate. A node has a fixed number of
 //! slots for each day. When the queue or the slots are full, the busiest sender loses its oldest value.
 
-mod entry;
+pub(crate) mod entry;
 mod fair_queue;
 mod reader;
 mod writer;

@@ -1,6 +1,8 @@
 //! Everything that fixes the names and bytes in a repository. `docs/internals/backup-format.md` describes them.
 
 mod document;
+#[cfg(test)]
+mod frozen_tests;
 mod manifest;
 mod object;
 

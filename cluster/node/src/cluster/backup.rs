@@ -24,7 +24,7 @@ use crate::local::vnodes::Vnodes;
 type Messages = BoxStream<'static, Result<Bytes>>;
 
 #[derive(Debug, Serialize, Deserialize)]
-enum Request {
+pub(super) enum Request {
     /// Answered by the snapshot's id and contents, with its level as an announcement. The callee keeps the snapshot while
     /// the stream is open.
     Take { group: u32 },

@@ -22,7 +22,7 @@ use crate::local::control::{owner_change, stable_order, topic_order};
 
 /// What a vgroup's leader is asked. Each may be repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Order {
+pub(super) enum Order {
     Ready,
     TransferLeader(DnodeId),
     SetReplicas(Vec<DnodeId>),

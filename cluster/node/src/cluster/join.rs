@@ -36,7 +36,7 @@ pub(super) struct Registration {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Reply {
+pub(super) struct Reply {
     cluster: u64,
     responder: DnodeId,
     /// The responder's address book, with itself.

@@ -20,6 +20,8 @@ mod cut_off;
 mod discovery;
 mod follow;
 mod freshness;
+#[cfg(test)]
+mod frozen_tests;
 mod host;
 mod join;
 mod keys;

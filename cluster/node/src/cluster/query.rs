@@ -34,6 +34,10 @@ impl Dnodes for QueryPeers {
         self.peers.id()
     }
 
+    fn withheld_functions(&self) -> Vec<&'static str> {
+        model::NEWER_NAMES.withheld_in_plans(self.peers.metadata().level())
+    }
+
     fn connection(&self, dnode: DnodeId) -> Result<WorkerConnection> {
         Ok(WorkerConnection::new(self.peers.channel(dnode)?))
     }

@@ -30,7 +30,7 @@ pub(super) struct SnapshotRequest {
 
 /// Paths are relative to the replica's directory.
 #[derive(Debug, Serialize, Deserialize)]
-enum Header {
+pub(super) enum Header {
     Directory(PathBuf),
     /// Followed by messages that hold the content.
     File {

@@ -83,6 +83,8 @@ mod tests {
         identity.write(&StdDisk, &file).unwrap();
         assert_eq!(Identity::read(&StdDisk, &file).unwrap(), Some(identity));
         let text = std::fs::read_to_string(&file).unwrap();
+        // The previous release takes any other line for damage.
+        assert!(text.starts_with("cluster 9\ndnode 2\npeer 1 [::1]:7\ncrc32 "), "{text}");
         std::fs::write(&file, text.replace("dnode 2", "dnode 3")).unwrap();
         assert_eq!(Identity::read(&StdDisk, &file).unwrap_err().code(), Code::Damaged);
     }

@@ -1,6 +1,7 @@
 //! Encodes the functions of a plan so that another node can rebuild them.
 //!
-//! A function travels as its `name()` and a JSON payload. The format is meant for nodes of one version and is never stored.
+//! A function travels as its `name()` and a JSON payload. The previous release reads it too, so a function
+//! whose payload changes needs a new name. It is never stored.
 
 use std::sync::Arc;
 

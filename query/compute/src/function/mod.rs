@@ -13,7 +13,8 @@
 //!
 //! A kernel computes on whole slices with the loops of `vector`, and keeps a constant argument as one value.
 //!
-//! Then add a call to a file in `query/src/tests/corpus`, which the codec test reads.
+//! Then add a call to a file in `query/src/tests/corpus`, which the codec test reads, and list the function in
+//! [`model::NEWER_NAMES`].
 
 mod aggregate;
 mod blob;

@@ -4,7 +4,7 @@
 
 mod bins;
 pub mod histogram;
-mod top;
+pub(super) mod top;
 
 use std::sync::Arc;
 

@@ -12,6 +12,8 @@ mod corr;
 mod date_part;
 mod definition;
 mod format;
+#[cfg(test)]
+mod frozen_tests;
 pub mod gap_fill;
 mod interval;
 mod math;

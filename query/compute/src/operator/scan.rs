@@ -152,6 +152,11 @@ impl VnodeScan {
         &self.vnodes
     }
 
+    /// The same scan of as many other vnodes.
+    pub fn with_vnodes(&self, vnodes: Vec<Arc<dyn VnodeSource>>) -> Self {
+        Self { vnodes, ..self.with_request(self.request.clone()) }
+    }
+
     /// The relation that it reads, and the child if it reads only one.
     pub fn uids(&self) -> (TableUid, Option<TableUid>) {
         (self.request.relation, self.request.child)
@@ -310,6 +315,12 @@ impl VnodeScan {
     }
 
     fn children(&self, vnode: &dyn VnodeSource) -> DfResult<SendableRecordBatchStream> {
+        let drop_columns = self.schema().fields().is_empty();
+        let output =
+            move |batch: DfResult<RecordBatch>| if drop_columns { without_columns(&batch?) } else { batch };
+        if let Some(batches) = vnode.table_stream(&self.request).map_err(to_datafusion)? {
+            return Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches.map(output))));
+        }
         let batches: Box<dyn Iterator<Item = DfResult<RecordBatch>> + Send> =
             if let Some(batches) = vnode.table_batches(&self.request).map_err(to_datafusion)? {
                 Box::new(batches.map(|batch| batch.map_err(to_datafusion)))
@@ -322,9 +333,7 @@ impl VnodeScan {
                     table_batch(&tables.map_err(to_datafusion)?, &tag_ids, &columns, &schema)
                 }))
             };
-        let drop_columns = self.schema().fields().is_empty();
-        let batches = batches.map(move |batch| if drop_columns { without_columns(&batch?) } else { batch });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), futures::stream::iter(batches))))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), futures::stream::iter(batches.map(output)))))
     }
 }
 

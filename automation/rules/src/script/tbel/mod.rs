@@ -6,6 +6,8 @@
 mod ast;
 mod emitter;
 mod expression;
+#[cfg(test)]
+mod frozen_tests;
 mod lexer;
 mod library;
 mod parser;

@@ -37,7 +37,7 @@ const COLUMNS: &[(&str, DataType)] = &[
 /// Storage formats before 10 have only these. The others are added at the first write, and are NULL in older rows.
 const FIRST_COLUMNS: usize = 7;
 
-pub(super) const STABLE: SystemStable =
+pub(crate) const STABLE: SystemStable =
     SystemStable { database: DATABASE, name: TABLE, columns: COLUMNS, tag: ("integration", Varchar(36)) };
 
 /// The values of `state`. NULL means the first.

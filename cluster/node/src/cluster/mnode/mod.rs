@@ -1,6 +1,8 @@
 //! Requests to the mnode leader, from any node.
 
 mod client;
+#[cfg(test)]
+mod frozen_tests;
 mod protocol;
 mod service;
 

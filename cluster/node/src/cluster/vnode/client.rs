@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
-use query::distributed::encode_table_list_request;
+use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
 use routing::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
@@ -188,6 +188,7 @@ impl VnodeClient for ClusterVnode {
 
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
         let request = &request;
+        check_table_list_request(request, self.peers.metadata().level())?;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
         self.on_leader(|| Ok(Call::SelectChildren(encode_table_list_request(request)?.into())), local).await
     }

@@ -20,7 +20,7 @@ const REPORT_PERIOD: Duration = Duration::from_millis(200);
 
 /// How far one replica has come.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-struct Report {
+pub(super) struct Report {
     percent: u8,
     buckets: u64,
     buckets_total: u64,

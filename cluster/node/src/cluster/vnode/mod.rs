@@ -7,6 +7,8 @@ mod change;
 mod client;
 mod compaction;
 mod failover;
+#[cfg(test)]
+mod frozen_tests;
 mod pipeline;
 mod reader;
 mod request;

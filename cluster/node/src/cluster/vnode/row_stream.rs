@@ -22,7 +22,7 @@ use crate::local::vnode_client::LocalVnode;
 
 /// Asks for one batch.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Fetch {
+pub(super) struct Fetch {
     request: RowRequest,
     after_change: bool,
 }

@@ -53,7 +53,7 @@ impl TopicReader for LeaderReader {
 
 /// Asks for one read.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Fetch {
+pub(super) struct Fetch {
     after_change: bool,
     /// The deadline as a duration, because the clocks of two nodes differ.
     read_max_ns: i64,

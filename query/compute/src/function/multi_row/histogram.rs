@@ -61,7 +61,7 @@ fn bin_text(is_normalized: bool, args: &Args<'_>) -> Output {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Histogram {
+pub(in crate::function) struct Histogram {
     /// The bits of the edges, because JSON has no infinity.
     edge_bits: Vec<u64>,
 }

@@ -28,7 +28,7 @@ pub(super) enum Ranking {
 /// Takes the arguments of a selector. Of rows with equal keys the earliest wins. A group whose keys are all NULL
 /// returns its earliest row.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct TopRows {
+pub(in crate::function) struct TopRows {
     pub(super) ranking: Ranking,
     pub(super) rows: u16,
     /// The number of arguments before the values: key, time and perhaps the composite key.
@@ -36,7 +36,7 @@ pub(super) struct TopRows {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct BestRows {
+pub(in crate::function) struct BestRows {
     /// The worst row is on top.
     heap: BinaryHeap<Candidate>,
     bytes: usize,
