@@ -10,4 +10,5 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::RaiseFormat", None),
     ("ClusterChange::KillTransaction", Some(Feature::CancelDropDnode)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
+    ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
 ];
