@@ -5,6 +5,7 @@ use std::sync::Arc;
 use compute::function::kernel::base_name;
 use compute::operator::aggregate::StrategyKind;
 use compute::operator::scan::VnodeScan;
+use compute::operator::spill::SpillExec;
 use compute::source::TableFilter;
 use compute::tree::Tree as _;
 use datafusion::common::Result as DfResult;
@@ -18,6 +19,7 @@ pub(super) fn plan_calls(plan: &Arc<dyn ExecutionPlan>, functions: &[&str]) -> D
         return Ok(false);
     }
     plan.any_node(&mut |node| {
+        let node = SpillExec::inner(node);
         let aggregate =
             StrategyKind::of(node).map(|(_, aggregate)| aggregate).or_else(|| node.downcast_ref());
         let mut calls = aggregate.into_iter().flat_map(|aggregate| aggregate.aggr_expr());

@@ -65,7 +65,7 @@ fn answers_do_not_depend_on_where_vgroups_are_led() {
 }
 
 /// Each calls ABS or SUM, in an operator or in a condition of its scan.
-const UPGRADE_QUERIES: [&str; 11] = [
+const UPGRADE_QUERIES: [&str; 12] = [
     "SELECT ts, ABS(v) FROM d1",
     "SELECT ts FROM m WHERE ABS(v) > 20 ORDER BY ts",
     "SELECT ts, v FROM d3 WHERE ABS(v) > 20 LIMIT 2",
@@ -73,6 +73,7 @@ const UPGRADE_QUERIES: [&str; 11] = [
     "SELECT COUNT(*) FROM m WHERE ABS(v) > 3 AND tbname LIKE '%1'",
     "SELECT SUM(v), LAST(s) FROM m WHERE tbname IN ('d1', 'd2')",
     "SELECT s, g, SUM(v) FROM m WHERE s <> 's0' GROUP BY s, g ORDER BY s, g",
+    "SELECT s, SUM(v), HYPERLOGLOG(v) FROM m GROUP BY s ORDER BY s",
     "SELECT tbname, SUM(v) FROM m PARTITION BY tbname ORDER BY tbname",
     "SELECT _wstart, SUM(v) FROM m WHERE ts >= 0 AND ts < 12000 INTERVAL(2s) FILL(PREV)",
     "SELECT TAGS tbname FROM m WHERE ABS(g) = 1 ORDER BY tbname",
