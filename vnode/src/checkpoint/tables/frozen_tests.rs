@@ -66,7 +66,7 @@ fn check_checkpoint(file: &Path) -> Vec<String> {
     for entry in header.iter().unwrap() {
         let (key, value) = entry.unwrap();
         let known = HEADER_MESSAGES.iter().find(|(known, _)| *known == key.value());
-        assert_no_newer_field(known.expect(key.value()).1, value.value());
+        assert_no_newer_field(known.unwrap_or_else(|| panic!("{}", key.value())).1, value.value());
     }
     check_table(&transaction, TABLES, "vnode.TableEntry");
     check_table(&transaction, STABLES, "vnode.StableEntry");
