@@ -119,11 +119,13 @@ def compact(cluster):
     cluster.sql("FLUSH DATABASE plant")
     cluster.sql("COMPACT DATABASE plant")
 
-    def is_finished():
-        for node in cluster.nodes:
-            assert not [row for row in node.sql("SHOW COMPACTS") if row["status"] == "running"]
+    def outcome():
+        # Only the node that got the statement lists it.
+        [run] = cluster.sql("SHOW COMPACTS")
+        assert run["status"] not in ("waiting", "running")
+        return run["status"]
 
-    settled(is_finished)
+    assert settled(outcome) == "done"
 
 
 def other(release):
