@@ -47,6 +47,8 @@ class NativeConsumer(Reader):
     def read(self, node, is_done):
         self.rounds += 1
         options = ["--group", "native", "--from", "earliest", "--commit", "end", "--limit", 200, "--timeout", "1s"]
+        # A message that is larger than the limit would never be committed.
+        options += ["--set", "min.poll.rows=50"]
         done = (OLD, NEW)[self.rounds % 2].attempt("subscribe", TOPIC, "--host", node.grpc, *options)
         lines = [json.loads(line) for line in done.stdout.splitlines()]
         for line in lines:
