@@ -52,7 +52,7 @@ pub enum Commit {
     after_help = "Stops at --limit or --timeout, on Ctrl-C or SIGTERM, or when stdout is closed. It then commits\n\
                   (except with --commit never or --replay) and leaves the group. Only fully printed messages are\n\
                   committed. If --limit stops inside a message, the group receives that whole message again, so use a\n\
-                  limit at least as large as one write.\n\n\
+                  limit at least as large as one message. With --set min.poll.rows=1, a message is one write.\n\n\
                   Rebalances, lost connections and offline or damaged vgroups are reported on stderr. The other vgroups\n\
                   keep delivering; the exit status is 1 if a vgroup is still offline at the end. A process that stalls\n\
                   for longer than session.timeout.ms is removed from its group. It rejoins and resumes after the last\n\
