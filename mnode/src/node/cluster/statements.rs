@@ -79,10 +79,14 @@ impl Inner {
     /// Whether the Raft membership of `dnode` matches the state.
     pub(super) fn mnode_progress(&self, view: &View<'_>, dnode: DnodeId) -> Progress {
         let mnodes = view.state.mnodes();
-        if self.group.status().borrow().voters.contains(&dnode) == mnodes.contains(&dnode) {
+        let voters = self.group.status().borrow().voters.clone();
+        if voters.contains(&dnode) == mnodes.contains(&dnode) {
             return Progress::Done;
         }
-        let is_needed = |id: &DnodeId| *id == dnode || !view.has_quorum(&mnodes);
+        let awaits_successor = voters.contains(&dnode) && view.is_online(dnode);
+        let is_needed = |id: &DnodeId| {
+            *id == dnode || !view.has_quorum(&mnodes) || (awaits_successor && !voters.contains(id))
+        };
         let missing = mnodes.iter().copied().filter(is_needed).find(|id| !view.is_online(*id));
         missing.map_or(Progress::Running, Progress::offline)
     }

@@ -97,11 +97,13 @@ impl View<'_> {
         targets
     }
 
-    /// The voters that the mnode group should have next. An offline dnode is not promoted, and no change may cost the
-    /// quorum.
+    /// The voters that the mnode group should have next. An offline dnode is not promoted, and an outgoing voter stays
+    /// in its place meanwhile. No change may cost the quorum.
     pub(super) fn next_voters(&self, voters: &[DnodeId]) -> Vec<DnodeId> {
-        let mut next = self.state.mnodes();
-        next.retain(|id| voters.contains(id) || self.is_online(*id));
+        let mnodes = self.state.mnodes();
+        let promotable = mnodes.iter().filter(|id| voters.contains(id) || self.is_online(**id));
+        let outgoing = voters.iter().filter(|id| !mnodes.contains(id) && self.is_online(**id));
+        let next: Vec<DnodeId> = promotable.chain(outgoing).copied().take(mnodes.len()).collect();
         if self.has_quorum(&next) { next } else { voters.to_vec() }
     }
 }

@@ -4,6 +4,7 @@ use raft::{Network, Replication};
 
 use super::*;
 use crate::node::failover_tests::{Wire, Wires};
+use crate::state::ClusterCommand;
 
 struct Nodes {
     mnodes: BTreeMap<u32, Mnode>,
@@ -129,6 +130,27 @@ async fn a_dnode_that_joins_replaces_a_lost_mnode() {
     // A script that adds the mnode itself still works.
     assert_eq!(nodes.run(ClusterChange::CreateMnode(DnodeId(4))).await, Ok(()));
     assert_eq!(nodes.run(ClusterChange::CreateMnode(DnodeId(2))).await, Err(Code::MnodeExists));
+}
+
+#[tokio::test]
+async fn a_leaving_mnode_votes_until_its_successor_can() {
+    let mut nodes = Nodes::new(3).await;
+    nodes.await_members(&[1, 2, 3], &[]).await;
+    nodes.join(4).await;
+    nodes.await_members(&[1, 2, 3], &[4]).await;
+
+    // DROP DNODE has chosen a successor whose failure was not detected yet.
+    nodes.set_online(4, false);
+    let leader = &nodes.leader().await.inner;
+    let drain =
+        ClusterCommand::DrainDnode { dnode: DnodeId(3), successor: Some(DnodeId(4)), lost: BTreeMap::new() };
+    leader.submit_cluster(drain).await.unwrap();
+    assert_eq!(leader.view(|view| view.next_voters(&ids(&[1, 2, 3]))), ids(&[1, 2, 3]));
+    let causes = leader.waiting_causes();
+    assert!(causes.values().any(|cause| cause.contains("offline: dnode=4")), "{causes:?}");
+
+    nodes.set_online(4, true);
+    nodes.await_members(&[1, 2, 4], &[]).await;
 }
 
 #[tokio::test]
