@@ -27,3 +27,11 @@ fn the_tables_of_rule_state_are_frozen() {
     let stables = [HeldMessages::STABLE, crate::alerts::checkpoint::STATE, crate::calls::debug::DEBUG];
     assert_lines("rule-state-tables", stables.map(|stable| stable.create_statement()));
 }
+
+#[test]
+fn a_state_table_and_its_receipts_share_a_vgroup() {
+    // With this many slots, the slot is the hash.
+    let hash = |name: &str| model::vgroup_slot(name, usize::MAX).unwrap();
+    assert_eq!(hash(Alarms::RECEIPTS_CHILD), hash(Alarms::CHILD));
+    assert_eq!(hash(HeldMessages::RECEIPTS_CHILD), hash(HeldMessages::CHILD));
+}

@@ -25,7 +25,7 @@ const CACHE_BYTES: u64 = 32 << 20;
 const CLEARED_MAX: usize = 65_536;
 const CLEARED_NS: i64 = 3_600_000 * NS_PER_MS;
 
-/// A hash of an originator and an alarm type.
+/// A hash of an originator and an alarm type. Receipts store it.
 type Subject = [u8; 16];
 
 #[derive(Serialize, Deserialize)]
@@ -87,6 +87,7 @@ impl StateTable for Alarms {
     const KIND: Kind = Kind::Alarms;
     const STABLE: SystemStable = ALARMS;
     const CHILD: &'static str = "alarms_0";
+    const RECEIPTS_CHILD: &'static str = "alarms_receipts_2gc19sb";
     type Operation = Operation;
     type Answer = Option<Answer>;
     type Row = Row;

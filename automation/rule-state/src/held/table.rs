@@ -3,7 +3,7 @@
 //! Releasing a message sets its row to NULL, and a later message takes that row. So the table does not grow with time.
 //!
 //! A node gives each message that it holds a new id. So any leader recognizes a resent message for as long as it is held, and
-//! the one that has released it does so for a while longer.
+//! the one that has released it does so for a while longer. A call with an id also leaves a receipt, which outlasts both.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
 use model::rules::{Held, HeldCall, MAIN, NodeId, Queued, Reply, RuleCatalog, Uuid};
 use model::{Clock as _, Code, Error, Result};
+use serde::{Deserialize, Serialize};
 
 use super::node::{Entry, NodeMessages};
 use crate::service::RuleState;
@@ -30,6 +31,13 @@ const STATE_ID: i64 = 0;
 const DEAD_LETTERS_MAX: usize = 256;
 /// The released messages that are remembered.
 const RELEASED_MIN: usize = 100_000;
+
+/// What a call is about. Holds of one node run in no order, so each has its own subject.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Subject {
+    State(NodeId),
+    Message(Uuid),
+}
 
 /// `None` is a free row.
 pub(crate) struct Row(Option<(NodeId, i64, Entry)>);
@@ -67,11 +75,12 @@ impl StateTable for HeldMessages {
         tag: TAG,
     };
     const CHILD: &'static str = "held_0";
+    const RECEIPTS_CHILD: &'static str = "held_receipts_0cvsc9b";
     /// `None` does nothing.
     type Operation = Option<(NodeId, HeldCall)>;
     type Answer = Reply;
     type Row = Row;
-    type Subject = NodeId;
+    type Subject = Subject;
 
     async fn load(rules: &RuleState) -> Result<Self> {
         let mut held =
@@ -110,9 +119,10 @@ impl StateTable for HeldMessages {
         )
     }
 
-    fn subject_of(operation: &Self::Operation) -> Option<NodeId> {
+    fn subject_of(operation: &Self::Operation) -> Option<Subject> {
         match operation {
-            Some((node, HeldCall::SaveState(_))) => Some(*node),
+            Some((node, HeldCall::SaveState(_))) => Some(Subject::State(*node)),
+            Some((_, HeldCall::Hold { queued, .. })) => Some(Subject::Message(queued.message.id)),
             _ => None,
         }
     }

@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use vnode::{ChangeAttempt, WriteId};
 
 use super::batch::{Answers, BATCH_MAX, Header, batch_id};
+use super::receipts::RECEIPTS;
 use super::{Kind, StateTable, encode, locate, malformed};
 use crate::service::{QueuedChange, RuleState};
 
@@ -39,8 +40,11 @@ impl RuleState {
             return Ok(None);
         }
         let answer = if T::is_change(operation) {
-            let encoded = match call.filter(|_| self.engine.metadata().level().has(Feature::RuleStateCallIds))
-            {
+            let call = call.filter(|_| self.engine.metadata().level().has(Feature::RuleStateCallIds));
+            if call.is_some() {
+                self.logs.ensure_executor_stable(&RECEIPTS).await?;
+            }
+            let encoded = match call {
                 Some(call) => encode(&(operation, call)),
                 None => encode(operation),
             }?;

@@ -3,10 +3,11 @@
 //! Each is one child table, and only the node that leads its vgroup writes it. A task there applies all operations in
 //! order to what it holds in memory, and answers them once their rows are written. Its writes are bound to its Raft
 //! term, so a former leader cannot change what the next one has loaded. A change applies once, whether a node resends it (`batch`)
-//! or an executor does (`resends`).
+//! or an executor does (`resends`, `receipts`).
 
 mod batch;
 mod caller;
+mod receipts;
 mod recent;
 mod resends;
 mod round;
@@ -42,10 +43,14 @@ pub(crate) trait StateTable: Sized + Send + 'static {
     const STABLE: SystemStable;
     /// The name of its only child table.
     const CHILD: &'static str;
+    /// The child table with its receipts. One write can reach only one vgroup, so this name has the same hash as
+    /// [`Self::CHILD`]: no number of vgroups and no split separates the two.
+    const RECEIPTS_CHILD: &'static str;
     type Operation: Serialize + DeserializeOwned + Send + Sync;
     type Answer: Serialize + DeserializeOwned + Send;
     type Row: Send + Sync;
-    type Subject: Copy + Eq + Hash + Send + Sync;
+    /// Receipts store it, so its encoding is part of the format.
+    type Subject: Copy + Eq + Hash + Serialize + DeserializeOwned + Send + Sync;
 
     async fn load(rules: &RuleState) -> Result<Self>;
 
@@ -81,7 +86,7 @@ pub(crate) trait StateTable: Sized + Send + 'static {
 /// The rows that have changed in memory and are not written yet, in order, with their keys.
 pub(crate) type Changes<T> = Vec<(i64, <T as StateTable>::Row)>;
 
-/// Names a [`StateTable`] in calls between nodes.
+/// Names a [`StateTable`] in calls between nodes, and in the tag of its receipts.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Kind {
     Alarms,

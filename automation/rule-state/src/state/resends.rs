@@ -15,7 +15,7 @@ const ANSWER_BYTES_MIN: usize = 4 << 20;
 /// The memory of an answer, apart from its bytes.
 const ANSWER_OVERHEAD_BYTES: usize = 128;
 
-/// The calls that this leader has applied lately.
+/// The calls that this leader has applied lately, and those that it has found receipts for.
 pub(super) struct Resends<S> {
     /// By sender and subject.
     newest: Recent<(u64, S), u64, SUBJECTS_MIN>,
@@ -36,6 +36,12 @@ impl<S: Eq + Hash> Resends<S> {
         self.answers.get(&id).cloned()
     }
 
+    pub fn mark_applied(&mut self, id: CallId, subject: S) {
+        let key = (id.sender, subject);
+        let newest = self.newest.get(&key).map_or(id.sequence, |newest| id.sequence.max(*newest));
+        self.newest.insert(key, newest, 1);
+    }
+
     /// A refusal counts as applied, unless the sender will try again.
     pub fn record(&mut self, id: CallId, subject: S, answer: &Result<Vec<u8>>) {
         let bytes = match answer {
@@ -43,9 +49,7 @@ impl<S: Eq + Hash> Resends<S> {
             Err(error) if error.may_retry() => return,
             Err(error) => error.message().len(),
         };
-        let key = (id.sender, subject);
-        let newest = self.newest.get(&key).map_or(id.sequence, |newest| id.sequence.max(*newest));
-        self.newest.insert(key, newest, 1);
+        self.mark_applied(id, subject);
         if self.answers.get(&id).is_none() {
             self.answers.insert(id, answer.clone(), bytes + ANSWER_OVERHEAD_BYTES);
         }

@@ -17,6 +17,7 @@ use routing::layout::vgroup_for;
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
 
 use super::batch::{Answers, Sent, positions_of, write_id};
+use super::receipts::{RECEIPTS, Receipts};
 use super::resends::Resends;
 use super::{Changes, StateTable, encode, locate};
 use crate::service::RuleState;
@@ -28,6 +29,7 @@ const BLOCK_ROWS_MAX: usize = 256;
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Tenure {
     stable: TableUid,
+    receipts: Option<TableUid>,
     vgroup: VgroupId,
     term: u64,
 }
@@ -39,12 +41,14 @@ pub(super) struct Loaded<T: StateTable> {
     last_write: WriteId,
     table: T,
     resends: Resends<T::Subject>,
+    receipts: Receipts,
 }
 
 /// After any error, memory may differ from the table, so it must be loaded again.
 pub(super) struct Round<'a, T: StateTable> {
     rules: &'a RuleState,
     stable: Arc<StableInfo>,
+    receipts_stable: Option<Arc<StableInfo>>,
     loaded: Loaded<T>,
     changes: Changes<T>,
     /// How many of `changes` are in `writes`.
@@ -57,16 +61,34 @@ impl<'a, T: StateTable> Round<'a, T> {
     pub async fn begin(rules: &'a RuleState, loaded: Option<Loaded<T>>) -> Result<Self> {
         let CheckedStable { database, stable } = locate::<T>(rules)?;
         let vgroup = vgroup_for(&database, T::CHILD)?;
-        let tenure = Tenure { stable: stable.uid, vgroup, term: rules.leaders.confirm(vgroup).await? };
+        // Only calls with an id need it, and their callers report what is wrong with it.
+        let receipts_stable =
+            RECEIPTS.find(&rules.engine.metadata()).ok().flatten().map(|found| found.stable);
+        let receipts = receipts_stable.as_ref().map(|stable| stable.uid);
+        let tenure =
+            Tenure { stable: stable.uid, receipts, vgroup, term: rules.leaders.confirm(vgroup).await? };
         let loaded = match loaded.filter(|loaded| loaded.tenure == tenure) {
             Some(loaded) => loaded,
             None => {
                 let producer = OsRng.try_next_u64().map_err(Error::internal)?;
                 let (last_write, table) = (WriteId { producer, sequence: 0 }, T::load(rules).await?);
-                Loaded { tenure, last_write, table, resends: Resends::new() }
+                let mut resends = Resends::new();
+                let receipts = match tenure.receipts {
+                    Some(_) => Receipts::load::<T>(rules, &mut resends).await?,
+                    None => Receipts::default(),
+                };
+                Loaded { tenure, last_write, table, resends, receipts }
             }
         };
-        let mut round = Self { rules, stable, loaded, changes: Vec::new(), written: 0, writes: Vec::new() };
+        let mut round = Self {
+            rules,
+            stable,
+            receipts_stable,
+            loaded,
+            changes: Vec::new(),
+            written: 0,
+            writes: Vec::new(),
+        };
         round.loaded.table.follow_catalog(rules, &mut round.changes).await;
         round.write(None, round.changes.len()).await?;
         Ok(round)
@@ -136,7 +158,7 @@ impl<'a, T: StateTable> Round<'a, T> {
 
     /// Applies an operation, unless it `is_written` by an earlier attempt of its batch or the executor has sent it before.
     async fn apply_once(&mut self, sent: Sent<T::Operation>, is_written: bool) -> Result<Vec<u8>> {
-        let (Sent { operation, call }, Loaded { table, resends, .. }) = (sent, &mut self.loaded);
+        let (Sent { operation, call }, Loaded { table, resends, receipts, .. }) = (sent, &mut self.loaded);
         let call = call.zip(T::subject_of(&operation));
         let resent = call.filter(|(id, subject)| resends.is_applied(*id, *subject));
         if let Some(first) = resent.and_then(|(id, _)| resends.answer(id)) {
@@ -144,8 +166,17 @@ impl<'a, T: StateTable> Round<'a, T> {
         }
         let answer = if is_written || resent.is_some() {
             Ok(table.recall(self.rules, operation, &self.changes).await?)
+        } else if call.is_some() && self.receipts_stable.is_none() {
+            // This node's catalog may lag, so there may be a receipt that it has not loaded.
+            Err(Error::with(Code::Conflict, "the receipts of rule-state calls are not available yet"))
         } else {
-            table.apply(self.rules, operation, &mut self.changes).await
+            let before = self.changes.len();
+            let answer = table.apply(self.rules, operation, &mut self.changes).await;
+            // Most clears find no alarm. Without a change there is nothing to repeat, so they need no write.
+            if let Some((id, subject)) = call.filter(|_| answer.is_ok() && self.changes.len() > before) {
+                receipts.push(id, encode(&subject)?);
+            }
+            answer
         };
         let answer = answer.and_then(|answer| encode(&answer));
         if let Some((id, subject)) = call {
@@ -154,13 +185,17 @@ impl<'a, T: StateTable> Round<'a, T> {
         answer
     }
 
-    /// Queues the unwritten changes before `end` as one write.
+    /// Queues the unwritten changes before `end` as one write, with their receipts.
     async fn write(&mut self, id: Option<WriteId>, end: usize) -> Result<()> {
         let changes = self.changes.get(std::mem::replace(&mut self.written, end)..end).unwrap_or_default();
         if changes.is_empty() {
             return Ok(());
         }
-        let request = WriteRequest { blocks: blocks::<T>(&self.stable, changes)?, ..WriteRequest::default() };
+        let mut blocks = blocks::<T>(&self.stable, changes)?;
+        if let (Some(stable), Some((keys, columns))) = (&self.receipts_stable, self.loaded.receipts.take()) {
+            blocks.push(block_of(stable, T::RECEIPTS_CHILD, T::KIND as i64, keys, columns)?);
+        }
+        let request = WriteRequest { blocks, ..WriteRequest::default() };
         let id = id.unwrap_or_else(|| {
             self.loaded.last_write.sequence += 1;
             self.loaded.last_write
@@ -195,12 +230,24 @@ fn blocks<T: StateTable>(stable: &StableInfo, changes: &[(i64, T::Row)]) -> Resu
 }
 
 fn block<T: StateTable>(stable: &StableInfo, rows: &BTreeMap<i64, &T::Row>) -> Result<WriteBlock> {
-    let keys: ArrayRef = Arc::new(Int64Array::from_iter_values(rows.keys().copied()));
-    let arrays = [keys].into_iter().chain(T::columns(&Vec::from_iter(rows.values().copied())));
+    let columns = T::columns(&Vec::from_iter(rows.values().copied()));
+    block_of(stable, T::CHILD, 0, rows.keys().copied().collect(), columns)
+}
+
+fn block_of(
+    stable: &StableInfo,
+    child: &'static str,
+    tag: i64,
+    keys: Vec<i64>,
+    columns: Vec<ArrayRef>,
+) -> Result<WriteBlock> {
+    let end = u32::try_from(keys.len()).map_err(Error::internal)?;
+    let keys: ArrayRef = Arc::new(Int64Array::from(keys));
+    let arrays = [keys].into_iter().chain(columns);
     let columns = stable.schema.columns.iter().zip(arrays).map(|(column, array)| {
         Ok((column.id, cast(&array, &column.data_type.arrow(Precision::Ns)).map_err(Error::internal)?))
     });
-    let table = Arc::new(TableName::new(T::CHILD, Some(vec![Value::Int(0)])));
-    let runs = vec![TableRun { table, end: u32::try_from(rows.len()).map_err(Error::internal)? }];
+    let table = Arc::new(TableName::new(child, Some(vec![Value::Int(tag)])));
+    let runs = vec![TableRun { table, end }];
     Ok(WriteBlock { stable: Some(stable.uid), columns: columns.collect::<Result<_>>()?, runs })
 }

@@ -144,6 +144,13 @@ impl Fixture {
         self.services.rules.rule_calls(&self.engine.executor_session(), requests, ids).await.unwrap()
     }
 
+    /// Sends a call to a handler that remembers nothing, as on the next leader. It answers until it is dropped.
+    async fn send_to_new_leader(&self, call: Call, sequence: u64) -> Arc<StateLeader> {
+        let leader = StateLeader::register(Arc::clone(&self.services.rules));
+        self.replies_to(vec![call], &[sequence]).await.remove(0).unwrap();
+        leader
+    }
+
     async fn reply(&self, call: Call) -> Reply {
         self.replies(vec![call]).await.remove(0).unwrap()
     }
@@ -270,4 +277,73 @@ async fn a_new_leader_repeats_no_alarm_for_a_resent_batch() {
         }
     }
     assert_eq!(f.sql("SELECT `status` FROM _executor.alarms").await, ["CLEARED_UNACK"]);
+}
+
+#[tokio::test]
+async fn a_new_leader_does_not_hold_a_released_message_again() {
+    let (f, _network) = start().await;
+    let _first = f.send_to_new_leader(f.held(hold(1, 1)), 2).await;
+    let due = f.held(HeldCall::Due { now_ms: 1, is_per_originator: false });
+    let Reply::Held(held) = f.reply(due).await else { panic!() };
+    f.reply(f.held(HeldCall::Release { ids: vec![held[0].id], error: None })).await;
+    // This hold was overtaken, and takes the released row. Its receipt must not take that of the first.
+    let _second = f.send_to_new_leader(f.held(hold(2, 1)), 1).await;
+    let _third = f.send_to_new_leader(f.held(hold(1, 1)), 2).await;
+    assert_eq!(f.held_originators().await, ["t2"]);
+}
+
+#[tokio::test]
+async fn a_new_leader_does_not_set_a_state_back() {
+    let (f, _network) = start().await;
+    let save = |state: &str| f.held(HeldCall::SaveState(state.into()));
+    let _first = f.send_to_new_leader(save("old"), 1).await;
+    f.reply(save("new")).await;
+    let _second = f.send_to_new_leader(save("old"), 1).await;
+    assert!(matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new"));
+}
+
+#[tokio::test]
+async fn a_new_leader_does_not_raise_an_alarm_that_a_user_has_cleared() {
+    let (f, _network) = start().await;
+    let calls = vec![raise(1), raise(2)];
+    let Ok(Reply::Alarm(Some(raised))) = f.replies_to(calls.clone(), &[1, 2]).await.remove(0) else {
+        panic!()
+    };
+    f.sql(&format!("CLEAR ALARM '{}'", raised.alarm.id)).await;
+    // The table moves to another vgroup, whose leader loads it and its receipts.
+    let vgroup = f.engine.metadata().catalog().database("_executor").unwrap().info.vgroups[0];
+    f.sql(&format!("SPLIT VGROUP {vgroup}")).await;
+    for reply in f.replies_to(calls, &[1, 2]).await {
+        assert!(matches!(reply, Ok(Reply::Alarm(Some(state))) if state.alarm.id == raised.alarm.id));
+    }
+    let statuses = "SELECT `status` FROM _executor.alarms ORDER BY row_key";
+    assert_eq!(f.sql(statuses).await, ["CLEARED_UNACK"]);
+
+    f.replies_to(vec![raise(3)], &[3]).await.remove(0).unwrap();
+    assert_eq!(f.sql(statuses).await, ["CLEARED_UNACK", "ACTIVE_UNACK"]);
+}
+
+#[tokio::test]
+async fn a_new_leader_does_not_clear_an_alarm_that_was_raised_since() {
+    let (f, _network) = start().await;
+    let clear = || alarm(2, AlarmAction::Clear { details: None });
+    f.reply(raise(1)).await;
+    let _first = f.send_to_new_leader(clear(), 1).await;
+    f.reply(raise(3)).await;
+    let _second = f.send_to_new_leader(clear(), 1).await;
+    let statuses = f.sql("SELECT `status` FROM _executor.alarms ORDER BY row_key").await;
+    assert_eq!(statuses, ["CLEARED_UNACK", "ACTIVE_UNACK"]);
+}
+
+#[tokio::test]
+async fn only_a_change_with_an_id_leaves_a_receipt() {
+    let (f, _network) = start().await;
+    // At level 10, no call has an id.
+    f.reply(raise(1)).await;
+    let receipts = "SELECT `sequence` FROM _executor.receipts";
+    assert!(f.try_sql(&f.root, receipts).await.is_err());
+
+    let clears = [2, 3].map(|cause| alarm(cause, AlarmAction::Clear { details: None }));
+    assert!(f.replies_to(clears.into(), &[1, 2]).await.iter().all(Result::is_ok));
+    assert_eq!(f.sql(receipts).await, ["1"]);
 }

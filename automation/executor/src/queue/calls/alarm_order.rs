@@ -1,7 +1,7 @@
 //! Keeps the raising and the clearing of one alarm in separate batches.
 //!
-//! A new leader of the alarms knows no call ids, only the rows. Resent raises find the alarm that they have raised, and resent
-//! clears find none. But a raise that is resent with the clear behind it would create the alarm a second time.
+//! At cluster level 10, the leader of the alarms knows no call ids, only the rows. Resent raises find the alarm that they have
+//! raised, and resent clears find none. But a raise that is resent with the clear behind it would create the alarm a second time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
