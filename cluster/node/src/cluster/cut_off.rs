@@ -3,18 +3,23 @@
 //! A node takes changes for [`WRITE_LEASE`] after it has heard from the mnode's leader, or from half of the dnodes, and
 //! has the metadata that they had. A statement that drops vgroups tells every node that it reaches. If it misses their
 //! replicas, it waits for that time. Those then have heard of the drop, or have lost their lease. If they are
-//! half of the dnodes, their lease never ends, so DROP DATABASE is refused.
+//! half of the dnodes, their lease never ends, so DROP DATABASE is refused. So is a join: they would not hear of it,
+//! and would still count themselves as half.
+//!
+//! Dead dnodes look the same, so the operator can overrule this with DROP DNODE or CREATE DNODE. Nothing can then end the
+//! leases of a half that is still running.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use mnode::{ClusterChange, Metadata};
+use mnode::{ClusterChange, Metadata, Placement};
 use model::{Code, DnodeId, Error, Result};
 use routing::MetadataChange;
 use tokio::time::{Instant, sleep};
 
 use super::links::LEASE;
 use super::peers::Peers;
+use super::route::SILENCE;
 use crate::local::write_lease::WriteLease;
 
 /// As long as a leader serves without a majority.
@@ -63,6 +68,30 @@ fn group_heard_at(mut answers: Vec<Option<Instant>>) -> Option<Instant> {
     *answers.get(answers.len() - group_min(answers.len()))?
 }
 
+/// Call it on the mnode's leader, before it gives the node at `endpoint` a new id.
+///
+/// # Errors
+/// [`Code::DnodeOffline`] if a later drop would wrongly take the unreachable dnodes for less than half.
+pub(super) fn admit_join(peers: &Peers, endpoint: &str) -> Result<()> {
+    let (links, metadata) = (peers.links.all(), peers.metadata());
+    let silent =
+        Vec::from_iter(links.iter().filter(|(_, link)| link.silence() >= SILENCE).map(|(id, _)| *id));
+    let vgroups = Dropped::of(metadata.placements().map(|(_, placement)| placement));
+    if !vgroups.takes_writes_without_end(&silent, metadata.dnodes().count()) {
+        return Ok(());
+    }
+    let detail =
+        format!("no node can join while half of the dnodes are unreachable: dnodes={}", names(&silent));
+    Err(Error::with(Code::DnodeOffline, detail).hint(format!(
+        "start or reconnect them; or make sure that their processes are stopped for good, run CREATE DNODE \
+         '{endpoint}', and start this node again"
+    )))
+}
+
+fn names(dnodes: &[DnodeId]) -> String {
+    Vec::from_iter(dnodes.iter().map(ToString::to_string)).join(",")
+}
+
 /// The dnodes that have not confirmed this node's metadata.
 #[derive(Debug)]
 pub(super) struct Missed {
@@ -105,13 +134,17 @@ impl Dropped {
         if metadata.privileges(user).database(name).is_err() {
             return Some(Self::Unknown);
         }
+        let placements = metadata.placements().map(|(_, placement)| placement);
+        Some(Self::of(placements.filter(|placement| placement.database.name == *name)))
+    }
+
+    fn of<'a>(placements: impl Iterator<Item = &'a Placement>) -> Self {
         let mut voters = Vec::new();
-        for (_, placement) in metadata.placements().filter(|(_, placement)| placement.database.name == *name)
-        {
+        for placement in placements {
             voters.push(placement.replicas.clone());
             voters.extend(placement.target.clone());
         }
-        Some(Self::Vgroups(voters))
+        Self::Vgroups(voters)
     }
 
     /// Call it before the statement runs.
@@ -143,14 +176,19 @@ impl Dropped {
     }
 
     fn require_leases_end(&self, Missed { silent, .. }: &Missed, dnodes: usize, outcome: &str) -> Result<()> {
-        if silent.len() < group_min(dnodes) || !self.can_commit_on(silent) {
+        if !self.takes_writes_without_end(silent, dnodes) {
             return Ok(());
         }
-        let names = Vec::from_iter(silent.iter().map(ToString::to_string)).join(",");
-        let detail = format!("{outcome}; unreachable dnodes may still take writes for it: dnodes={names}");
+        let detail =
+            format!("{outcome}; unreachable dnodes may still take writes for it: dnodes={}", names(silent));
         Err(Error::with(Code::DnodeOffline, detail).hint(
-            "start or reconnect them; if they are gone for good, join new nodes or run DROP DNODE .. UNSAFE",
+            "start or reconnect them; or make sure that their processes are stopped for good, and then run DROP DNODE \
+             .. UNSAFE or add nodes with CREATE DNODE",
         ))
+    }
+
+    fn takes_writes_without_end(&self, silent: &[DnodeId], dnodes: usize) -> bool {
+        silent.len() >= group_min(dnodes) && self.can_commit_on(silent)
     }
 
     fn can_commit_on(&self, dnodes: &[DnodeId]) -> bool {

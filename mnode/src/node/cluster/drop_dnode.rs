@@ -75,7 +75,8 @@ impl Inner {
             let names: Vec<String> = lost.iter().map(ToString::to_string).collect();
             let detail = format!("dnode={dnode} holds the only replica of these unavailable vgroups:");
             return Err(Error::with(Code::InvalidPlacement, detail).naming(names.iter().map(String::as_str)).hint(
-                format!("bring the dnode back, or replace them with empty vgroups and lose their data: DROP DNODE {dnode} UNSAFE"),
+                format!("bring the dnode back; or make sure that its process is stopped for good, or it may go on acknowledging \
+                     writes, and replace them with empty vgroups and lose their data: DROP DNODE {dnode} UNSAFE"),
             ));
         }
         let (command, successor) = self.view(|view| plan(view, dnode, &lost))?;
@@ -140,7 +141,9 @@ fn resolve(view: &View<'_>, which: &DnodeRef, force: bool) -> Result<DnodeId> {
         }
     };
     if !force {
-        let hint = format!("start it, or remove it for good with DROP DNODE {id} FORCE");
+        let hint = format!(
+            "start it; or make sure that its process is stopped for good, and run DROP DNODE {id} FORCE"
+        );
         view.require_online(&[id]).map_err(|error| error.hint(hint))?;
     }
     Ok(id)
