@@ -49,7 +49,7 @@ impl Refusals {
     }
 
     /// Returns whether a log entry is due.
-    fn record(&self, peer: &str, error: &Error) -> bool {
+    pub fn record(&self, peer: &str, error: &Error) -> bool {
         let (mut refusals, now) = (self.by_endpoint.lock(), Instant::now());
         refusals.retain(|_, refusal| now - refusal.seen_at < LOG_INTERVAL);
         let known = refusals.get(peer).filter(|known| known.error.message() == error.message());

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use super::join::{Attempt, JoinService, Registration, register};
 use super::links::Links;
+use super::refusals::Refusals;
 use crate::local::identity::Identity;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
@@ -63,6 +64,7 @@ impl Registrar {
             }
         };
         let registering = async {
+            let refusals = Refusals::default();
             loop {
                 let registered = match self.register(joins).await {
                     Ok(version) => peers.await_metadata(version).await,
@@ -77,7 +79,11 @@ impl Registrar {
                     Err(error) if error.may_retry() => {
                         tracing::debug!(%error, "cannot reach the mnode leader")
                     }
-                    Err(error) => tracing::warn!(%error, "a peer refuses this node"),
+                    // By cause, because the peer is not known here.
+                    Err(error) if refusals.record(error.message(), &error) => {
+                        tracing::warn!(%error, "a peer refuses this node")
+                    }
+                    Err(_) => {}
                 }
                 let pause = if *current.borrow() { INTERVAL } else { RETRY_PAUSE };
                 sleep(pause).await;
