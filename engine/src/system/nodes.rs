@@ -104,7 +104,12 @@ impl Engine {
             ("lag", Kind::Big),
         ]);
         let topology = self.topology().await;
-        for dnode in self.dnodes().into_iter().filter(|dnode| dnode.is_mnode) {
+        let dnodes = self.dnodes();
+        let votes =
+            |id| matches!(topology.replica(MNODE_GROUP, id).status, "leader" | "follower" | "candidate");
+        // An outgoing mnode keeps its vote until its successor has one.
+        let is_incomplete = dnodes.iter().any(|dnode| dnode.is_mnode && !votes(dnode.id));
+        for dnode in dnodes.into_iter().filter(|dnode| dnode.is_mnode || (is_incomplete && votes(dnode.id))) {
             let replica = topology.replica(MNODE_GROUP, dnode.id);
             table.push([
                 dnode.id.0.into(),
