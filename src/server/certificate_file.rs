@@ -105,6 +105,19 @@ impl Validity {
         }
     }
 
+    /// Why callers refuse this certificate, if it is the server's own and is not valid at `now`.
+    pub fn refusal(&self, now: u64) -> Option<Error> {
+        let cause = match self.problem(now).filter(|_| self.file == CertificateFile::own(&self.file.path))? {
+            Problem::Expired => format!("expired at {}", date(self.not_after)),
+            Problem::NotYetValid => format!("is not valid before {}", date(self.not_before)),
+            Problem::Expires { .. } => return None,
+        };
+        let text = format!("its certificate {cause}, so new connections to it fail");
+        Some(
+            Error::text(Code::Unreachable, text).hint("check the clock, or replace tls_cert and send SIGHUP"),
+        )
+    }
+
     fn problem(&self, now: u64) -> Option<Problem> {
         match self.not_after.checked_sub(now) {
             None => Some(Problem::Expired),
@@ -154,6 +167,9 @@ mod tests {
             (YEAR_2060 + 1, Some(Problem::Expired)),
         ] {
             assert_eq!(validity.problem(now), expected, "{now}");
+            assert_eq!(validity.refusal(now).is_none(), (YEAR_2000..=YEAR_2060).contains(&now), "{now}");
+            let issuer = Validity { file: CertificateFile::peer_ca(saved.path()), ..*validity };
+            assert!(issuer.refusal(now).is_none(), "{now}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::Engine;
 use model::{Error, Result};
-use node::cluster::ClusterSecret;
+use node::cluster::{CertificateCheck, ClusterSecret};
 use parking_lot::Mutex;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -28,7 +28,7 @@ pub(super) struct Credentials {
     /// With one, calls to nodes use TLS.
     pub peer_ca: Option<Arc<PeerCa>>,
     sources: Sources,
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
 }
 
 struct State {
@@ -70,7 +70,7 @@ impl Credentials {
         let sources = Sources::of(config, environment)?;
         let Contents { secret, acceptors, issuers, validities } = sources.read()?;
         let peer_ca = sources.peer_ca.clone().zip(issuers).map(|(file, issuers)| PeerCa::new(file, issuers));
-        let state = Mutex::new(State { validities, has_reload_failed: false, engine: Weak::new() });
+        let state = Arc::new(Mutex::new(State { validities, has_reload_failed: false, engine: Weak::new() }));
         Ok(Self { secret, tls: acceptors.map(Tls::new), peer_ca: peer_ca.map(Arc::new), sources, state })
     }
 
@@ -79,6 +79,15 @@ impl Credentials {
         let mut state = self.state.lock();
         state.engine = Arc::downgrade(engine);
         self.set_executor_passwords(&state);
+    }
+
+    /// Checks the dates of the server's own certificate, also after a reload.
+    pub fn certificate_check(&self) -> CertificateCheck {
+        let state = Arc::clone(&self.state);
+        Arc::new(move || {
+            let now = UnixTime::now().as_secs();
+            state.lock().validities.iter().find_map(|validity| validity.refusal(now))
+        })
     }
 
     /// Sets the metrics. Call it once they are being recorded.

@@ -61,6 +61,9 @@ impl Server {
         let optional_ports = listeners.optional_ports();
         let (secret, peer_ca) = (credentials.secret.clone(), credentials.peer_ca.clone());
         let mut cluster = secret.map(|secret| cluster::options(config, secret, peer_ca, grpc)).transpose()?;
+        if let Some(options) = &mut cluster {
+            options.certificate_check = Some(credentials.certificate_check());
+        }
         if let Some(options) = &mut cluster
             && !options.has_node_to_join()
             && DataDir::is_empty(&config.data_dir.value)

@@ -60,17 +60,18 @@ impl Engine {
         let placements = Vec::from_iter(vgroups.filter_map(|vgroup| topology.metadata.placement(vgroup)));
         for (dnode, release) in dnodes.into_iter().zip(releases) {
             let report = topology.report(dnode.id);
+            let refusal = self.cluster.certificate_refusal(dnode.id);
             let (status, note) = match (report, dnode.leaving) {
                 (Some(report), false) if is_starting(report, &before, &topology.metadata) => {
                     ("starting", "has not opened its replicas")
                 }
+                (Some(_), false) if refusal.is_some() && dnode.id == self.cluster.id() => ("unreachable", ""),
                 (Some(_), false) => ("ready", ""),
                 (Some(_), true) => ("dropping", "its replicas are moving away"),
                 (None, false) => ("offline", "does not answer"),
                 (None, true) => ("offline", "its replicas are being replaced"),
             };
             let relay = report.and_then(|_| self.cluster.relay_of(dnode.id));
-            let refusal = self.cluster.certificate_refusal(dnode.id);
             let notes = [
                 note.to_owned(),
                 refusal.map(|error| format!("{}; {}", error.message(), error.help())).unwrap_or_default(),

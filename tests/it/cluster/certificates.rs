@@ -63,4 +63,10 @@ async fn a_refused_peer_is_named_and_returns_after_a_reload() {
     cluster.node(1).reload().unwrap();
     cluster.await_healthy().await;
     query(&connection, COUNT).await;
+
+    // An open connection outlasts the certificate.
+    install(issue_until("node", &old_ca, YEAR_2000));
+    cluster.node(1).reload().unwrap();
+    let own = "SELECT status FROM information_schema.ins_dnodes WHERE id = 1 AND note LIKE '%expired at 2000-01-01%'";
+    assert_eq!(column::<String>(&connection, own).await, ["unreachable"]);
 }

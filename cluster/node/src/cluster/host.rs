@@ -212,7 +212,8 @@ impl ClusterView for Host {
     }
 
     fn certificate_refusal(&self, dnode: DnodeId) -> Option<Error> {
-        self.peers.links.refusal(dnode)
+        let links = &self.peers.links;
+        if dnode == links.id { links.connector.refusals.own() } else { links.refusal(dnode) }
     }
 
     fn check_ready(&self) -> Result<()> {

@@ -51,5 +51,5 @@ pub use connection::{ChannelFactory, Dialer};
 pub use credentials::{ClusterSecret, PeerGuard};
 pub use discovery::Discovery;
 pub use node::{ClusterNode, ClusterOptions};
-pub use refusals::CertificateDiagnosis;
+pub use refusals::{CertificateCheck, CertificateDiagnosis};
 pub use server::PeerService;

@@ -38,7 +38,7 @@ use super::peers::Peers;
 use super::prober::find_routes;
 use super::query::QueryPeers;
 use super::reconcile::Reconciler;
-use super::refusals::{CertificateDiagnosis, Refusals};
+use super::refusals::{CertificateCheck, CertificateDiagnosis, Refusals};
 use super::registrar::Registrar;
 use super::server::{Dispatcher, PeerService};
 use super::vnode::{ClusterRouter, VnodeService};
@@ -75,6 +75,8 @@ pub struct ClusterOptions {
     pub dialer: Dialer,
     /// Recognizes the certificates that the dialer's TLS refuses.
     pub certificate_diagnosis: Option<CertificateDiagnosis>,
+    /// Checks the certificate that this node presents.
+    pub certificate_check: Option<CertificateCheck>,
     /// Makes the connections. The simulation replaces TCP here.
     pub channels: ChannelFactory,
     /// Overrides [`MnodeOptions::checkpoint_records`], so that a short run can need metadata snapshots.
@@ -124,13 +126,14 @@ impl ClusterNode {
                 mut join,
                 dialer,
                 certificate_diagnosis,
+                certificate_check,
                 channels,
                 mnode_checkpoint_records,
                 zone,
             } = options;
             join.retain(|address| *address != endpoint);
             let level = SharedLevel::new(ClusterLevel::PREVIOUS);
-            let refusals = Arc::new(Refusals::new(certificate_diagnosis));
+            let refusals = Arc::new(Refusals::new(certificate_diagnosis, certificate_check));
             let connector = Connector {
                 secret,
                 dialer,
@@ -515,6 +518,7 @@ impl ClusterOptions {
             join,
             dialer,
             certificate_diagnosis: None,
+            certificate_check: None,
             channels,
             mnode_checkpoint_records: None,
             zone: "UTC".to_owned(),

@@ -18,10 +18,14 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Given the error of a call, returns what is wrong with the peer's certificate and the remedy, if that was the cause.
 pub type CertificateDiagnosis = Arc<dyn Fn(&(dyn StdError + 'static)) -> Option<Error> + Send + Sync>;
 
+/// Returns why peers would refuse this node's own certificate now, and the remedy.
+pub type CertificateCheck = Arc<dyn Fn() -> Option<Error> + Send + Sync>;
+
 #[derive(Default)]
 pub(super) struct Refusals {
     /// `None` without TLS.
     diagnosis: Option<CertificateDiagnosis>,
+    own: Option<CertificateCheck>,
     by_endpoint: Mutex<BTreeMap<String, Refusal>>,
 }
 
@@ -32,8 +36,13 @@ struct Refusal {
 }
 
 impl Refusals {
-    pub fn new(diagnosis: Option<CertificateDiagnosis>) -> Self {
-        Self { diagnosis, by_endpoint: Mutex::default() }
+    pub fn new(diagnosis: Option<CertificateDiagnosis>, own: Option<CertificateCheck>) -> Self {
+        Self { diagnosis, own, by_endpoint: Mutex::default() }
+    }
+
+    /// What is wrong with this node's own certificate.
+    pub fn own(&self) -> Option<Error> {
+        self.own.as_ref().and_then(|check| check())
     }
 
     /// Remembers, logs and returns the refusal, if one has caused `failure`.
