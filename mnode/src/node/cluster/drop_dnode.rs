@@ -75,8 +75,10 @@ impl Inner {
             let names: Vec<String> = lost.iter().map(ToString::to_string).collect();
             let detail = format!("dnode={dnode} holds the only replica of these unavailable vgroups:");
             return Err(Error::with(Code::InvalidPlacement, detail).naming(names.iter().map(String::as_str)).hint(
-                format!("bring the dnode back; or make sure that its process is stopped for good, or it may go on acknowledging \
-                     writes, and replace them with empty vgroups and lose their data: DROP DNODE {dnode} UNSAFE"),
+                format!(
+                    "bring the dnode back; or make sure that its process is stopped for good, and replace them with \
+                     empty vgroups and lose their data: DROP DNODE {dnode} UNSAFE"
+                ),
             ));
         }
         let (command, successor) = self.view(|view| plan(view, dnode, &lost))?;
