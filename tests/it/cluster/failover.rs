@@ -1,11 +1,8 @@
 //! Requests while nodes are stopped or cut off.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
-
 use super::workload::Workload;
 use super::{column, live_vgroups, post, rest};
-use crate::support::{Cluster, ClusterOptions, ReservedPort, SECRET, number, query, tidemark, wait_for};
+use crate::support::{Cluster, ClusterOptions, number, query, wait_for};
 
 /// A cluster with the table `d.n` in one replicated vgroup, and that vgroup.
 async fn one_table() -> (Cluster, u32) {
@@ -66,24 +63,6 @@ async fn a_minority_acknowledges_nothing_and_reads_nothing_stale() {
     assert_eq!(number(&connection, "SELECT v FROM d.n WHERE ts = 1").await, 10);
 }
 
-/// What a new node logs after its first attempt. It would go on trying for long.
-fn first_answer_to_join(seed: &str) -> String {
-    let (dir, port) = (tempfile::tempdir().unwrap(), ReservedPort::new());
-    let mut node = tidemark()
-        .args(["serve", "--http", "off", "--join", seed, "--grpc", &port.address.to_string(), "--data-dir"])
-        .arg(dir.path().join("data"))
-        .envs([("TIDEMARK_CLUSTER_SECRET", SECRET), ("TIDEMARK_LOG", "info")])
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut log = BufReader::new(node.stderr.take().unwrap()).lines().map_while(Result::ok);
-    let answer = log.find(|line| line.contains("waiting up to") || line.contains("joined the cluster"));
-    node.kill().unwrap();
-    node.wait().unwrap();
-    answer.expect("the node tries to join")
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_two_nodes_writes_alone_and_its_database_is_not_dropped_meanwhile() {
     let mut cluster = Cluster::start_with(ClusterOptions { nodes: 2, ..ClusterOptions::default() }).await;
@@ -102,9 +81,6 @@ async fn one_of_two_nodes_writes_alone_and_its_database_is_not_dropped_meanwhile
     assert!(refusal.contains("was not dropped"), "{refusal}");
     lease_end.await;
     rest(cluster.node(2), "INSERT INTO d.n VALUES (1700000000001, 2)").unwrap();
-    // With a third dnode, the first would take the second for less than half.
-    let answer = first_answer_to_join(&cluster.endpoint(1));
-    assert!(answer.contains("half of the dnodes are unreachable: dnodes=2"), "{answer}");
 
     cluster.heal();
     cluster.await_healthy().await;

@@ -3,23 +3,21 @@
 //! A node takes changes for [`WRITE_LEASE`] after it has heard from the mnode's leader, or from half of the dnodes, and
 //! has the metadata that they had. A statement that drops vgroups tells every node that it reaches. If it misses their
 //! replicas, it waits for that time. Those then have heard of the drop, or have lost their lease. If they are
-//! half of the dnodes, their lease never ends, so DROP DATABASE is refused. So is a join: they would not hear of it,
-//! and would still count themselves as half.
+//! half of the dnodes that they know of, their lease never ends, so DROP DATABASE is refused.
 //!
-//! Dead dnodes look the same, so the operator can overrule this with DROP DNODE or CREATE DNODE. Nothing can then end the
-//! leases of a half that is still running.
+//! Dead dnodes look the same, so the operator can overrule this with DROP DNODE. Nothing can then end the leases of a half
+//! that is still running.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use mnode::{ClusterChange, Metadata, Placement};
+use mnode::{ClusterChange, Metadata};
 use model::{Code, DnodeId, Error, Result};
 use routing::MetadataChange;
 use tokio::time::{Instant, sleep};
 
 use super::links::LEASE;
 use super::peers::Peers;
-use super::route::SILENCE;
 use crate::local::write_lease::WriteLease;
 
 /// As long as a leader serves without a majority.
@@ -68,36 +66,19 @@ fn group_heard_at(mut answers: Vec<Option<Instant>>) -> Option<Instant> {
     *answers.get(answers.len() - group_min(answers.len()))?
 }
 
-/// Call it on the mnode's leader, before it gives the node at `endpoint` a new id.
-///
-/// # Errors
-/// [`Code::DnodeOffline`] if a later drop would wrongly take the unreachable dnodes for less than half.
-pub(super) fn admit_join(peers: &Peers, endpoint: &str) -> Result<()> {
-    let (links, metadata) = (peers.links.all(), peers.metadata());
-    let silent =
-        Vec::from_iter(links.iter().filter(|(_, link)| link.silence() >= SILENCE).map(|(id, _)| *id));
-    let vgroups = Dropped::of(metadata.placements().map(|(_, placement)| placement));
-    if !vgroups.takes_writes_without_end(&silent, metadata.dnodes().count()) {
-        return Ok(());
-    }
-    let detail =
-        format!("no node can join while half of the dnodes are unreachable: dnodes={}", names(&silent));
-    Err(Error::with(Code::DnodeOffline, detail).hint(format!(
-        "start or reconnect them; or make sure that their processes are stopped for good, run CREATE DNODE \
-         '{endpoint}', and start this node again"
-    )))
-}
-
-fn names(dnodes: &[DnodeId]) -> String {
-    Vec::from_iter(dnodes.iter().map(ToString::to_string)).join(",")
-}
-
 /// The dnodes that have not confirmed this node's metadata.
 #[derive(Debug)]
 pub(super) struct Missed {
     all: Vec<DnodeId>,
     /// Those that answer nothing. The others know that they are behind, and do not renew their leases.
     silent: Vec<DnodeId>,
+    /// How many dnodes have joined since the last answer of a silent one.
+    joined_since: usize,
+}
+
+/// `silences` and `ages` count from a link's last answer and from its creation. A node creates its links together when it starts.
+fn joined_since(silences: impl Iterator<Item = Duration>, ages: impl Iterator<Item = Duration>) -> usize {
+    silences.min().map_or(0, |silence| ages.filter(|age| *age + INTERVAL < silence).count())
 }
 
 impl Missed {
@@ -105,8 +86,11 @@ impl Missed {
         let start = Some(Instant::now());
         let all = peers.publish_metadata().await;
         let has_answered = |id: DnodeId| peers.links.link(id).is_ok_and(|link| link.answered_at() > start);
-        let silent = all.iter().copied().filter(|id| !has_answered(*id)).collect();
-        Self { all, silent }
+        let silent = Vec::from_iter(all.iter().copied().filter(|id| !has_answered(*id)));
+        let links = peers.links.all();
+        let silences = silent.iter().filter_map(|id| links.get(id)).map(|link| link.silence());
+        let joined_since = joined_since(silences, links.values().map(|link| link.age()));
+        Self { all, silent, joined_since }
     }
 }
 
@@ -134,17 +118,13 @@ impl Dropped {
         if metadata.privileges(user).database(name).is_err() {
             return Some(Self::Unknown);
         }
-        let placements = metadata.placements().map(|(_, placement)| placement);
-        Some(Self::of(placements.filter(|placement| placement.database.name == *name)))
-    }
-
-    fn of<'a>(placements: impl Iterator<Item = &'a Placement>) -> Self {
         let mut voters = Vec::new();
-        for placement in placements {
+        for (_, placement) in metadata.placements().filter(|(_, placement)| placement.database.name == *name)
+        {
             voters.push(placement.replicas.clone());
             voters.extend(placement.target.clone());
         }
-        Self::Vgroups(voters)
+        Some(Self::Vgroups(voters))
     }
 
     /// Call it before the statement runs.
@@ -175,20 +155,17 @@ impl Dropped {
         Ok(())
     }
 
-    fn require_leases_end(&self, Missed { silent, .. }: &Missed, dnodes: usize, outcome: &str) -> Result<()> {
-        if !self.takes_writes_without_end(silent, dnodes) {
+    fn require_leases_end(&self, missed: &Missed, dnodes: usize, outcome: &str) -> Result<()> {
+        let Missed { silent, joined_since, .. } = missed;
+        if silent.len() < group_min(dnodes.saturating_sub(*joined_since)) || !self.can_commit_on(silent) {
             return Ok(());
         }
-        let detail =
-            format!("{outcome}; unreachable dnodes may still take writes for it: dnodes={}", names(silent));
+        let names = Vec::from_iter(silent.iter().map(ToString::to_string)).join(",");
+        let detail = format!("{outcome}; unreachable dnodes may still take writes for it: dnodes={names}");
         Err(Error::with(Code::DnodeOffline, detail).hint(
-            "start or reconnect them; or make sure that their processes are stopped for good, and then run DROP DNODE \
-             .. UNSAFE or add nodes with CREATE DNODE",
+            "start or reconnect them; or make sure that their processes are stopped for good, and remove them with DROP \
+             DNODE",
         ))
-    }
-
-    fn takes_writes_without_end(&self, silent: &[DnodeId], dnodes: usize) -> bool {
-        silent.len() >= group_min(dnodes) && self.can_commit_on(silent)
     }
 
     fn can_commit_on(&self, dnodes: &[DnodeId]) -> bool {
@@ -221,17 +198,27 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_join_counts_if_no_silent_dnode_can_know_of_it() {
+        let count = |silences_s: &[u64]| {
+            let ages = [100, 100, 20].map(Duration::from_secs);
+            joined_since(silences_s.iter().copied().map(Duration::from_secs), ages.into_iter())
+        };
+        assert_eq!([count(&[]), count(&[50]), count(&[100]), count(&[50, 10])], [0, 1, 1, 0]);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_drop_waits_only_for_nodes_that_could_still_commit() {
         let on = |voters: &[u32]| Dropped::Vgroups(vec![ids(voters)]);
-        let silent = |dnodes: &[u32]| Missed { all: ids(dnodes), silent: ids(dnodes) };
+        let silent = |dnodes: &[u32]| Missed { all: ids(dnodes), silent: ids(dnodes), joined_since: 0 };
         for (dropped, missed, dnodes, expected) in [
             (on(&[1, 2, 3]), silent(&[3]), 3, Ok(false)),
             (on(&[1]), silent(&[3]), 3, Ok(false)),
             (on(&[3]), silent(&[3]), 3, Ok(true)),
             (on(&[1]), silent(&[2]), 2, Ok(false)),
             (on(&[2]), silent(&[2]), 2, Err(Code::DnodeOffline)),
-            (on(&[2]), Missed { all: ids(&[2]), silent: Vec::new() }, 2, Ok(true)),
+            (on(&[2]), Missed { silent: Vec::new(), ..silent(&[2]) }, 2, Ok(true)),
+            (on(&[2]), Missed { joined_since: 1, ..silent(&[2]) }, 3, Err(Code::DnodeOffline)),
             (on(&[1, 4, 5]), silent(&[4, 5]), 5, Ok(true)),
             (on(&[4]), silent(&[3, 4]), 4, Err(Code::DnodeOffline)),
             (Dropped::Unknown, silent(&[]), 3, Ok(false)),

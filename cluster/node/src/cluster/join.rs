@@ -19,7 +19,6 @@ use tokio::time::timeout;
 
 use super::connection::{Connection, Connector};
 use super::credentials::Claim;
-use super::cut_off::admit_join;
 use super::links::Links;
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode};
@@ -65,7 +64,7 @@ pub(super) enum Attempt {
         answered: BTreeMap<DnodeId, String>,
         cause: Error,
     },
-    /// Asking another node does not help.
+    /// Trying again does not help.
     Refused(Error),
 }
 
@@ -119,10 +118,6 @@ pub(super) fn register<'a>(
                 // One stale address may belong to a stranger by now.
                 Err(error) if error.code() == Code::ClusterMismatch => mismatch = Some(error),
                 Err(error) if !error.may_retry() => return Attempt::Refused(error),
-                // The leader's reason, which the answers of the others would hide.
-                Err(error) if cluster.is_none() && error.code() == Code::DnodeOffline => {
-                    return Attempt::Refused(error);
-                }
                 Err(error) => cause = Some(error),
             }
         }
@@ -222,9 +217,6 @@ impl JoinService {
         Box::pin(async move {
             let mnode = self.peers.mnode.get()?;
             mnode.read_barrier().await?;
-            if registration.dnode.is_none() && !mnode.has_dnode_at(&registration.endpoint)? {
-                admit_join(&self.peers, &registration.endpoint)?;
-            }
             let dnode = mnode.register_dnode(registration.dnode, &registration.endpoint).await?;
             Ok((dnode, self.peers.metadata_version()))
         })

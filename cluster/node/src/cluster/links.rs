@@ -224,6 +224,10 @@ impl Link {
         self.leased_at.lock().map(|at| at + LEASE)
     }
 
+    pub fn age(&self) -> Duration {
+        self.created_at.elapsed()
+    }
+
     pub fn silence(&self) -> Duration {
         self.answered_at().unwrap_or(self.created_at).elapsed()
     }

@@ -26,15 +26,6 @@ impl Mnode {
         })
     }
 
-    /// Whether a dnode has this address, also one that CREATE DNODE has only reserved.
-    ///
-    /// # Errors
-    /// [`Code::InvalidParameters`] for a malformed endpoint.
-    pub fn has_dnode_at(&self, endpoint: &str) -> Result<bool> {
-        let endpoint = normalize(endpoint)?;
-        Ok(self.inner.read(|state| state.dnode_at(&endpoint).is_some()))
-    }
-
     /// Registers a joining node, or the current address of the dnode `known`. A node without an id at a registered
     /// address has lost its directory, and gets the id of that address.
     ///
