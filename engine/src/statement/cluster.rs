@@ -23,8 +23,19 @@ impl Engine {
             }
             let may_drop_mnode =
                 matches!(statement, ClusterStatement::DropMnode(_) | ClusterStatement::DropDnode(..));
+            let offline =
+                Vec::from_iter(self.dnodes().into_iter().filter(|dnode| !self.cluster.is_online(dnode.id)));
             self.change_metadata(session, MetadataChange::Cluster(change(statement))).await?;
-            Ok(self.mnode_warning().filter(|_| may_drop_mnode).map_or(Outcome::Done, Outcome::Noted))
+            let dropped = offline.iter().filter(|dnode| self.metadata().dnode(dnode.id).is_none());
+            let mut notes = Vec::from_iter(dropped.map(|dnode| {
+                format!(
+                    "dnode {} was unreachable: stop its process and disable its restart, or it may go on \
+                     acknowledging writes that are lost",
+                    dnode.id
+                )
+            }));
+            notes.extend(self.mnode_warning().filter(|_| may_drop_mnode));
+            Ok(if notes.is_empty() { Outcome::Done } else { Outcome::Noted(notes.join("; ")) })
         })
     }
 
