@@ -10,8 +10,8 @@
 //! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
 //!    `stream`, `backup`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`: databases and tables.
-//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`: parts of
-//!    requests and their results.
+//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`, `unread`:
+//!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `error`: errors and their codes.
 //! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
@@ -62,6 +62,7 @@ mod time_pattern;
 pub mod truncate;
 mod types;
 mod tzdb;
+mod unread;
 mod value;
 #[doc(hidden)]
 pub mod varint;
@@ -102,6 +103,7 @@ pub use types::{
     VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX, arrow_unit,
 };
 pub use tzdb::NamedZone;
+pub use unread::{UnreadHold, WalHolder};
 pub use value::Value;
 
 /// The TDengine version that the server announces. Connectors require four numbers, and at least 3.3.6.0. The JDBC
