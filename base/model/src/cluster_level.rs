@@ -34,6 +34,9 @@ pub enum Feature {
 
     /// A resent call to the rule state is recognized.
     RuleStateCallIds,
+
+    /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
+    UnreadPeriod,
 }
 
 impl Feature {
@@ -51,6 +54,8 @@ impl Feature {
             Self::PeerKeepVersions => (11, "asking other replicas for their keep version"),
 
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
+
+            Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
         }
     }
 }

@@ -71,6 +71,8 @@ pub enum DatabaseChange {
     WalRetentionSizeKib(i64),
     WalRollPeriodS(u64),
     WalSegmentSizeKib(u64),
+    /// Needs [`Feature::UnreadPeriod`](crate::Feature::UnreadPeriod).
+    WalUnreadPeriodS(i64),
 }
 
 impl DatabaseChange {
@@ -92,6 +94,7 @@ impl DatabaseChange {
             Self::WalRetentionSizeKib(n) => options.wal.retention_size_kib = n,
             Self::WalRollPeriodS(n) => options.wal.roll_period_s = n,
             Self::WalSegmentSizeKib(n) => options.wal.segment_size_kib = n,
+            Self::WalUnreadPeriodS(n) => options.wal.unread_period_s = n,
         }
     }
 }
@@ -177,6 +180,11 @@ pub struct WalOptions {
     pub roll_period_s: u64,
     /// WAL_SEGMENT_SIZE in KiB; 0 is 64 MiB.
     pub segment_size_kib: u64,
+    /// WAL_UNREAD_PERIOD in s: how long a segment is kept for a reader that has not read it; -1 for ever, 0 is off.
+    ///
+    /// The postcard form of this type is frozen, so a message that needs this value carries it separately.
+    #[serde(skip)]
+    pub unread_period_s: i64,
 }
 
 /// Which last values are cached.
@@ -293,6 +301,7 @@ impl Default for WalOptions {
             retention_size_kib: 0,
             roll_period_s: 0,
             segment_size_kib: 0,
+            unread_period_s: 0,
         }
     }
 }

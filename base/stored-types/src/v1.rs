@@ -92,7 +92,7 @@ frozen!(struct WalOptions => model::WalOptions {
     retention_size_kib: i64,
     roll_period_s: u64,
     segment_size_kib: u64,
-});
+} with { unread_period_s: 0 });
 frozen!(enum CacheModel => model::CacheModel { None, LastRow, LastValue, Both });
 frozen!(enum Precision => model::Precision { Ms, Us, Ns });
 frozen!(struct ColumnStorage => model::ColumnStorage {

@@ -109,6 +109,7 @@ oneof!(model::DatabaseChange = pb::DatabaseChange in database_change {
     WalRetentionSizeKib(value),
     WalRollPeriodS(value),
     WalSegmentSizeKib(value),
+    WalUnreadPeriodS(value),
 });
 message!(
     model::WalOptions = pb::WalOptions {
@@ -118,6 +119,7 @@ message!(
         retention_size_kib,
         roll_period_s,
         segment_size_kib,
+        unread_period_s,
     }
 );
 enumeration!(model::CacheModel = pb::CacheModel { None, LastRow, LastValue, Both });

@@ -9,6 +9,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("ClusterChange::FinalizeUpgrade", None),
     ("HostRequest::RaiseFormat", None),
     ("ClusterChange::KillTransaction", Some(Feature::CancelDropDnode)),
+    ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
 ];
