@@ -6,7 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{
-    ColumnId, DataType, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, TypeCheck, Version,
+    ColumnId, DataType, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, TypeCheck, UnreadHold,
+    Version,
 };
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use serde::{Deserialize, Serialize};
@@ -86,6 +87,10 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// The lag of each consumer group. Searches the WAL for their unread messages, for a bounded time.
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>>;
+
+    /// Each reader that has something unread, with the WAL that the leader keeps for it. Before
+    /// [`model::Feature::UnreadPeriod`] nothing is kept for readers, and a leader on another node lists none.
+    async fn unread_holds(&self) -> Result<Vec<UnreadHold>>;
 
     /// The state of each topic's source table in this vgroup.
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>>;

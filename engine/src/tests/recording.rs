@@ -114,6 +114,7 @@ forward! {
     row_offsets(group: [&str], topics: [&[TopicId]]) -> Vec<Result<Option<vnode::RowOffset>>>;
     since(time_ns: [i64]) -> vnode::subscribe::Since;
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
+    unread_holds() -> Vec<model::UnreadHold>;
     topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
     misfits(check: [&model::TypeCheck]) -> Vec<model::ColumnId>;
     has_topic_table(topic: [TopicId]) -> bool;

@@ -10,6 +10,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::RaiseFormat", None),
     ("ClusterChange::KillTransaction", Some(Feature::CancelDropDnode)),
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
+    ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
 ];

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
-use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
+use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, UnreadHold, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use routing::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
@@ -212,6 +212,10 @@ impl VnodeClient for LocalVnode {
             skipped: behind.skipped,
             oldest_ns,
         })))
+    }
+
+    async fn unread_holds(&self) -> Result<Vec<UnreadHold>> {
+        self.current().await?.unread_holds().await
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {

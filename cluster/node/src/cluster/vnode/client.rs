@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
+use model::{
+    Code, DnodeId, Error, Feature, Origin, Result, TableInfo, TableUid, TopicId, UnreadHold, Version,
+    VgroupId,
+};
 use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
 use routing::{
@@ -253,6 +256,19 @@ impl VnodeClient for ClusterVnode {
         let groups = &groups;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.progress(groups.clone()).await };
         self.report(self.on_leader(|| Ok(Call::Progress(groups.clone())), local)).await
+    }
+
+    async fn unread_holds(&self) -> Result<Vec<UnreadHold>> {
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.vnodes.client(self.vgroup)?.unread_holds().await
+            } else if self.peers.metadata().level().has(Feature::UnreadPeriod) {
+                self.call(leader, &Call::UnreadHolds).await
+            } else {
+                Ok(Vec::new())
+            }
+        };
+        self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {

@@ -66,6 +66,8 @@ pub(super) enum Call {
         topics: Vec<TopicId>,
     },
     FindRow(RowSearch),
+    /// Needs [`model::Feature::UnreadPeriod`].
+    UnreadHolds,
 }
 
 /// The first message of a stream, sent with its vgroup.

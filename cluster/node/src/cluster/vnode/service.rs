@@ -60,6 +60,7 @@ impl PeerHandler for VnodeService {
             Call::CommitRows(commits) => encode(&vnode.commit_rows(commits).await?),
             Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
             Call::Progress(groups) => encode(&vnode.progress(groups).await?),
+            Call::UnreadHolds => encode(&vnode.unread_holds().await?),
             Call::TopicSources(topics) => encode(&vnode.topic_sources(&topics).await?),
             Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
             Call::Misfits(check) => encode(&vnode.misfits(&check).await?),
