@@ -390,7 +390,7 @@ codes! {
     IntegrationLimit = 0x7108, Limit, false, "too many integrations", "drop one, or raise executor.integrations.limit";
     TemplateField = 0x7109, Invalid, false, "template field is missing", "correct the template, or set templateMissing to empty";
     PayloadFormat = 0x710A, Invalid, false, "payload cannot be parsed", "set sendBinaryOnParseFailure, or change payloadContentType";
-    BacklogLost = 0x710B, State, false, "WAL retention has deleted undelivered rows", "raise WAL_RETENTION_PERIOD of the database";
+    BacklogLost = 0x710B, State, false, "WAL retention has deleted undelivered rows", "raise WAL_UNREAD_PERIOD of the database";
     DeliveryFailed = 0x710C, Unavailable, true, "the sink did not accept the message", "check the sink";
     DeadLettersDropped = 0x711F, State, false, "the oldest dead letters were deleted to keep the size limit", "retry dead letters sooner, or raise executor.integrations.dead_letters_max_bytes";
     ChainFile = 0x7120, Invalid, false, "malformed rule chain file", "docs/rule-chains.md describes the files";

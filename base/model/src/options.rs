@@ -310,6 +310,16 @@ impl WalOptions {
     /// Default size at which a segment is closed.
     pub const SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
 
+    /// WAL_UNREAD_PERIOD of a new database that sets no WAL retention of its own: seven days.
+    pub const UNREAD_PERIOD_S_NEW: i64 = 7 * 86_400;
+
+    /// How long a segment is kept for a reader that has not read it: the longer of the two periods. `None` is for ever.
+    #[must_use]
+    pub fn unread_retention_s(&self) -> Option<i64> {
+        let (all_s, unread_s) = (self.retention_period_s, self.unread_period_s);
+        (all_s >= 0 && unread_s >= 0).then(|| all_s.max(unread_s))
+    }
+
     /// Size at which a segment is closed.
     #[must_use]
     pub const fn segment_bytes(&self) -> u64 {

@@ -13,7 +13,10 @@ use mnode::{
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
-use model::{ConsumerId, DatabaseChange, Epoch, NeededTable, Origin, Result, TopicId, Version, VgroupId};
+use model::{
+    ClusterLevel, ConsumerId, DatabaseChange, Epoch, Feature, NeededTable, Origin, Result, TopicId, Version,
+    VgroupId,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog_cache::CatalogCache;
@@ -222,4 +225,32 @@ pub enum MetadataChange {
     },
     Kafka(mnode::KafkaChange),
     Document(mnode::DocumentChange),
+    /// [`Self::CreateDatabase`] as a node sends it, because postcard leaves this option out of `spec`.
+    CreateDatabaseWithUnreadPeriod {
+        spec: Box<DatabaseSpec>,
+        unread_period_s: i64,
+    },
+}
+
+impl MetadataChange {
+    /// The form in which another node gets all of the change.
+    ///
+    /// # Errors
+    /// [`model::Code::UpgradeNotFinalized`] if it has an option that a node at `level` may not know.
+    pub fn for_peer(self, level: ClusterLevel) -> Result<Self> {
+        let is_unread_period =
+            |change: &DatabaseChange| matches!(change, DatabaseChange::WalUnreadPeriodS(_));
+        match self {
+            Self::CreateDatabase(spec) if spec.options.wal.unread_period_s != 0 => {
+                level.require(Feature::UnreadPeriod)?;
+                let unread_period_s = spec.options.wal.unread_period_s;
+                Ok(Self::CreateDatabaseWithUnreadPeriod { spec, unread_period_s })
+            }
+            Self::AlterDatabase { name, changes } if changes.iter().any(is_unread_period) => {
+                level.require(Feature::UnreadPeriod)?;
+                Ok(Self::AlterDatabase { name, changes })
+            }
+            change => Ok(change),
+        }
+    }
 }

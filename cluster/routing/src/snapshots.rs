@@ -60,7 +60,8 @@ pub struct SnapshotContents {
 pub struct SnapshotCatalog {
     /// When the server was created or restored.
     pub origin_ns: i64,
-    /// Its databases.
+    /// Its databases, to list their vgroups. A peer sends them without `WAL_UNREAD_PERIOD`; a restore reads the
+    /// options from the snapshot's files.
     pub databases: Vec<Arc<DatabaseInfo>>,
 }
 

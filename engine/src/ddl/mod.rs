@@ -14,7 +14,7 @@ pub use extend::find_stable;
 
 use futures::future::BoxFuture;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
-use model::{Error, Result};
+use model::{Error, Feature, Result, WalOptions};
 use query::ast::{Right, Statement};
 use routing::MetadataChange;
 
@@ -60,6 +60,13 @@ impl Engine {
                 Statement::DropStable { if_exists, name } => {
                     self.drop_stable(session, cx, &name, if_exists).await
                 }
+                Statement::CreateDatabase { if_not_exists, name, mut options, sets_wal_retention } => {
+                    if !sets_wal_retention && self.cache.metadata().level().has(Feature::UnreadPeriod) {
+                        options.wal.unread_period_s = WalOptions::UNREAD_PERIOD_S_NEW;
+                    }
+                    let spec = Box::new(DatabaseSpec { name, if_not_exists, options: *options });
+                    self.change_metadata(session, MetadataChange::CreateDatabase(spec)).await
+                }
                 Statement::DropDatabase { ref name, .. } => {
                     // The mnode answers a user who may not drop it.
                     if self.require_owner(session, name).is_ok() {
@@ -99,9 +106,6 @@ impl Engine {
 fn metadata_change(statement: Statement) -> Result<MetadataChange> {
     use MetadataChange as Change;
     Ok(match statement {
-        Statement::CreateDatabase { if_not_exists, name, options } => {
-            Change::CreateDatabase(Box::new(DatabaseSpec { name, if_not_exists, options: *options }))
-        }
         Statement::AlterDatabase { name, changes } => Change::AlterDatabase { name, changes },
         Statement::DropDatabase { if_exists, name } => Change::DropDatabase { name, if_exists },
         Statement::DropTopic { if_exists, force, name } => {

@@ -123,6 +123,9 @@ impl Engine {
                 let _ = write!(sql, " {option} {value}");
             }
         }
+        if o.wal.unread_period_s != 0 {
+            let _ = write!(sql, " WAL_UNREAD_PERIOD {}", o.wal.unread_period_s);
+        }
         Outcome::text([("Database", vec![info.name.clone()]), ("Create Database", vec![sql])])
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use mnode::{ConsumerRow, ROOT, TopicInfo};
 use model::alert::name_of_topic;
-use model::{DatabaseInfo, Result, TopicId};
+use model::{DatabaseInfo, Result, TopicId, WalOptions};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
 
 use crate::engine::Engine;
@@ -40,6 +40,8 @@ pub(super) enum Watch {
 #[derive(Default)]
 pub(super) struct Backlog {
     unread: u64,
+    /// Those of `unread` that WAL_UNREAD_PERIOD does not keep, because the group has no committed offset there.
+    unheld: u64,
     skipped: u64,
 }
 
@@ -228,10 +230,13 @@ impl Engine {
         let mut backlogs: BTreeMap<Subscription, Backlog> = BTreeMap::new();
         let mut rows = self.mnode.subscriptions(ROOT).await.unwrap_or_default();
         rows.retain(|row| database.vgroups.contains(&row.vgroup) || database.is_retired(row.vgroup));
+        let metadata = self.cache.metadata();
         for (row, progress) in self.with_progress(rows).await {
             let Some(progress) = progress else { continue };
+            let is_holder = progress.committed.is_some() || metadata.is_managed_group(&row.group);
             let backlog = backlogs.entry((row.topic, row.group)).or_default();
             backlog.unread += progress.lag.unwrap_or(0);
+            backlog.unheld += progress.lag.filter(|_| !is_holder).unwrap_or(0);
             backlog.skipped += progress.skipped;
         }
         backlogs
@@ -243,9 +248,13 @@ impl Engine {
         before: &BTreeMap<Subscription, Backlog>,
     ) -> Vec<Note> {
         let catalog = self.cache.catalog();
-        if catalog.database_by_id(database.id).is_some_and(|now| retains_less(&now.info, database)) {
-            let lagging = before.iter().filter(|(_, backlog)| backlog.unread > 0).map(|(key, _)| key.clone());
-            return group_notes("the lower WAL retention may delete messages not yet read by", lagging);
+        if let Some(now) = catalog.database_by_id(database.id) {
+            let (wal_now, wal_before) = (&now.info.options.wal, &database.options.wal);
+            let exposed = before.iter().filter(|(_, backlog)| backlog.is_kept_less(wal_now, wal_before));
+            let exposed = Vec::from_iter(exposed.map(|(key, _)| key.clone()));
+            if !exposed.is_empty() {
+                return group_notes("the lower WAL retention may delete messages not yet read by", exposed);
+            }
         }
         let mut now = self.backlogs(database).await;
         now.retain(|key, now| before.get(key).is_some_and(|before| now.skipped > before.skipped));
@@ -253,11 +262,15 @@ impl Engine {
     }
 }
 
-fn retains_less(now: &DatabaseInfo, before: &DatabaseInfo) -> bool {
-    let limit = |value: i64| if value > 0 { value } else { i64::MAX };
-    let (now, before) = (&now.options.wal, &before.options.wal);
-    limit(now.retention_period_s) < limit(before.retention_period_s)
-        || limit(now.retention_size_kib) < limit(before.retention_size_kib)
+impl Backlog {
+    /// Whether a limit that applies to its unread versions is lower `now`.
+    fn is_kept_less(&self, now: &WalOptions, before: &WalOptions) -> bool {
+        let limit = |value: i64| if value > 0 { value } else { i64::MAX };
+        let is_lower = |of: fn(&WalOptions) -> i64| limit(of(now)) < limit(of(before));
+        (self.unread > 0 && is_lower(|wal| wal.retention_size_kib))
+            || (self.unheld > 0 && is_lower(|wal| wal.retention_period_s))
+            || (self.unread > self.unheld && is_lower(|wal| wal.unread_retention_s().unwrap_or(-1)))
+    }
 }
 
 /// One note for each topic: `what`, followed by its groups.
@@ -271,4 +284,26 @@ fn group_notes(what: &str, subscriptions: impl IntoIterator<Item = Subscription>
         Note { topic, text: format!("{what} {noun} {}", groups.join(", ")) }
     };
     by_topic.into_iter().map(note).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_limits_that_apply_to_a_group_concern_it() {
+        let before = WalOptions { unread_period_s: 86_400, ..WalOptions::default() };
+        let backlog = |unread, unheld| Backlog { unread, unheld, skipped: 0 };
+        // A group with a committed offset, one without, and one that has read everything.
+        let groups = [backlog(5, 0), backlog(5, 5), backlog(0, 0)];
+        for (now, expected) in [
+            (WalOptions { retention_period_s: 1, ..before }, [false, true, false]),
+            (WalOptions { unread_period_s: 0, ..before }, [true, false, false]),
+            (WalOptions { retention_size_kib: 1, ..before }, [true, true, false]),
+            (WalOptions { retention_period_s: -1, unread_period_s: 0, ..before }, [false; 3]),
+            (WalOptions { unread_period_s: -1, ..before }, [false; 3]),
+        ] {
+            assert_eq!(groups.each_ref().map(|group| group.is_kept_less(&now, &before)), expected, "{now:?}");
+        }
+    }
 }

@@ -39,6 +39,7 @@ impl Engine {
             ("table_suffix", Kind::Small),
             ("tsdb_pagesize", Kind::Int),
             ("keep_time_offset", Kind::Int),
+            ("wal_unread_period", Kind::Int),
         ]);
         for name in ["information_schema", "performance_schema"] {
             let tables = table_names(name).len();
@@ -83,6 +84,7 @@ impl Engine {
                 o.table_suffix.into(),
                 o.tsdb_pagesize_kib.into(),
                 o.keep_time_offset_hours.into(),
+                o.wal.unread_period_s.into(),
             ]);
         }
         table

@@ -20,13 +20,14 @@ mod system_stable;
 mod tags;
 mod tokens;
 mod typed;
+mod unread_period;
 mod user_options;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::util::display::array_value_to_string;
-use model::{Origin, Result, SqlDialect, Zone};
+use model::{ClusterLevel, Origin, Result, SqlDialect, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -52,6 +53,10 @@ impl Fixture {
     }
 
     async fn with_settings(settings: SqlSettings) -> Self {
+        Self::at_level(ClusterLevel::NEWEST, settings).await
+    }
+
+    async fn at_level(level: ClusterLevel, settings: SqlSettings) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits {
             memory_bytes: 256 << 20,
@@ -70,7 +75,9 @@ impl Fixture {
         )
         .await
         .unwrap();
-        node.mnode().raise_level_if_alone().await.unwrap();
+        if level == ClusterLevel::NEWEST {
+            node.mnode().raise_level_if_alone().await.unwrap();
+        }
         let router = Arc::new(RecordingRouter::new(node.components(String::new()).router));
         let engine = Engine::with_settings(
             Components { router: router.clone(), ..node.components(String::new()) },

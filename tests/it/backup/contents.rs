@@ -124,7 +124,10 @@ async fn an_old_backup_keeps_its_backlog_for_one_retention_period() {
     restored.reconfigure(&["--held-clock"], None);
     restored.start_again();
     let marker = restored.data_dir().join("vnode/2/restored");
-    restored.sql(&format!("ALTER DATABASE d WAL_RETENTION_PERIOD {PERIOD_S}; FLUSH DATABASE d"));
+    assert!(restored.sql("SHOW CREATE DATABASE d").contains("WAL_UNREAD_PERIOD 604800"));
+    restored.sql(&format!(
+        "ALTER DATABASE d WAL_RETENTION_PERIOD {PERIOD_S} WAL_UNREAD_PERIOD 0; FLUSH DATABASE d"
+    ));
     assert_eq!(consume(&connect(&restored).await).await.1, Vec::from_iter(0..50));
     restored.advance(Duration::from_secs(PERIOD_S + 1));
     restored.sql("FLUSH DATABASE d");

@@ -108,8 +108,10 @@ async fn influxql_creates_a_replicated_database_or_warns() {
     let create = async |cluster: &Cluster, name: &str| {
         let response = post(cluster.node(1), &format!("/query?q=CREATE+DATABASE+{name}"), "");
         assert_eq!(status(&response), 200, "{response}");
-        let replicas =
-            format!("SELECT `replica` FROM information_schema.ins_databases WHERE name = '{name}'");
+        // The default for unread WAL must survive the way to the mnode's leader.
+        let replicas = format!(
+            "SELECT `replica` FROM information_schema.ins_databases WHERE name = '{name}' AND wal_unread_period = 604800"
+        );
         (number(&connection, &replicas).await, response.contains(r#""level":"warning""#))
     };
     assert_eq!(create(&cluster, "on_three").await, (3, false));

@@ -75,7 +75,8 @@ impl SystemLogs {
             let replica = self.engine.system_replicas();
             let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
             let database = format!(
-                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
+                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d \
+                 WAL_UNREAD_PERIOD 0 REPLICA {replica}"
             );
             for sql in [database, STABLE.create_statement(), letters::STABLE.create_statement()] {
                 self.engine.define(&session, &cx, parse(&sql)?).await?;

@@ -12,5 +12,6 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
+    ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
 ];

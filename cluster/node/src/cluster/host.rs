@@ -117,6 +117,7 @@ impl Host {
                 }
                 HostRequest::Create { database, vgroup, voters } => {
                     if host.is_creating(vgroup) {
+                        let database = host.with_unread_period(database, vgroup);
                         host.vnodes.create_vnode(&database, vgroup, &voters).await?;
                     }
                 }
@@ -131,6 +132,7 @@ impl Host {
                         return Err(Error::text(Code::DnodeOffline, text));
                     }
                     if children.iter().all(|child| host.is_creating(*child)) {
+                        let database = host.with_unread_period(database, parent.vgroup());
                         host.vnodes.fork(&parent, &database, children, &voters).await?;
                     }
                 }
@@ -152,6 +154,17 @@ impl Host {
         let text = format!("the replica on dnode {} is damaged: group={group}", self.peers.id());
         Err(Error::text(Code::DnodeOffline, text)
             .hint("another replica takes over if there is one; otherwise run tidemark verify on that node"))
+    }
+
+    /// Postcard leaves this option out of a request, so it comes from this node's metadata. That is as new as the
+    /// caller's.
+    fn with_unread_period(&self, mut database: Arc<DatabaseInfo>, vgroup: VgroupId) -> Arc<DatabaseInfo> {
+        let metadata = self.peers.metadata();
+        if let Some(placement) = metadata.placement(vgroup) {
+            Arc::make_mut(&mut database).options.wal.unread_period_s =
+                placement.database.options.wal.unread_period_s;
+        }
+        database
     }
 
     /// A delayed request must not start an empty replica of a vgroup that already takes writes.

@@ -31,6 +31,10 @@ impl MnodeClient for LocalMnode {
         let mnode = &self.0;
         match change {
             Change::CreateDatabase(spec) => mnode.create_database(by, *spec).await.map(drop),
+            Change::CreateDatabaseWithUnreadPeriod { mut spec, unread_period_s } => {
+                spec.options.wal.unread_period_s = unread_period_s;
+                mnode.create_database(by, *spec).await.map(drop)
+            }
             Change::AlterDatabase { name, changes } => {
                 mnode.alter_database(by, &name, changes).await.map(drop)
             }

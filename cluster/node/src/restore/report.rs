@@ -55,7 +55,7 @@ impl RestoreReport {
         }
         if has_groups || !integrations.is_empty() || !queues.is_empty() {
             notes.push(
-                "unread messages are kept for one WAL_RETENTION_PERIOD after the server starts; \
+                "unread messages are kept for at least one WAL_RETENTION_PERIOD after the server starts; \
                  ALTER DATABASE can extend it"
                     .to_owned(),
             );

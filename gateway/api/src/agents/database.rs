@@ -17,7 +17,12 @@ pub(crate) fn create_database(name: String, replica: u8) -> Result<Statement> {
     }
     let mut options = DatabaseOptions { precision: Precision::Ns, replica, ..DatabaseOptions::default() };
     options.keep_minutes = [options.keep_minutes_max(); 3];
-    Ok(Statement::CreateDatabase { if_not_exists: true, name, options: Box::new(options) })
+    Ok(Statement::CreateDatabase {
+        if_not_exists: true,
+        name,
+        options: Box::new(options),
+        sets_wal_retention: false,
+    })
 }
 
 impl AgentRequest {

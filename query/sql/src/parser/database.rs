@@ -1,6 +1,6 @@
 //! CREATE DATABASE and ALTER DATABASE.
 
-use model::{Code, DatabaseOptions, Error, Result};
+use model::{Code, DatabaseChange, DatabaseOptions, Error, Result};
 
 use super::options::{DatabaseOption, OptionPlace};
 use super::{NameKind, Parser, is_system_database};
@@ -16,14 +16,16 @@ impl Parser<'_> {
             return Err(Error::text(Code::InvalidOperation, text));
         }
         let mut options = Box::<DatabaseOptions>::default();
+        let mut sets_wal_retention = false;
         while let Some(option) = self.database_option(OptionPlace::Create)? {
+            sets_wal_retention |= is_wal_retention(&option);
             apply(&mut options, option);
         }
         if self.at(TokenKind::Word) {
             return Err(self.no_option(OptionPlace::Create));
         }
         options.check_keep()?;
-        Ok(Statement::CreateDatabase { if_not_exists, name, options })
+        Ok(Statement::CreateDatabase { if_not_exists, name, options, sets_wal_retention })
     }
 
     pub(super) fn alter_database(&mut self) -> Result<Statement> {
@@ -41,6 +43,17 @@ impl Parser<'_> {
         }
         Ok(Statement::AlterDatabase { name, changes })
     }
+}
+
+const fn is_wal_retention(option: &DatabaseOption) -> bool {
+    matches!(
+        option,
+        DatabaseOption::Change(
+            DatabaseChange::WalRetentionPeriodS(_)
+                | DatabaseChange::WalRetentionSizeKib(_)
+                | DatabaseChange::WalUnreadPeriodS(_)
+        )
+    )
 }
 
 fn apply(options: &mut DatabaseOptions, option: DatabaseOption) {

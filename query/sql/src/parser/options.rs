@@ -16,6 +16,7 @@ const MINUTES_PER_DAY: u64 = 24 * 60;
 const ALTERABLE: &[&str] = &[
     "BUFFER", "CACHEMODEL", "CACHESIZE", "KEEP", "KEEP_TIME_OFFSET", "MINROWS", "PAGES", "REPLICA", "STT_TRIGGER",
     "WAL_FSYNC_PERIOD", "WAL_LEVEL", "WAL_RETENTION_PERIOD", "WAL_RETENTION_SIZE", "WAL_ROLL_PERIOD", "WAL_SEGMENT_SIZE",
+    "WAL_UNREAD_PERIOD",
 ];
 
 /// Options with an effect that only CREATE takes.
@@ -121,6 +122,9 @@ impl Parser<'_> {
             )?),
             "WAL_RETENTION_SIZE" => {
                 Change::WalRetentionSizeKib(self.retention(place, "walRetentionSize", i64::MAX)?)
+            }
+            "WAL_UNREAD_PERIOD" => {
+                Change::WalUnreadPeriodS(self.retention(place, "walUnreadPeriod", i64::from(i32::MAX))?)
             }
             "WAL_ROLL_PERIOD" => {
                 Change::WalRollPeriodS(self.ranged("walRollPeriod", 0, i64::from(i32::MAX))?)

@@ -63,7 +63,7 @@ impl fmt::Display for Gap {
         write!(
             f,
             "vgroup {vgroup}: {records} no longer in the WAL because of retention (WAL_RETENTION_PERIOD, \
-             WAL_RETENTION_SIZE) or `tidemark wal repair`; resuming at {}",
+             WAL_UNREAD_PERIOD, WAL_RETENTION_SIZE) or `tidemark wal repair`; resuming at {}",
             to + 1
         )
     }

@@ -133,6 +133,7 @@ impl MnodeClient for ClusterMnode {
         if matches!(change, MetadataChange::Cluster(ClusterChange::FinalizeUpgrade)) {
             self.mnode.get()?.check_upgrade(user).await?;
         }
+        let change = change.for_peer(self.peers.metadata().level())?;
         self.change(Request::Execute { user: user.to_owned(), origin, change }).await
     }
 

@@ -1,12 +1,16 @@
 //! The previous release reads these messages.
 
 use format_testing::frozen::Types;
-use mnode::{ChangeId, ConsumerAssignment, ConsumerRow, Executors, HeartbeatReply, SubscriptionRow};
+use mnode::{
+    ChangeId, ConsumerAssignment, ConsumerRow, DatabaseSpec, Executors, HeartbeatReply, SubscriptionRow,
+};
 use model::executor::Orders;
 use model::stream::Stream;
-use model::{Result, Version};
+use model::{ClusterLevel, Code, DatabaseChange, DatabaseOptions, Result, Version};
+use routing::MetadataChange;
 
 use super::protocol::{Reply, Request, Watch};
+use crate::cluster::wire::{decode, encode};
 
 #[test]
 fn calls_of_the_mnode_are_frozen() {
@@ -24,4 +28,33 @@ fn calls_of_the_mnode_are_frozen() {
         .postcard::<Executors>("reply to Executors")
         .postcard::<Vec<Stream>>("reply to Streams")
         .assert_frozen("mnode-calls");
+}
+
+#[test]
+fn the_unread_period_waits_for_its_level_and_then_reaches_the_leader() {
+    let create = |unread_period_s| {
+        let mut options = DatabaseOptions::default();
+        options.wal.unread_period_s = unread_period_s;
+        MetadataChange::CreateDatabase(Box::new(DatabaseSpec {
+            name: "d".into(),
+            if_not_exists: false,
+            options,
+        }))
+    };
+    let sent = |change: MetadataChange, level| -> Result<MetadataChange> {
+        decode(&encode(&change.for_peer(level)?)?)
+    };
+    let alter = MetadataChange::AlterDatabase {
+        name: "d".into(),
+        changes: vec![DatabaseChange::WalUnreadPeriodS(0)],
+    };
+    for change in [create(-1), alter] {
+        let code = sent(change, ClusterLevel::PREVIOUS).err().map(|error| error.code());
+        assert_eq!(code, Some(Code::UpgradeNotFinalized));
+    }
+    assert!(matches!(sent(create(0), ClusterLevel::PREVIOUS), Ok(MetadataChange::CreateDatabase(_))));
+    assert!(matches!(
+        sent(create(60), ClusterLevel::NEWEST),
+        Ok(MetadataChange::CreateDatabaseWithUnreadPeriod { unread_period_s: 60, .. })
+    ));
 }

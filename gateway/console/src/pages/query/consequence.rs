@@ -112,7 +112,9 @@ fn of_option(database: &str, change: &DatabaseChange) -> Option<String> {
         DatabaseChange::KeepMinutes(_) => {
             Some(format!("Change KEEP of the database {database}. Rows that are older will be deleted."))
         }
-        DatabaseChange::WalRetentionPeriodS(_) | DatabaseChange::WalRetentionSizeKib(_) => Some(format!(
+        DatabaseChange::WalRetentionPeriodS(_)
+        | DatabaseChange::WalRetentionSizeKib(_)
+        | DatabaseChange::WalUnreadPeriodS(_) => Some(format!(
             "Change the WAL retention of the database {database}. Consumers lose the messages beyond it."
         )),
         _ => None,

@@ -53,6 +53,33 @@ fn what_show_create_database_prints_parses_back() {
 }
 
 #[test]
+fn the_unread_period_is_an_option_and_no_reserved_word() {
+    for (sql, is_set) in [
+        ("WAL_LEVEL 2 WAL_SEGMENT_SIZE 1", false),
+        ("WAL_RETENTION_PERIOD 3600", true),
+        ("WAL_RETENTION_SIZE 0 VGROUPS 1", true),
+        ("WAL_UNREAD_PERIOD 0", true),
+    ] {
+        let Ok(Statement::CreateDatabase { sets_wal_retention, .. }) =
+            parse(&format!("CREATE DATABASE d {sql}"))
+        else {
+            panic!("{sql}")
+        };
+        assert_eq!(sets_wal_retention, is_set, "{sql}");
+    }
+    assert_eq!(options("wal_unread_period -1").wal.unread_period_s, -1);
+    assert_eq!(
+        option_error("WAL_UNREAD_PERIOD 2147483648"),
+        "Invalid option walUnreadPeriod: 2147483648, valid range: [-1, 2147483647]"
+    );
+    let changes = vec![DatabaseChange::WalUnreadPeriodS(60)];
+    assert_eq!(
+        parse("ALTER DATABASE wal_unread_period WAL_UNREAD_PERIOD 60").unwrap(),
+        Statement::AlterDatabase { name: "wal_unread_period".into(), changes }
+    );
+}
+
+#[test]
 fn database_option_ranges() {
     for (sql, message) in [
         ("BUFFER 2", "Invalid option buffer: 2, valid range: [3, 16384]"),

@@ -64,7 +64,7 @@ impl Replication {
             ));
         }
         Err(Error::text(Code::OffsetOutOfRange, text).hint(
-            "pass --accept-loss to continue without them; raise WAL_RETENTION_PERIOD to keep records \
+            "pass --accept-loss to continue without them; raise WAL_UNREAD_PERIOD to keep records \
                  longer",
         ))
     }
