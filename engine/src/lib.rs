@@ -75,6 +75,7 @@ pub use subscription::{
 pub use system::{
     ClusterOverview, ClusterStatistics, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview,
 };
+pub use system::{HolderKind, HolderStatus, Unread, UnreadHolds};
 pub use system::{TableDescription, TablePage, TableSearch, TableSet, TableType};
 pub use vnode::subscribe::{
     Batch as TopicBatch, Block as TopicBlock, NumberedBlock, Read as TopicRead, RowBatch, RowBounds,

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::system::{ClusterStatistics, STATUS_TIMEOUT};
+use crate::system::{ClusterStatistics, HolderStatus, STATUS_TIMEOUT};
 
 /// Totals over the vgroups that this node leads, and the lag of consumer groups in them. The sum over all nodes counts
 /// each vgroup once.
@@ -29,6 +29,8 @@ pub struct Statistics {
     pub data_file_bytes: u64,
     /// One entry for each vgroup in which a group has a position.
     pub lags: Vec<ConsumerLag>,
+    /// The readers that have something unread, with their totals over the led vgroups.
+    pub holders: Vec<HolderStatus>,
 
     /// `None` without a cluster.
     pub cluster: Option<ClusterStatistics>,
@@ -101,6 +103,7 @@ impl Engine {
             let lags = timeout(STATUS_TIMEOUT, self.lags(user, &led)).await;
             totals.lags = lags.ok().and_then(Result::ok).unwrap_or_default();
         }
+        totals.holders = self.holders_in(session, &led).await;
         Ok(Statistics { led_vgroups: led, ..totals })
     }
 

@@ -168,7 +168,19 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A consumer on {{ $labels.instance }} skipped records that had left the WAL.
-          description: SHOW SUBSCRIPTIONS has the group, with a nonzero skipped. Raise WAL_RETENTION_PERIOD.
+          description: SHOW SUBSCRIPTIONS has the group, with a nonzero skipped. Raise WAL_UNREAD_PERIOD.
+
+      # A day ahead, or after half of a period below two days, so that a reader that keeps up never fires it.
+      - alert: TidemarkUnreadDataExpiring
+        expr: >-
+          min by (job, database, kind, name, topic) (tidemark_unread_expiry_seconds)
+          < on (job, database) group_left ()
+          clamp_max(max by (job, database) (tidemark_unread_period_seconds) / 2, 86400)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The {{ $labels.kind }} {{ $labels.name }} loses unread records in {{ $value | humanizeDuration }}.
+          description: Let it read again, or raise WAL_UNREAD_PERIOD of database {{ $labels.database }}.
 
       # A group that is catching up, or whose topic has no unread message, does not fire.
       # Each node reports only the vgroups that it leads.
@@ -201,14 +213,13 @@ groups:
           summary: Integration {{ $labels.integration }} gave up on messages.
           description: Its dead letters have the errors. RETRY DEAD LETTERS sends them again.
 
-      # Half of the default WAL_RETENTION_PERIOD.
       - alert: TidemarkIntegrationBacklogOld
         expr: max by (job, integration) (tidemark_integration_oldest_seconds) > 1800
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: Integration {{ $labels.integration }} has unsent records older than 30 minutes.
-          description: WAL retention can delete them. See SHOW INTEGRATIONS.
+          description: SHOW INTEGRATIONS gives the reason, and when they expire.
 
       - alert: TidemarkQueueStuck
         expr: sum by (job, queue) (tidemark_queue_stuck) > 0

@@ -56,6 +56,15 @@ tests:
         values: 50000+1000x30
       - series: tidemark_consumer_oldest_seconds{job="tidemark", instance="a", topic="t", group="idle", vgroup="2"}
         values: 0x30
+      # One reader is seconds behind in a database that keeps an hour. Another has two days left.
+      - series: tidemark_unread_period_seconds{job="tidemark", instance="a", database="hour"}
+        values: 3600x30
+      - series: tidemark_unread_expiry_seconds{job="tidemark", instance="a", database="hour", kind="group", name="g", topic="t"}
+        values: 3595x30
+      - series: tidemark_unread_period_seconds{job="tidemark", instance="a", database="week"}
+        values: 604800x30
+      - series: tidemark_unread_expiry_seconds{job="tidemark", instance="a", database="week", kind="group", name="away", topic="w"}
+        values: 172800-60x30
       - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
         values: 0x30
       - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="tmp_failed"}
@@ -136,6 +145,14 @@ tests:
         values: 0x30
       - series: tidemark_consumer_oldest_seconds{job="tidemark", instance="a", topic="t", group="g", vgroup="3"}
         values: 60+60x30
+      - series: tidemark_unread_period_seconds{job="tidemark", instance="a", database="hour"}
+        values: 3600x30
+      - series: tidemark_unread_expiry_seconds{job="tidemark", instance="a", database="hour", kind="stream", name="s"}
+        values: 3000-60x30
+      - series: tidemark_unread_period_seconds{job="tidemark", instance="a", database="week"}
+        values: 604800x30
+      - series: tidemark_unread_expiry_seconds{job="tidemark", instance="a", database="week", kind="group", name="away", topic="w"}
+        values: 87000-60x30
       - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
         values: 1x30
       - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="timeout"}
@@ -170,6 +187,7 @@ tests:
           - { labels: '{alertname="TidemarkFlushFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkCompactionFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkUnreadDataLost"}', value: 1 }
+          - { labels: '{alertname="TidemarkUnreadDataExpiring"}', value: 2 }
           - { labels: '{alertname="TidemarkConsumerGroupBehind"}', value: 1 }
           - { labels: '{alertname="TidemarkIntegrationFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkIntegrationDeadLetters"}', value: 1 }

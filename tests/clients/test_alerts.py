@@ -42,6 +42,8 @@ def test_the_server_exports_every_metric_and_label(tmp_path, monkeypatch, http):
             "CREATE TABLE d.t (ts TIMESTAMP, v INT)",
             "CREATE TOPIC p AS SELECT * FROM d.t",
             f"CREATE INTEGRATION hook TYPE HTTP FROM TOPIC p WITH ('restEndpointUrl' = 'http://{http}/ping')",
+            f"CREATE INTEGRATION away TYPE HTTP FROM TOPIC p WITH ('restEndpointUrl' = 'http://{http}/ping')",
+            "DISABLE INTEGRATION away",
             "ALTER QUEUE Main BIND TOPIC p",
             "INSERT INTO d.t VALUES (now, 1)",
         ]:

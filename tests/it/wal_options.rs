@@ -2,7 +2,7 @@
 
 use client::{Code, Connection, Row};
 
-use crate::support::{Server, connect, consumer, query, wait_for};
+use crate::support::{PATIENCE, Server, connect, consumer, number, query, wait_for};
 
 async fn vgroup(connection: &Connection, column: &str) -> Option<i64> {
     let rows = query(connection, "SHOW d.VGROUPS").await;
@@ -113,4 +113,48 @@ async fn a_consumer_with_a_marker_keeps_the_log_until_trim() {
     query(&connection, "TRIM DATABASE d WAL").await;
     let first = vgroup(&connection, "wal_first").await.expect("a version");
     assert!(first > kept, "{first} and {kept}");
+}
+
+/// Reads and commits one message as the group `g`. Returns its number of rows.
+async fn read_one(connection: &Connection) -> usize {
+    let member =
+        consumer(connection, "g", &[("auto.offset.reset", "earliest"), ("enable.auto.commit", "false")]);
+    member.subscribe(["t"]).await.expect("subscribe");
+    let message = member.poll(PATIENCE).await.expect("poll").expect("a message");
+    assert!(message.skipped().is_none(), "{:?}", message.skipped());
+    member.commit_all_sync().await.expect("commit");
+    member.close().await.expect("close");
+    message.rows_len()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_is_away_misses_nothing_until_trim() {
+    let server = Server::start_on_held_clock();
+    let connection = connect(&server).await;
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1 WAL_RETENTION_PERIOD 1 WAL_UNREAD_PERIOD 7200;
+         CREATE TABLE d.n (ts TIMESTAMP, v INT); CREATE TOPIC t AS SELECT v FROM d.n; INSERT INTO d.n VALUES (now, 1)",
+    );
+    assert_eq!(read_one(&connection).await, 1);
+    let write_and_outlast_retention = || {
+        server.sql("FLUSH DATABASE d; INSERT INTO d.n VALUES (now + 1s, 2) (now + 2s, 3); FLUSH DATABASE d");
+        server.advance(std::time::Duration::from_secs(5));
+        server.sql("TRIM DATABASE d");
+    };
+    let holding = "SELECT COUNT(*) FROM information_schema.ins_subscriptions \
+                   WHERE held_bytes > 0 AND skipped = 0 AND unread_expires > now + 1h AND unread_expires < now + 3h";
+
+    let first = vgroup(&connection, "wal_first").await;
+    write_and_outlast_retention();
+    wait_for("the deletion of what was read", || async { vgroup(&connection, "wal_first").await > first })
+        .await;
+    wait_for("the hold", || async { number(&connection, holding).await == 1 }).await;
+    assert_eq!(read_one(&connection).await, 2);
+
+    write_and_outlast_retention();
+    wait_for("the second hold", || async { number(&connection, holding).await == 1 }).await;
+    server.sql("TRIM DATABASE d WAL");
+    let lost =
+        "SELECT COUNT(*) FROM information_schema.ins_subscriptions WHERE held_bytes = 0 AND skipped > 0";
+    wait_for("the loss", || async { number(&connection, lost).await == 1 }).await;
 }

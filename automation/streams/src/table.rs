@@ -1,11 +1,13 @@
 //! `ins_streams`, and the counts for the metrics.
 
+use std::collections::BTreeSet;
+
 use engine::Session;
 use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
 use model::stream::{Ignored, Stream};
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, WalHolder};
 use query::parser::parse_create_stream;
 use query::source::Relation;
 use routing::MNODE_GROUP;
@@ -22,6 +24,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("source_db", Text), ("target_db", Text), ("target_table", Text), ("watermark", Big), ("trigger", Text),
     ("source_table", Text), ("owner", Text), ("lag", Big), ("last_error", Text), ("last_error_time", Time),
     ("ignored_rows", Big), ("skipped_results", Big), ("expired_rows", Big), ("untreated_rows", Big), ("past_keep_rows", Big),
+    ("held_bytes", Big), ("unread_expires", Time),
 ];
 
 impl Streams {
@@ -40,6 +43,13 @@ impl Streams {
             let mut streams = self.engine.mnode().streams().await?;
             streams.retain(|stream| privileges.sees_stream(stream));
             let lags = join_all(streams.iter().map(|stream| self.stream_lag_in_time(stream))).await;
+            let mut vgroups = BTreeSet::new();
+            for stream in &streams {
+                if let Ok(source) = metadata.catalog().database(&stream.source_database) {
+                    vgroups.extend(source.info.log_vgroups());
+                }
+            }
+            let holds = self.engine.unread_holds(vgroups).await;
             for (stream, lag) in streams.iter().zip(lags) {
                 // The owner of one of its databases learns nothing about the other one.
                 let is_own = privileges.require_owner(&stream.owner).is_ok();
@@ -50,11 +60,12 @@ impl Streams {
                 let of_target = |text: &str| Cell::from(sees_target.then_some(text));
                 let error = stream.progress.last_error.as_ref().filter(|_| is_own);
                 let options = parse_create_stream(&stream.sql).ok();
-                let precision = metadata
-                    .catalog()
-                    .database(&stream.source_database)
-                    .map(|source| source.info.options.precision);
-                let watermark_ticks = options.as_ref().zip(precision.ok());
+                let source = metadata.catalog().database(&stream.source_database).ok();
+                let watermark_ticks =
+                    options.as_ref().zip(source.map(|source| source.info.options.precision));
+                let holder = WalHolder::Stream(stream.id.0);
+                let unread =
+                    source.filter(|_| sees_source).and_then(|source| holds.total(&holder, &source.info));
                 let ignored = &stream.progress.ignored;
                 table.push([
                     stream.name.as_str().into(),
@@ -83,6 +94,8 @@ impl Streams {
                     ignored.expired_rows.into(),
                     ignored.untreated_rows.into(),
                     ignored.past_keep_rows.into(),
+                    unread.map(|unread| unread.held_bytes).into(),
+                    unread.and_then(|unread| unread.expires_ns).map(Cell::Time).into(),
                 ]);
             }
             table.relation("ins_streams")

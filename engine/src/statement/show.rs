@@ -81,6 +81,8 @@ impl Engine {
                         "last_error",
                         "ignored_rows",
                         "skipped_results",
+                        "held_bytes",
+                        "unread_expires",
                     ];
                     let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
                     match database {

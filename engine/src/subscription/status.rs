@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::engine::Engine;
 use crate::managed_groups::ManagedGroup;
 use crate::session::Session;
-use crate::system::STATUS_TIMEOUT;
+use crate::system::{STATUS_TIMEOUT, Unread};
 use crate::topic_status::note;
 
 /// A topic, and what the user may do with it.
@@ -80,6 +80,8 @@ pub struct VgroupProgress {
     pub skipped: u64,
     /// The age of the oldest unread message, if there is one.
     pub oldest_ms: Option<u64>,
+    /// What is kept for the group, and until when.
+    pub unread: Unread,
     /// The retained versions. Only [`Engine::consumer_group`] reads them.
     pub log: Option<Range<Version>>,
 }
@@ -224,22 +226,25 @@ impl Engine {
     }
 
     async fn vgroup_progress(&self, requests: Vec<(VgroupId, GroupPosition)>) -> Vec<Result<VgroupProgress>> {
-        let requests = Vec::from_iter(requests.into_iter().map(|request| (request.0, request)));
-        let replies = self.router.scatter(requests, |vnode, requests| async move {
+        let vgroups = BTreeSet::from_iter(requests.iter().map(|(vgroup, _)| *vgroup));
+        let parts = Vec::from_iter(requests.iter().map(|request| (request.0, request.clone())));
+        let replies = self.router.scatter(parts, |vnode, requests| async move {
             let (vgroups, groups): (Vec<VgroupId>, Vec<GroupPosition>) = requests.into_iter().unzip();
             let vgroup = vgroups.first().copied().unwrap_or_default();
             self.available_vnode(vgroup)?;
             in_time(vgroup.0, vnode.progress(groups)).await
         });
-        let replies = replies.await;
-        let now_ns = self.clock.now_ns();
-        Vec::from_iter(replies.into_iter().map(|reply| {
+        let (replies, holds) = tokio::join!(replies, self.unread_holds(vgroups));
+        let (metadata, now_ns) = (self.cache.metadata(), self.clock.now_ns());
+        Vec::from_iter(replies.into_iter().zip(requests).map(|(reply, (vgroup, asked))| {
+            let key = (asked.topic, asked.group.as_str());
             reply.map(|known| VgroupProgress {
                 committed: known.committed,
                 lag: known.lag,
                 lag_rows: known.lag_rows,
                 skipped: known.skipped,
                 oldest_ms: known.oldest_ms(now_ns),
+                unread: holds.of_group(&metadata, vgroup, key, &known).unwrap_or_default(),
                 log: None,
             })
         }))

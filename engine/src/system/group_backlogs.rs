@@ -9,6 +9,7 @@ use routing::{GroupPosition, GroupProgress};
 use tokio::time::timeout;
 
 use super::STATUS_TIMEOUT;
+use super::unread::Unread;
 use crate::engine::Engine;
 use crate::session::Session;
 
@@ -39,8 +40,10 @@ pub struct GroupBacklog {
     pub skipped: u64,
     /// The age of the oldest unread message. `None` unless the topic is known to have one.
     pub oldest_ms: Option<u64>,
-    /// `WAL_RETENTION_PERIOD` of the topic's database. `None` keeps records forever.
-    pub retention_ms: Option<u64>,
+    /// The WAL bytes on disk that are kept only because they are unread.
+    pub held_bytes: u64,
+    /// When retention will delete the oldest unread message. `None` if there is none, or no time is foreseen.
+    pub expires_ns: Option<i64>,
 }
 
 impl Engine {
@@ -64,11 +67,16 @@ impl Engine {
             }
             let rows = self.mnode.subscriptions(session.map_or(ROOT, |session| &session.user));
             let rows = timeout(STATUS_TIMEOUT, rows).await.map_err(|_| unavailable())??;
-            let progress = self.progress_in_time(&rows).await;
+            let vgroups = BTreeSet::from_iter(rows.iter().map(|row| row.vgroup));
+            let (progress, holds) = tokio::join!(self.progress_in_time(&rows), self.unread_holds(vgroups));
             let (mut groups, now_ns) = (BTreeMap::new(), self.clock.now_ns());
             for (row, progress) in rows.iter().zip(progress) {
                 let group = groups.entry((&row.topic, &row.group)).or_insert_with(|| empty(row, &metadata));
                 group.add(row, progress, now_ns);
+                let key = (row.topic_id, row.group.as_str());
+                let unread = progress.and_then(|known| holds.of_group(&metadata, row.vgroup, key, &known));
+                let total = group.unread().merge(unread.unwrap_or_default());
+                (group.held_bytes, group.expires_ns) = (total.held_bytes, total.expires_ns);
             }
             Ok(groups.into_values().collect())
         })
@@ -91,6 +99,12 @@ impl Engine {
 }
 
 impl GroupBacklog {
+    /// What is kept for it, and until when.
+    #[must_use]
+    pub const fn unread(&self) -> Unread {
+        Unread { held_bytes: self.held_bytes, expires_ns: self.expires_ns }
+    }
+
     fn add(&mut self, row: &SubscriptionRow, progress: Option<GroupProgress>, now_ns: i64) {
         self.owners.extend(row.consumer);
         let Some(progress) = progress else {
@@ -107,13 +121,11 @@ impl GroupBacklog {
 }
 
 fn empty(row: &SubscriptionRow, metadata: &Metadata) -> GroupBacklog {
-    let period_s = metadata.placement(row.vgroup).map(|at| at.database.options.wal.retention_period_s);
     GroupBacklog {
         topic: row.topic.clone(),
         topic_id: row.topic_id,
         group: row.group.clone(),
         is_managed: metadata.is_managed_group(&row.group),
-        retention_ms: period_s.and_then(|s| u64::try_from(s).ok()).map(|s| s.saturating_mul(1_000)),
         ..GroupBacklog::default()
     }
 }

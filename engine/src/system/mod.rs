@@ -25,6 +25,7 @@ mod tables;
 mod tokens;
 mod topology;
 mod transactions;
+mod unread;
 mod users;
 mod variables;
 mod vgroups;
@@ -49,6 +50,7 @@ pub(crate) use scope::Scope;
 pub use table::{Cell, Kind, SystemTable};
 pub use table_search::{TablePage, TableSearch, TableSet};
 pub(crate) use tables::{PAGE_TABLES, lists_tables, system_table_names};
+pub use unread::{HolderKind, HolderStatus, Unread, UnreadHolds};
 pub(crate) use views::sees_sources;
 
 impl Engine {

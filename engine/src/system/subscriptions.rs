@@ -1,5 +1,7 @@
 //! `ins_topics`, `ins_subscriptions` and `perf_consumers`.
 
+use std::collections::BTreeSet;
+
 use model::alert::is_internal_topic;
 use model::{Clock as _, Result};
 
@@ -65,13 +67,18 @@ impl Engine {
             ("oldest_ms", Kind::Big),
             ("internal", Kind::Bool),
             ("lag_rows", Kind::Big),
+            ("held_bytes", Kind::Big),
+            ("unread_expires", Kind::Time),
         ]);
         let rows = self.mnode.subscriptions(&session.user).await?;
-        let rows = self.with_progress(rows).await;
+        let vgroups = BTreeSet::from_iter(rows.iter().map(|row| row.vgroup));
+        let (rows, holds) = tokio::join!(self.with_progress(rows), self.unread_holds(vgroups));
         let (metadata, now_ns) = (self.cache.metadata(), self.clock.now_ns());
         for (row, progress) in rows {
             let committed = progress.and_then(|progress| progress.committed);
             let (offset, is_internal) = (row.offset(), metadata.is_managed_group(&row.group));
+            let key = (row.topic_id, row.group.as_str());
+            let unread = progress.and_then(|known| holds.of_group(&metadata, row.vgroup, key, &known));
             table.push([
                 row.topic.into(),
                 row.group.into(),
@@ -87,6 +94,8 @@ impl Engine {
                 progress.and_then(|progress| progress.oldest_ms(now_ns)).into(),
                 Cell::Bool(is_internal),
                 progress.and_then(|progress| progress.lag_rows).into(),
+                unread.map(|unread| unread.held_bytes).into(),
+                unread.and_then(|unread| unread.expires_ns).map(Cell::Time).into(),
             ]);
         }
         Ok(table)

@@ -11,7 +11,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use engine::{ClusterStatistics, Engine, IngestProtocol};
+use engine::{ClusterStatistics, Engine, HolderStatus, IngestProtocol};
 use gateway_http::{Authorization, Gateway, Peer, refusal, status_of};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -105,7 +105,7 @@ async fn scrape(
         Ok(statistics) => {
             record_disabled(&statistics.integrations);
             record_health(&gateway.engine);
-            exposition(&render(statistics))
+            exposition(&render(statistics, gateway.engine.now_ms()))
         }
         Err(error) => refusal(status_of(&error), &error),
     }
@@ -151,10 +151,8 @@ fn record_disabled(integrations: &IntegrationStatistics) {
 }
 
 /// Uses a new recorder each time, so that the series of a dropped group disappears.
-fn render(statistics: Statistics) -> String {
+fn render(statistics: Statistics, now_ms: i64) -> String {
     let recorder = PrometheusBuilder::new().build_recorder();
-    // The exporter takes a backslash before a quote or a backslash as an escape that is already there.
-    let label = |name: String| name.replace('\\', r"\\");
     metrics::with_local_recorder(&recorder, || {
         gauge!("tidemark_vgroups", "state" => "online").set(statistics.engine.vgroups_online as f64);
         gauge!("tidemark_vgroups", "state" => "offline").set(statistics.engine.vgroups_offline as f64);
@@ -164,8 +162,8 @@ fn render(statistics: Statistics) -> String {
         gauge!("tidemark_data_size_bytes").set(statistics.engine.data_file_bytes as f64);
         for lag in statistics.engine.lags {
             let labels = [
-                ("topic", label(lag.topic)),
-                ("group", label(lag.group)),
+                ("topic", label(&lag.topic)),
+                ("group", label(&lag.group)),
                 ("vgroup", lag.vgroup.to_string()),
             ];
             gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
@@ -174,8 +172,11 @@ fn render(statistics: Statistics) -> String {
             }
             gauge!("tidemark_consumer_oldest_seconds", &labels).set(lag.oldest_ms.unwrap_or(0) as f64 / 1e3);
         }
+        for holder in statistics.engine.holders {
+            record_holder(holder, now_ms);
+        }
         for (name, ignored) in statistics.streams {
-            record_ignored(label(name), ignored);
+            record_ignored(label(&name), ignored);
         }
         for (name, vgroup, backlog) in statistics.queues {
             let labels = [("queue", name), ("vgroup", vgroup.to_string())];
@@ -183,13 +184,36 @@ fn render(statistics: Statistics) -> String {
             gauge!("tidemark_queue_oldest_seconds", &labels).set(backlog.oldest_ms as f64 / 1e3);
         }
         for (name, vgroup, backlog) in statistics.integrations.backlogs {
-            let labels = [("integration", label(name)), ("vgroup", vgroup.to_string())];
+            let labels = [("integration", label(&name)), ("vgroup", vgroup.to_string())];
             gauge!("tidemark_integration_lag_versions", &labels).set(backlog.versions as f64);
             gauge!("tidemark_integration_oldest_seconds", &labels).set(backlog.oldest_ms as f64 / 1e3);
         }
         statistics.engine.cluster.into_iter().for_each(record_cluster);
     });
     recorder.handle().render()
+}
+
+/// The exporter takes a backslash before a quote or a backslash as an escape that is already there.
+fn label(name: &str) -> String {
+    name.replace('\\', r"\\")
+}
+
+/// These have no vgroup label, so a reader costs two series, and only while it has something unread.
+fn record_holder(holder: HolderStatus, now_ms: i64) {
+    let HolderStatus { kind, name, topic, database, period_s, unread } = holder;
+    let labels = [
+        ("database", label(&database)),
+        ("kind", kind.name().to_owned()),
+        ("name", label(&name)),
+        ("topic", label(topic.as_deref().unwrap_or_default())),
+    ];
+    gauge!("tidemark_unread_held_bytes", &labels).set(unread.held_bytes as f64);
+    if let Some(left_ms) = unread.expires_in_ms(now_ms) {
+        gauge!("tidemark_unread_expiry_seconds", &labels).set(left_ms as f64 / 1e3);
+    }
+    if let Some(period_s) = period_s {
+        gauge!("tidemark_unread_period_seconds", "database" => label(&database)).set(period_s as f64);
+    }
 }
 
 fn record_ignored(stream: String, ignored: Ignored) {

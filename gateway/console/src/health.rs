@@ -10,8 +10,9 @@ use super::ui::{Tone, badge};
 const HEALTHY_AGE_MS: u64 = 10_000;
 /// From this age on, a lag that does not fall is a problem.
 const BEHIND_AGE_MS: u64 = 60_000;
-/// The share of the retention period from which unread records are at risk.
-const AT_RISK_PERCENT: u64 = 80;
+/// Unread records are at risk for this share of the time for which they are kept, but at most for their last day.
+const AT_RISK_PERCENT: u64 = 20;
+const AT_RISK_MS_MAX: u64 = 86_400_000;
 /// The time over which a lag counts as growing or falling.
 const TREND_WINDOW_MS: i64 = 60_000;
 /// Members report their positions every 3 s, so a shorter time shows only that rhythm.
@@ -25,6 +26,8 @@ const POLL_PAUSE_MS_MAX: i64 = 60_000;
 pub(super) struct Group {
     pub backlog: GroupBacklog,
     pub trend: Trend,
+    /// The time until its oldest unread message is deleted.
+    pub expires_in_ms: Option<u64>,
 }
 
 /// Where a group's lag is heading.
@@ -54,15 +57,15 @@ pub(super) enum Verdict {
 }
 
 impl Verdict {
-    pub fn of(Group { backlog, trend }: &Group) -> Self {
+    pub fn of(Group { backlog, trend, expires_in_ms }: &Group) -> Self {
         let has_members = !backlog.owners.is_empty();
         // A lag without an age consists of records that have not been checked yet, and may hold nothing for the group.
         let is_older = |ms| backlog.oldest_ms.is_some_and(|age| age >= ms);
         let is_late = is_older(HEALTHY_AGE_MS);
         // A new group that reads from the earliest record is behind, but needs no attention while it gains.
         let is_stalled = !has_members || matches!(trend, Trend::Growing | Trend::Steady);
-        let is_expiring = (backlog.oldest_ms.zip(backlog.retention_ms))
-            .is_some_and(|(age, retention)| age >= retention / 100 * AT_RISK_PERCENT);
+        let is_expiring = (backlog.oldest_ms.zip(*expires_in_ms))
+            .is_some_and(|(age, left)| is_at_risk(left, age.saturating_add(left)));
         match trend {
             _ if backlog.skipped > 0 && (!has_members || is_late && is_stalled) => Self::LostRecords,
             _ if is_late && is_stalled && is_expiring => Self::AtRisk,
@@ -109,10 +112,16 @@ impl Render for Verdict {
 }
 
 impl Group {
-    pub fn with_trend(backlog: GroupBacklog, history: &History) -> Self {
+    pub fn with_trend(backlog: GroupBacklog, history: &History, now_ms: i64) -> Self {
         let points = (backlog.versions > 0).then(|| history.lag(&backlog.topic, &backlog.group));
-        Self { trend: Trend::of(&points.unwrap_or_default()), backlog }
+        let expires_in_ms = backlog.unread().expires_in_ms(now_ms);
+        Self { trend: Trend::of(&points.unwrap_or_default()), backlog, expires_in_ms }
     }
+}
+
+/// Whether records that are kept for `period_ms` are about to be deleted.
+pub(super) fn is_at_risk(left_ms: u64, period_ms: u64) -> bool {
+    left_ms <= (period_ms / 100 * AT_RISK_PERCENT).min(AT_RISK_MS_MAX)
 }
 
 /// Whether a member keeps its vgroups, but has stopped reading them.
@@ -157,13 +166,18 @@ mod tests {
             versions,
             has_position: true,
             oldest_ms: (versions > 0).then_some(age_s * 1_000),
-            retention_ms: Some(3_600_000),
             ..GroupBacklog::default()
         }
     }
 
     fn verdict(backlog: GroupBacklog, trend: Trend) -> Verdict {
-        Verdict::of(&Group { backlog, trend })
+        verdict_with_period(Some(3_600), backlog, trend)
+    }
+
+    fn verdict_with_period(period_s: Option<u64>, backlog: GroupBacklog, trend: Trend) -> Verdict {
+        let expires_in_ms =
+            period_s.zip(backlog.oldest_ms).map(|(s, age_ms)| (s * 1_000).saturating_sub(age_ms));
+        Verdict::of(&Group { backlog, trend, expires_in_ms })
     }
 
     #[test]
@@ -178,10 +192,7 @@ mod tests {
         // It has just started at the earliest record.
         assert_eq!(verdict(backlog(1, 90_000, 3_700), Unknown), Verdict::Active);
         assert_eq!(verdict(backlog(1, 80_000, 3_500), Falling), Verdict::CatchingUp);
-        assert_eq!(
-            verdict(GroupBacklog { retention_ms: Some(1_000), ..backlog(1, 9, 3) }, Steady),
-            Verdict::Active
-        );
+        assert_eq!(verdict_with_period(Some(1), backlog(1, 9, 3), Steady), Verdict::Active);
     }
 
     #[test]
@@ -190,10 +201,9 @@ mod tests {
         assert_eq!(verdict(backlog(2, 500, 10), Growing), Verdict::FallingBehind);
         assert_eq!(verdict(backlog(2, 500, 60), Steady), Verdict::Behind);
         assert_eq!(verdict(backlog(2, 500, 2_880), Steady), Verdict::AtRisk);
-        assert_eq!(
-            verdict(GroupBacklog { retention_ms: None, ..backlog(0, 5, 9_999) }, Steady),
-            Verdict::NoMembers
-        );
+        assert_eq!(verdict_with_period(None, backlog(0, 5, 9_999), Steady), Verdict::NoMembers);
+        let away = |hours: u64| verdict_with_period(Some(7 * 86_400), backlog(0, 5, hours * 3_600), Steady);
+        assert_eq!([away(143), away(144)], [Verdict::NoMembers, Verdict::AtRisk]);
     }
 
     #[test]

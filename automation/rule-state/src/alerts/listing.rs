@@ -1,13 +1,13 @@
 //! SHOW ALERTS.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use engine::Session;
 use engine::service::{Cell, Kind, STATUS_TIMEOUT, SystemTable};
+use engine::{Session, Unread};
 use futures::future::BoxFuture;
 use model::alert::duration_text;
 use model::rules::Severity;
-use model::{Code, Error, Result, SqlDialect};
+use model::{Code, Error, Result, SqlDialect, WalHolder};
 use query::source::Relation;
 use routing::LeaderService;
 use tokio::time::timeout;
@@ -49,6 +49,8 @@ pub struct ListedAlert {
     pub pending: Option<u64>,
     /// How far it is behind the writes. `None` unless it runs.
     pub lag_ms: Option<u64>,
+    /// The WAL that is kept for it, and until when. `None` while a vgroup does not answer.
+    pub unread: Option<Unread>,
     /// Milliseconds since the epoch.
     pub created_ms: i64,
     /// The statement that creates it.
@@ -71,10 +73,17 @@ impl RuleState {
                 return Ok(Vec::new());
             }
             alerts.sort_by(|a, b| a.name.cmp(&b.name));
-            let (statuses, counts, executors) = tokio::join!(
+            let mut vgroups = BTreeSet::new();
+            for alert in &alerts {
+                if let Ok(source) = metadata.catalog().database(&alert.topic.database_name) {
+                    vgroups.extend(source.info.log_vgroups());
+                }
+            }
+            let (statuses, counts, executors, holds) = tokio::join!(
                 timeout(STATUS_TIMEOUT, self.statuses_of_leader()),
                 timeout(STATUS_TIMEOUT, self.count_active_alarms()),
                 timeout(STATUS_TIMEOUT, self.engine.mnode().executors()),
+                self.engine.unread_holds(vgroups),
             );
             let statuses = statuses.unwrap_or_else(|_| Err(Error::of(Code::NotLeader)));
             let counts = counts.ok().and_then(Result::ok);
@@ -96,6 +105,7 @@ impl RuleState {
                 let sql = create_sql(&metadata, &definition);
                 let Definition { name, topic, alert, dialect, .. } = definition;
                 let key = (i64::from(topic.database.0), name.clone());
+                let source = metadata.catalog().database(&topic.database_name).ok();
                 ListedAlert {
                     name,
                     database: topic.database_name.clone(),
@@ -111,6 +121,7 @@ impl RuleState {
                     active_alarms: counts.as_ref().map(|counts| counts.get(&key).copied().unwrap_or(0)),
                     pending,
                     lag_ms,
+                    unread: source.and_then(|source| holds.total(&WalHolder::Alert(topic.id), &source.info)),
                     created_ms: topic.create_time_ns / NS_PER_MS,
                     sql,
                 }
@@ -135,6 +146,8 @@ impl RuleState {
             ("pending", Kind::Big),
             ("lag_ms", Kind::Big),
             ("created", Kind::Time),
+            ("held_bytes", Kind::Big),
+            ("unread_expires", Kind::Time),
         ]);
         for alert in self.list_alerts(session).await? {
             table.push([
@@ -152,6 +165,8 @@ impl RuleState {
                 alert.pending.into(),
                 alert.lag_ms.into(),
                 Cell::TimeMs(alert.created_ms),
+                alert.unread.map(|unread| unread.held_bytes).into(),
+                alert.unread.and_then(|unread| unread.expires_ns).map(Cell::Time).into(),
             ]);
         }
         table.relation("rules")

@@ -70,6 +70,11 @@ pub(crate) fn rows_line(rows: Option<String>) -> Markup {
     html! { @if let Some(rows) = rows { div.muted { (rows) (if rows == "1" { " row" } else { " rows" }) } } }
 }
 
+/// A further line of a cell that shows a lag: the WAL that is kept only for this reader, if there is any.
+pub(crate) fn held_line(bytes: u64) -> Markup {
+    html! { @if bytes > 0 { div.muted { (super::format::bytes(bytes)) " held" } } }
+}
+
 /// A table of `rows`. A heading that starts with `#` is aligned for numbers, whose cells are `td.number`.
 ///
 /// On a phone, each row of three or more columns becomes a block of labelled values.

@@ -2,8 +2,8 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
-use model::Result;
 use model::alert::duration_text;
+use model::{Result, Zone};
 use query::ast::{RuleStatement, Statement};
 use services::ListedAlert;
 
@@ -55,8 +55,8 @@ async fn list(operator: &Operator) -> Result<Markup> {
     alerts.sort_by_cached_key(|alert| (state(alert).0 != Tone::Bad, alert.name.to_lowercase()));
     let is_super = operator.engine.metadata().privileges(&operator.session.user).is_super();
     let pager = Pager::new(&operator.params, "page", alerts.len());
-    let rows =
-        html! { @for alert in pager.select(&alerts) { (row(alert, &operator.session.user, is_super)) } };
+    let (user, zone) = (&operator.session.user, operator.zone);
+    let rows = html! { @for alert in pager.select(&alerts) { (row(alert, user, is_super, zone)) } };
     let headings = ["Name", "State", "Table", "When", "Severity", "Notifies", "#Actions"];
     Ok(html! { (ui::table("Alerts", &headings, rows)) (pager.links()) })
 }
@@ -73,7 +73,7 @@ fn state(alert: &ListedAlert) -> (Tone, &'static str) {
     }
 }
 
-fn row(alert: &ListedAlert, user: &str, is_super: bool) -> Markup {
+fn row(alert: &ListedAlert, user: &str, is_super: bool, zone: Zone) -> Markup {
     let (name, (tone, state)) = (alert.name.as_str(), state(alert));
     let question = format!("Drop the alert {name}? Its active alarms are cleared.");
     let drop = Action { label: "Drop", path: DROP, fields: &[("name", name)], confirm: Some(&question) };
@@ -93,6 +93,12 @@ fn row(alert: &ListedAlert, user: &str, is_super: bool) -> Markup {
                     div.muted { (counted(count, "table")) " within the duration" }
                 }
                 @if let Some(lag_ms @ SHOWN_LAG_MS..) = alert.lag_ms { div.muted { (format::duration(lag_ms)) " behind" } }
+                @if let Some(unread) = alert.unread.filter(|unread| unread.held_bytes > 0) {
+                    (ui::held_line(unread.held_bytes))
+                    @if let Some(time_ns) = unread.expires_ns {
+                        div.muted { "until " (format::time(time_ns / 1_000_000, zone)) }
+                    }
+                }
                 @if let Some(reason) = &alert.reason { div.muted.alerts-text { (reason) } }
             }
             td { span.muted { (alert.database) "." } wbr; (alert.table) }

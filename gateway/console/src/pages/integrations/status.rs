@@ -103,8 +103,8 @@ pub(super) fn switch(direction: Direction, row: &Row) -> Markup {
     }
     let question = match direction {
         Direction::Sink => format!(
-            "Disable the integration {name}? It stops delivering and keeps its offsets. Messages that leave the WAL's \
-             retention in the meantime are never delivered."
+            "Disable the integration {name}? It stops delivering and keeps its offsets. Messages that outlast the \
+             database's WAL_UNREAD_PERIOD and WAL_RETENTION_PERIOD are never delivered."
         ),
         Direction::Source => format!(
             "Disable the source {name}? It stops reading. Messages that the broker drops in the meantime are never stored."

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::{ClusterOverview, VgroupOverview};
+use engine::{ClusterOverview, HolderStatus, VgroupOverview};
 use model::{Code, Error, Result};
 use routing::MNODE_GROUP;
 use services::AlarmCount;
@@ -30,6 +30,8 @@ pub(super) struct Facts {
     pub chains: Vec<Task>,
     pub streams: Vec<Task>,
     pub alarms: Vec<AlarmCount>,
+    /// The readers of any kind that have something unread.
+    pub holders: Vec<HolderStatus>,
     /// What could not be read, and why.
     pub unknown: Vec<(&'static str, Error)>,
 }
@@ -67,7 +69,7 @@ impl Facts {
         let has_integrations = metadata.integrations().any(|stored| stored.inbound.is_none());
         let has_sources = metadata.integrations().any(|stored| stored.inbound.is_some());
         let has_streams = metadata.streams().next().is_some();
-        let (cluster, groups, alarms, integrations, sources, queues, chains, streams) = tokio::join!(
+        let (cluster, groups, alarms, integrations, sources, queues, chains, streams, holders) = tokio::join!(
             engine.cluster_overview(session),
             Box::pin(in_time(engine.group_backlogs(Some(session)))),
             Box::pin(in_time(operator.services.rules.count_alarms(session))),
@@ -76,11 +78,12 @@ impl Facts {
             Box::pin(list(operator, has_queues, "SHOW QUEUES")),
             Box::pin(list(operator, has_queues, "SHOW RULE CHAINS")),
             Box::pin(list(operator, has_streams, "SHOW STREAMS")),
+            engine.holders(session),
         );
         let mut unknown = Vec::new();
         let groups = known(&mut unknown, "consumer groups", groups).map(|groups| {
             let own = groups.into_iter().filter(|backlog| !backlog.is_managed);
-            own.map(|backlog| Group::with_trend(backlog, history)).collect()
+            own.map(|backlog| Group::with_trend(backlog, history, operator.now_ms())).collect()
         });
         let mut rows = |source, result| known::<Vec<Row>>(&mut unknown, source, result).unwrap_or_default();
         Self {
@@ -97,6 +100,7 @@ impl Facts {
                 .collect(),
             streams: rows("streams", streams).iter().map(stream).collect(),
             alarms: known(&mut unknown, "alarms", alarms).unwrap_or_default(),
+            holders,
             unknown,
         }
     }

@@ -73,7 +73,10 @@ fn row(verdict: Verdict, group: &Group, trend: &Markup) -> Markup {
                 }
                 (ui::rows_line(format::sum(backlog.rows, has_all_rows)))
             }
-            td.number { (backlog.oldest_ms.map_or_else(|| "–".to_owned(), format::duration)) }
+            td.number {
+                (backlog.oldest_ms.map_or_else(|| "–".to_owned(), format::duration))
+                (ui::held_line(backlog.held_bytes))
+            }
             td { (trend) }
         }
     }

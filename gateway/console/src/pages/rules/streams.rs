@@ -94,7 +94,14 @@ fn row(stream: &Row) -> Markup {
                 }
             }
             td { (ui::badge(tone, status)) }
-            td.number { (number(stream.count("lag"))) }
+            td.number {
+                (number(stream.count("lag")))
+                @if let Some(bytes @ 1..) = stream.count("held_bytes") {
+                    (ui::held_line(bytes))
+                    @let expires = stream.text("unread_expires");
+                    @if !expires.is_empty() { div.muted { "until " (format::short_time(expires)) } }
+                }
+            }
             td.number { @match stream.count("ignored_rows") {
                 Some(rows @ 1..) => { (ui::badge(Tone::Warning, &format::count(rows))) }
                 rows => { (number(rows)) }

@@ -44,7 +44,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
                 @if topic.may_drop && group.manager.is_none() { div.actions { (removal::group_button(group)) } }
             }
             div { (notices(&judged)) }
-            (stats(&judged))
+            (stats(&judged, now_ms))
             section.card {
                 h2 { "Lag over time" }
                 @let chart = Chart::new("Lag over time", &series, *zone);
@@ -67,17 +67,21 @@ fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Markup {
         @if lag.lost > 0 {
             (notice(verdict.tone(), html! {
                 "Retention or a truncation took " (format::count(lag.lost)) " unread writes from this group. "
-                "Raise the database's WAL_RETENTION_PERIOD above the longest consumer outage."
+                "Raise the database's WAL_UNREAD_PERIOD above the longest consumer outage."
             }))
         }
     }
 }
 
-fn stats(Judged { group, lag, oldest_ms, .. }: &Judged) -> Markup {
+fn stats(Judged { group, lag, oldest_ms, unread, .. }: &Judged, now_ms: i64) -> Markup {
     let oldest = match *oldest_ms {
         Some(age_ms) => format::duration(age_ms),
         None if lag.versions == Some(0) && lag.caveat().is_none() => "none".to_owned(),
         None => "unknown".to_owned(),
+    };
+    let expiry = match unread.expires_in_ms(now_ms) {
+        Some(left_ms) => format!("oldest unread record expires in {}", format::duration(left_ms)),
+        None => "kept only because it is unread".to_owned(),
     };
     let assigned = group.vgroups.iter().filter(|part| part.consumer.is_some()).count();
     let assignment = format!("{assigned} of {} assigned", counted(group.vgroups.len(), "vgroup"));
@@ -86,6 +90,7 @@ fn stats(Judged { group, lag, oldest_ms, .. }: &Judged) -> Markup {
             (stat("Lag", lag, lag.caveat().unwrap_or_else(|| "unread writes".to_owned())))
             (stat("Lag in rows", lag.rows_text().unwrap_or_else(|| "unknown".to_owned()), "before the topic's filter"))
             (stat("Oldest unread record", oldest, "time since it was written"))
+            (stat("Held WAL", format::bytes(unread.held_bytes), expiry))
             (stat("Members", group.members.len(), assignment))
         }
     }

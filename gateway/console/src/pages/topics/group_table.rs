@@ -7,7 +7,7 @@ use super::links;
 use super::state::Judged;
 use crate::history::History;
 use crate::ui::chart::sparklines;
-use crate::ui::{Pager, Tone, badge, format, internal_fold, rows_line, table};
+use crate::ui::{Pager, Tone, badge, format, held_line, internal_fold, rows_line, table};
 
 /// The groups, and in a fold the internal ones that have no problem.
 pub(super) fn render(
@@ -48,7 +48,10 @@ fn page(label: &str, groups: &[&Judged], pager: &Pager<'_>, shows_topic: bool, h
                 @if shows_topic { td { a href=(links::topic(&group.topic)) { (group.topic) } } }
                 td { (judged) }
                 td.number { (judged.lag) (rows_line(judged.lag.rows_text())) }
-                td.number { (judged.oldest_ms.map_or_else(|| "–".to_owned(), format::duration)) }
+                td.number {
+                    (judged.oldest_ms.map_or_else(|| "–".to_owned(), format::duration))
+                    (held_line(judged.unread.held_bytes))
+                }
                 td.number { (group.members.len()) }
                 td { (trend) }
             }

@@ -1,6 +1,6 @@
 //! A group's state: the Overview's verdict, and what else is wrong with it.
 
-use engine::{ConsumerState, GroupBacklog, GroupStatus, TopicStatus};
+use engine::{ConsumerState, GroupBacklog, GroupStatus, TopicStatus, Unread};
 use maud::{Markup, Render, html};
 use model::Result;
 
@@ -16,6 +16,7 @@ pub(super) struct Judged {
     pub lag: Lag,
     /// The age of the oldest unread record, if there is one.
     pub oldest_ms: Option<u64>,
+    pub unread: Unread,
     pub verdict: Verdict,
     /// The members that have stopped polling.
     stopped: usize,
@@ -39,7 +40,8 @@ impl Judged {
         let ages = group.vgroups.iter().filter_map(|part| part.progress.as_ref().ok()?.oldest_ms);
         let oldest_ms = ages.max();
         let stopped = group.members.iter().filter(|member| has_stopped_polling(member, now_ms)).count();
-        let retention_s = u64::try_from(topic.database.options.wal.retention_period_s).ok();
+        let parts = group.vgroups.iter().filter_map(|part| Some(part.progress.as_ref().ok()?.unread));
+        let unread = parts.fold(Unread::default(), Unread::merge);
         let backlog = GroupBacklog {
             topic: group.topic.clone(),
             topic_id: topic.info.id,
@@ -53,9 +55,11 @@ impl Judged {
             has_position: lag.versions.is_some(),
             skipped: lag.lost,
             oldest_ms,
-            retention_ms: retention_s.map(|s| s.saturating_mul(1_000)),
+            held_bytes: unread.held_bytes,
+            expires_ns: unread.expires_ns,
         };
-        Self { verdict: Verdict::of(&Group::with_trend(backlog, history)), group, lag, oldest_ms, stopped }
+        let verdict = Verdict::of(&Group::with_trend(backlog, history, now_ms));
+        Self { group, lag, oldest_ms, unread, verdict, stopped }
     }
 
     /// Sorts the worst first.

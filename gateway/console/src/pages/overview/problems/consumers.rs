@@ -1,12 +1,13 @@
 //! Problems of what reads the WAL: consumer groups, integrations, queues with their chains and alarms, and streams. Also of sources.
 
+use engine::{HolderKind, HolderStatus};
 use model::rules::{Alarm, Severity};
 use services::AlarmCount;
 
 use super::super::facts::{Facts, Queue, Task, counted};
 use super::super::groups;
 use super::Problem;
-use crate::health::{Group, Verdict};
+use crate::health::{Group, Verdict, is_at_risk};
 use crate::ui::{self, Tone, format};
 
 /// An integration or a queue is behind once a record has waited this long.
@@ -23,6 +24,7 @@ pub(super) fn find(facts: &Facts) -> Vec<Problem> {
     problems.extend(facts.chains.iter().filter_map(chain));
     problems.extend(facts.queues.iter().filter_map(queue));
     problems.extend(facts.streams.iter().filter_map(stream));
+    problems.extend(facts.holders.iter().filter_map(|holder| expiring(holder, facts.now_ms)));
     problems.extend(alarms(&facts.alarms));
     problems
 }
@@ -32,12 +34,11 @@ fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
     let (what, remedy) = match verdict {
         Verdict::LostRecords => (
             "has lost unread records",
-            "Start or add consumers, and raise WAL_RETENTION_PERIOD. The lost rows can still be queried.",
+            "Start or add consumers, and raise WAL_UNREAD_PERIOD. The lost rows can still be queried.",
         ),
-        Verdict::AtRisk => (
-            "is about to lose unread records",
-            "Raise WAL_RETENTION_PERIOD now, then start or add consumers.",
-        ),
+        Verdict::AtRisk => {
+            ("is about to lose unread records", "Raise WAL_UNREAD_PERIOD now, then start or add consumers.")
+        }
         Verdict::FallingBehind => {
             ("is falling behind", "Speed up its consumers, or add members up to the number of vgroups.")
         }
@@ -46,7 +47,7 @@ fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
             ("has no members", "Start a consumer, or drop the group if it is no longer needed.")
         }
         Verdict::HadGap => {
-            ("has skipped records", "It reads again. Raise WAL_RETENTION_PERIOD to avoid another gap.")
+            ("has skipped records", "It reads again. Raise WAL_UNREAD_PERIOD to avoid another gap.")
         }
         Verdict::CatchingUp | Verdict::Unknown | Verdict::Active | Verdict::Idle => return None,
     };
@@ -55,10 +56,39 @@ fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
     let mut parts = vec![format!("{lag} behind")];
     parts.extend(backlog.oldest_ms.map(|ms| format!("the oldest written {} ago", format::duration(ms))));
     parts.extend((backlog.skipped > 0).then(|| format!("{} lost", counted(backlog.skipped, "write"))));
-    let retention_ms = backlog.retention_ms.filter(|_| verdict == Verdict::AtRisk);
-    parts.extend(retention_ms.map(|ms| format!("with a retention of {}", format::duration(ms))));
+    parts.extend(
+        (backlog.held_bytes > 0).then(|| format!("{} of WAL held", format::bytes(backlog.held_bytes))),
+    );
+    parts.extend(group.expires_in_ms.map(|ms| format!("deletion begins in {}", format::duration(ms))));
     let title = format!("Group {} on topic {} {what}", backlog.group, backlog.topic);
     Some(Problem::new(verdict.tone(), title, groups::href(group), remedy).detail(parts.join(", ") + "."))
+}
+
+/// A group of clients is judged with its members and its trend instead.
+fn expiring(holder: &HolderStatus, now_ms: i64) -> Option<Problem> {
+    let name = holder.name.as_str();
+    let (noun, href) = match holder.kind {
+        HolderKind::Group => return None,
+        HolderKind::Integration => ("Integration", ui::href("/console/integration", &[("name", name)])),
+        HolderKind::Queue => ("Queue", ui::href("/console/queue", &[("name", name)])),
+        HolderKind::Stream => ("Stream", "/console/streams".to_owned()),
+        HolderKind::Alert => ("Alert", "/console/alerts".to_owned()),
+    };
+    let period_ms = u64::try_from(holder.period_s?).ok()?.saturating_mul(1_000);
+    let left_ms = holder.unread.expires_in_ms(now_ms)?;
+    // With a shorter period, even a reader that keeps up would be at risk.
+    if period_ms < BACKLOG_AGE_MS || !is_at_risk(left_ms, period_ms) {
+        return None;
+    }
+    let topic = holder.topic.as_ref().map(|topic| format!(" of topic {topic}")).unwrap_or_default();
+    let title = format!("{noun} {name} is about to lose unread records{topic}");
+    let remedy = "Raise WAL_UNREAD_PERIOD now, then get it running again.";
+    Some(Problem::new(Tone::Bad, title, href, remedy).detail(format!(
+        "It holds {} of WAL in database {}, and deletion begins in {}.",
+        format::bytes(holder.unread.held_bytes),
+        holder.database,
+        format::duration(left_ms)
+    )))
 }
 
 fn waiting(oldest_ms: u64, reason: &str) -> String {

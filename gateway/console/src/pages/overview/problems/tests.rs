@@ -1,4 +1,7 @@
-use engine::{ClusterOverview, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview};
+use engine::{
+    ClusterOverview, GroupBacklog, HolderKind, HolderStatus, NodeOverview, ReplicaOverview, Unread,
+    VgroupOverview,
+};
 use model::rules::Severity;
 use model::{ClockAgreement, ClockStatus, Code, DnodeId, Error, VgroupId};
 use routing::{DiskSpace, DnodeLoad, MemoryUse};
@@ -200,4 +203,30 @@ fn failing_consumers_are_listed_with_links() {
     assert_eq!(problems[0].href, "/console/group?topic=t&name=a%26b");
     assert_eq!(problems[1].detail.chars().count(), DETAIL_CHARS_MAX + 1);
     assert_eq!(problems[11].detail, "By severity: 2 critical, 2 minor.");
+}
+
+#[test]
+fn a_reader_is_listed_on_the_last_day_of_its_unread_records() {
+    const HOUR_S: i64 = 3_600;
+    let holder = |kind, name: &str, period_s, left_s: i64| HolderStatus {
+        kind,
+        name: name.to_owned(),
+        topic: None,
+        database: "power".to_owned(),
+        period_s: Some(period_s),
+        unread: Unread { held_bytes: GIB, expires_ns: Some(left_s * 1_000_000_000) },
+    };
+    let holders = vec![
+        holder(HolderKind::Stream, "paused", 168 * HOUR_S, 23 * HOUR_S),
+        holder(HolderKind::Integration, "disabled", 168 * HOUR_S, 25 * HOUR_S),
+        holder(HolderKind::Alert, "healthy", HOUR_S, HOUR_S - 5),
+        holder(HolderKind::Queue, "stuck", HOUR_S, 600),
+    ];
+    assert_eq!(
+        listed(&Facts { holders, ..healthy() }),
+        [
+            "bad: Stream paused is about to lose unread records",
+            "bad: Queue stuck is about to lose unread records"
+        ]
+    );
 }
