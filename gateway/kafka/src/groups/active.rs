@@ -258,7 +258,9 @@ impl ActiveGroup {
     fn update<T>(&self, change: impl FnOnce(&mut State, u64) -> T) -> T {
         let mut state = self.state.lock();
         let (bytes, generation) = (state.group.bytes(), state.group.generation());
-        let result = change(&mut state, u64::try_from(self.start.0.elapsed().as_millis()).unwrap_or(0));
+        let now_ms = u64::try_from(self.start.0.elapsed().as_millis()).unwrap_or(0);
+        state.group.discount_stall(now_ms);
+        let result = change(&mut state, now_ms);
         self.publish(&mut state, bytes, generation);
         result
     }

@@ -22,6 +22,10 @@ const BYTES_MAX: usize = 8 << 20;
 /// An empty group waits this long after each new member, so that members that start together share a generation.
 const INITIAL_DELAY_MS: u64 = 300;
 const INITIAL_DELAY_MS_MAX: u64 = 3_000;
+/// The timer visits each group twice in this time, so a longer gap means that the server has stalled.
+const VISIT_GAP_MS_MAX: u64 = 1_000;
+/// This much of a stall counts, so that a server that keeps stalling still removes dead members.
+const STALL_COUNTED_MS: u64 = 100;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -87,6 +91,7 @@ pub(super) struct Group {
     commits: usize,
     bytes: usize,
     replies: Vec<(Ticket, Reply)>,
+    visited_ms: u64,
 }
 
 impl Group {
@@ -191,6 +196,20 @@ impl Group {
         if member.generation_ms.is_none() {
             let id = id.clone();
             self.evict(&|other, _| other == id, now_ms);
+        }
+    }
+
+    /// Call before each input. Postpones the timeouts after a stall, because the members' requests are still unread.
+    pub fn discount_stall(&mut self, now_ms: u64) {
+        let gap_ms = now_ms.saturating_sub(std::mem::replace(&mut self.visited_ms, now_ms));
+        if gap_ms <= VISIT_GAP_MS_MAX {
+            return;
+        }
+        let stall_ms = gap_ms - STALL_COUNTED_MS;
+        self.members.values_mut().for_each(|member| member.seen_ms += stall_ms);
+        self.offered.values_mut().for_each(|deadline_ms| *deadline_ms += stall_ms);
+        if let Phase::Joining { since_ms, .. } | Phase::Syncing { since_ms } = &mut self.phase {
+            *since_ms += stall_ms;
         }
     }
 

@@ -77,6 +77,13 @@ impl World {
         self.group.tick(self.now_ms);
     }
 
+    /// The server stands still for `ms`. Its timer then runs before it reads any request.
+    fn stall(&mut self, ms: u64) {
+        self.group.visited_ms = self.now_ms;
+        self.group.discount_stall(self.now_ms + ms);
+        self.wait(ms);
+    }
+
     /// As [`Self::wait`], while `ids` send heartbeats.
     fn wait_with(&mut self, ms: u64, ids: &[&str]) {
         for _ in 0..ms / 1_000 {
@@ -202,6 +209,20 @@ fn members_that_are_silent_or_never_join_or_never_assign_are_removed() {
     assert_eq!(world.reply(c), refused(ErrorCode::RebalanceInProgress));
     world.wait(1);
     assert_eq!(world.ids(), ["c"]);
+}
+
+#[test]
+fn a_stall_of_the_server_ends_no_session_and_no_rebalance() {
+    let mut world = World::stable(&["a", "b"]);
+    world.stall(10 * SESSION_MS);
+    assert_eq!(world.ids(), ["a", "b"]);
+    let a = world.join("a");
+    world.stall(10 * REBALANCE_MS);
+    world.join("b");
+    assert_eq!(world.joined(a).members.len(), 2);
+
+    (0..SESSION_MS / STALL_COUNTED_MS).for_each(|_| world.stall(SESSION_MS));
+    assert!(world.ids().is_empty(), "silent members are removed although the stalls go on");
 }
 
 #[test]
