@@ -345,8 +345,9 @@ impl ConsumerSettings {
         }
     }
 
+    /// The group learns of polls only from heartbeats, so rare ones would delay the removal of a consumer that hangs.
     pub(crate) fn heartbeat_interval(&self) -> Duration {
-        Duration::from_millis(self.heartbeat_interval_ms.into())
+        Duration::from_millis(self.heartbeat_interval_ms.min(self.max_poll_interval_ms.max(1_000)).into())
     }
 }
 
@@ -480,6 +481,14 @@ mod tests {
         let error = ConsumerSettings::new("").check().unwrap_err();
         assert!(error.message().contains("group is empty"));
         ConsumerSettings::new("g").check().unwrap();
+    }
+
+    #[test]
+    fn every_poll_interval_has_a_heartbeat() {
+        let settings = ConsumerSettings::new("g");
+        assert_eq!(settings.heartbeat_interval(), Duration::from_secs(3));
+        let settings = settings.with("max.poll.interval.ms", "2000").unwrap();
+        assert_eq!(settings.heartbeat_interval(), Duration::from_secs(2));
     }
 
     #[test]

@@ -52,7 +52,8 @@ pub(super) fn spawn(
         split_order: SplitOrder::default(),
         outbox,
     });
-    let (heartbeats, queued) = mpsc::channel(HEARTBEATS_QUEUED);
+    let (queue, queued) = mpsc::channel(HEARTBEATS_QUEUED);
+    let heartbeats = Heartbeats { queue, has_dropped_poll: false };
     let mut stream = ConsumeStream { context: Arc::clone(&context), readers: HashMap::new(), heartbeats };
     tokio::spawn(async move {
         tokio::select! {
@@ -109,11 +110,25 @@ async fn forward_heartbeats(context: &StreamContext, mut heartbeats: mpsc::Recei
     }
 }
 
+/// The heartbeats that wait for the mnode.
+struct Heartbeats {
+    queue: mpsc::Sender<v1::HeartbeatRequest>,
+    has_dropped_poll: bool,
+}
+
+impl Heartbeats {
+    /// A full queue drops the heartbeat. The next one then reports its poll, or the consumer would seem to have paused.
+    fn push(&mut self, mut heartbeat: v1::HeartbeatRequest) {
+        heartbeat.polled |= self.has_dropped_poll;
+        self.has_dropped_poll = self.queue.try_send(heartbeat).is_err_and(|full| full.into_inner().polled);
+    }
+}
+
 struct ConsumeStream {
     context: Arc<StreamContext>,
     /// By topic and vgroup.
     readers: HashMap<(u64, u32), JoinHandle<()>>,
-    heartbeats: mpsc::Sender<v1::HeartbeatRequest>,
+    heartbeats: Heartbeats,
 }
 
 impl ConsumeStream {
@@ -123,7 +138,7 @@ impl ConsumeStream {
                 Some(Action::Start(start)) => self.start(start),
                 Some(Action::Stop(stop)) => self.stop(stop.topic, stop.vgroup),
                 Some(Action::Credit(credit)) => self.add_credit(credit.messages),
-                Some(Action::Heartbeat(heartbeat)) => drop(self.heartbeats.try_send(heartbeat)),
+                Some(Action::Heartbeat(heartbeat)) => self.heartbeats.push(heartbeat),
                 Some(Action::Open(_)) | None => {}
             }
         }
@@ -154,5 +169,22 @@ impl ConsumeStream {
 impl Drop for ConsumeStream {
     fn drop(&mut self) {
         self.readers.values().for_each(JoinHandle::abort);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_poll_of_a_dropped_heartbeat_is_reported_once_by_the_next() {
+        let (queue, mut queued) = mpsc::channel(1);
+        let mut heartbeats = Heartbeats { queue, has_dropped_poll: false };
+        let mut push = |polled| heartbeats.push(v1::HeartbeatRequest { polled, ..Default::default() });
+        [false, true, false].into_iter().for_each(&mut push);
+        for expected in [false, true, false] {
+            assert_eq!(queued.try_recv().unwrap().polled, expected);
+            push(false);
+        }
     }
 }

@@ -1,17 +1,54 @@
-//! Consumer liveness, counted in ticks since the last heartbeat and poll.
+//! Consumer liveness. A consumer is removed only if it has certainly exceeded its session timeout or poll interval.
+//!
+//! Time is counted in ticks, which are at least `mqRebalanceInterval` apart. So a jump of the clock counts for nothing,
+//! and a stall of the server for at most one interval.
 
 use std::collections::BTreeMap;
 
 use model::{Code, ConsumerId, Error};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
-use crate::state::{MnodeState, RemovalReason};
+use crate::state::{ConsumerState, MnodeState, RemovalReason};
+
+/// A lower bound of the time since an event.
+#[derive(Clone, Copy, Debug, Default)]
+struct Stopwatch {
+    /// The whole intervals since the event. `None` until the first tick, which may follow the event at once.
+    counted_ms: Option<i64>,
+    /// The count at the previous tick. A heartbeat that was sent by then has had an interval to arrive.
+    confirmed_ms: i64,
+    was_restarted: bool,
+}
+
+impl Stopwatch {
+    fn tick(&mut self, interval_ms: i64) {
+        self.confirmed_ms = self.counted_ms.unwrap_or(0);
+        self.counted_ms = Some(self.counted_ms.map_or(0, |ms| ms.saturating_add(interval_ms)));
+    }
+
+    /// Only once, so that a server that keeps stalling still removes dead consumers.
+    fn restart_after_stall(&mut self) {
+        if !self.was_restarted {
+            *self = Self { was_restarted: true, ..Self::default() };
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Counters {
-    since_heartbeat: u32,
-    since_poll: u32,
+struct Timers {
+    /// Runs from the last heartbeat.
+    silence: Stopwatch,
+    idle: Option<Idle>,
     poll_time_ns: Option<i64>,
+}
+
+/// Consecutive heartbeats that report no poll. Only the time between them is known to have had none: a poll may have
+/// been waiting until just before the first, and may have begun just after the last.
+#[derive(Clone, Copy, Debug, Default)]
+struct Idle {
+    since_first: Stopwatch,
+    /// The time from the first to the last.
+    reported_ms: i64,
 }
 
 /// A consumer whose heartbeat or poll has timed out.
@@ -23,24 +60,35 @@ pub(super) struct Overdue {
     pub(super) reason: RemovalReason,
 }
 
-/// The two counters of every consumer.
+/// The timers of every consumer.
 #[derive(Debug, Default)]
-pub(super) struct Liveness(BTreeMap<ConsumerId, Counters>);
+pub(super) struct Liveness(BTreeMap<ConsumerId, Timers>);
 
 impl Liveness {
     pub(super) fn record_heartbeat(&mut self, consumer: ConsumerId, polled: bool, now_ns: i64) {
-        let counters = self.0.entry(consumer).or_default();
-        counters.since_heartbeat = 0;
+        let timers = self.0.entry(consumer).or_default();
+        timers.silence = Stopwatch::default();
         if polled {
-            counters.since_poll = 0;
-            counters.poll_time_ns = Some(now_ns);
+            timers.idle = None;
+            timers.poll_time_ns = Some(now_ns);
+        } else {
+            let idle = timers.idle.get_or_insert_default();
+            idle.reported_ms = idle.since_first.confirmed_ms;
         }
     }
 
     pub(super) fn reset(&mut self, consumer: ConsumerId) {
-        let counters = self.0.entry(consumer).or_default();
-        counters.since_heartbeat = 0;
-        counters.since_poll = 0;
+        let timers = self.0.entry(consumer).or_default();
+        *timers = Timers { poll_time_ns: timers.poll_time_ns, ..Timers::default() };
+    }
+
+    pub(super) fn restart_after_stall(&mut self) {
+        for timers in self.0.values_mut() {
+            timers.silence.restart_after_stall();
+            if let Some(idle) = &mut timers.idle {
+                idle.since_first.restart_after_stall();
+            }
+        }
     }
 
     pub(super) fn poll_time_ns(&self, consumer: ConsumerId) -> Option<i64> {
@@ -49,22 +97,25 @@ impl Liveness {
 
     /// Counts one tick, and returns the consumers that have timed out.
     ///
-    /// A new leader starts every counter at zero, so each consumer gets its full timeout. A lease has no timeout.
+    /// A new leader starts every timer at zero, so each consumer gets its full timeout. A lease has no timeout.
     pub(super) fn tick(&mut self, state: &MnodeState) -> Vec<Overdue> {
         self.0.retain(|id, _| state.consumer_or_expired(*id).is_some());
         let interval_ms = state.setting(REBALANCE_INTERVAL_S).saturating_mul(1_000);
-        let overdue = |ticks: u32, timeout_ms: u32| {
-            i64::from(ticks).saturating_mul(interval_ms) >= i64::from(timeout_ms)
-        };
         let mut expired = Vec::new();
         for consumer in state.consumers().filter(|c| !c.expired && !c.is_clear() && !c.is_lease()) {
-            let counters = self.0.entry(consumer.id).or_default();
-            counters.since_heartbeat = counters.since_heartbeat.saturating_add(1);
-            counters.since_poll = counters.since_poll.saturating_add(1);
+            let timers = self.0.entry(consumer.id).or_default();
+            timers.silence.tick(interval_ms);
+            if consumer.state() == ConsumerState::Rebalancing {
+                // The application cannot poll while it waits for its subscribe call.
+                timers.idle = None;
+            }
+            if let Some(idle) = &mut timers.idle {
+                idle.since_first.tick(interval_ms);
+            }
             let p = &consumer.parameters;
-            let why = if overdue(counters.since_heartbeat, p.session_timeout_ms) {
+            let why = if timers.silence.confirmed_ms >= i64::from(p.session_timeout_ms) {
                 format!("no heartbeat within session.timeout.ms={}", p.session_timeout_ms)
-            } else if overdue(counters.since_poll, p.max_poll_interval_ms) {
+            } else if timers.idle.is_some_and(|idle| idle.reported_ms >= i64::from(p.max_poll_interval_ms)) {
                 format!("no poll within max.poll.interval.ms={}", p.max_poll_interval_ms)
             } else {
                 continue;

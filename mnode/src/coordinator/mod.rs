@@ -7,6 +7,8 @@ mod availability;
 mod hand_over;
 mod lineage;
 mod liveness;
+#[cfg(test)]
+mod liveness_rules;
 mod plan;
 mod progress;
 mod queues;
@@ -90,6 +92,12 @@ impl Coordinator {
             commands.push(Command::Expire { consumers: expired });
         }
         commands
+    }
+
+    /// Call before a tick that is late. The consumers could not reach the server meanwhile and may have to reconnect, so
+    /// their timeouts start again.
+    pub fn stalled(&mut self) {
+        self.liveness.restart_after_stall();
     }
 
     /// Handles a heartbeat.

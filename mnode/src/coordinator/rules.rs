@@ -43,14 +43,14 @@ fn four_vgroups_over_one_to_five_consumers_and_back() {
 #[test]
 fn subscribe_resets_both_counters() {
     let mut world = joined(2, &[1]);
-    for _ in 0..5 {
+    for _ in 0..7 {
         world.tick();
     }
     world.subscribe(1, &["t"]).unwrap();
-    for _ in 0..5 {
+    for _ in 0..7 {
         world.tick();
     }
-    assert!(world.state.consumer(ConsumerId(1)).is_ok(), "10 s after its subscribe");
+    assert!(world.state.consumer(ConsumerId(1)).is_ok(), "12 to 14 s after its subscribe");
     world.tick();
     assert_eq!(code(world.heartbeat(1, true)), Some(Code::ConsumerNotExist));
     // Listed until the next tick; meanwhile it comes back, and that tick must not delete or expire it.
@@ -64,7 +64,7 @@ fn subscribe_resets_both_counters() {
 #[test]
 fn resubscribe_races_with_the_tick_that_expires() {
     let mut world = joined(2, &[1]);
-    for _ in 0..5 {
+    for _ in 0..7 {
         world.tick();
     }
     // The tick decides to expire the consumer, but the subscribe is applied first.
@@ -407,7 +407,7 @@ fn the_removal_reason_is_kept_until_the_next_subscribe() {
     let mut world = joined(2, &[1]);
     let reason = |w: &World| w.coordinator.why_removed(ConsumerId(1), None).map(|error| error.to_string());
     assert_eq!(reason(&world), None);
-    for _ in 0..6 {
+    for _ in 0..8 {
         world.tick();
     }
     assert!(
@@ -453,11 +453,11 @@ fn a_forced_drop_takes_only_its_topic_from_a_consumer_with_others() {
 fn expires_after_the_session_timeout_in_ticks_and_goes_one_tick_later() {
     let mut world = joined(4, &[1, 2]);
     world.heartbeat(1, true).unwrap();
-    for tick in 1..=6 {
+    for tick in 1..=8 {
         assert_eq!(counts(&world, &[2]), [2], "tick {tick}");
         world.tick_with(&[2]);
     }
-    assert_eq!(counts(&world, &[2]), [4], "12 s / 2 s: the sixth tick moves its vgroups");
+    assert_eq!(counts(&world, &[2]), [4], "a partial tick, 12 s, and a tick for late heartbeats");
     let gone = world.state.consumer_or_expired(ConsumerId(1)).unwrap();
     assert_eq!((gone.state(), gone.shown.len()), (ConsumerState::Ready, 1), "still listed");
     world.tick_with(&[2]);
@@ -474,7 +474,7 @@ fn expires_without_polls_though_heartbeats_go_on() {
     world.subscribe(2, &["t"]).unwrap();
     world.drive();
     let kept: Vec<_> = world.group("t").owned_by(ConsumerId(2)).collect();
-    for _ in 0..9 {
+    for _ in 0..12 {
         world.heartbeat(1, false).unwrap();
         world.tick_with(&[2]);
     }
@@ -492,10 +492,13 @@ fn expires_without_polls_though_heartbeats_go_on() {
 fn timeouts_scale_with_the_tick_interval() {
     let mut world = joined(1, &[1]);
     world.run(Command::Set { by: "root".into(), name: "mqRebalanceInterval".into(), value: 6 }).unwrap();
-    world.tick();
+    (0..3).for_each(|_| world.tick());
     assert!(world.state.consumer(ConsumerId(1)).is_ok());
     world.tick();
-    assert!(world.state.consumer(ConsumerId(1)).is_err(), "2 x 6 s");
+    assert!(
+        world.state.consumer(ConsumerId(1)).is_err(),
+        "a partial tick, 2 x 6 s, and a tick for late heartbeats"
+    );
 }
 
 /// One consumer stays while others join and are killed. After two session timeouts the group is stable.
@@ -549,7 +552,7 @@ fn a_join_completes_after_a_crash_at_any_point() {
 fn a_group_is_dropped_once() {
     let mut world = joined(4, &[1, 2, 3]);
     assert_eq!(code(world.drop_group("g", "t", false)), Some(Code::GroupInUse));
-    for _ in 0..8 {
+    for _ in 0..9 {
         world.tick();
     }
     assert_eq!(world.state.consumers().count(), 0);

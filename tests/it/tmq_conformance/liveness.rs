@@ -39,8 +39,8 @@ async fn the_vgroups_of_a_killed_process_move_when_its_session_ends() {
     wait_for("two each", || async { sizes(&connection).await == [2, 2] }).await;
     process.kill().expect("kill");
     process.wait().expect("wait");
-    // Its last heartbeat was before the first check that it misses.
-    for missed in 1..6 {
+    // The session counts from the first check, and a late heartbeat has until the check after its end.
+    for missed in 1..8 {
         server.advance(TICK);
         assert_eq!(sizes(&connection).await, [2, 2], "{missed} checks");
     }
@@ -68,7 +68,7 @@ async fn who_does_not_poll_is_removed_though_its_heart_beats() {
     polls.subscribe_with(&["t"], short).await.expect("subscribed");
     hangs.subscribe_with(&["t"], short).await.expect("subscribed");
     wait_for("one each", || async { sizes(&connection).await == [1, 1] }).await;
-    for check in 1..=10 {
+    for check in 1..=13 {
         assert_eq!(sizes(&connection).await, [1, 1], "before check {check}");
         polls.beat(true).await.expect("a member");
         hangs.beat(false).await.expect("still a member");

@@ -3,7 +3,7 @@
 //! are dropped, vgroups split, and the server restarts and loses power.
 //!
 //! A request goes from an `application` over its `link` and through a `tap` to the `server`. `storm` injects the
-//! faults, and `oracle` and `calm` state what must hold.
+//! faults, and `oracle` and `calm` state what must hold. `limits` tries the timeouts without a storm.
 //!
 //! A seed fixes the sequence of actions and the generator of each action, link and power loss. A replay may still
 //! differ: the SDK draws its consumer ids and aligns its heartbeats to the wall clock, the server's `select!`s choose
@@ -17,6 +17,7 @@ mod application;
 mod calm;
 #[path = "../common/mod.rs"]
 mod common;
+mod limits;
 mod link;
 mod machine;
 mod oracle;

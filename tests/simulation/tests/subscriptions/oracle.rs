@@ -19,7 +19,7 @@ use crate::schema::{Filter, LATE, Member, Partition};
 
 pub const SESSION_TIMEOUT_MS: u32 = 6_000;
 pub const MAX_POLL_INTERVAL_MS: u32 = 10_000;
-/// The mnode counts time in ticks, so a timeout may end this much early.
+/// The time between two checks of the mnode.
 pub const TICK: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
@@ -327,7 +327,7 @@ impl Oracle {
         // A heartbeat of this very instant may have arrived after the decision.
         let is_within = |heartbeat: &Heartbeat, timeout_ms: u32| {
             let age = heartbeat.arrived.elapsed();
-            !age.is_zero() && age + TICK < Duration::from_millis(timeout_ms.into())
+            !age.is_zero() && age <= Duration::from_millis(timeout_ms.into())
         };
         let heartbeats = self.heartbeats.entry(member).or_default();
         let is_alive = heartbeats.iter().any(|heartbeat| is_within(heartbeat, SESSION_TIMEOUT_MS));
