@@ -32,6 +32,9 @@ pub enum Feature {
     /// A replica asks the others for their keep version before it deletes WAL segments.
     PeerKeepVersions,
 
+    /// The mnode accepts a replay of a super table that has several vgroups.
+    ReplayAcrossVgroups,
+
     /// A resent call to the rule state is recognized.
     RuleStateCallIds,
 
@@ -52,6 +55,8 @@ impl Feature {
             Self::LastingOrderFence => (11, "keeping the fence for the mnode's orders"),
 
             Self::PeerKeepVersions => (11, "asking other replicas for their keep version"),
+
+            Self::ReplayAcrossVgroups => (11, "replaying several vgroups"),
 
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
 

@@ -353,7 +353,7 @@ codes! {
     NeedAssignment = 0x4010, State, false, "Assignment or poll interface need to be called first", "";
     NoCommitted = 0x4011, State, false, "No committed info", "";
     ReplayVgroups = 0x4013, Invalid, false, "Replay need only one vgroup if subscribe super table",
-        "create the topic on one child table, or create the database with VGROUPS 1";
+        "finish the cluster's upgrade with FINALIZE UPGRADE, or create the topic on one child table";
     ReplayKind = 0x4014, Invalid, false, "Replay is disabled if subscribe db or stable", "";
     SubscribeFirst = 0x4017, State, false, "Invalid status, please subscribe topic first", "";
     FetchTimeout = 0x401A, State, true, "fetch timeout", "poll again";

@@ -6,8 +6,10 @@ use std::time::Duration;
 use model::{Code, Error, Result};
 
 const SPEEDS: RangeInclusive<f64> = 0.001..=1_000_000.0;
+/// Concurrent writes, and the clocks of different nodes, put receive times out of order by less than this.
+const DISORDER_NS_MAX: i64 = 1_000_000_000;
 
-/// The schedule of one reader's messages.
+/// The schedule of one consumer's messages.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
     speed: f64,
@@ -28,49 +30,73 @@ impl Pace {
         Ok(Self { speed, last: None })
     }
 
-    /// The due time of the next message. The first is due at once. Intervals count from the previous due time rather
-    /// than the send time, so delays do not accumulate.
-    pub(super) fn due_ns(&mut self, now_ns: i64, written_ns: i64) -> i64 {
-        let due_ns = match self.last {
-            None => now_ns,
-            Some((last_due_ns, last_written_ns)) => {
-                let interval_ns = written_ns.saturating_sub(last_written_ns).max(0).cast_unsigned();
-                let interval = Duration::from_nanos(interval_ns).div_f64(self.speed);
-                last_due_ns.saturating_add(i64::try_from(interval.as_nanos()).unwrap_or(i64::MAX))
-            }
+    /// The due time of the next message. The first is due at once, and so is one that is older than the previous.
+    /// Intervals count from the previous due time rather than the send time, so delays do not accumulate.
+    pub(super) fn due_ns(&self, now_ns: i64, written_ns: i64) -> i64 {
+        let Some((last_due_ns, last_written_ns)) = self.last.filter(|(_, last_ns)| written_ns >= *last_ns)
+        else {
+            return now_ns;
         };
-        self.last = Some((due_ns, written_ns));
-        due_ns
+        let interval_ns = written_ns.saturating_sub(last_written_ns).cast_unsigned();
+        let interval = Duration::from_nanos(interval_ns).div_f64(self.speed);
+        last_due_ns.saturating_add(i64::try_from(interval.as_nanos()).unwrap_or(i64::MAX))
+    }
+
+    /// Records that a message is sent. A much older one turns the schedule back, so that those after it keep their
+    /// intervals.
+    pub(super) fn advance(&mut self, now_ns: i64, written_ns: i64) {
+        let is_slightly_older = |(_, last_ns): (i64, i64)| {
+            (last_ns.saturating_sub(DISORDER_NS_MAX)..last_ns).contains(&written_ns)
+        };
+        if !self.last.is_some_and(is_slightly_older) {
+            self.last = Some((self.due_ns(now_ns, written_ns), written_ns));
+        }
+    }
+
+    /// Makes the next message due at once.
+    pub(super) fn restart(&mut self) {
+        self.last = None;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use model::Clock as _;
-
     use super::*;
-    use routing::SystemClock;
 
     const SECOND: i64 = 1_000_000_000;
+
+    fn send(pace: &mut Pace, now_ns: i64, written_ns: i64) -> i64 {
+        let due_ns = pace.due_ns(now_ns, written_ns);
+        pace.advance(now_ns, written_ns);
+        due_ns
+    }
 
     #[test]
     fn gaps_of_five_and_three_seconds_come_back() {
         let mut pace = Pace::at_speed(0.0).unwrap();
         // Written at 0 s, 5 s and 8 s; replayed from 100 s on, each message noticed a little late.
         let due: Vec<i64> = [(100, 0), (101, 5), (106, 8)]
-            .map(|(now, written)| pace.due_ns(now * SECOND, written * SECOND) / SECOND)
+            .map(|(now, written)| send(&mut pace, now * SECOND, written * SECOND) / SECOND)
             .into();
         assert_eq!(due, [100, 105, 108]);
         assert_eq!(pace.due_ns(0, 8 * SECOND), 108 * SECOND, "writes of one instant follow at once");
     }
 
     #[test]
+    fn only_a_much_older_write_turns_the_schedule_back() {
+        let mut pace = Pace::at_speed(1.0).unwrap();
+        pace.advance(0, 50 * SECOND);
+        assert_eq!(send(&mut pace, SECOND, 50 * SECOND - 1), SECOND);
+        assert_eq!(pace.due_ns(SECOND, 55 * SECOND), 5 * SECOND);
+        assert_eq!(send(&mut pace, SECOND, 10 * SECOND), SECOND);
+        assert_eq!(pace.due_ns(SECOND, 12 * SECOND), 3 * SECOND);
+    }
+
+    #[test]
     fn the_speed_divides_the_intervals() {
         let second_due = |speed, written_ns| {
             let mut pace = Pace::at_speed(speed).unwrap();
-            pace.due_ns(0, 0);
+            pace.advance(0, 0);
             pace.due_ns(0, written_ns)
         };
         assert_eq!(second_due(4.0, 8 * SECOND), 2 * SECOND);
@@ -79,24 +105,5 @@ mod tests {
         for speed in [-1.0, 1e-9, 1e9, f64::NAN, f64::INFINITY] {
             assert_eq!(Pace::at_speed(speed).unwrap_err().code(), Code::BadRequest);
         }
-    }
-
-    #[tokio::test]
-    async fn a_message_waits_on_the_clock_that_it_is_given() {
-        let clock = Arc::new(SystemClock::default());
-        let mut pace = Pace::at_speed(0.0).unwrap();
-        let start_ns = pace.due_ns(clock.now_ns(), 0);
-        clock.sleep_until(start_ns).await;
-        let due_ns = pace.due_ns(clock.now_ns(), 3_600 * SECOND);
-        let waiting = tokio::spawn({
-            let clock = Arc::clone(&clock);
-            async move { clock.sleep_until(due_ns).await }
-        });
-        tokio::task::yield_now().await;
-        assert!(!waiting.is_finished(), "an hour lies between the writes");
-        // The virtual hour passes.
-        clock.advance_ns(3_600 * SECOND);
-        waiting.await.expect("it wakes");
-        assert!(clock.now_ns() >= due_ns);
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest, Tables};
 
 use super::membership::error_context;
-use super::pace::Pace;
+use super::replay::{Replay, ReplayReader};
 use super::schemas::{Announced, SchemaNumbers};
 use super::split_order::{self, SplitOrder};
 use super::{outbox, wire};
@@ -27,8 +27,7 @@ pub(super) struct StreamContext {
     pub group: String,
     pub fetch_max_wait_ns: i64,
     pub options: ReadOptions,
-    /// The pace that each reader starts with.
-    pub pace: Pace,
+    pub replay: Option<Arc<Replay>>,
     /// One permit for each message that the client is ready to receive.
     pub credit: Semaphore,
     pub schemas: Arc<SchemaNumbers>,
@@ -37,7 +36,7 @@ pub(super) struct StreamContext {
 }
 
 /// Pushes messages until the task is aborted or an error occurs, which is sent to the client as a fault.
-pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart) {
+pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart, replay: Option<ReplayReader>) {
     let (topic, vgroup) = (TopicId(start.topic), VgroupId(start.vgroup));
     // Looked up first, because a dropped topic has no name.
     let StreamContext { engine, session, consumer, group, .. } = &*stream;
@@ -47,12 +46,14 @@ pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart) {
         start: start.clone(),
         precision: 0,
         announced: Announced::new(Arc::clone(&stream.schemas)),
-        pace: stream.pace,
+        replay,
         reported: None,
         retired_end: None,
         table_vgroup: None,
     };
     let Err(error) = reader.push().await else { return };
+    // The other vgroups of a replay go on, and the client's retry finds this one marked as failed.
+    drop(reader.replay.take());
     // The vnode only knows that a consumer is fenced. If it was removed or lost a privilege, the mnode knows why.
     let error = match reader.authorize().await {
         Ok(()) if error.code() == Code::ConsumerMismatch => {
@@ -83,7 +84,7 @@ struct Reader<'a> {
     start: v1::ConsumeStart,
     precision: u32,
     announced: Announced,
-    pace: Pace,
+    replay: Option<ReplayReader>,
     /// The last idle state that the client knows, so that it is sent only once.
     reported: Option<(Range, Idle)>,
     /// Once the vgroup is retired: a version past its last message.
@@ -105,14 +106,20 @@ impl Reader<'_> {
             database.ok_or_else(|| Error::with(Code::InvalidVgroup, format!("vgroup={vgroup}")))?;
         self.precision = precision_to_wire(database.options.precision);
         let ancestors = split_order::ancestors(&database, vgroup);
+        if let Some(replay) = &self.replay {
+            replay.set_ancestors(&ancestors);
+        }
         // Opened before its turn, so that `latest` means now.
         let mut source = self.open().await?;
         self.check_retired().await?;
         let mut has_changed = false;
         loop {
             self.stream.split_order.wait_for_turn((topic, vgroup), Epoch(self.start.epoch), &ancestors).await;
-            // Nothing is read ahead of the client's credit.
-            let permit = credit.acquire().await.map_err(Error::internal)?;
+            // Only a replay reads ahead of the client's credit: it needs the next write of every vgroup to order them.
+            let permit = match self.replay {
+                None => Some(credit.acquire().await.map_err(Error::internal)?),
+                Some(_) => None,
+            };
             // REVOKE applies to running consumers. The mnode is asked only after a change, not for each message.
             if std::mem::take(&mut has_changed) | cache.take_change() {
                 self.authorize().await?;
@@ -121,6 +128,10 @@ impl Reader<'_> {
             match source.read(engine.clock.now_ns().saturating_add(*fetch_max_wait_ns)).await? {
                 Read::Batch(batch) => {
                     self.wait_until_due(&batch).await;
+                    let permit = match permit {
+                        Some(permit) => permit,
+                        None => credit.acquire().await.map_err(Error::internal)?,
+                    };
                     // The stream is about to end, and this batch may have been written after the session did.
                     if self.stream.session.check_open().is_err() {
                         return Ok(());
@@ -137,6 +148,9 @@ impl Reader<'_> {
                 read @ (Read::CaughtUp(range) | Read::NoTable(range)) => {
                     drop(permit);
                     self.release_children(range);
+                    if let Some(replay) = &self.replay {
+                        replay.reach_end();
+                    }
                     let is_dropped = matches!(read, Read::NoTable(_)) && self.is_table_dropped().await;
                     self.report(range, if is_dropped { Idle::TableDropped } else { Idle::CaughtUp }).await?;
                     tokio::select! {
@@ -243,11 +257,10 @@ impl Reader<'_> {
         self.stream.outbox.send(Event::CaughtUp(caught_up)).await
     }
 
-    /// In replay mode, reproduces the interval between the previous write and this one.
-    async fn wait_until_due(&mut self, batch: &Batch) {
-        if self.stream.options.replay && !batch.truncated && batch.snapshot.is_none() {
-            let clock = &self.stream.engine.clock;
-            clock.sleep_until(self.pace.due_ns(clock.now_ns(), batch.written_ns)).await;
+    /// In replay mode, reproduces the order and the intervals of the writes to all of the consumer's vgroups.
+    async fn wait_until_due(&self, batch: &Batch) {
+        if let Some(replay) = self.replay.as_ref().filter(|_| !batch.truncated && batch.snapshot.is_none()) {
+            replay.wait_for_turn(&self.stream.engine.clock, batch.written_ns).await;
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use model::{Code, ConsumerId, Error, TopicId, VgroupId};
+use model::{Clock as _, Code, ConsumerId, Error, TopicId, VgroupId};
 use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::pace::Pace;
 use super::reader::{self, StreamContext};
+use super::replay::Replay;
 use super::split_order::SplitOrder;
 use super::{membership, outbox, wire};
 use crate::engine::Engine;
@@ -45,7 +46,7 @@ pub(super) fn spawn(
         consumer,
         fetch_max_wait_ns: i64::from(open.fetch_max_wait_ms) * 1_000_000,
         options: wire::read_options(&open),
-        pace,
+        replay: open.replay.then(|| Replay::new(pace)),
         group: open.group,
         credit: Semaphore::new(0),
         schemas: Arc::default(),
@@ -74,7 +75,12 @@ async fn terminated(context: &StreamContext, mut registration: Registration) -> 
     let removed = async move {
         while let Some(assignment) = assignments.next().await {
             match assignment {
-                Ok(assignment) => context.split_order.assign(&assignment),
+                Ok(assignment) => {
+                    context.split_order.assign(&assignment);
+                    if let Some(replay) = &context.replay {
+                        replay.assign(&assignment);
+                    }
+                }
                 Err(error) => return error,
             }
         }
@@ -145,15 +151,22 @@ impl ConsumeStream {
     }
 
     fn start(&mut self, start: v1::ConsumeStart) {
-        self.stop(start.topic, start.vgroup);
-        self.context
-            .split_order
-            .restart((TopicId(start.topic), VgroupId(start.vgroup)), Some(start.generation));
-        self.readers
-            .insert((start.topic, start.vgroup), tokio::spawn(reader::run(Arc::clone(&self.context), start)));
+        let (context, key) = (Arc::clone(&self.context), (TopicId(start.topic), VgroupId(start.vgroup)));
+        // Before the old reader ends, which the replay would otherwise take for a failure.
+        let replay = context.replay.as_ref().map(|replay| replay.start(key, context.engine.clock.now_ns()));
+        self.abort(start.topic, start.vgroup);
+        context.split_order.restart(key, Some(start.generation));
+        self.readers.insert((start.topic, start.vgroup), tokio::spawn(reader::run(context, start, replay)));
     }
 
     fn stop(&mut self, topic: u64, vgroup: u32) {
+        if let Some(replay) = &self.context.replay {
+            replay.stop((TopicId(topic), VgroupId(vgroup)));
+        }
+        self.abort(topic, vgroup);
+    }
+
+    fn abort(&mut self, topic: u64, vgroup: u32) {
         if let Some(reader) = self.readers.remove(&(topic, vgroup)) {
             reader.abort();
             self.context.split_order.restart((TopicId(topic), VgroupId(vgroup)), None);

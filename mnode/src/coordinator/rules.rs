@@ -1,11 +1,13 @@
 //! Tests of the coordinator's invariants, timeouts and rebalancing. Time is virtual: each tick is a call.
 
-use model::{Code, ConsumerId, Epoch, Version, VgroupId};
+use model::{ClusterLevel, Code, ConsumerId, Epoch, Version, VgroupId};
 
 use super::world::World;
 use super::{Heartbeat, OwnerCommit, PlaceReport};
 use crate::spec::{ConsumerParameters, Grant, OffsetReset, TopicKind, TopicMeta, TopicSpec};
-use crate::state::{Command, ConsumerState, Event, GROUPS_MAX, GroupKey, Place, Rebalance, ReportedOffset};
+use crate::state::{
+    ClusterCommand, Command, ConsumerState, Event, GROUPS_MAX, GroupKey, Place, Rebalance, ReportedOffset,
+};
 
 fn code<T>(result: model::Result<T>) -> Option<Code> {
     result.err().map(|e| e.code())
@@ -703,7 +705,7 @@ fn a_different_set_while_rebalancing_is_not_ready() {
 }
 
 #[test]
-fn replay_only_of_query_topics_and_super_tables_in_one_vgroup() {
+fn replay_only_of_query_topics_and_of_several_vgroups_only_after_the_upgrade() {
     let mut world = World::new(2);
     world.database("one", 1);
     let mut topic = |name: &str, database: &str, kind| {
@@ -727,5 +729,9 @@ fn replay_only_of_query_topics_and_super_tables_in_one_vgroup() {
     spec.parameters.replay = true;
     assert_eq!(code(world.subscribe_as(spec.clone(), &["db"])), Some(Code::ReplayKind));
     assert_eq!(code(world.subscribe_as(spec.clone(), &["wide"])), Some(Code::ReplayVgroups));
-    world.subscribe_as(spec, &["narrow"]).unwrap();
+    world.subscribe_as(spec.clone(), &["narrow"]).unwrap();
+    world.drive();
+    world.run(Command::Cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST })).unwrap();
+    assert_eq!(code(world.subscribe_as(spec.clone(), &["db"])), Some(Code::ReplayKind));
+    world.subscribe_as(spec, &["wide"]).unwrap();
 }

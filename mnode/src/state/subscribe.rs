@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Code, ConsumerId, Epoch, Error, Result, TopicId};
+use model::{Code, ConsumerId, Epoch, Error, Feature, Result, TopicId};
 
 use super::topics::NAME_BYTES_MAX;
 use super::{Consumer, ConsumerState, Event, Group, GroupKey, MnodeState};
@@ -96,7 +96,9 @@ impl MnodeState {
             for topic in &topics {
                 match topic.kind {
                     TopicKind::Query { of_stable } => {
-                        if of_stable && self.catalog.topic_vgroups(topic.id).len() != 1 {
+                        let is_spread = of_stable && self.catalog.topic_vgroups(topic.id).len() != 1;
+                        // The previous release refuses this record when it applies it.
+                        if is_spread && !self.level().has(Feature::ReplayAcrossVgroups) {
                             return Err(Error::with(Code::ReplayVgroups, &topic.name));
                         }
                     }

@@ -15,7 +15,7 @@ const MOST: [(&str, usize); 4] = [
     // A rule of release 3.4, which is followed where the captured server has an older one.
     ("3.4", 11),
     // A deliberate difference from TDengine.
-    ("[D]", 1),
+    ("[D]", 2),
     // Calls that take any result handle in TDengine's C interface and a message by its type in the SDK: nobody can make
     // them, so they count as not matched.
     ("typed", 2),

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use client::Code;
+use client::{Code, ConsumerConfig};
 
-use super::{column, prepared, run};
+use super::{all, column, prepared, run};
 use crate::support::{Sentinel, Server, consumer, next_message, query};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -42,6 +42,29 @@ async fn writes_come_back_with_their_gaps() {
     consumer.close().await.expect("close");
 }
 
+/// The consumer has credit for one message, and more vgroups than that.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_super_table_in_two_vgroups_comes_back_in_write_order() {
+    let server = Server::start();
+    let connection = prepared(&server, "").await;
+    query(&connection, "CREATE TOPIC t AS SELECT ts, c1 FROM d.st").await;
+    for (v, slot) in (0_i64..).zip([1, 1, 0, 1, 0, 0, 0, 1]) {
+        let mut tables = (0..).map(|n| format!("w{n}"));
+        let table = tables.find(|name| model::vgroup_slot(name, 2) == Some(slot)).expect("a table");
+        let row = format!("({}, {v}, 'x')", super::START_MS + v);
+        query(&connection, &format!("INSERT INTO d.{table} USING d.st TAGS (1, 'w') VALUES {row}")).await;
+    }
+    let mut config = ConsumerConfig::new("g").with("auto.offset.reset", "earliest").expect("a policy");
+    (config.enable_replay, config.messages_ahead) = (true, 1);
+    let consumer = connection.consumer(config).expect("a consumer");
+    consumer.set_replay_speed(1_000_000.0).expect("a speed");
+    consumer.subscribe(["t"]).await.expect("subscribe");
+    let messages = all(&consumer).await;
+    assert_eq!(column::<i64>(&messages, "c1"), [0, 1, 2, 3, 4, 5, 6, 7]);
+    assert_ne!(messages[1].vgroup(), messages[2].vgroup());
+    consumer.close().await.expect("close");
+}
+
 // Subscription scenarios: 73
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_replayed_is_refused() {
@@ -52,17 +75,14 @@ async fn what_cannot_be_replayed_is_refused() {
         &[
             "CREATE TOPIC whole AS DATABASE d",
             "CREATE TOPIC of_stable AS STABLE d.st",
-            "CREATE TOPIC wide AS SELECT ts, c1 FROM d.st",
             "CREATE TOPIC of_child AS SELECT ts, c1 FROM d.c",
         ],
     )
     .await;
     let consumer = consumer(&connection, "g", &[("enable.replay", "true")]);
-    for (topic, refused) in
-        [("whole", Code::ReplayKind), ("of_stable", Code::ReplayKind), ("wide", Code::ReplayVgroups)]
-    {
-        assert_eq!(consumer.subscribe([topic]).await.expect_err(topic).code(), refused);
+    for topic in ["whole", "of_stable"] {
+        assert_eq!(consumer.subscribe([topic]).await.expect_err(topic).code(), Code::ReplayKind);
     }
-    consumer.subscribe(["of_child"]).await.expect("a child table lies in one vgroup");
+    consumer.subscribe(["of_child"]).await.expect("a query topic");
     consumer.close().await.expect("close");
 }

@@ -94,10 +94,7 @@ impl Subscribe {
                     .hint("see docs/subscriptions.md for the settings"),
             })?;
         }
-        // In a replay, each vgroup holds a credit until its next message is due.
-        if !config.enable_replay {
-            config.messages_ahead = MESSAGES_AHEAD;
-        }
+        config.messages_ahead = MESSAGES_AHEAD;
         Ok(config)
     }
 
