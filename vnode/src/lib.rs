@@ -12,7 +12,7 @@
 //!
 //! 1. `verify`, `wire`, `vnode`: offline checks; messages between dnodes; [`Vnode`].
 //! 2. `scan`, `digest`: plans scans for queries; hashes the tables and rows of a replica.
-//! 3. `background`: flush, retention, expiry, compaction and cache loading tasks.
+//! 3. `background`, `holds`: flush, retention, expiry, compaction and cache loading tasks; what readers keep of the WAL.
 //! 4. [`subscribe`], [`changes`], `checkpoint`: read the WAL for consumers and for streams; persist, export, fork and
 //!    restore the state.
 //! 5. `replica`: the Raft group, state and proposer of a running vnode.
@@ -30,6 +30,7 @@ mod checkpoint;
 mod conversion;
 mod digest;
 mod flush_trigger;
+mod holds;
 mod options;
 pub mod propose;
 pub mod record;
@@ -46,7 +47,7 @@ mod wire;
 pub use blocking::set_memory_release;
 pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
-pub use options::{OptionsSource, VnodeOptions, WalHold};
+pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
     ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
     DropTable, NewChildren, Order, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, StableDdl,

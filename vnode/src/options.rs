@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{ClusterLevel, DatabaseInfo, DnodeId, Result, Version, VgroupId};
+use model::{ClusterLevel, DatabaseInfo, DnodeId, Result, ServiceReader, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::store::VnodeMemory;
@@ -26,6 +26,17 @@ pub struct VnodeOptions {
     /// Confirms the options before anything is deleted by age. `None` if the vnode is [told](crate::Vnode::alter) of
     /// every change before that is acknowledged, as on a single node.
     pub current_options: Option<Arc<dyn OptionsSource>>,
+    /// Lists the services that read this vgroup. `None` if there are none.
+    pub readers: Option<Arc<dyn ReaderSource>>,
+}
+
+/// This node's view of the streams, alerts, integrations and queues.
+pub trait ReaderSource: Send + Sync + fmt::Debug {
+    /// Those that read `vgroup`. Does no I/O.
+    fn readers(&self, vgroup: VgroupId) -> Vec<ServiceReader>;
+
+    /// The cluster level, also on a single node.
+    fn level(&self) -> ClusterLevel;
 }
 
 /// Confirms what a deletion rests on. A node's own copy of the options, and its replica's keep version, can be outdated.

@@ -1,18 +1,19 @@
 //! The handles of a running vnode that its background tasks, scans and subscriptions share.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Clock, DatabaseInfo, Error, Result, TableSchema, TableUid, VgroupId};
-use parking_lot::RwLock;
+use model::{Clock, DatabaseInfo, Error, Result, TableSchema, TableUid, Version, VgroupId, WalHolder};
+use parking_lot::{Mutex, RwLock};
 use query::source::TimeRange;
 use raft::Group;
 use tokio::sync::watch;
 use wal::{Disk, Kind};
 
 use crate::blocking::blocking;
-use crate::options::{OptionsSource, WalHold};
+use crate::options::{OptionsSource, ReaderSource, WalHold};
 use crate::propose::Proposer;
-use crate::record::OffsetRecord;
+use crate::record::{OffsetRecord, PassedRange};
 use crate::state::VnodeState;
 use crate::store::{SchemaSource, VnodeMemory};
 
@@ -27,8 +28,29 @@ pub(crate) struct Replica {
     pub(crate) memory: Arc<VnodeMemory>,
     /// `None` without a cluster.
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
+    pub(crate) services: Services,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.
     pub(crate) closing: watch::Sender<bool>,
+}
+
+/// The streams, alerts, integrations and queues that read this vgroup.
+pub(crate) struct Services {
+    pub(crate) source: Option<Arc<dyn ReaderSource>>,
+    /// Locked before the state.
+    pub(crate) searched: Mutex<BTreeMap<WalHolder, Searched>>,
+}
+
+/// How far this replica has searched its WAL for one service.
+#[derive(Clone)]
+pub(crate) struct Searched {
+    /// Where the service resumes.
+    pub(crate) from: Version,
+    /// It begins after `from` if records were deleted that may have held something.
+    pub(crate) passed: PassedRange,
+    /// Whether the record after `passed` is known to hold something.
+    pub(crate) is_found: bool,
+    /// That of a group's topic.
+    pub(crate) definition_version: u32,
 }
 
 impl Replica {

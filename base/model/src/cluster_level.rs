@@ -38,6 +38,9 @@ pub enum Feature {
     /// A resent call to the rule state is recognized.
     RuleStateCallIds,
 
+    /// The mnode stores the offsets of alerts, and a vnode logs which deleted records held nothing for a service.
+    ServiceHolds,
+
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
 }
@@ -59,6 +62,8 @@ impl Feature {
             Self::ReplayAcrossVgroups => (11, "replaying several vgroups"),
 
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
+
+            Self::ServiceHolds => (11, "keeping the WAL for streams and alerts"),
 
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
         }

@@ -103,7 +103,7 @@ pub use types::{
     VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX, arrow_unit,
 };
 pub use tzdb::NamedZone;
-pub use unread::{UnreadHold, WalHolder};
+pub use unread::{ServiceReader, UnreadHold, WalHolder};
 pub use value::Value;
 
 /// The TDengine version that the server announces. Connectors require four numbers, and at least 3.3.6.0. The JDBC

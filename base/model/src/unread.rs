@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::TopicId;
+use crate::{TableUid, TopicId, Version};
 
 /// A reader for which retention keeps the WAL that it has not read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,4 +30,36 @@ pub struct UnreadHold {
     /// When retention will delete its oldest unread message, in nanoseconds since the Unix epoch. `None` means never, or
     /// that the time cannot be foreseen.
     pub expires_ns: Option<i64>,
+}
+
+/// A reader of one vgroup that the metadata defines. It holds the WAL for as long as it is defined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ServiceReader {
+    /// A stream.
+    Stream {
+        /// Its id.
+        id: u64,
+        /// The super or normal table that it reads.
+        relation: TableUid,
+        /// Set if it reads only this child.
+        child: Option<TableUid>,
+        /// The offset in its last checkpoint.
+        from: Version,
+    },
+    /// An alert.
+    Alert {
+        /// Its topic.
+        topic: TopicId,
+        /// The offset in its last checkpoint, or an earlier one.
+        from: Version,
+    },
+    /// The consumer group of an integration or a queue.
+    Group {
+        /// One of its topics.
+        topic: TopicId,
+        /// Its name.
+        group: String,
+        /// It resumes here unless it has committed a later offset.
+        start: Version,
+    },
 }

@@ -1,14 +1,15 @@
 //! Requests to the metadata group.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use mnode::{
-    Catalog, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec,
-    DropTopicSpec, Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange, MqttSessionBatch,
-    OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec, SubscriptionRow, TokenOptions, TokenSpec,
-    TopicSpec,
+    AlertOffsets, Catalog, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec,
+    DropGroupSpec, DropTopicSpec, Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange,
+    MqttSessionBatch, OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec, SubscriptionRow,
+    TokenOptions, TokenSpec, TopicSpec,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
@@ -122,6 +123,9 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 
     /// Stores a stream's progress. Fails with [`model::Code::StreamFenced`] unless `epoch` is the stream's current one.
     async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()>;
+
+    /// Tells WAL retention where alerts resume. Needs [`model::Feature::ServiceHolds`].
+    async fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> Result<()>;
 }
 
 fn batches(catalog: &Catalog, database: &str, tables: Vec<NeededTable>) -> Vec<Vec<NeededTable>> {

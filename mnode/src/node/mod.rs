@@ -24,6 +24,7 @@ mod pending_ddl;
 mod probes;
 mod refusals;
 mod restore;
+mod service_readers;
 mod show;
 mod snapshot_file;
 mod stale;
@@ -61,6 +62,7 @@ pub use missed_drops::MissedDrops;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};
 pub use pending_ddl::PendingDdl;
 pub use restore::MnodeRestore;
+pub use service_readers::ServiceReaders;
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
 pub use stored::stored_state;
 

@@ -1,13 +1,22 @@
 //! The rules for the topics of alerts. An alert is stored as a query topic.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::alert::{ALERTS_MAX, EVENTS_TOPIC, name_of_topic};
 use model::integration::Integration;
-use model::{Code, EXECUTOR_DATABASE, Error, Result};
+use model::{Code, EXECUTOR_DATABASE, Error, Result, TopicId, Version, VgroupId};
+use serde::{Deserialize, Serialize};
 
-use super::{Catalog, MnodeState, ROOT};
+use super::{Catalog, Event, MnodeState, ROOT};
 use crate::vnode_control::TopicInfo;
+
+/// A copy of the offsets in an alert's checkpoint, for WAL retention. The alert itself never reads it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlertOffsets {
+    /// The next version to read.
+    pub by_vgroup: BTreeMap<VgroupId, Version>,
+}
 
 impl Catalog {
     /// Whether the integration reads only the server's topic of alert events. That takes no SUBSCRIBE, because the executor
@@ -21,6 +30,21 @@ impl Catalog {
 }
 
 impl MnodeState {
+    /// Whether storing these offsets would change nothing.
+    pub(crate) fn has_alert_offsets(&self, topic: TopicId, offsets: &AlertOffsets) -> bool {
+        self.alert_offsets.get(&topic) == Some(offsets)
+    }
+
+    /// Has no event, like the checkpoint of a stream.
+    pub(super) fn apply_checkpoint_alerts(
+        &mut self,
+        offsets: &BTreeMap<TopicId, AlertOffsets>,
+    ) -> Vec<Event> {
+        self.alert_offsets.extend(offsets.clone());
+        self.alert_offsets.retain(|topic, _| self.catalog.topic_by_id(*topic).is_some());
+        Vec::new()
+    }
+
     /// Fails with `code` if any of `topics` is an alert. It names those of `by` and counts the others.
     pub(super) fn refuse_for_alerts(&self, by: &str, topics: &[&Arc<TopicInfo>], code: Code) -> Result<()> {
         let privileges = self.privileges(by);

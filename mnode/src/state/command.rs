@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::stream::{StreamId, StreamProgress};
 use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, NeededTable, Origin, TopicId, VgroupId};
 
+use super::alerts::AlertOffsets;
 use super::changes::Identified;
 use super::cluster::ClusterCommand;
 use super::documents::DocumentChange;
@@ -123,6 +124,8 @@ pub enum Command {
     ClaimStream { id: StreamId, from_epoch: u64 },
     /// Stores a stream's progress, if its epoch is still `epoch`.
     CheckpointStream { id: StreamId, epoch: u64, progress: StreamProgress },
+    /// Stores the offsets of alerts, by their topics. Needs [`model::Feature::ServiceHolds`].
+    CheckpointAlerts { offsets: BTreeMap<TopicId, AlertOffsets> },
     /// A command that a node may send more than once. It is applied once.
     Identified(Box<Identified>),
 }

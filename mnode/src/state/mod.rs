@@ -25,6 +25,7 @@ mod recover;
 mod restore;
 mod rights;
 mod rules;
+mod service_readers;
 pub mod settings;
 mod stable_map;
 mod stables;
@@ -42,8 +43,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::integration::{Integration, IntegrationId};
-use model::{ConsumerId, Error, Result, Version};
+use model::{ConsumerId, Error, Result, TopicId, Version};
 
+pub use alerts::AlertOffsets;
 pub use catalog::{Catalog, Database};
 pub use changes::{ChangeId, Identified};
 pub(crate) use cluster::LeaderBalance;
@@ -171,6 +173,8 @@ pub struct MnodeState {
     mqtt_sessions: Arc<MqttSessions>,
     kafka: Arc<KafkaCatalog>,
     documents: Arc<Documents>,
+    /// By topic. A dropped alert stays until the next of these is stored.
+    alert_offsets: BTreeMap<TopicId, AlertOffsets>,
 }
 
 impl Default for MnodeState {
@@ -197,6 +201,7 @@ impl Default for MnodeState {
             mqtt_sessions: Arc::default(),
             kafka: Arc::default(),
             documents: Arc::default(),
+            alert_offsets: BTreeMap::new(),
         }
     }
 }
@@ -208,7 +213,7 @@ impl MnodeState {
     }
 
     /// Whether a topic ever got this id.
-    pub(crate) const fn has_issued_topic(&self, id: model::TopicId) -> bool {
+    pub(crate) const fn has_issued_topic(&self, id: TopicId) -> bool {
         id.0 < self.counters.topic
     }
 
@@ -240,7 +245,10 @@ impl MnodeState {
     /// The code of the first check that fails.
     pub fn check(&self, command: &Command) -> Result<()> {
         match command {
-            Command::Bootstrap { .. } | Command::Expire { .. } | Command::Delete { .. } => Ok(()),
+            Command::Bootstrap { .. }
+            | Command::Expire { .. }
+            | Command::Delete { .. }
+            | Command::CheckpointAlerts { .. } => Ok(()),
             Command::Set { by, name, value } => self.check_set(by, name, *value),
             Command::CreateUser { .. }
             | Command::AlterUser { .. }
@@ -372,6 +380,7 @@ impl MnodeState {
             Command::Stream { by, change } => self.apply_stream(by, change, time_ns),
             Command::ClaimStream { id, .. } => self.apply_claim_stream(*id),
             Command::CheckpointStream { id, progress, .. } => self.apply_checkpoint_stream(*id, progress),
+            Command::CheckpointAlerts { offsets } => self.apply_checkpoint_alerts(offsets),
             Command::Identified(identified) => self.apply_identified(identified, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),

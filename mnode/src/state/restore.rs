@@ -54,6 +54,8 @@ impl MnodeState {
         self.remove_consumers();
         self.recompute_streams();
         self.limit_stream_offsets(ends);
+        // The restored checkpoints of the alerts can be older.
+        self.alert_offsets.clear();
         let (outbound_chains, queues) = self.restore_rules(ends);
         RestoreChanges {
             integrations: self.disable_integrations(Direction::Sink, ends, now_ns),

@@ -17,6 +17,7 @@ use tokio::sync::Mutex;
 use super::idle_groups;
 use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
+use crate::holds::ServiceHolds;
 use crate::propose::expire::{Expiration, cut_off, removes_files};
 use crate::replica::Replica;
 use crate::subscribe::UnreadSearch;
@@ -130,7 +131,12 @@ impl Expiry {
     /// Runs `delete` on the WAL. If the work for idle groups fails, they only report a gap that held nothing for them.
     async fn sparing_idle_groups(&self, period_s: i64, delete: BoxFuture<'_, Result<()>>) -> Result<()> {
         let passes = idle_groups::check(&self.unread, period_s).await.unwrap_or_default();
+        ServiceHolds::new(self.unread.clone()).search_before_deletion().await;
         delete.await?;
+        let services = ServiceHolds::new(self.unread.clone());
+        if let Err(error) = self.bounded(services.log_passed(), Code::OutcomeUnknown).await {
+            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot log the records that services have passed");
+        }
         if let Err(error) = self.bounded(idle_groups::store(&self.unread, passes), Code::OutcomeUnknown).await
         {
             tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot move the offsets of idle groups");

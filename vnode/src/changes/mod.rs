@@ -7,6 +7,6 @@ mod read;
 mod spacing;
 mod types;
 
-pub(crate) use read::{fill, seek, wait};
+pub(crate) use read::{fill, find, seek, wait};
 pub use spacing::Spacing;
 pub use types::{Change, ChangeBatch, ChangeRecord, ChangesRequest};

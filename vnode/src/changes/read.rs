@@ -76,6 +76,36 @@ pub(crate) fn fill(
     Ok(batch)
 }
 
+/// Searches from `request.from` up to `end` for the first record with a change, and checks at least one. Returns where
+/// it stopped, and whether that is such a record. One that cannot be read counts as a change. Blocks.
+pub(crate) fn find(
+    replica: &Replica,
+    request: &ChangesRequest,
+    end: Version,
+    deadline_ns: i64,
+) -> (Version, bool) {
+    let log = replica.group.log();
+    let (mut reader, mut decoder) = (log.reader(request.from), Decoder::new(request, &replica.state));
+    let mut at = request.from;
+    while at < end {
+        reader.seek(at);
+        let record = match reader.next() {
+            Ok(Some(record)) => record,
+            Ok(None) | Err(WalError::Purged { .. }) => break,
+            Err(error) => return (at, error.is_damage()),
+        };
+        let is_empty = decoder.changes(record.kind, &record.body).is_ok_and(|changes| changes.is_empty());
+        if !is_empty || decoder.has_missed_table() {
+            return (at, true);
+        }
+        at = log.padding_at(record.version).map_or(record.version.next(), |padding| padding.end);
+        if replica.clock.now_ns() >= deadline_ns {
+            break;
+        }
+    }
+    (at, false)
+}
+
 /// Returns once there is a record to read at or after `from`, the vnode is sealed, closes or stops leading, or
 /// [`WAIT_MAX`] has passed.
 pub(crate) async fn wait(replica: &Replica, from: Version) {

@@ -16,7 +16,7 @@ use super::snapshot::Marks;
 use super::{Checkpoints, DATA_DIR, Header, Snapshot};
 use crate::blocking::blocking;
 use crate::replica::Replica;
-use crate::state::{GroupState, KeepVersion, RowNumbers, Seal, SealedGroup, SplitState, VnodeState};
+use crate::state::{GroupState, KeepVersion, Passed, RowNumbers, Seal, SealedGroup, SplitState, VnodeState};
 
 /// The child to build.
 pub(crate) struct Child {
@@ -137,6 +137,7 @@ fn divide(state: &VnodeState, seal: &Seal, child: &Child) -> (Snapshot, BTreeMap
     let mut snapshot = Snapshot {
         marks: Some(Marks { shown_end: origin, keep, rows: RowNumbers::starting_at(origin) }),
         split: SplitState { origin: Some(origin), seal: None },
+        passed: Passed::default(),
         groups: groups.collect(),
         topics: seal.topics.iter().map(|topic| (topic.id, Some(Arc::clone(topic)))).collect(),
         ..Snapshot::of(state, &keys)

@@ -77,6 +77,7 @@ impl Loading {
             generated,
             fences,
             type_guards,
+            passed,
             stables,
             tables,
             topics,
@@ -89,6 +90,7 @@ impl Loading {
         (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
         (state.split, state.producers, state.fences) = (split, producers, fences);
         (state.change_ids, state.generated, state.type_guards) = (change_ids, generated, type_guards);
+        state.passed = passed;
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }

@@ -120,6 +120,7 @@ pub(super) fn load(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Loade
         memory: Arc::new(VnodeMemory::new(MEMORY_BYTES)),
         replication: raft::Replication::default(),
         current_options: None,
+        readers: None,
     };
     Loading::new(&options, disk).load()
 }

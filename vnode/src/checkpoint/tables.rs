@@ -16,8 +16,8 @@ use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
 use crate::state::{
-    ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Producers, RowNumbers, SplitState, Stables,
-    Tables, TablesLoader, Topics, TypeGuards,
+    ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Passed, Producers, RowNumbers, SplitState,
+    Stables, Tables, TablesLoader, Topics, TypeGuards,
 };
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
@@ -41,6 +41,7 @@ const CHANGES_KEY: &str = "changes";
 const GENERATED_KEY: &str = "generated";
 const FENCES_KEY: &str = "fences";
 const TYPE_GUARDS_KEY: &str = "type_guards";
+const PASSED_KEY: &str = "passed";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -56,6 +57,7 @@ pub(crate) struct Contents {
     pub(super) generated: GeneratedTimes,
     pub(super) fences: Fences,
     pub(super) type_guards: TypeGuards,
+    pub(super) passed: Passed,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -114,6 +116,7 @@ impl Reader {
             generated: self.header_entry(GENERATED_KEY)?.unwrap_or_default(),
             fences: self.header_entry(FENCES_KEY)?.unwrap_or_default(),
             type_guards: self.header_entry(TYPE_GUARDS_KEY)?.unwrap_or_default(),
+            passed: self.header_entry(PASSED_KEY)?.unwrap_or_default(),
             stables,
             tables: tables.finish(),
             topics,
@@ -171,6 +174,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     if let Some(guards) = &snapshot.type_guards {
         put(&write, HEADER, [(TYPE_GUARDS_KEY, Some(guards).filter(|guards| !guards.checks.is_empty()))])?;
+    }
+    if snapshot.passed != Passed::default() {
+        put(&write, HEADER, [(PASSED_KEY, Some(&snapshot.passed))])?;
     }
     if snapshot.fences != Fences::default() {
         put(&write, HEADER, [(FENCES_KEY, Some(&snapshot.fences))])?;

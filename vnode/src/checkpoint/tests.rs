@@ -55,12 +55,13 @@ fn describe(contents: &Contents) -> String {
         generated,
         fences,
         type_guards,
+        passed,
         stables,
         tables,
         topics,
         groups,
     } = contents;
-    let producers = (producers, change_ids, generated, type_guards);
+    let producers = (producers, change_ids, generated, type_guards, passed);
     let schemas: Vec<_> =
         stables.schemas.keys().map(|(uid, at)| (uid, stables.schemas.get(uid, at))).collect();
     let stables: Vec<_> = stables.uids().map(|uid| stables.entry(uid)).collect();

@@ -1,7 +1,7 @@
 //! Offset: what a consumer group has got to on one topic.
 
 use bytes::Bytes;
-use model::{ConsumerId, Epoch, TopicId, TypeCheck, Version};
+use model::{ConsumerId, Epoch, TableUid, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
 
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
@@ -100,6 +100,39 @@ pub enum OffsetRecord {
     },
     /// Like [`Self::Fence`], but it never evicts the fence of the mnode's orders. Needs [`model::Feature::LastingOrderFence`].
     StreamFence(Fence),
+    /// Retention has deleted records that held nothing for services which resume before them. The next such record
+    /// replaces the list. Needs [`model::Feature::ServiceHolds`].
+    Passed(Vec<PassedRange>),
+}
+
+/// Versions that hold nothing for a reader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassedRange {
+    /// What it reads.
+    pub interest: Interest,
+    /// The first version.
+    pub first: Version,
+    /// The version after the last.
+    pub next: Version,
+}
+
+/// Decides which records hold something for a service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Interest {
+    /// A stream or an alert reads the change feed.
+    Changes {
+        /// The super table or normal table.
+        relation: TableUid,
+        /// Restricts a super table to one child.
+        child: Option<TableUid>,
+    },
+    /// An integration or a queue reads a topic.
+    Group {
+        /// Topic.
+        topic: TopicId,
+        /// Group.
+        group: String,
+    },
 }
 
 /// Timestamps that were generated for a table, or that its only replica may generate without another record.

@@ -12,6 +12,7 @@ mod fences;
 mod forgotten;
 mod generated;
 mod groups;
+mod passed;
 mod producers;
 mod row_numbers;
 mod schemas;
@@ -51,6 +52,7 @@ pub(crate) use forgotten::ForgottenIds;
 pub use generated::GENERATED_AHEAD_MAX_NS;
 pub(crate) use generated::{GeneratedTimes, TimeSpan, table_key, ticks_of};
 pub use groups::{Committed, GroupKey, GroupState, Groups, RowMark};
+pub(crate) use passed::Passed;
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
 pub use row_numbers::RowNumbers;
 pub(crate) use row_numbers::{JUMP_ROWS, RowGap};
@@ -95,6 +97,7 @@ pub struct VnodeState {
     pub(crate) fences: Fences,
     pub(crate) checks: Checks,
     pub(crate) type_guards: TypeGuards,
+    pub(crate) passed: Passed,
     type_watches: Vec<Weak<TypeWatch>>,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
@@ -130,6 +133,7 @@ impl VnodeState {
             fences: Fences::default(),
             checks: Checks::default(),
             type_guards: TypeGuards::default(),
+            passed: Passed::default(),
             type_watches: Vec::new(),
             flush_trigger: Arc::default(),
             applied,
@@ -196,6 +200,7 @@ impl VnodeState {
     pub fn apply_record(&mut self, version: Version, time_ns: i64, kind: Kind, body: &Bytes) {
         self.applied = version;
         if kind.is_for_consumers() {
+            self.passed.extend_over_internal(self.shown_end, version);
             self.shown_end = version.next();
         }
         self.received_ns = time_ns;
@@ -449,6 +454,7 @@ impl VnodeState {
             }
             OffsetRecord::Expire { first_kept } => self.store.expire(version, first_kept),
             OffsetRecord::TypeGuards(checks) => self.type_guards = TypeGuards { checks },
+            OffsetRecord::Passed(ranges) => self.passed = Passed { ranges },
             OffsetRecord::Check => self.apply_check(version),
             OffsetRecord::Seal { term } => self.apply_seal(raft::LogPosition { version, term }),
         }

@@ -306,7 +306,7 @@ impl Core {
         let from = self.log.tracker.gap_from(&self.key, self.position, first);
         self.position = first;
         let count = |range| self.log.wal.count_records(range);
-        if count(from..first) == 0 {
+        if count(from..first) == 0 || self.log.state.read().has_group_passed(self.key.0, &self.key.1, first) {
             return;
         }
         let from = self.skipped.map_or(from, |(from, _)| from);

@@ -49,7 +49,9 @@ pub(crate) fn resolve(
     }
     match request.reset {
         OffsetReset::None => Err(Error::of(Code::NoCommittedOffset)),
-        OffsetReset::Earliest if retained > origin => {
+        OffsetReset::Earliest
+            if retained > origin && !state.has_group_passed(request.topic, &request.group, retained) =>
+        {
             tracker.gap(&(request.topic, request.group.clone()), origin, retained, span);
             Ok(Resolved::At { position: retained, skipped: Some((origin, retained)) })
         }

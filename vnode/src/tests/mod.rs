@@ -31,6 +31,7 @@ mod retention;
 mod retype;
 mod row_numbers;
 mod row_offsets;
+mod services;
 mod since;
 mod split;
 mod streams;
@@ -102,6 +103,7 @@ pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
         memory: Arc::default(),
         replication: Default::default(),
         current_options: None,
+        readers: None,
     }
 }
 

@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use model::{
     Clock, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
 };
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use query::opaque::Opaque;
 use query::source::{
     ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableListRequest, TimeRange, VnodeSource,
@@ -41,7 +41,7 @@ use crate::propose::{
     self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
 };
 use crate::record::{SnapshotCursor, WriteId};
-use crate::replica::Replica;
+use crate::replica::{Replica, Services};
 use crate::scan::ScanPlanner;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
@@ -121,8 +121,19 @@ impl Vnode {
             ));
             let (memory, authority, closing) =
                 (options.memory, options.current_options, watch::Sender::new(false));
-            let replica =
-                Arc::new(Replica { vgroup, group, state, proposer, disk, clock, memory, authority, closing });
+            let services = Services { source: options.readers, searched: Mutex::default() };
+            let replica = Arc::new(Replica {
+                vgroup,
+                group,
+                state,
+                proposer,
+                disk,
+                clock,
+                memory,
+                authority,
+                services,
+                closing,
+            });
             let checkpoints = Arc::new(loaded.checkpoints);
             checkpoints.remove_orphans(&replica).await;
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
@@ -461,7 +472,10 @@ impl Vnode {
         self.refresh_tracker();
         let shown_end = self.shown_end();
         let log = self.replica.group.log();
-        self.tracker.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
+        let first = log.first_version();
+        let has_passed = self.replica.state.read().has_group_passed(topic, group, first);
+        let position = position.map(|position| if has_passed { position.max(first) } else { position });
+        self.tracker.behind(&key, position, first, shown_end, |range| log.count_records(range))
     }
 
     /// Whether this vnode has the table that a topic reads. Also true for topics over many tables and for unknown

@@ -9,6 +9,7 @@ use model::{DatabaseInfo, DnodeId, Error, Result, TopicId, Version, VgroupId};
 use super::Vnode;
 use crate::blocking::uncancellable;
 use crate::checkpoint::Child;
+use crate::holds::ServiceHolds;
 use crate::{propose, subscribe};
 
 impl Vnode {
@@ -73,10 +74,16 @@ impl Vnode {
     }
 
     /// Whether the vnode is sealed, retention has deleted every record that a consumer could receive, and no group has
-    /// yet to learn that it missed some.
+    /// yet to learn that it missed some. With `WAL_UNREAD_PERIOD`, it also waits for a stream or an alert that has missed
+    /// nothing, because that would take the end of the vgroup for a loss.
     #[must_use]
     pub fn is_drained(&self) -> bool {
         if self.sealed_at().is_none() || self.replica.group.positions().first < self.shown_end() {
+            return false;
+        }
+        if self.database().options.wal.unread_period_s != 0
+            && ServiceHolds::new(self.unread_search()).has_feed_without_loss()
+        {
             return false;
         }
         let groups: Vec<(TopicId, String)> = {

@@ -6,13 +6,14 @@
 //! - `supervisor` starts and stops the tasks, and `run` is the task of one alert.
 //! - `feed` reads its table's vgroups, `checkpoint` stores its state, and `raising` reads and changes its alarms.
 //! - `machine` decides what to raise and clear. It is synchronous.
-//! - `definition` reads an alert from the catalog, and `waits` waits for writes.
+//! - `definition` reads an alert from the catalog, `waits` waits for writes, and `offsets` tells WAL retention where it resumes.
 
 pub(crate) mod checkpoint;
 mod definition;
 mod feed;
 mod listing;
 mod machine;
+mod offsets;
 mod raising;
 mod run;
 mod statement;

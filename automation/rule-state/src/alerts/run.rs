@@ -14,6 +14,7 @@ use super::checkpoint::Checkpoint;
 use super::definition::{Definition, rule_of};
 use super::feed::{Feed, Round, log_ends};
 use super::machine::{LastAlarm, Machine, Position};
+use super::offsets::PendingOffsets;
 use super::waits::Waits;
 use crate::alarms::NS_PER_MS;
 use crate::service::{AlertStatus, RuleState};
@@ -44,6 +45,7 @@ pub(super) struct Task {
     /// Limits the alerts that hold rows in memory.
     pub readers: Arc<Semaphore>,
     pub waits: Arc<Waits>,
+    pub offsets: Arc<PendingOffsets>,
     pub stopping: watch::Receiver<bool>,
 }
 
@@ -110,6 +112,9 @@ impl<'a> Attempt<'a> {
         let layout = engine.cache().layout(definition.topic.database)?;
         let vgroups = definition.vgroups(&layout);
         let stored = rules.load_checkpoint(definition.alert.id).await?;
+        if let Some(stored) = &stored {
+            task.offsets.add(definition.topic.id, &stored.offsets);
+        }
         let (saved, warning) = match &stored {
             Some(stored) => (stored.offsets.clone(), None),
             None => (
@@ -246,7 +251,10 @@ impl<'a> Attempt<'a> {
         let period = Duration::from_secs((bytes.len() / CHECKPOINT_BYTES_PER_S) as u64);
         self.next_save = Instant::now() + period.clamp(CHECKPOINT_PERIOD_MIN, CHECKPOINT_PERIOD_MAX);
         match self.task.rules.save_checkpoint(self.task.definition.alert.id, &bytes).await {
-            Ok(()) => self.saved = offsets,
+            Ok(()) => {
+                self.task.offsets.add(self.task.definition.topic.id, &offsets);
+                self.saved = offsets;
+            }
             // The alert works without one, but reads more after a restart.
             Err(error) => {
                 tracing::warn!(alert = self.task.definition.name, %error, "cannot store the state of an alert");

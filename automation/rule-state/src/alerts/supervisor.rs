@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use super::checkpoint::STATE;
 use super::definition::{Definition, alarms_vgroup};
+use super::offsets::PendingOffsets;
 use super::run::Task;
 use super::waits::Waits;
 use crate::service::{AlertStatus, RuleState};
@@ -43,6 +44,7 @@ impl AlertSupervisor {
             rules: Arc::clone(rules),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             waits: Arc::default(),
+            offsets: Arc::default(),
             stopping,
             alerts: BTreeMap::new(),
             led: None,
@@ -50,7 +52,13 @@ impl AlertSupervisor {
             needs_cleanup: true,
         };
         let mut task = JoinSet::new();
-        task.spawn(supervisor.run());
+        let (rules, offsets) = (Arc::clone(rules), Arc::clone(&supervisor.offsets));
+        task.spawn(async move {
+            tokio::select! {
+                () = supervisor.run() => {}
+                () = offsets.publish(&rules.engine) => {}
+            }
+        });
         Self { stop, task }
     }
 
@@ -71,6 +79,7 @@ struct Supervisor {
     rules: Arc<RuleState>,
     readers: Arc<Semaphore>,
     waits: Arc<Waits>,
+    offsets: Arc<PendingOffsets>,
     stopping: watch::Receiver<bool>,
     /// Each with its task, if it runs.
     alerts: BTreeMap<TopicId, (Arc<Definition>, JoinSet<()>)>,
@@ -136,6 +145,9 @@ impl Supervisor {
         }
         self.alerts.retain(|id, _| catalog.topic_by_id(*id).is_some());
         self.needs_cleanup |= has_moved;
+        if has_moved {
+            self.offsets.clear();
+        }
         let Some(vgroup) = led else {
             // A restore may have left out the database of the alarms.
             let creates = !self.alerts.is_empty() && leads(MNODE_GROUP);
@@ -149,8 +161,9 @@ impl Supervisor {
         for (definition, task) in self.alerts.values_mut() {
             if task.is_empty() && definition.pause(metadata).is_none() {
                 let (rules, definition, readers) = (rules.clone(), definition.clone(), self.readers.clone());
-                let (waits, stopping) = (self.waits.clone(), self.stopping.clone());
-                task.spawn(Task { rules, definition, vgroup, readers, waits, stopping }.run());
+                let (waits, offsets, stopping) =
+                    (self.waits.clone(), self.offsets.clone(), self.stopping.clone());
+                task.spawn(Task { rules, definition, vgroup, readers, waits, offsets, stopping }.run());
             }
         }
         Ok(())

@@ -14,4 +14,6 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
+    ("OffsetRecord::Passed", Some(Feature::ServiceHolds)),
+    ("Request::CheckpointAlerts", Some(Feature::ServiceHolds)),
 ];

@@ -33,7 +33,9 @@ pub(super) struct MnodeOpener {
 impl MnodeOpener {
     pub async fn open(&self) -> Result<Mnode> {
         let (disk, control) = (Arc::clone(self.vnodes.disk()), Arc::<ClusterControl>::clone(&self.control));
-        Mnode::open(self.options.clone(), disk, Arc::clone(&self.clock), control).await
+        let mnode = Mnode::open(self.options.clone(), disk, Arc::clone(&self.clock), control).await?;
+        self.vnodes.follow_readers(&mnode);
+        Ok(mnode)
     }
 
     pub fn download<'a>(

@@ -1,9 +1,11 @@
 //! The client of an mnode in this process.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, Mnode,
+    AlertOffsets, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, Mnode,
     MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
 };
 use model::executor::{Check, Orders, Report};
@@ -192,5 +194,9 @@ impl MnodeClient for LocalMnode {
 
     async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
         self.0.checkpoint_stream(id, epoch, progress).await
+    }
+
+    async fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> Result<()> {
+        self.0.checkpoint_alerts(offsets).await
     }
 }

@@ -5,7 +5,8 @@
 //! 1. `node`: opens and closes a node without a cluster.
 //! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
 //! 3. `control`, `convert`, `disk_reserve`: apply the mnode's changes to the vnodes, and keep room for their expiry.
-//! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `clock_file`: the open vnodes, their clients, and the stored clock.
+//! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `service_readers`, `clock_file`: the open vnodes, their clients
+//!    and readers, and the stored clock.
 //! 5. [`data_dir`], `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
 mod checked_text;
@@ -21,6 +22,7 @@ mod node;
 pub mod permissions;
 pub(crate) mod report;
 pub(crate) mod scratch;
+mod service_readers;
 mod snapshot;
 pub(crate) mod snapshots;
 pub(crate) mod vnode_client;

@@ -57,6 +57,7 @@ impl LocalNode {
             ));
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
+            vnodes.follow_readers(&mnode);
             let level = mnode.watch_metadata().borrow().level();
             vnodes.data_dir().raise_format(level).await?;
             // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.

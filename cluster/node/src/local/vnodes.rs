@@ -15,6 +15,7 @@ use wal::Disk;
 
 use super::data_dir::{DataDir, unknown_vgroup};
 use super::scratch::{Scratch, blocking};
+use super::service_readers::MetadataReaders;
 use super::vnode_client::LocalVnode;
 use super::write_lease::WriteLease;
 use super::write_meter::WriteMeter;
@@ -57,6 +58,7 @@ pub(crate) struct Vnodes {
     /// `None` without a cluster.
     member: Option<Member>,
     refuses_writes: Arc<AtomicBool>,
+    readers: Arc<MetadataReaders>,
 }
 
 impl Vnodes {
@@ -79,6 +81,7 @@ impl Vnodes {
             memory,
             member,
             refuses_writes: Arc::default(),
+            readers: Arc::default(),
         }
     }
 
@@ -101,6 +104,11 @@ impl Vnodes {
     /// Sets whether the leaders on this node refuse replicated writes, to leave the disk to expiry.
     pub(super) fn refuse_writes(&self, refuses: bool) {
         self.refuses_writes.store(refuses, Ordering::Relaxed);
+    }
+
+    /// Makes the vnodes keep their WAL for the services that this replica of the metadata defines.
+    pub fn follow_readers(&self, mnode: &mnode::Mnode) {
+        self.readers.follow(mnode);
     }
 
     pub fn scratch(&self) -> Result<Scratch> {
@@ -183,6 +191,7 @@ impl Vnodes {
                 memory: Arc::clone(&self.memory),
                 replication: Replication { network, initial_voters: voters.to_vec() },
                 current_options: self.member.as_ref().map(|member| Arc::clone(&member.options)),
+                readers: Some(Arc::<MetadataReaders>::clone(&self.readers)),
             };
             Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await
         })

@@ -44,6 +44,7 @@ frozen!(struct MnodeState => state::MnodeState {
     mqtt_sessions: std::sync::Arc::default(),
     kafka: std::sync::Arc::default(),
     documents: std::sync::Arc::default(),
+    alert_offsets: BTreeMap::new(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

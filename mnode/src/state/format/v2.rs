@@ -28,9 +28,11 @@ message!(
         changes,
         mqtt_sessions,
         kafka,
-        documents
+        documents,
+        alert_offsets
     }
 );
+message!(state::AlertOffsets = pb::AlertOffsets { by_vgroup });
 message!(state::changes::Changes = pb::Changes { recent, forgotten } or default);
 message!(state::changes::Change = pb::Change { random, attempt, version, is_applied, is_unchanged, intent });
 message!(state::ChangeId = pb::ChangeId { random, after, attempt });
@@ -80,6 +82,7 @@ oneof!(state::Command = pb::Command in command {
     Stream { by, change },
     ClaimStream { id, from_epoch },
     CheckpointStream { id, epoch, progress },
+    CheckpointAlerts { offsets },
     Identified(value),
     MqttSessions(value),
     Kafka { by, change },

@@ -1,5 +1,6 @@
 mod alerts;
 mod limits_and_privileges;
+mod service_readers;
 mod sources;
 
 use model::integration::{SecretJson, StartOffset};

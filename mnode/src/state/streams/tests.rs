@@ -153,3 +153,16 @@ fn restored_streams_recompute_under_new_ids() {
     let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state };
     assert_eq!(Snapshot::decode(&snapshot.encode()).unwrap().state, snapshot.state);
 }
+
+#[test]
+fn a_stream_holds_the_wal_from_its_checkpoint_until_it_is_dropped() {
+    let state = &mut with_tables(2);
+    create(state, 0, 1).unwrap();
+    let (id, relation) = state.streams().map(|stream| (stream.id, stream.source_uid)).next().unwrap();
+    run(state, checkpoint(id, 0, 7)).unwrap();
+    change(state, StreamChange::Pause { id }).unwrap();
+    let reader = model::ServiceReader::Stream { id: id.0, relation, child: None, from: Version(7) };
+    assert_eq!(state.service_readers(VgroupId(2)), [reader]);
+    change(state, StreamChange::Drop { id }).unwrap();
+    assert!(state.service_readers(VgroupId(2)).is_empty());
+}

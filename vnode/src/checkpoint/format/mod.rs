@@ -9,7 +9,7 @@ use stored_types::pb::{common, vnode as pb};
 use super::Header;
 use crate::record::TopicDefinition;
 use crate::state::{
-    ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Producers, RowNumbers, SplitState,
+    ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Passed, Producers, RowNumbers, SplitState,
     StableEntry, TableEntry, TypeGuards,
 };
 
@@ -67,6 +67,7 @@ entry!(GeneratedTimes, pb::GeneratedTimes);
 entry!(RowNumbers, pb::RowNumbers);
 entry!(Fences, pb::Fences);
 entry!(TypeGuards, pb::TypeGuards);
+entry!(Passed, pb::Passed);
 
 #[cfg(test)]
 mod tests {
@@ -94,6 +95,7 @@ mod tests {
                 "ChangeIds" => check::<ChangeIds>(&golden),
                 "GeneratedTimes" => check::<GeneratedTimes>(&golden),
                 "TypeGuards" => check::<TypeGuards>(&golden),
+                "Passed" => check::<Passed>(&golden),
                 "RowNumbers" => check::<RowNumbers>(&golden),
                 "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),

@@ -1,5 +1,6 @@
 //! The [`MnodeClient`] of a cluster node.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +12,15 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use mnode::{
-    ChangeId, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat,
-    HeartbeatReply, MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
+    AlertOffsets, ChangeId, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors,
+    Heartbeat, HeartbeatReply, MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
-use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Release, Result, TopicId, Version, VgroupId};
+use model::{
+    Code, ConsumerId, DnodeId, Epoch, Error, Feature, Origin, Release, Result, TopicId, Version, VgroupId,
+};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
@@ -253,6 +256,11 @@ impl MnodeClient for ClusterMnode {
 
     async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
         self.mnode.get()?.checkpoint_stream(id, epoch, progress).await
+    }
+
+    async fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> Result<()> {
+        self.peers.metadata().level().require(Feature::ServiceHolds)?;
+        self.call(Request::CheckpointAlerts(offsets)).await
     }
 }
 

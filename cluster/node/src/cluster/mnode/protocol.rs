@@ -1,6 +1,8 @@
 //! The messages between [`ClusterMnode`](super::ClusterMnode) and [`MnodeService`](super::MnodeService).
 
-use mnode::{ConsumerSpec, Heartbeat, MqttSessionBatch, OwnerCommit};
+use std::collections::BTreeMap;
+
+use mnode::{AlertOffsets, ConsumerSpec, Heartbeat, MqttSessionBatch, OwnerCommit};
 use model::executor::{Check, Report};
 use model::integration::IntegrationId;
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
@@ -33,6 +35,7 @@ pub(super) enum Request {
     ChangeMqttSessions(MqttSessionBatch),
     // From the leader to any replica, which answers once it has this version.
     AwaitMqttSessions(Version),
+    CheckpointAlerts(BTreeMap<TopicId, AlertOffsets>),
 }
 
 /// The only request of a stream. Each reply holds an assignment.

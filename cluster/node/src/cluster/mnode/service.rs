@@ -109,6 +109,7 @@ impl MnodeService {
                 Request::AwaitMqttSessions(version) => {
                     self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
                 }
+                Request::CheckpointAlerts(offsets) => self.reply(mnode.checkpoint_alerts(offsets).await),
                 Request::Streams => self.reply(mnode.streams().await),
                 Request::Executors => self.reply_with_releases(mnode.executors().await),
             }
