@@ -3,17 +3,10 @@
 use futures::future::BoxFuture;
 use mnode::IntegrationChange;
 use model::Clock as _;
-use model::integration::Integration;
 
 use crate::service::Integrations;
 
 impl Integrations {
-    /// When a disabled integration's backlog becomes due for cleanup.
-    pub(crate) fn backlog_expires_ms(&self, integration: &Integration) -> Option<i64> {
-        let ttl_ms = i64::try_from(self.engine.limits().integrations.cleanup_ttl?.as_millis()).ok()?;
-        integration.disabled_ms.filter(|_| !integration.is_backlog_dropped)?.checked_add(ttl_ms)
-    }
-
     /// Drops the backlog of integrations that have been disabled for too long, and deletes expired dead letters. A
     /// failure is logged, and left for the next call. Does nothing while the clock is in doubt.
     #[inline(never)]
@@ -22,7 +15,7 @@ impl Integrations {
             let Some(now_ns) = self.engine.clock().expiry_now_ns() else { return };
             let (session, now_ms) = (self.engine.executor_session(), now_ns.div_euclid(1_000_000));
             for integration in self.own_integrations(&session) {
-                if self.backlog_expires_ms(&integration).is_none_or(|expires_ms| expires_ms >= now_ms) {
+                if self.cleanup_due_ms(&integration).is_none_or(|expires_ms| expires_ms >= now_ms) {
                     continue;
                 }
                 let (id, revision) = (integration.id, integration.revision);

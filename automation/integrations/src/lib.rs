@@ -5,7 +5,7 @@
 //! A module imports only those that are listed after it:
 //!
 //! 1. `statement`, `source_statement`, `named`, `show`, `tables`, `entity`, `events`, `executors`: SQL, REST and executors' calls.
-//! 2. `cleanup`, `retry`, `skip`, `save`, `broker_session`, `lag`: changes of integrations, and their backlog.
+//! 2. `cleanup`, `retry`, `skip`, `save`, `broker_session`, `lag`, `expiry`: changes of integrations, and their backlog.
 //! 3. `status`, `settings`, `definition`, `target`: pure functions on an integration.
 //! 4. `service`: the shared state.
 
@@ -15,6 +15,7 @@ mod definition;
 mod entity;
 mod events;
 mod executors;
+mod expiry;
 mod lag;
 mod named;
 mod retry;

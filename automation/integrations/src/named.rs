@@ -44,6 +44,9 @@ impl Integrations {
             let mut notes = self
                 .update_integration(session, &stored, Definition { is_enabled, ..definition }, false)
                 .await?;
+            if !is_enabled {
+                notes.extend(self.early_expiry_notes(&stored));
+            }
             if stored.is_backlog_dropped {
                 notes.push(format!(
                     "integration {name} starts with new rows: its backlog expired while it was disabled"

@@ -1,10 +1,13 @@
 //! Derives an integration's state from what the executors report.
 
+use engine::Backlog;
 use mnode::Executors;
 use model::Error;
 use model::executor::{Phase, Status};
 use model::integration::Integration;
 use serde_json::{Value, json};
+
+const LOSS: &str = "WAL retention has deleted undelivered rows";
 
 /// How an integration is doing.
 pub(crate) struct Condition<'a> {
@@ -13,6 +16,7 @@ pub(crate) struct Condition<'a> {
     /// The reports of the executors that run it, with their service ids. Only a spread integration has several.
     reports: Vec<(&'a str, &'a Status)>,
     unassigned_reason: Option<&'a str>,
+    has_loss: bool,
 }
 
 impl<'a> Condition<'a> {
@@ -42,7 +46,14 @@ impl<'a> Condition<'a> {
             phase: is_enabled.then_some(phase),
             reports,
             unassigned_reason: unassigned.map(|(_, reason)| reason.as_str()),
+            has_loss: false,
         }
+    }
+
+    /// Adds the loss of messages that no executor is there to report.
+    pub fn with_backlog(self, backlog: Option<Backlog>) -> Self {
+        let has_loss = self.reports.is_empty() && backlog.is_some_and(|backlog| backlog.lost > 0);
+        Self { has_loss, ..self }
     }
 
     /// The service ids of the executors that run it, separated by commas.
@@ -79,12 +90,13 @@ impl<'a> Condition<'a> {
 
     pub fn health(&self) -> &'static str {
         let is_degraded = self.reports.iter().any(|(_, status)| status.is_degraded || status.error.is_some());
-        if is_degraded { "degraded" } else { "ok" }
+        if is_degraded || self.has_loss { "degraded" } else { "ok" }
     }
 
     /// Why it is not running, has failed or is degraded.
     pub fn reason(&self) -> Option<&'a str> {
-        self.unassigned_reason.or_else(|| self.worst_error().map(|(_, error)| error.message()))
+        let error = || self.worst_error().map(|(_, error)| error.message());
+        self.unassigned_reason.or_else(error).or(self.has_loss.then_some(LOSS))
     }
 
     /// The `status` member of its JSON form.

@@ -41,9 +41,10 @@ impl Integrations {
         ]);
         let integrations = self.own_integrations(session);
         let backlogs = self.integration_backlogs(&integrations).await;
+        let holds = self.holds_of_disabled(&integrations).await;
         let executors = self.engine.mnode().executors().await?;
         for (integration, backlog) in integrations.iter().zip(backlogs) {
-            let condition = Condition::of(integration, Some(&executors));
+            let condition = Condition::of(integration, Some(&executors)).with_backlog(backlog);
             table.push([
                 integration.name.as_str().into(),
                 integration.id.to_string().into(),
@@ -60,7 +61,7 @@ impl Integrations {
                 condition.total(|status| status.errors).into(),
                 condition.total(|status| status.retries).into(),
                 integration.disabled_ms.map(Cell::TimeMs).into(),
-                self.backlog_expires_ms(integration).map(Cell::TimeMs).into(),
+                self.backlog_expires_ms(integration, backlog, &holds).map(Cell::TimeMs).into(),
                 integration.owner.as_str().into(),
             ]);
         }

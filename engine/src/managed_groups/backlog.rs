@@ -18,6 +18,8 @@ pub struct Backlog {
     pub versions: u64,
     /// The age of that message, or 0.
     pub oldest_ms: u64,
+    /// Unprocessed versions that retention has deleted, and that no executor has reported yet.
+    pub lost: u64,
 }
 
 impl Backlog {
@@ -27,6 +29,7 @@ impl Backlog {
         Some(Self {
             versions: a.versions.saturating_add(b.versions),
             oldest_ms: a.oldest_ms.max(b.oldest_ms),
+            lost: a.lost.saturating_add(b.lost),
         })
     }
 }
@@ -69,25 +72,37 @@ impl Engine {
                 for partition in self.partitions(&reader.topics).unwrap_or_default() {
                     if is_wanted(partition.vgroup) {
                         let (topic, group) = (partition.topic, reader.name.clone());
-                        groups.push((partition.vgroup, GroupPosition { topic, group, position: None }));
+                        // Past the end, nothing is searched, and only the gaps that readers have met count as skipped.
+                        let position = Some(Version(u64::MAX));
+                        groups.push((partition.vgroup, GroupPosition { topic, group, position }));
                         partitions.push((index, reader.start, partition, Version::default()));
                     }
                 }
             }
             let committed = self.group_progress(groups.clone()).await;
             for (((_, group), (_, start, partition, position)), progress) in
-                groups.iter_mut().zip(&mut partitions).zip(committed)
+                groups.iter_mut().zip(&mut partitions).zip(&committed)
             {
-                *position = partition.position(start, progress.ok().and_then(|known| known.committed));
+                *position =
+                    partition.position(start, progress.as_ref().ok().and_then(|known| known.committed));
                 group.position = Some(*position);
             }
             let progress = self.group_progress(groups).await;
             let now_ns = self.clock.now_ns();
             let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
-            for ((index, _, partition, position), progress) in partitions.into_iter().zip(progress) {
+            for (((index, _, partition, position), progress), before) in
+                partitions.into_iter().zip(progress).zip(committed)
+            {
+                // Without a start or an offset, a group begins at the first retained version by definition.
+                let reported = before.ok().filter(|_| position > Version::ZERO).map(|known| known.skipped);
                 let rows = progress.as_ref().ok().and_then(|known| known.lag_rows);
                 let backlog = progress.ok().and_then(|known| {
-                    Some(Backlog { versions: known.lag?, oldest_ms: known.oldest_ms(now_ns).unwrap_or(0) })
+                    let lost = reported.map_or(0, |reported| known.skipped.saturating_sub(reported));
+                    Some(Backlog {
+                        versions: known.lag?,
+                        oldest_ms: known.oldest_ms(now_ns).unwrap_or(0),
+                        lost,
+                    })
                 });
                 if let Some(parts) = backlogs.get_mut(index) {
                     let (topic, vgroup) = (partition.name.to_owned(), partition.vgroup);

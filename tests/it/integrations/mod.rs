@@ -25,6 +25,7 @@ mod secrets;
 mod source_api;
 mod sources;
 mod split;
+mod unread;
 
 use std::ops::{Deref, Range};
 

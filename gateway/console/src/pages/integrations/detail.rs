@@ -108,7 +108,7 @@ fn notices(direction: Direction, row: &Row) -> Markup {
             @if state == State::Disabled {
                 (ui::notice(Tone::Neutral, html! {
                     "Disabled since " (format::short_time(row.text("disabled_since"))) "."
-                    @if !expiry.is_empty() { " Its offsets are kept until " (format::short_time(expiry)) "." }
+                    @if !expiry.is_empty() { " Its backlog is kept until " (format::short_time(expiry)) "." }
                 }))
             }
         }
