@@ -4,13 +4,13 @@
 //! leadership. By then it may drop a consumer group that was created again, or bring back a dropped topic. So each attempt
 //! carries the version that the mnode's leader had applied. Its record raises a fence, below which orders are refused.
 
-use model::{Error, Origin, Result, TopicId, TypeCheck, Version};
+use model::{Epoch, Error, Origin, Result, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
 use wal::Kind;
 
 use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl, stables};
 use crate::record::{Fence, OffsetRecord, OrderHeader};
-use crate::state::VnodeState;
+use crate::state::{GroupState, VnodeState};
 
 /// A change that the mnode has decided. Each is idempotent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,6 +41,26 @@ pub(crate) fn check(
     match issued_at {
         Some(issued_at) => fence(state, context, issued_at, checked),
         None => checked,
+    }
+}
+
+/// The records that drop those of `groups` that have no position here, and no owner of a later epoch than the given one.
+pub(crate) fn forget_groups(
+    state: &VnodeState,
+    context: &Context,
+    groups: &[(TopicId, String, Epoch)],
+    issued_at: Option<Version>,
+) -> Result<Vec<Checked>> {
+    let mut records = Vec::new();
+    for (topic, group, epoch) in groups {
+        let is_empty = |held: &GroupState| held.epoch <= *epoch && !held.has_position(state.split.origin);
+        if state.groups.get(*topic, group).is_some_and(is_empty) {
+            records.extend(control::drop_group(state, *topic, group)?);
+        }
+    }
+    match issued_at {
+        Some(issued_at) => fence(state, context, issued_at, Ok(records)),
+        None => Ok(records),
     }
 }
 

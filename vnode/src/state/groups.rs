@@ -79,6 +79,12 @@ impl GroupState {
         (self.owner.is_none() || committed.rows.is_some()).then_some(committed.offset)
     }
 
+    /// Whether anything outlives the group's members: an offset, a snapshot, or a start that it has inherited from the
+    /// parent of a split. `origin` is that of the vnode.
+    pub(crate) fn has_position(&self, origin: Option<Version>) -> bool {
+        self.committed.is_some() || self.snapshot.is_some() || (origin.is_some() && self.start == origin)
+    }
+
     /// Whether a change of owner is news. One with an older epoch has been overtaken, one with the same is a retry.
     #[must_use]
     pub fn is_new_owner(&self, epoch: Epoch) -> bool {

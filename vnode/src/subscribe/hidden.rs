@@ -6,7 +6,7 @@ use std::ops::Range;
 use model::{TopicId, Version};
 
 /// The least recently used range of a topic is forgotten beyond this number. Each group needs about one.
-const RANGES_MAX: usize = 512;
+const RANGES_MAX: usize = 2_048;
 
 /// A record that the topic shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -215,7 +215,7 @@ impl ReadTracker {
 
     /// A group was dropped.
     pub(crate) fn forget_group(&self, topic: TopicId, group: &str) {
-        self.groups.lock().retain(|key, _| key.0 != topic || key.1 != group);
+        self.groups.lock().remove(&(topic, group.to_owned()));
     }
 
     /// Call after a topic change. `applied` is false if the change had been applied before.

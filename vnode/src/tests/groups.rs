@@ -72,6 +72,49 @@ async fn commits_are_fenced_ordered_and_survive() {
 }
 
 #[tokio::test]
+async fn only_a_group_without_a_position_or_a_later_owner_is_forgotten() {
+    let dir = tempfile::tempdir().unwrap();
+    let time = clock();
+    let vnode = open(dir.path(), &time).await;
+    with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+    drop(subscribe(&vnode, OffsetReset::Latest).await);
+    for (group, epoch) in [("read", 1), ("snapshot", 1), ("rejoined", 2)] {
+        own(&vnode, group, ME, epoch).await;
+    }
+    let of = |group: &str| CommitRequest { group: group.into(), ..commit(ME, 1, 1, 1) };
+    vnode.commit(of("read")).await.unwrap();
+    vnode.commit(CommitRequest { snapshot: Some(SnapshotCommit::Begin), ..of("snapshot") }).await.unwrap();
+
+    let asked = ["g", "read", "snapshot", "rejoined", "unknown"].map(|group| (T, group.to_owned(), Epoch(1)));
+    let forgotten = vnode.forget_groups(&asked, None).await.unwrap();
+    assert_eq!(forgotten, ["g", "unknown"].map(|group| (T, group.to_owned())));
+    crash(vnode).await;
+    let vnode = open(dir.path(), &time).await;
+    assert_eq!(vnode.commit(of("g")).await.unwrap_err().code(), Code::ConsumerMismatch, "a zombie");
+    assert_eq!(vnode.offsets(T, "g").start, None);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_commit_in_flight_keeps_its_group_or_is_refused() {
+    for is_commit_first in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let vnode = open(dir.path(), &clock()).await;
+        with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+        let asked = [(T, "g".to_owned(), Epoch(1))];
+        let (storing, forgetting) = (vnode.commit(commit(ME, 1, 1, 1)), vnode.forget_groups(&asked, None));
+        let (stored, forgotten) = if is_commit_first {
+            tokio::join!(storing, forgetting)
+        } else {
+            let (forgotten, stored) = tokio::join!(forgetting, storing);
+            (stored, forgotten)
+        };
+        assert_eq!([forgotten.unwrap().is_empty(), committed(&vnode).is_some()], [stored.is_ok(); 2]);
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn equal_commits_make_no_records() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;

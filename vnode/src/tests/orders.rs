@@ -20,6 +20,17 @@ async fn send_order(vnode: &Vnode, order: Order, issued_at: u64) -> Result<bool,
 }
 
 #[tokio::test]
+async fn a_late_order_gives_a_forgotten_group_no_owner() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    assert_eq!(send_order(&vnode, set_owner(2), 5).await, Ok(true));
+    let asked = [(T, "g".to_owned(), Epoch(3))];
+    assert_eq!(vnode.forget_groups(&asked, Some(Version(9))).await.unwrap().len(), 1);
+    assert_eq!(send_order(&vnode, set_owner(2), 5).await, Err(Code::NotLeader));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn another_leader_refuses_the_drop_of_a_group_that_was_created_again() {
     let cluster = Cluster::start(database(1)).await;
     let (old_node, old) = cluster.leader().await;

@@ -525,3 +525,12 @@ async fn lost_descendants_are_rescued_from_a_parent_that_has_its_rows() {
         node.stop().await;
     }
 }
+
+#[tokio::test]
+async fn a_child_does_not_forget_a_group_that_has_inherited_its_start() {
+    let mut node = Node::start().await;
+    node.split(PARENT, CHILDREN).await;
+    let asked = [(T, "g".to_owned(), Epoch(9))];
+    assert!(node.vnodes[&CHILDREN[0]].forget_groups(&asked, None).await.unwrap().is_empty());
+    node.stop().await;
+}

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Origin, Result, StableInfo, TopicId, Version};
+use model::{Epoch, Origin, Result, StableInfo, TopicId, Version};
 
 use super::Vnode;
 use super::type_checks::CheckedTypes;
@@ -94,6 +94,35 @@ impl Vnode {
     /// WAL errors.
     pub fn drop_group(&self, topic: TopicId, group: &str) -> BoxFuture<'_, Result<Option<Version>>> {
         self.carry_out(Order::DropGroup(topic, group.to_owned()), None)
+    }
+
+    /// Drops those of `groups` that have no position here, and no owner of a later epoch than the given one. A commit in
+    /// flight either keeps its group or is refused. Returns the groups of which the vnode holds nothing now.
+    ///
+    /// # Errors
+    /// As [`Self::carry_out`].
+    #[inline(never)]
+    pub fn forget_groups<'a>(
+        &'a self,
+        groups: &'a [(TopicId, String, Epoch)],
+        issued_at: Option<Version>,
+    ) -> BoxFuture<'a, Result<Vec<(TopicId, String)>>> {
+        Box::pin(async move {
+            let check = |state: &VnodeState, context: &Context, _: &mut Overlay| {
+                order::forget_groups(state, context, groups, issued_at)
+            };
+            self.replica.proposer.exclusive_all(check).await?;
+            let mut forgotten = Vec::new();
+            for (topic, group, _) in groups {
+                let is_held = self.replica.state.read().groups.get(*topic, group).is_some();
+                if !is_held {
+                    self.tracker.forget_group(*topic, group);
+                    forgotten.push((*topic, group.clone()));
+                }
+            }
+            self.replica.proposer.sync().await?;
+            Ok(forgotten)
+        })
     }
 }
 
