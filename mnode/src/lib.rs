@@ -45,17 +45,16 @@ pub use spec::{
 };
 pub use state::{
     AlertOffsets, CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState,
-    Database, Dnode, DocumentChange, Documents, Event, GROUPS_MAX, Group, GroupKey, Identified,
-    IntegrationChange, Intent, IntentKind, KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping,
-    KafkaPartition, KafkaPartitionState, LostVgroup, Metadata, MnodeState, Move, MqttAccess,
-    MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
-    MqttMapping, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey,
-    MqttSessionOutcome, MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place, Placement,
-    Privileges, QueueChange, ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain,
-    RuleChange, Settled, Stables, StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition,
-    ViewSource, ViewSpec, settings,
+    Database, Dnode, DocumentChange, Documents, Event, Group, GroupKey, Identified, IntegrationChange,
+    Intent, IntentKind, KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition,
+    KafkaPartitionState, LostVgroup, Metadata, MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog,
+    MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner,
+    MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome,
+    MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange,
+    ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables,
+    StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
-pub use vnode_control::{FinalState, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
+pub use vnode_control::{FinalState, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 
 #[cfg(test)]
 mod tests {

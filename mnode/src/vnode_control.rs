@@ -107,6 +107,15 @@ pub struct OwnerChange {
     pub owner: Option<ConsumerId>,
 }
 
+/// A group without members. It can store no offset until it has a later epoch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdleGroup {
+    /// The group.
+    pub key: GroupKey,
+    /// Its epoch.
+    pub epoch: Epoch,
+}
+
 /// What Kafka clients need to know of a retired vgroup after its vnode is gone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinalState {
@@ -183,6 +192,13 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// # Errors
     /// Of the vnode's log.
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()>;
+
+    /// Forgets those of `groups` that have no offset, snapshot or inherited start in the vgroup, and no owner of a later
+    /// epoch. Returns the groups of which it holds nothing now. Needs [`model::Feature::EmptyGroupRemoval`].
+    ///
+    /// # Errors
+    /// Of the vnode's log, and if the vgroup does not serve or is lost.
+    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>>;
 
     /// Switches the owner of the vgroup for a (topic, group), having waited for a fetch being executed and released a
     /// parked one.

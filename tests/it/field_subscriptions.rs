@@ -132,8 +132,7 @@ async fn connection_rows(connection: &Connection) -> i64 {
     crate::support::number(connection, "SELECT COUNT(*) FROM d.n").await
 }
 
-/// A loop that ends at the first empty poll has all rows by then. 25 runs: a topic has a hundred groups at most, and
-/// each run is one.
+/// A loop that ends at the first empty poll has all rows by then.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poll_is_empty_only_where_nothing_is_left() {
     let server = Server::start();

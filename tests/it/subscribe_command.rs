@@ -297,6 +297,26 @@ fn rebalances_and_broken_connections_are_told() {
     assert!(printed.recv().is_err(), "nothing of it on stdout");
 }
 
+fn has_group(server: &Server, group: &str) -> bool {
+    server.sql("SHOW SUBSCRIPTIONS").contains(&format!("t,{group},"))
+}
+
+#[test]
+fn a_group_that_has_committed_nothing_disappears_and_can_still_be_dropped() {
+    let server = start_on(Server::start_on_held_clock(), "");
+    insert(&server, 0..1);
+    for (group, flag) in [("kept", "--commit=auto"), ("never", "--commit=never"), ("replay", "--replay")] {
+        let args = ["t", "-g", group, "--from", "earliest", "--limit", "1", flag];
+        assert_eq!(lines(&server.run("subscribe", &args)).len(), 1);
+        assert!(has_group(&server, group), "its final progress is shown for a while");
+    }
+    while has_group(&server, "never") || has_group(&server, "replay") {
+        server.advance(std::time::Duration::from_secs(10));
+    }
+    assert!(has_group(&server, "kept"));
+    server.sql("DROP CONSUMER GROUP replay ON t");
+}
+
 /// Ctrl-Z and a laptop's sleep; on this clock the time passes while the process stands.
 #[test]
 fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
@@ -319,6 +339,10 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
         signal(Signal::STOP);
         while server.sql("SHOW CONSUMERS").lines().count() > 1 {
             server.advance(std::time::Duration::from_secs(2));
+        }
+        // A group without offsets is removed meanwhile.
+        while commits == "never" && has_group(&server, group) {
+            server.advance(std::time::Duration::from_secs(10));
         }
         insert(&server, first..first + 1);
         signal(Signal::CONT);

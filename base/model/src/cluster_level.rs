@@ -41,6 +41,12 @@ pub enum Feature {
     /// The mnode stores the offsets of alerts, and a vnode logs which deleted records held nothing for a service.
     ServiceHolds,
 
+    /// A consumer group without members and offsets is removed.
+    EmptyGroupRemoval,
+
+    /// The limits are 1,000 topics by default, and 1,000 groups a topic.
+    MoreTopicsAndGroups,
+
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
 }
@@ -64,6 +70,10 @@ impl Feature {
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
 
             Self::ServiceHolds => (11, "keeping the WAL for streams and alerts"),
+
+            Self::EmptyGroupRemoval => (11, "removing an empty consumer group"),
+
+            Self::MoreTopicsAndGroups => (11, "the higher limits on topics and groups"),
 
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
         }

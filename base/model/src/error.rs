@@ -343,7 +343,7 @@ codes! {
     ConsumerClosed = 0x4002, State, false, "Consumer closed", "create a new consumer";
     ConsumerError = 0x4003, Internal, false, "Consumer error, to see log", "";
     TopicLimit = 0x4004, Limit, false, "Topic num out of range", "drop a topic or raise tmqMaxTopicNum";
-    GroupLimit = 0x4005, Limit, false, "Group num out of range 100", "drop an unused consumer group of the topic";
+    GroupLimit = 0x4005, Limit, false, "Group num out of range", "drop an unused consumer group of the topic";
     SnapshotMode = 0x4006, State, false, "Can not operate in snapshot mode", "";
     OffsetOutOfRange = 0x4007, Invalid, false, "Offset out of range", "assignment() returns the valid range";
     SnapshotUnfinished = 0x6F60, State, false, "the consumer group is in the middle of a snapshot",

@@ -98,8 +98,8 @@ impl Coordinator {
         let mut probes = Vec::new();
         for (key, group) in state.groups() {
             let was_split =
-                database_of(state, key).is_some_and(|database| !database.splits.retired.is_empty());
-            if !was_split || group.members.is_empty() || group.pending.is_some() || state.is_leased(key) {
+                || database_of(state, key).is_some_and(|database| !database.splits.retired.is_empty());
+            if group.members.is_empty() || group.pending.is_some() || !was_split() || state.is_leased(key) {
                 continue;
             }
             let lineage = self.lineage(state, key, group);
@@ -122,7 +122,7 @@ impl Coordinator {
     }
 }
 
-fn database_of<'a>(state: &'a MnodeState, key: &GroupKey) -> Option<&'a DatabaseInfo> {
+pub(super) fn database_of<'a>(state: &'a MnodeState, key: &GroupKey) -> Option<&'a DatabaseInfo> {
     let topic = state.catalog().topic_by_id(key.topic)?;
     Some(&state.catalog().database_by_id(topic.database)?.info)
 }

@@ -4,6 +4,7 @@
 
 mod assignment;
 mod availability;
+mod empty_groups;
 mod hand_over;
 mod lineage;
 mod liveness;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use crate::state::{Command, GroupKey, MnodeState, Place, ReportedOffset};
 
 pub use assignment::{ConsumerAssignment, HandOver, OfflineVgroup, TopicAssignment};
+pub(crate) use empty_groups::Removal;
 pub use progress::{OwnerCommit, PlaceReport};
 pub use work::Work;
 
@@ -42,6 +44,7 @@ pub struct Coordinator {
     removals: removals::Removals,
     drained: lineage::Drained,
     absences: queues::Absences,
+    idle_groups: empty_groups::IdleGroups,
     /// Vnodes that have rejected the current owner.
     missed_owners: BTreeSet<(GroupKey, VgroupId)>,
 }
@@ -83,6 +86,7 @@ impl Coordinator {
         }
         self.progress.retain(state);
         self.drained.retain(state);
+        self.tick_idle_groups(state);
         let mut commands = Vec::new();
         let delete = Command::Delete { consumers: clear };
         commands.extend(

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{ConsumerId, VgroupId};
 
 use super::Coordinator;
+use super::lineage::database_of;
 use crate::rebalance::{Assignment, rebalance};
 use crate::state::{Command, Group, GroupKey, MnodeState, Owner, Rebalance};
 
@@ -19,6 +20,10 @@ impl Coordinator {
         let mut commands = Vec::new();
         for (key, group) in state.groups() {
             let members = wanted.get(key).unwrap_or(&no_members);
+            // Every change of any group comes here, so the many groups without members must cost little.
+            if members.is_empty() && !unapplied.contains(key) && is_at_rest(state, key, group) {
+                continue;
+            }
             let vgroups: BTreeSet<VgroupId> =
                 state.catalog().topic_vgroups(key.topic).iter().copied().collect();
             let lineage = self.lineage(state, key, group);
@@ -97,6 +102,17 @@ impl Group {
         let (least, most) = (shares.values().min(), shares.values().max());
         least.zip(most).is_none_or(|(least, most)| most - least <= 1)
     }
+}
+
+/// Whether the group has no members, and every vgroup that has heard of it knows that.
+fn is_at_rest(state: &MnodeState, key: &GroupKey, group: &Group) -> bool {
+    let Some(database) = database_of(state, key) else { return false };
+    let is_released = |(vgroup, owner): (&VgroupId, &Owner)| {
+        owner.settled
+            && owner.consumer.is_none()
+            && (database.vgroups.contains(vgroup) || database.is_retired(*vgroup))
+    };
+    !group.is_used() && group.owners.iter().all(is_released)
 }
 
 /// The members that may be assigned vgroups. A member that loses the privilege to read stays in the group, and its

@@ -6,7 +6,7 @@ use super::world::World;
 use super::{Heartbeat, OwnerCommit, PlaceReport};
 use crate::spec::{ConsumerParameters, Grant, OffsetReset, TopicKind, TopicMeta, TopicSpec};
 use crate::state::{
-    ClusterCommand, Command, ConsumerState, Event, GROUPS_MAX, GroupKey, Place, Rebalance, ReportedOffset,
+    ClusterCommand, Command, ConsumerState, Event, GroupKey, Place, Rebalance, ReportedOffset,
 };
 
 fn code<T>(result: model::Result<T>) -> Option<Code> {
@@ -288,7 +288,7 @@ fn a_consumer_without_vgroups_stays_a_member() {
 #[test]
 fn an_existing_group_ignores_the_limit_and_outlives_its_members() {
     let mut world = World::new(1);
-    for n in 0..GROUPS_MAX {
+    for n in 0..world.state.groups_max() {
         world.subscribe_as(World::spec(n as u64, &format!("g{n}")), &["t"]).unwrap();
     }
     assert_eq!(code(world.subscribe_as(World::spec(500, "one more"), &["t"])), Some(Code::GroupLimit));

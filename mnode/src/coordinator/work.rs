@@ -1,6 +1,6 @@
 //! The jobs that the leader runs on vgroups, and the dependencies between them.
 
-use model::{ConsumerId, Epoch, TopicId, VgroupId};
+use model::{ConsumerId, DatabaseId, Epoch, TopicId, VgroupId};
 
 use super::Coordinator;
 use crate::state::{Group, GroupKey, IntentKind, MnodeState, Owner};
@@ -20,6 +20,8 @@ pub enum Work {
     Switch(GroupKey),
     /// Send a group's owner again to a vnode that has lost or missed it.
     RestoreOwner(GroupKey, VgroupId),
+    /// Have the vgroups of a database forget idle groups, and remove those that all have forgotten.
+    RemoveGroups(DatabaseId),
 }
 
 impl Work {
@@ -31,6 +33,8 @@ impl Work {
             (Self::Intent { removes: Some(topic), .. }, Self::Switch(key) | Self::RestoreOwner(key, _)) => {
                 key.topic == *topic
             }
+            // It may still be sending an owner that the group has lost since.
+            (Self::RemoveGroups(_), Self::RestoreOwner(..)) => true,
             _ => false,
         }
     }
@@ -48,12 +52,14 @@ impl Coordinator {
     /// The pending work according to the state, statements first.
     #[must_use]
     pub fn work(&self, state: &MnodeState) -> Vec<Work> {
-        let switches = state.groups().filter(|(key, _)| self.may_switch(state, key));
+        let switches =
+            state.groups().filter(|(key, group)| group.pending.is_some() && self.may_switch(state, key));
         let switches = switches.map(|(key, _)| Work::Switch(key.clone()));
         let intents = state.intents().map(|i| Work::Intent { id: i.id, removes: removes(&i.kind) });
         let restores =
             self.missed_owners.iter().map(|(key, vgroup)| Work::RestoreOwner(key.clone(), *vgroup));
-        intents.chain(switches).chain(restores).collect()
+        let removals = self.idle_groups.due().map(Work::RemoveGroups);
+        intents.chain(switches).chain(restores).chain(removals).collect()
     }
 
     /// Call when a vnode has rejected a consumer's epoch. Returns whether that consumer is the current owner, in which
@@ -83,7 +89,9 @@ impl Coordinator {
         vgroup: VgroupId,
     ) -> Option<OwnerChange> {
         self.missed_owners.remove(&(key.clone(), vgroup));
-        let owner = state.group(key)?.owners.get(&vgroup).filter(|owner| owner.settled)?;
+        let owner = state.group(key)?.owners.get(&vgroup);
+        // Without a consumer there is nothing to restore, and the record could bring back a forgotten group.
+        let owner = owner.filter(|owner| owner.settled && owner.consumer.is_some())?;
         Some(OwnerChange {
             topic: key.topic,
             group: key.group.clone(),

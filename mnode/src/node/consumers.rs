@@ -53,7 +53,11 @@ impl Mnode {
     pub fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.inner.end_idle_leases(&topics, Some(&consumer.group)).await?;
-            self.submit(Command::Subscribe { consumer, topics }).await.map(|_| ())
+            let begin = async move {
+                let term = self.inner.lead()?;
+                self.inner.submit_subscription(term, self.change, consumer, topics).await
+            };
+            self.inner.once(self.change, Box::pin(begin)).await.map(drop)
         })
     }
 

@@ -109,6 +109,7 @@ async fn do_work(inner: Arc<Inner>, work: Work) -> Done {
         Work::Intent { id, .. } => inner.drive_intent(*id).await.map(|()| Vec::new()),
         Work::Switch(key) => inner.drive_switch(key).await,
         Work::RestoreOwner(key, vgroup) => inner.restore_owner(key, *vgroup).await.map(|()| Vec::new()),
+        Work::RemoveGroups(database) => inner.remove_groups(*database).await.map(|()| Vec::new()),
     };
     if let Err(error) = &result {
         warn!(?work, %error, "metadata job failed; will retry");

@@ -1,7 +1,7 @@
 //! The Kafka coordinator's access to consumer groups. It runs in the leader's process, so nothing here is a remote call.
 //!
 //! A lease sends no heartbeats. It lasts until its handle is dropped or the term ends. Without Kafka members it also gives
-//! way to a native consumer, DROP TOPIC and DROP CONSUMER GROUP.
+//! way to a native consumer, a new group on a full topic, DROP TOPIC and DROP CONSUMER GROUP.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,6 +69,17 @@ impl KafkaTerm {
         self.mnode.inner.check_term(self.term).is_ok()
     }
 
+    /// The topics that `user` may see on which `group` was removed for being empty. It can still be dropped there.
+    #[must_use]
+    pub fn topics_of_removed_group(&self, user: &str, group: &str) -> Vec<String> {
+        self.mnode.inner.read(|state| {
+            let ids = state.topics_of_removed_group(group);
+            let topics = ids.into_iter().filter_map(|id| state.catalog().topic_by_id(id));
+            let visible = topics.filter(|topic| state.privileges(user).sees_topic(topic));
+            visible.map(|topic| topic.name.clone()).collect()
+        })
+    }
+
     /// Joins a group as the new consumer `id`, in place of any earlier lease. A deposed leader cannot.
     ///
     /// # Errors
@@ -87,7 +98,7 @@ impl KafkaTerm {
             inner.leases.0.lock().insert(id, (self.term, members));
             let lease = KafkaLease { term: self.clone(), id, topic: topic.id };
             let (consumer, topics) = (ConsumerSpec::lease(id, group), vec![topic.name.clone()]);
-            inner.submit_in(self.term, &Command::Subscribe { consumer, topics }).await?;
+            inner.submit_subscription(self.term, None, consumer, topics).await?;
             Ok(lease)
         })
     }

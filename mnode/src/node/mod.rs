@@ -6,6 +6,7 @@ mod cluster;
 mod consumers;
 mod ddl;
 mod driver;
+mod empty_groups;
 mod executors;
 mod extend;
 #[cfg(test)]

@@ -23,7 +23,7 @@ pub(super) struct Notices {
     /// Work for the driver: an intent, a pending assignment, changed membership.
     pub(super) wake: Notify,
     membership: AtomicBool,
-    /// Raised when a statement or a term ends, or the catalogue, users or settings change.
+    /// Raised when a statement, a removal of groups or a term ends, or the catalogue, users or settings change.
     changed: watch::Sender<u64>,
     consumers: Mutex<BTreeMap<ConsumerId, watch::Sender<()>>>,
     errors: Mutex<BTreeMap<u64, Error>>,
@@ -116,7 +116,7 @@ impl Notices {
         self.changed.subscribe()
     }
 
-    fn bump(&self) {
+    pub(super) fn bump(&self) {
         self.changed.send_modify(|n| *n = n.wrapping_add(1));
         self.wake.notify_one();
     }

@@ -21,8 +21,8 @@ use crate::spec::{
     ColumnSpec, ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, ReloadSpec,
     StableChange, StableSpec, TopicKind, TopicMeta, TopicSpec,
 };
-use crate::state::{Command, ConsumerState, Place, ReportedOffset};
-use crate::vnode_control::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use crate::state::{Command, ConsumerState, GroupKey, Place, ReportedOffset};
+use crate::vnode_control::{IdleGroup, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 
 /// What vnodes hold, and what they refuse.
 #[derive(Debug, Default)]
@@ -31,6 +31,7 @@ struct FakeState {
     stables: BTreeMap<(VgroupId, String), u32>,
     topics: BTreeMap<(VgroupId, TopicId), u32>,
     owners: BTreeMap<(VgroupId, TopicId, String), (Epoch, Option<ConsumerId>)>,
+    offsets: BTreeSet<(VgroupId, String)>,
     applied: BTreeMap<VgroupId, Arc<Watermark>>,
     /// Vnodes that guard a change of type, and those whose rows forbid any.
     guarding: BTreeSet<VgroupId>,
@@ -49,6 +50,10 @@ impl TestVnodes {
     pub(super) fn set_hanging(&self, vgroup: VgroupId, hangs: bool) {
         self.1
             .send_if_modified(|hanging| if hangs { hanging.insert(vgroup) } else { hanging.remove(&vgroup) });
+    }
+
+    pub(super) fn store_offset(&self, vgroup: VgroupId, group: &str) {
+        self.0.lock().offsets.insert((vgroup, group.to_owned()));
     }
 
     async fn answers(&self, vgroup: VgroupId) {
@@ -141,6 +146,21 @@ impl VnodeControl for TestVnodes {
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
         self.call(vgroup, |h| {
             h.owners.remove(&(vgroup, topic, group.to_owned()));
+        })
+    }
+
+    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        self.call(vgroup, |h| {
+            let mut forgotten = Vec::new();
+            for IdleGroup { key, epoch } in groups {
+                let entry = (vgroup, key.topic, key.group.clone());
+                let is_newer = h.owners.get(&entry).is_some_and(|(held, _)| held > epoch);
+                if !is_newer && !h.offsets.contains(&(vgroup, key.group.clone())) {
+                    h.owners.remove(&entry);
+                    forgotten.push(key.clone());
+                }
+            }
+            forgotten
         })
     }
 

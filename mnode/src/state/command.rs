@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::stream::{StreamId, StreamProgress};
-use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, NeededTable, Origin, TopicId, VgroupId};
+use model::{ConsumerId, DatabaseChange, DatabaseId, DnodeId, Epoch, NeededTable, Origin, TopicId, VgroupId};
 
 use super::alerts::AlertOffsets;
 use super::changes::Identified;
@@ -23,6 +23,7 @@ use crate::spec::{
     ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec,
     TopicSpec,
 };
+use crate::vnode_control::IdleGroup;
 
 /// A change of the metadata. `by` is the user that asks; commands without it are the coordinator's own.
 #[derive(Clone, Debug, PartialEq)]
@@ -128,6 +129,8 @@ pub enum Command {
     CheckpointAlerts { offsets: BTreeMap<TopicId, AlertOffsets> },
     /// A command that a node may send more than once. It is applied once.
     Identified(Box<Identified>),
+    /// All `vgroups` of the database have forgotten these groups. Those that are still idle in that epoch are removed.
+    RemoveGroups { database: DatabaseId, vgroups: Vec<VgroupId>, groups: Vec<IdleGroup> },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

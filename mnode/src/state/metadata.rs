@@ -235,6 +235,6 @@ impl Metadata {
     /// The current value of one of the [`settings`].
     #[must_use]
     pub fn setting(&self, name: &str) -> i64 {
-        settings::value(&self.settings, name)
+        settings::value(&self.settings, self.level, name)
     }
 }

@@ -13,6 +13,7 @@ mod documents;
 mod extend;
 mod format;
 mod group;
+mod idle_groups;
 mod integrations;
 mod intent;
 mod kafka;
@@ -78,7 +79,6 @@ pub use restore::RestoreChanges;
 pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
 pub use stable_map::Stables;
 pub use streams::StreamChange;
-pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use users::{ROOT, User};
 pub use views::{View, ViewDefinition, ViewSource, ViewSpec};
@@ -175,6 +175,8 @@ pub struct MnodeState {
     documents: Arc<Documents>,
     /// By topic. A dropped alert stays until the next of these is stored.
     alert_offsets: BTreeMap<TopicId, AlertOffsets>,
+    /// The most recent groups that were removed for being empty, oldest first. Each can still be dropped once.
+    removed_groups: Vec<GroupKey>,
 }
 
 impl Default for MnodeState {
@@ -202,6 +204,7 @@ impl Default for MnodeState {
             kafka: Arc::default(),
             documents: Arc::default(),
             alert_offsets: BTreeMap::new(),
+            removed_groups: Vec::new(),
         }
     }
 }
@@ -289,6 +292,7 @@ impl MnodeState {
             Command::Subscribe { consumer, topics } => self.check_subscribe(consumer, topics),
             Command::Rebalance(rebalance) => self.check_rebalance(rebalance),
             Command::Activate { key, epoch, .. } => self.check_activate(key, *epoch),
+            Command::RemoveGroups { database, vgroups, .. } => self.check_remove_groups(*database, vgroups),
             Command::Cluster(command) => self.check_cluster(command),
             Command::Integration { by, change } => self.check_integration(by, change),
             Command::Mqtt { by, change } => self.check_mqtt(by, change),
@@ -368,6 +372,7 @@ impl MnodeState {
             Command::Delete { consumers } => self.apply_delete(consumers),
             Command::Rebalance(rebalance) => self.apply_rebalance(rebalance),
             Command::Activate { key, settled, .. } => self.apply_activate(key, settled, time_ns),
+            Command::RemoveGroups { groups, .. } => self.apply_remove_groups(groups),
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),

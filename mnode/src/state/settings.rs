@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Feature, Result};
 
 use super::MnodeState;
 
@@ -31,6 +31,9 @@ pub const STRONG_PASSWORD: &str = "enableStrongPassword";
 /// Longest SQL statement in bytes.
 pub const SQL_BYTES_MAX: &str = "maxSQLLength";
 
+/// The default of [`TOPICS_MAX`] without [`Feature::MoreTopicsAndGroups`].
+const PREVIOUS_TOPICS_MAX: i64 = 20;
+
 /// Every setting.
 pub const SETTINGS: &[SettingDef] = &[
     SettingDef {
@@ -54,7 +57,7 @@ pub const SETTINGS: &[SettingDef] = &[
         default: 2,
         info: "seconds between two checks of consumers",
     },
-    SettingDef { name: TOPICS_MAX, min: 1, max: 10_000, default: 20, info: "topics of the instance" },
+    SettingDef { name: TOPICS_MAX, min: 1, max: 10_000, default: 1_000, info: "topics of the instance" },
 ];
 
 /// The setting called `name`, in any case.
@@ -68,15 +71,20 @@ pub fn setting(name: &str) -> Result<&'static SettingDef> {
     })
 }
 
-pub(super) fn value(overrides: &BTreeMap<String, i64>, name: &str) -> i64 {
-    overrides.get(name).copied().or_else(|| setting(name).ok().map(|s| s.default)).unwrap_or_default()
+pub(super) fn value(overrides: &BTreeMap<String, i64>, level: ClusterLevel, name: &str) -> i64 {
+    match overrides.get(name) {
+        Some(value) => *value,
+        // Every replica checks the limit when it applies CREATE TOPIC, also one of the previous release.
+        None if name == TOPICS_MAX && !level.has(Feature::MoreTopicsAndGroups) => PREVIOUS_TOPICS_MAX,
+        None => setting(name).map_or(0, |setting| setting.default),
+    }
 }
 
 impl MnodeState {
     /// The value in force. Unknown names, which the code does not have, read as 0.
     #[must_use]
     pub fn setting(&self, name: &str) -> i64 {
-        value(&self.settings, name)
+        value(&self.settings, self.level(), name)
     }
 
     pub(super) fn check_set(&self, by: &str, name: &str, value: i64) -> Result<()> {

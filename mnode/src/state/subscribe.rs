@@ -10,8 +10,9 @@ use super::{Consumer, ConsumerState, Event, Group, GroupKey, MnodeState};
 use crate::spec::{ConsumerParameters, ConsumerSpec, TopicKind};
 use crate::vnode_control::TopicInfo;
 
-/// Groups a topic may have, apart from those of integrations and queues.
-pub const GROUPS_MAX: usize = 100;
+const GROUPS_MAX: usize = 1_000;
+/// Without [`Feature::MoreTopicsAndGroups`].
+const PREVIOUS_GROUPS_MAX: usize = 100;
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
 impl MnodeState {
@@ -37,6 +38,23 @@ impl MnodeState {
         self.catalog.topic_by_id(id).map_or_else(|| id.to_string(), |topic| topic.name.clone())
     }
 
+    /// The groups that a topic may have, apart from those of integrations and queues.
+    pub(crate) const fn groups_max(&self) -> usize {
+        if self.level().has(Feature::MoreTopicsAndGroups) { GROUPS_MAX } else { PREVIOUS_GROUPS_MAX }
+    }
+
+    /// Whether the limit lets a consumer of `group` subscribe to `topic`.
+    pub(crate) fn has_room(&self, topic: TopicId, group: &str) -> bool {
+        // An existing group never fails on the limit, or its members could not come back.
+        self.groups.contains_key(&GroupKey { topic, group: group.to_owned() })
+            || self.is_managed_group(group)
+            || self.counted_groups(topic).count() < self.groups_max()
+    }
+
+    fn counted_groups(&self, topic: TopicId) -> impl Iterator<Item = &str> {
+        self.groups_of(topic).map(|(key, _)| key.group.as_str()).filter(|name| !self.is_managed_group(name))
+    }
+
     /// All or nothing: any fault leaves the earlier subscription running.
     pub(super) fn check_subscribe(&self, spec: &ConsumerSpec, topics: &[String]) -> Result<()> {
         let known = self.consumers.get(&spec.id);
@@ -57,19 +75,9 @@ impl MnodeState {
         self.check_managed_subscribe(&spec.group, topics)?;
         let target = self.resolve(spec, topics)?;
         self.check_one_protocol(spec, &target)?;
-        for topic in target.iter().map(|t| t.id) {
-            let key = GroupKey { topic, group: spec.group.clone() };
-            // An existing group never fails on the limit, or its members could not come back.
-            if self.groups.contains_key(&key) || self.is_managed_group(&spec.group) {
-                continue;
-            }
-            let names = self.groups_of(topic).map(|(key, _)| key.group.as_str());
-            let counted = Vec::from_iter(names.filter(|name| !self.is_managed_group(name)));
-            if counted.len() >= GROUPS_MAX {
-                let error =
-                    Error::with(Code::GroupLimit, format!("topic {} has the groups", self.topic_name(topic)));
-                return Err(error.naming(counted));
-            }
+        if let Some(topic) = target.iter().find(|topic| !self.has_room(topic.id, &spec.group)) {
+            let detail = format!("groups_max={}, and topic {} has the groups", self.groups_max(), topic.name);
+            return Err(Error::with(Code::GroupLimit, detail).naming(self.counted_groups(topic.id)));
         }
         let target: BTreeSet<TopicId> = target.iter().map(|t| t.id).collect();
         match known {

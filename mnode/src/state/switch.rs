@@ -22,7 +22,7 @@ impl MnodeState {
         self.groups.get(key)
     }
 
-    pub(super) fn groups_of(&self, topic: TopicId) -> impl Iterator<Item = (&GroupKey, &Group)> {
+    pub(crate) fn groups_of(&self, topic: TopicId) -> impl Iterator<Item = (&GroupKey, &Group)> {
         let first = GroupKey { topic, group: String::new() };
         self.groups.range(first..).take_while(move |(key, _)| key.topic == topic)
     }

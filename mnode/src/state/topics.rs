@@ -193,8 +193,10 @@ impl MnodeState {
         // Before the group is looked up: whether there is one is the owner's to know.
         self.privileges(by).require_owner(&topic.creator)?;
         self.check_unmanaged(name)?;
-        let group = match self.groups.get(&GroupKey { topic: topic.id, group: spec.group.clone() }) {
-            None if spec.if_exists => return Ok(()),
+        let key = GroupKey { topic: topic.id, group: spec.group.clone() };
+        let group = match self.groups.get(&key) {
+            // A program that drops its group must not fail because the group was removed first.
+            None if spec.if_exists || self.removed_groups.contains(&key) => return Ok(()),
             found => found.ok_or_else(missing)?,
         };
         let user = |c: &&super::Consumer| c.group == spec.group && c.concerns(topic.id);
@@ -211,6 +213,7 @@ impl MnodeState {
             return vec![Event::Unchanged];
         };
         let key = GroupKey { topic: topic.id, group: spec.group.clone() };
+        self.removed_groups.retain(|removed| *removed != key);
         let is_sparing = spec.keeps_other_topics && self.groups.contains_key(&key);
         let spared = is_sparing.then(|| self.take_topic(topic.id, Some(&spec.group)));
         let removed = self.remove_group(key, topic.database, "DROP CONSUMER GROUP FORCE", time_ns);

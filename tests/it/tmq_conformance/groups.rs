@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use client::Message;
+use futures::{StreamExt as _, stream};
 
 use super::{all, column, rows, sorted, start, subscribed, subscriptions, write};
 use crate::support::{ByHand, POLL_INTERVAL, consumer, next_message, number, query, shares, wait_for};
@@ -11,18 +12,18 @@ const TABLES: i64 = 40;
 
 // Subscription scenarios: 7
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_has_a_hundred_groups() {
+async fn a_topic_has_a_thousand_groups() {
     let (server, connection) = start("VGROUPS 1").await;
     query(&connection, "CREATE TOPIC t AS DATABASE d").await;
     let mut first = ByHand::log_in(&server, 1, "g1").await;
     first.subscribe(&["t"]).await.expect("the first");
-    for n in 2..=100 {
-        let mut next = first.beside(n, &format!("g{n}"));
-        assert_eq!(next.subscribe(&["t"]).await, Ok(()), "group {n}");
-    }
-    let refused = first.beside(101, "g101").subscribe(&["t"]).await.expect_err("one too many");
+    let others = stream::iter(2..=1_000).map(|n| first.beside(n, &format!("g{n}")));
+    others
+        .for_each_concurrent(50, |mut next| async move { assert_eq!(next.subscribe(&["t"]).await, Ok(())) })
+        .await;
+    let refused = first.beside(1_001, "g1001").subscribe(&["t"]).await.expect_err("one too many");
     assert_eq!(refused.number(), 0x4005);
-    assert_eq!(first.beside(102, "g7").subscribe(&["t"]).await, Ok(()), "a group that is there");
+    assert_eq!(first.beside(1_002, "g7").subscribe(&["t"]).await, Ok(()), "a group that is there");
 }
 
 // Subscription scenarios: 8

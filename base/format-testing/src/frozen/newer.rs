@@ -13,6 +13,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
+    ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
     ("OffsetRecord::Passed", Some(Feature::ServiceHolds)),
     ("Request::CheckpointAlerts", Some(Feature::ServiceHolds)),

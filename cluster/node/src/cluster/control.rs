@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use mnode::{FinalState, OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use mnode::{FinalState, GroupKey, IdleGroup, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 use model::{
-    ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Release, Result, TopicId, TypeCheck, Version,
-    VgroupId,
+    ClusterLevel, Code, DatabaseInfo, DnodeId, Epoch, Error, Origin, Release, Result, TopicId, TypeCheck,
+    Version, VgroupId,
 };
 use routing::ClusterView as _;
 use serde::de::DeserializeOwned;
@@ -18,7 +18,7 @@ use wal::Watermark;
 use super::host::{Host, HostRequest};
 use super::mnode::ClusterMnode;
 use super::wire::{PeerHandler, Service, decode, encode};
-use crate::local::control::{owner_change, stable_order, topic_order};
+use crate::local::control::{group_keys, idle_groups, owner_change, stable_order, topic_order};
 
 /// What a vgroup's leader is asked. Each may be repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,6 +32,9 @@ pub(super) enum Order {
     /// It could undo a newer one if it arrived late, so it is sent with the mnode's version.
     Fenced(Box<vnode::Order>),
     FinalState,
+    /// Sent with the mnode's version too, so that no late order can give a forgotten group an owner. Needs
+    /// [`model::Feature::EmptyGroupRemoval`].
+    ForgetGroups(Vec<(TopicId, String, Epoch)>),
 }
 
 /// The leader's side.
@@ -71,6 +74,7 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::FinalState => encode(&vnodes.final_state(vgroup).await?),
         Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
         Order::Fenced(order) => encode(&vnodes.carry_out(vgroup, (**order).clone(), issued_at).await?),
+        Order::ForgetGroups(groups) => encode(&vnodes.get(vgroup)?.forget_groups(groups, issued_at).await?),
     }
 }
 
@@ -118,12 +122,12 @@ impl ClusterControl {
         let peers = &host.peers;
         peers.await_metadata(peers.metadata_version()).await?;
         let attempt = |dnode| async move {
-            let issued_at =
-                match matches!(order, Order::Fenced(_)).then(|| version_as_leader(host)).transpose() {
-                    Ok(issued_at) => issued_at,
-                    // The inner error is not retried.
-                    Err(deposed) => return Ok(Err(deposed)),
-                };
+            let is_fenced = matches!(order, Order::Fenced(_) | Order::ForgetGroups(_));
+            let issued_at = match is_fenced.then(|| version_as_leader(host)).transpose() {
+                Ok(issued_at) => issued_at,
+                // The inner error is not retried.
+                Err(deposed) => return Ok(Err(deposed)),
+            };
             if dnode == peers.id() {
                 return execute(host, vgroup, order, issued_at).await.map(Ok);
             }
@@ -245,6 +249,10 @@ impl VnodeControl for ClusterControl {
 
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
         self.order(vgroup, Order::Fenced(Box::new(vnode::Order::DropGroup(topic, group.to_owned())))).await
+    }
+
+    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        self.order(vgroup, Order::ForgetGroups(idle_groups(groups))).await.map(group_keys)
     }
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {

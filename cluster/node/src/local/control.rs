@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use mnode::{Database, FinalState, GroupKey, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use mnode::{
+    Database, FinalState, GroupKey, IdleGroup, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl,
+};
 use model::{
-    ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, TypeCheck, Version, VgroupId,
+    ClusterLevel, Code, DatabaseInfo, DnodeId, Epoch, Error, Origin, Result, TopicId, TypeCheck, Version,
+    VgroupId,
 };
 use vnode::{Order, Vnode};
 use wal::{Disk, Watermark};
@@ -170,8 +173,7 @@ impl VnodeControl for Vnodes {
     async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
         let vnode = self.get(vgroup)?;
         vnode.read_barrier().await?;
-        let groups = vnode.committed_groups().into_iter().map(|(topic, group)| GroupKey { topic, group });
-        Ok(FinalState { next_row: vnode.next_row(), groups: groups.collect() })
+        Ok(FinalState { next_row: vnode.next_row(), groups: group_keys(vnode.committed_groups()) })
     }
 
     async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {
@@ -194,6 +196,11 @@ impl VnodeControl for Vnodes {
 
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
         self.carry_out(vgroup, Order::DropGroup(topic, group.to_owned()), None).await
+    }
+
+    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
+        vnode.forget_groups(&groups, None).await.map(group_keys)
     }
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
@@ -227,6 +234,16 @@ pub(crate) fn topic_order(ddl: &TopicDdl) -> Order {
 pub(crate) fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
     let OwnerChange { topic, group, epoch, owner } = change.clone();
     vnode::OwnerChange { topic, group, epoch, owner }
+}
+
+/// The vnode's form of the mnode's idle groups.
+pub(crate) fn idle_groups(groups: &[IdleGroup]) -> Vec<(TopicId, String, Epoch)> {
+    groups.iter().map(|idle| (idle.key.topic, idle.key.group.clone(), idle.epoch)).collect()
+}
+
+/// The mnode's form of a vnode's groups.
+pub(crate) fn group_keys(groups: Vec<(TopicId, String)>) -> Vec<GroupKey> {
+    groups.into_iter().map(|(topic, group)| GroupKey { topic, group }).collect()
 }
 
 /// Removes a vgroup's folder durably. If a power loss brought it back after the mnode has forgotten the vgroup, the next

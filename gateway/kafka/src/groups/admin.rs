@@ -105,8 +105,13 @@ pub(super) async fn delete(groups: &Groups, request: &Request, names: Vec<&str>,
     let stored = stored_groups(client).await;
     out.count(names.len());
     for name in names {
-        let outcome = match groups.check(name).and(stored.as_ref().map_err(|code| *code)) {
-            Ok(stored) => delete_group(groups, client, name, stored.get(name)).await,
+        let topics = groups.check(name).and_then(|term| {
+            let mut topics = stored.as_ref().map_err(|code| *code)?.get(name).cloned().unwrap_or_default();
+            topics.extend(term.topics_of_removed_group(&client.session.user, name));
+            Ok(topics)
+        });
+        let outcome = match topics {
+            Ok(topics) => delete_group(groups, client, name, &topics).await,
             Err(code) => Err(code),
         };
         out.string(name).error(outcome.err().unwrap_or(ErrorCode::None));
@@ -118,16 +123,18 @@ async fn delete_group(
     groups: &Groups,
     client: &Client,
     name: &str,
-    topics: Option<&BTreeSet<String>>,
+    topics: &BTreeSet<String>,
 ) -> Result<(), ErrorCode> {
     let Client { engine, session, .. } = client;
-    if !topics.into_iter().flatten().all(|topic| engine.topic(session, topic).is_ok_and(|it| it.may_drop)) {
+    if !topics.iter().all(|topic| engine.topic(session, topic).is_ok_and(|it| it.may_drop)) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
     if visible(groups, client, name).is_some() {
         return Err(ErrorCode::NonEmptyGroup);
     }
-    let topics = topics.ok_or(ErrorCode::GroupIdNotFound)?;
+    if topics.is_empty() {
+        return Err(ErrorCode::GroupIdNotFound);
+    }
     if in_time(engine.mnode().consumers(&session.user)).await?.iter().any(|row| row.group == name) {
         return Err(ErrorCode::NonEmptyGroup);
     }

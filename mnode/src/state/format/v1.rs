@@ -45,6 +45,7 @@ frozen!(struct MnodeState => state::MnodeState {
     kafka: std::sync::Arc::default(),
     documents: std::sync::Arc::default(),
     alert_offsets: BTreeMap::new(),
+    removed_groups: Vec::new(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

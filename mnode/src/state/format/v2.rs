@@ -29,7 +29,8 @@ message!(
         mqtt_sessions,
         kafka,
         documents,
-        alert_offsets
+        alert_offsets,
+        removed_groups
     }
 );
 message!(state::AlertOffsets = pb::AlertOffsets { by_vgroup });
@@ -87,6 +88,7 @@ oneof!(state::Command = pb::Command in command {
     MqttSessions(value),
     Kafka { by, change },
     Document { by, change },
+    RemoveGroups { database, vgroups, groups },
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {
@@ -146,6 +148,7 @@ message!(
     }
 );
 message!(state::GroupKey = pb::GroupKey { topic, group });
+message!(vnode_control::IdleGroup = pb::IdleGroup { key, epoch });
 message!(state::Owner = pb::Owner { consumer, epoch, settled });
 oneof!(state::ReportedOffset = pb::ReportedOffset in reported_offset { Policy(value), Log(value) });
 message!(state::Place = pb::Place { offset, end });

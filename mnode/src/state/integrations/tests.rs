@@ -12,8 +12,7 @@ use crate::spec::{
     TopicMeta, TopicSpec,
 };
 use crate::state::{
-    Command, GROUPS_MAX, IntentKind, Metadata, MqttAccess, MqttChange, MqttGrant, MqttGrantee, ROOT,
-    Snapshot, settings,
+    Command, IntentKind, Metadata, MqttAccess, MqttChange, MqttGrant, MqttGrantee, ROOT, Snapshot, settings,
 };
 
 /// A state with the topics `t` and `u` in one database, and the user `ann`. Each command takes a millisecond.

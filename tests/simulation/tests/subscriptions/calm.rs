@@ -4,12 +4,13 @@
 //! - Every vgroup has one owner in each group, the shares are even, and the vnodes agree with the mnode.
 //! - The groups come to rest within two ticks of a change, and then nothing moves.
 //! - Every group has processed every row that it is owed, and new rows wake the readers at once.
+//! - Once all have left, a group without offsets disappears, and every group with one stays.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use mnode::{ConsumerAssignment, ROOT};
+use mnode::{ConsumerAssignment, ConsumerParameters, ConsumerSpec, ROOT};
 use model::{ConsumerId, DatabaseInfo, Result, Version, VgroupId};
 use tokio::time::{Instant, sleep};
 use vnode::subscribe::{ReadOptions, SubscribeRequest};
@@ -25,6 +26,8 @@ use crate::storm::Storm;
 const RECOVERY_TICKS: u32 = 24;
 /// A new owner may have to drain the parents of two splits, and the mnode asks about one at each tick.
 const DRAIN_TICKS: u32 = 4;
+/// Covers leaving, and the minute for which an empty group stays.
+const REMOVAL_TICKS: u32 = 40;
 const POLL: Duration = Duration::from_millis(100);
 
 pub async fn calm(storm: &mut Storm) -> Result<()> {
@@ -58,6 +61,40 @@ pub async fn calm(storm: &mut Storm) -> Result<()> {
     sleep(2 * TICK).await;
     if assignments(&server, &storm.applications)? != before {
         storm.world.report(Violation::MovedWithoutNeed);
+    }
+    expect_only_empty_groups_to_go(storm, &server).await
+}
+
+async fn expect_only_empty_groups_to_go(storm: &mut Storm, server: &Server) -> Result<()> {
+    let (mnode, id, passing) = (server.mnode(), ConsumerId(1), "passing");
+    let spec = ConsumerSpec {
+        id,
+        group: passing.to_owned(),
+        client_id: String::new(),
+        user: ROOT.to_owned(),
+        host: String::new(),
+        end_point: String::new(),
+        parameters: ConsumerParameters::default(),
+    };
+    mnode.subscribe(spec, TOPICS.map(String::from).into()).await?;
+    mnode.wait_ready(id).await?;
+    mnode.unsubscribe(id).await?;
+    storm.applications.drain(..).for_each(Application::close);
+    sleep(REMOVAL_TICKS * TICK).await;
+
+    // The oracle objects if a vnode has lost an offset.
+    storm.world.observe_all().await?;
+    let rows = mnode.show_subscriptions(ROOT);
+    ensure(rows.iter().all(|row| row.group != passing), "a group without offsets is removed")?;
+    for topic in TOPICS {
+        let topic_id = server.catalog().topic(topic)?.id;
+        for vgroup in server.database(schema::database_of(topic))?.log_vgroups() {
+            for group in GROUPS {
+                let offsets = server.vnode(vgroup)?.offsets(group, &[topic_id]).await?;
+                let is_listed = rows.iter().any(|row| row.topic == topic && row.group == group);
+                ensure(is_listed || offsets[0].committed.is_none(), &format!("{group} stays on {topic}"))?;
+            }
+        }
     }
     Ok(())
 }

@@ -8,7 +8,8 @@ use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Release, R
 use parking_lot::Mutex;
 use wal::Watermark;
 
-use crate::vnode_control::{FinalState, OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use crate::spec::GroupKey;
+use crate::vnode_control::{FinalState, IdleGroup, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 
 #[derive(Clone, Debug)]
 pub(super) struct FakeVgroup {
@@ -214,6 +215,10 @@ impl VnodeControl for FakeVnodes {
 
     async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
         Ok(FinalState { next_row: u64::from(vgroup.0) * 100, groups: Vec::new() })
+    }
+
+    async fn forget_groups(&self, _: VgroupId, _: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        Ok(Vec::new())
     }
 
     async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {

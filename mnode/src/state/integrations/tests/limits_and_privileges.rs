@@ -56,11 +56,22 @@ fn managed_groups_do_not_count_against_the_group_limit() {
     db.create(ROOT, integration(1)).unwrap();
     db.create(ROOT, integration(2)).unwrap();
     db.subscribe(1_001, &id(1).group(), &["t"]).unwrap();
-    for n in 1..=GROUPS_MAX as u64 {
+    for n in 1..=db.0.groups_max() as u64 {
         db.subscribe(n, &format!("g{n}"), &["t"]).unwrap();
     }
     db.subscribe(1_002, &id(2).group(), &["t"]).unwrap();
     assert_eq!(code(db.subscribe(1_003, &id(3).group(), &["t"])), Code::GroupLimit);
+}
+
+#[test]
+fn a_managed_group_is_never_idle() {
+    let mut db = Fixture::new();
+    db.create(ROOT, integration(1)).unwrap();
+    for (consumer, group) in [(1, id(1).group()), (2, "g".to_owned())] {
+        db.subscribe(consumer, &group, &["t"]).unwrap();
+        db.subscribe(consumer, &group, &[]).unwrap();
+    }
+    assert_eq!(Vec::from_iter(db.0.idle_groups().map(|(key, _)| key.group.as_str())), ["g"]);
 }
 
 #[test]
