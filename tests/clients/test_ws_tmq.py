@@ -269,3 +269,20 @@ def test_a_forced_drop_of_one_topic_is_reported_once_and_the_other_continues(htt
     assert socket.poll()["topic"] == db
     assert socket.ok("list_topics")["topics"] == [db]
     socket.ok("commit")
+
+
+def test_a_replay_returns_the_writes_of_all_vgroups_in_their_order(http, sql, new_database):
+    name = new_database("VGROUPS 4")
+    sql(f"CREATE STABLE {name}.st (ts TIMESTAMP, v INT) TAGS (t INT)")
+    sql(f"CREATE TOPIC {name} AS SELECT v FROM {name}.st")
+    for v in range(12):
+        sql(f"INSERT INTO {name}.c{v} USING {name}.st TAGS (1) VALUES (now, {v})")
+    socket = subscribe(http, name, config={"enable.replay": "true", "replay.speed": "1000000"})
+    values, vgroups = [], set()
+    for _ in range(12):
+        message = socket.poll()
+        vgroups.add(message["vgroup_id"])
+        values += [row[0] for block in socket.blocks(message) for row in block.rows]
+    assert values == list(range(12))
+    assert len(vgroups) > 1
+    sql(f"DROP TOPIC FORCE {name}")

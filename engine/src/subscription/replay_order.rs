@@ -77,15 +77,15 @@ impl ReplayOrder {
     }
 
     /// Replaces the reader of a vgroup. After a seek or a resume, the next write is due at once. A vgroup that is new
-    /// to the consumer does not end the pause that the others are in.
+    /// to the consumer, or has failed, does not end the pause that the others are in.
     pub(super) fn start(&mut self, key: Key, now_ns: i64) -> ReaderId {
         let before = self.readers.get(&key).map(|reader| reader.phase);
         let phase = if before == Some(Phase::Failed) { Phase::Failed } else { Phase::Reading };
+        let is_busy = |reader: &Reader| matches!(reader.phase, Phase::Reading | Phase::Holding(_));
+        if (before.is_some() && phase == Phase::Reading) || !self.readers.values().any(is_busy) {
+            self.pace.restart();
+        }
         if phase == Phase::Reading {
-            let is_busy = |reader: &Reader| matches!(reader.phase, Phase::Reading | Phase::Holding(_));
-            if before.is_some() || !self.readers.values().any(is_busy) {
-                self.pace.restart();
-            }
             self.last_start_ns = now_ns;
         }
         self.last_number += 1;

@@ -52,6 +52,14 @@ fn a_seek_ends_the_pause_and_ignores_the_aborted_reader() {
 }
 
 #[test]
+fn a_seek_after_a_failure_does_not_wait_for_the_skipped_time() {
+    let (mut order, failed) = in_a_pause();
+    order.fail(failed);
+    let a = order.start(A, 10 * SECOND);
+    assert_eq!(order.ask(a, 900 * SECOND, 11 * SECOND), Turn::Now);
+}
+
+#[test]
 fn a_vgroup_that_keeps_failing_delays_no_other() {
     let (mut order, a) = in_a_pause();
     let b = order.start(B, 10 * SECOND);
