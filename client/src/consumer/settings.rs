@@ -346,8 +346,10 @@ impl ConsumerSettings {
     }
 
     /// The group learns of polls only from heartbeats, so rare ones would delay the removal of a consumer that hangs.
+    /// A heartbeat also needs time to arrive before the session ends.
     pub(crate) fn heartbeat_interval(&self) -> Duration {
-        Duration::from_millis(self.heartbeat_interval_ms.min(self.max_poll_interval_ms.max(1_000)).into())
+        let longest_ms = self.max_poll_interval_ms.min(self.session_timeout_ms / 2).max(1_000);
+        Duration::from_millis(self.heartbeat_interval_ms.min(longest_ms).into())
     }
 }
 
@@ -484,9 +486,11 @@ mod tests {
     }
 
     #[test]
-    fn every_poll_interval_has_a_heartbeat() {
+    fn heartbeats_are_frequent_enough_for_both_limits() {
         let settings = ConsumerSettings::new("g");
         assert_eq!(settings.heartbeat_interval(), Duration::from_secs(3));
+        let settings = settings.with("heartbeat.interval.ms", "11999").unwrap();
+        assert_eq!(settings.heartbeat_interval(), Duration::from_secs(6));
         let settings = settings.with("max.poll.interval.ms", "2000").unwrap();
         assert_eq!(settings.heartbeat_interval(), Duration::from_secs(2));
     }

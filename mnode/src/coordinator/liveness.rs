@@ -4,11 +4,17 @@
 //! and a stall of the server for at most one interval.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Code, ConsumerId, Error};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{ConsumerState, MnodeState, RemovalReason};
+
+/// A tick that is later than this may run before heartbeats that have queued up.
+const PUNCTUAL_DELAY_MAX: Duration = Duration::from_millis(20);
+/// A tick that is this late means that the server has stalled, and consumers may have to reconnect.
+const STALL_DELAY_MIN: Duration = Duration::from_secs(1);
 
 /// A lower bound of the time since an event.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,9 +27,12 @@ struct Stopwatch {
 }
 
 impl Stopwatch {
-    fn tick(&mut self, interval_ms: i64) {
+    /// Returns the new count.
+    fn tick(&mut self, interval_ms: i64) -> i64 {
         self.confirmed_ms = self.counted_ms.unwrap_or(0);
-        self.counted_ms = Some(self.counted_ms.map_or(0, |ms| ms.saturating_add(interval_ms)));
+        let counted_ms = self.counted_ms.map_or(0, |ms| ms.saturating_add(interval_ms));
+        self.counted_ms = Some(counted_ms);
+        counted_ms
     }
 
     /// Only once, so that a server that keeps stalling still removes dead consumers.
@@ -62,11 +71,14 @@ pub(super) struct Overdue {
 
 /// The timers of every consumer.
 #[derive(Debug, Default)]
-pub(super) struct Liveness(BTreeMap<ConsumerId, Timers>);
+pub(super) struct Liveness {
+    timers: BTreeMap<ConsumerId, Timers>,
+    is_tick_late: bool,
+}
 
 impl Liveness {
     pub(super) fn record_heartbeat(&mut self, consumer: ConsumerId, polled: bool, now_ns: i64) {
-        let timers = self.0.entry(consumer).or_default();
+        let timers = self.timers.entry(consumer).or_default();
         timers.silence = Stopwatch::default();
         if polled {
             timers.idle = None;
@@ -78,12 +90,16 @@ impl Liveness {
     }
 
     pub(super) fn reset(&mut self, consumer: ConsumerId) {
-        let timers = self.0.entry(consumer).or_default();
+        let timers = self.timers.entry(consumer).or_default();
         *timers = Timers { poll_time_ns: timers.poll_time_ns, ..Timers::default() };
     }
 
-    pub(super) fn restart_after_stall(&mut self) {
-        for timers in self.0.values_mut() {
+    pub(super) fn record_tick_delay(&mut self, delay: Duration) {
+        self.is_tick_late = delay > PUNCTUAL_DELAY_MAX;
+        if delay < STALL_DELAY_MIN {
+            return;
+        }
+        for timers in self.timers.values_mut() {
             timers.silence.restart_after_stall();
             if let Some(idle) = &mut timers.idle {
                 idle.since_first.restart_after_stall();
@@ -92,19 +108,21 @@ impl Liveness {
     }
 
     pub(super) fn poll_time_ns(&self, consumer: ConsumerId) -> Option<i64> {
-        self.0.get(&consumer)?.poll_time_ns
+        self.timers.get(&consumer)?.poll_time_ns
     }
 
     /// Counts one tick, and returns the consumers that have timed out.
     ///
     /// A new leader starts every timer at zero, so each consumer gets its full timeout. A lease has no timeout.
     pub(super) fn tick(&mut self, state: &MnodeState) -> Vec<Overdue> {
-        self.0.retain(|id, _| state.consumer_or_expired(*id).is_some());
+        self.timers.retain(|id, _| state.consumer_or_expired(*id).is_some());
         let interval_ms = state.setting(REBALANCE_INTERVAL_S).saturating_mul(1_000);
+        let is_late = std::mem::take(&mut self.is_tick_late);
         let mut expired = Vec::new();
         for consumer in state.consumers().filter(|c| !c.expired && !c.is_clear() && !c.is_lease()) {
-            let timers = self.0.entry(consumer.id).or_default();
-            timers.silence.tick(interval_ms);
+            let timers = self.timers.entry(consumer.id).or_default();
+            let counted_ms = timers.silence.tick(interval_ms);
+            let silent_ms = if is_late { timers.silence.confirmed_ms } else { counted_ms };
             if consumer.state() == ConsumerState::Rebalancing {
                 // The application cannot poll while it waits for its subscribe call.
                 timers.idle = None;
@@ -113,7 +131,7 @@ impl Liveness {
                 idle.since_first.tick(interval_ms);
             }
             let p = &consumer.parameters;
-            let why = if timers.silence.confirmed_ms >= i64::from(p.session_timeout_ms) {
+            let why = if silent_ms >= i64::from(p.session_timeout_ms) {
                 format!("no heartbeat within session.timeout.ms={}", p.session_timeout_ms)
             } else if timers.idle.is_some_and(|idle| idle.reported_ms >= i64::from(p.max_poll_interval_ms)) {
                 format!("no poll within max.poll.interval.ms={}", p.max_poll_interval_ms)

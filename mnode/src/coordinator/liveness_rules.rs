@@ -1,6 +1,7 @@
 //! A consumer is removed only after it has exceeded a limit, and then in bounded time. Times are milliseconds.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use model::ConsumerId;
 use rand::rngs::StdRng;
@@ -48,7 +49,7 @@ impl Client {
         let poll_interval_ms = choose(random, [1_000, 2_000, 3_000, 10_000, 60_001]);
         Self {
             session_ms,
-            heartbeat_ms: choose(random, [1_000, 3_000, 5_000, session_ms - 1]),
+            heartbeat_ms: choose(random, [1_000, 3_000, 5_000, session_ms - LATENCY_MS_MAX - 1]),
             poll_interval_ms,
             fails_at: random.random_range(10..20_u32) * session_ms.max(poll_interval_ms).max(tick_ms),
             crashes: random.random(),
@@ -86,7 +87,7 @@ impl Client {
     /// The longest time from its failure to its removal.
     fn removal_ms_max(&self, tick_ms: u32) -> u32 {
         let limit_ms = match self.crashes {
-            true => self.session_ms + 3 * tick_ms,
+            true => self.session_ms + 2 * tick_ms,
             false => POLL_MS_MAX + self.poll_interval_ms + 3 * self.heartbeat_ms + 4 * tick_ms,
         };
         limit_ms + 2 * LATENCY_MS_MAX
@@ -127,9 +128,10 @@ fn run(seed: u64) {
             in_flight.pop_front();
             world.heartbeat(1, polled).unwrap();
         }
-        // The driver does not notice every stall.
-        if now > due && random.random() {
-            world.coordinator.stalled();
+        // A short delay restarts no timer, so the late tick itself must remove nobody who keeps the limits.
+        if stall.end >= due {
+            let delay_ms = choose(&mut random, [50, 5_000]);
+            world.coordinator.record_tick_delay(Duration::from_millis(delay_ms.into()));
         }
         world.tick();
         due = now + tick_ms;
@@ -148,13 +150,27 @@ fn a_consumer_is_removed_only_after_it_has_exceeded_a_limit() {
 fn a_stall_restarts_the_session_timeout_once() {
     let mut world = World::new(1);
     world.subscribe_as(limited(6_000, 300_000), &["t"]).unwrap();
-    (0..4).for_each(|_| world.tick());
+    (0..3).for_each(|_| world.tick());
     for _ in 0..5 {
         assert!(is_member(&world));
-        world.coordinator.stalled();
+        world.coordinator.record_tick_delay(Duration::from_secs(5));
         world.tick();
     }
     assert!(!is_member(&world));
+}
+
+#[test]
+fn only_a_late_tick_waits_for_heartbeats_that_have_queued_up() {
+    for (delay_ms, ticks) in [(1, 4), (500, 5)] {
+        let mut world = World::new(1);
+        world.subscribe_as(limited(6_000, 300_000), &["t"]).unwrap();
+        for _ in 0..ticks {
+            assert!(is_member(&world));
+            world.coordinator.record_tick_delay(Duration::from_millis(delay_ms));
+            world.tick();
+        }
+        assert!(!is_member(&world));
+    }
 }
 
 #[test]

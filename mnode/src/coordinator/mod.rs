@@ -98,10 +98,10 @@ impl Coordinator {
         commands
     }
 
-    /// Call before a tick that is late. The consumers could not reach the server meanwhile and may have to reconnect, so
-    /// their timeouts start again.
-    pub fn stalled(&mut self) {
-        self.liveness.restart_after_stall();
+    /// Call before a tick that runs `delay` after it was due. The consumers may not have reached the server meanwhile,
+    /// so their timeouts are extended.
+    pub fn record_tick_delay(&mut self, delay: std::time::Duration) {
+        self.liveness.record_tick_delay(delay);
     }
 
     /// Handles a heartbeat.

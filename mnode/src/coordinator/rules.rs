@@ -45,14 +45,14 @@ fn four_vgroups_over_one_to_five_consumers_and_back() {
 #[test]
 fn subscribe_resets_both_counters() {
     let mut world = joined(2, &[1]);
-    for _ in 0..7 {
+    for _ in 0..6 {
         world.tick();
     }
     world.subscribe(1, &["t"]).unwrap();
-    for _ in 0..7 {
+    for _ in 0..6 {
         world.tick();
     }
-    assert!(world.state.consumer(ConsumerId(1)).is_ok(), "12 to 14 s after its subscribe");
+    assert!(world.state.consumer(ConsumerId(1)).is_ok(), "10 to 12 s after its subscribe");
     world.tick();
     assert_eq!(code(world.heartbeat(1, true)), Some(Code::ConsumerNotExist));
     // Listed until the next tick; meanwhile it comes back, and that tick must not delete or expire it.
@@ -66,7 +66,7 @@ fn subscribe_resets_both_counters() {
 #[test]
 fn resubscribe_races_with_the_tick_that_expires() {
     let mut world = joined(2, &[1]);
-    for _ in 0..7 {
+    for _ in 0..6 {
         world.tick();
     }
     // The tick decides to expire the consumer, but the subscribe is applied first.
@@ -409,7 +409,7 @@ fn the_removal_reason_is_kept_until_the_next_subscribe() {
     let mut world = joined(2, &[1]);
     let reason = |w: &World| w.coordinator.why_removed(ConsumerId(1), None).map(|error| error.to_string());
     assert_eq!(reason(&world), None);
-    for _ in 0..8 {
+    for _ in 0..7 {
         world.tick();
     }
     assert!(
@@ -455,11 +455,11 @@ fn a_forced_drop_takes_only_its_topic_from_a_consumer_with_others() {
 fn expires_after_the_session_timeout_in_ticks_and_goes_one_tick_later() {
     let mut world = joined(4, &[1, 2]);
     world.heartbeat(1, true).unwrap();
-    for tick in 1..=8 {
+    for tick in 1..=7 {
         assert_eq!(counts(&world, &[2]), [2], "tick {tick}");
         world.tick_with(&[2]);
     }
-    assert_eq!(counts(&world, &[2]), [4], "a partial tick, 12 s, and a tick for late heartbeats");
+    assert_eq!(counts(&world, &[2]), [4], "a partial tick and 12 s");
     let gone = world.state.consumer_or_expired(ConsumerId(1)).unwrap();
     assert_eq!((gone.state(), gone.shown.len()), (ConsumerState::Ready, 1), "still listed");
     world.tick_with(&[2]);
@@ -494,13 +494,10 @@ fn expires_without_polls_though_heartbeats_go_on() {
 fn timeouts_scale_with_the_tick_interval() {
     let mut world = joined(1, &[1]);
     world.run(Command::Set { by: "root".into(), name: "mqRebalanceInterval".into(), value: 6 }).unwrap();
-    (0..3).for_each(|_| world.tick());
+    (0..2).for_each(|_| world.tick());
     assert!(world.state.consumer(ConsumerId(1)).is_ok());
     world.tick();
-    assert!(
-        world.state.consumer(ConsumerId(1)).is_err(),
-        "a partial tick, 2 x 6 s, and a tick for late heartbeats"
-    );
+    assert!(world.state.consumer(ConsumerId(1)).is_err(), "a partial tick and 2 x 6 s");
 }
 
 /// One consumer stays while others join and are killed. After two session timeouts the group is stable.
@@ -554,7 +551,7 @@ fn a_join_completes_after_a_crash_at_any_point() {
 fn a_group_is_dropped_once() {
     let mut world = joined(4, &[1, 2, 3]);
     assert_eq!(code(world.drop_group("g", "t", false)), Some(Code::GroupInUse));
-    for _ in 0..9 {
+    for _ in 0..8 {
         world.tick();
     }
     assert_eq!(world.state.consumers().count(), 0);

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use model::{Result, VgroupId};
 use tokio::task::JoinSet;
@@ -12,13 +11,11 @@ use tracing::warn;
 
 use super::Inner;
 use super::refusals::{Mark, Refusals};
-use crate::coordinator::{Coordinator, Work};
+use crate::coordinator::Work;
 use crate::state::Command;
 
 /// Jobs that run at once. Generous, because each group that reads an unavailable vgroup holds one for seconds.
 const JOBS_MAX: usize = 1_024;
-/// A tick that is later than this means that the server has stalled.
-const TICK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// How a job ended.
 struct Done {
@@ -91,9 +88,8 @@ pub(super) async fn run(inner: &Arc<Inner>, term: u64) {
             }
             () = sleep_until(next_tick), if inner.options.ticking => {
                 last_tick = Instant::now();
-                if last_tick > next_tick + TICK_DELAY_MAX {
-                    inner.notices.in_term(term, Coordinator::stalled);
-                }
+                let delay = last_tick.saturating_duration_since(next_tick);
+                inner.notices.in_term(term, |coordinator| coordinator.record_tick_delay(delay));
                 if let Err(error) = inner.tick(term).await {
                     warn!(%error, "consumer liveness check failed");
                 }

@@ -139,8 +139,8 @@ async fn a_new_leader_keeps_the_assignment_and_restarts_the_session_timeout() {
     let (old_id, old) = cluster.leader().await;
     old.join(1).await;
     let assignment = old.mnode.assignment(ConsumerId(1)).unwrap();
-    // The eighth tick without a heartbeat removes a consumer.
-    for _ in 0..7 {
+    // The seventh tick without a heartbeat removes a consumer.
+    for _ in 0..6 {
         old.mnode.tick().await.unwrap();
     }
     let listening = old.mnode.listen(ConsumerId(1)).unwrap();
@@ -155,7 +155,7 @@ async fn a_new_leader_keeps_the_assignment_and_restarts_the_session_timeout() {
     // The first leader does not remember its count either.
     new.mnode.transfer_leader(Some(old_id)).await.unwrap();
     until(|| old.mnode.inner.lead().is_ok()).await;
-    for _ in 0..7 {
+    for _ in 0..6 {
         old.mnode.tick().await.unwrap();
     }
     assert_eq!(old.mnode.assignment(ConsumerId(1)).unwrap(), assignment);

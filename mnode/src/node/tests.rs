@@ -434,7 +434,7 @@ async fn a_silent_consumer_is_removed_by_ticks() {
     node.join(1).await;
     node.join(2).await;
     let topic = node.mnode.catalog().topic("t").unwrap().id;
-    for _ in 0..8 {
+    for _ in 0..7 {
         let (vgroup, epoch) = node.mnode.assignment(ConsumerId(1)).unwrap().topics[0].vgroups[0];
         let place = Place { offset: ReportedOffset::Log(5), end: 6 };
         let places = vec![PlaceReport { topic, vgroup, epoch, place, rows: 3 }];

@@ -39,8 +39,8 @@ async fn the_vgroups_of_a_killed_process_move_when_its_session_ends() {
     wait_for("two each", || async { sizes(&connection).await == [2, 2] }).await;
     process.kill().expect("kill");
     process.wait().expect("wait");
-    // The session counts from the first check, and a late heartbeat has until the check after its end.
-    for missed in 1..8 {
+    // The session counts from the first check.
+    for missed in 1..7 {
         server.advance(TICK);
         assert_eq!(sizes(&connection).await, [2, 2], "{missed} checks");
     }

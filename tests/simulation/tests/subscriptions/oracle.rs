@@ -327,7 +327,7 @@ impl Oracle {
         // A heartbeat of this very instant may have arrived after the decision.
         let is_within = |heartbeat: &Heartbeat, timeout_ms: u32| {
             let age = heartbeat.arrived.elapsed();
-            !age.is_zero() && age <= Duration::from_millis(timeout_ms.into())
+            !age.is_zero() && age < Duration::from_millis(timeout_ms.into())
         };
         let heartbeats = self.heartbeats.entry(member).or_default();
         let is_alive = heartbeats.iter().any(|heartbeat| is_within(heartbeat, SESSION_TIMEOUT_MS));
