@@ -116,8 +116,7 @@ impl Host {
                     host.vnodes.data_dir().raise_format(level).await?;
                 }
                 HostRequest::Create { database, vgroup, voters } => {
-                    if host.is_creating(vgroup) {
-                        let database = host.with_unread_period(database, vgroup);
+                    if let Some(database) = host.database_to_create(database, &[vgroup]) {
                         host.vnodes.create_vnode(&database, vgroup, &voters).await?;
                     }
                 }
@@ -131,8 +130,7 @@ impl Host {
                             format!("the replica has not reached the split: vgroup={}", parent.vgroup());
                         return Err(Error::text(Code::DnodeOffline, text));
                     }
-                    if children.iter().all(|child| host.is_creating(*child)) {
-                        let database = host.with_unread_period(database, parent.vgroup());
+                    if let Some(database) = host.database_to_create(database, &children) {
                         host.vnodes.fork(&parent, &database, children, &voters).await?;
                     }
                 }
@@ -156,20 +154,21 @@ impl Host {
             .hint("another replica takes over if there is one; otherwise run tidemark verify on that node"))
     }
 
-    /// Postcard leaves this option out of a request, so it comes from this node's metadata. That is as new as the
-    /// caller's.
-    fn with_unread_period(&self, mut database: Arc<DatabaseInfo>, vgroup: VgroupId) -> Arc<DatabaseInfo> {
+    /// The database for new replicas of `vgroups`. `None` unless this node's metadata has them all as being created: a
+    /// delayed request must not start an empty replica of a vgroup that already takes writes.
+    ///
+    /// Postcard leaves WAL_UNREAD_PERIOD out of a request, so it comes from the same metadata.
+    fn database_to_create(
+        &self,
+        mut sent: Arc<DatabaseInfo>,
+        vgroups: &[VgroupId],
+    ) -> Option<Arc<DatabaseInfo>> {
         let metadata = self.peers.metadata();
-        if let Some(placement) = metadata.placement(vgroup) {
-            Arc::make_mut(&mut database).options.wal.unread_period_s =
-                placement.database.options.wal.unread_period_s;
+        for vgroup in vgroups {
+            let known = &metadata.placement(*vgroup).filter(|placement| placement.creating)?.database;
+            Arc::make_mut(&mut sent).options.wal.unread_period_s = known.options.wal.unread_period_s;
         }
-        database
-    }
-
-    /// A delayed request must not start an empty replica of a vgroup that already takes writes.
-    fn is_creating(&self, vgroup: VgroupId) -> bool {
-        self.peers.metadata().placement(vgroup).is_some_and(|placement| placement.creating)
+        Some(sent)
     }
 }
 
