@@ -46,6 +46,8 @@ def test_the_server_exports_every_metric_and_label(tmp_path, monkeypatch, http):
             "DISABLE INTEGRATION away",
             "ALTER QUEUE Main BIND TOPIC p",
             "INSERT INTO d.t VALUES (now, 1)",
+            # Only a closed segment has an expiry.
+            "FLUSH DATABASE d",
         ]:
             result = requests.post(f"http://{server.http}/rest/sql", statement, auth=("root", "taosdata")).json()
             assert result["code"] == 0, result

@@ -64,6 +64,35 @@ async fn a_split_keeps_the_backlog_and_its_order() {
     workload.verify(&cluster).await;
 }
 
+/// The requests that create and fork replicas do not carry WAL_UNREAD_PERIOD.
+#[tokio::test(flavor = "multi_thread")]
+async fn created_and_forked_replicas_keep_unread_records() {
+    let cluster = Cluster::start().await;
+    let connection = cluster.connect().await;
+    for sql in [
+        "CREATE DATABASE d VGROUPS 1 REPLICA 3",
+        "CREATE TABLE d.t (ts TIMESTAMP, v INT)",
+        "CREATE STREAM s TRIGGER AT_ONCE INTO d.r AS SELECT _wstart AS day_start, count(*) AS n FROM d.t INTERVAL(1d)",
+        "PAUSE STREAM s",
+    ] {
+        query(&connection, sql).await;
+    }
+    // The column has the earliest expiry, which is in an hour if the option is off in one vgroup.
+    let kept = "SELECT COUNT(*) FROM information_schema.ins_streams WHERE unread_expires > now + 6d";
+    for splits in [false, true] {
+        if splits {
+            let parent = live_vgroups(&connection, "d").await[0];
+            query(&connection, &format!("SPLIT VGROUP {parent}")).await;
+        }
+        query(&connection, "INSERT INTO d.t VALUES (now, 1)").await;
+        query(&connection, "FLUSH DATABASE d").await;
+        for node in cluster.up() {
+            let asked = cluster.connect_to(node).await;
+            wait_for("the expiry is in a week", || async { number(&asked, kept).await == 1 }).await;
+        }
+    }
+}
+
 /// A split needs no cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_writer_opened_before_a_split_keeps_its_order() {

@@ -47,6 +47,16 @@ async fn a_disabled_integration_a_paused_stream_and_a_paused_alert_miss_nothing(
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     apply_retention(&fixture).await;
     let held = number(&fixture.0, FIRST).await;
+    for sql in ["SHOW STREAMS", "SHOW ALERTS"] {
+        wait_for(&format!("{sql} has the held bytes"), || async {
+            matches!(fixture.column::<Option<i64>>(sql, "held_bytes").await[..], [Some(1..)])
+        })
+        .await;
+    }
+    assert!(fixture.column::<Option<i64>>("SHOW ALERTS", "unread_expires").await[0].is_some());
+    let in_a_week = "SELECT COUNT(*) FROM information_schema.ins_streams \
+                     WHERE unread_expires > now + 6d AND unread_expires < now + 8d";
+    assert_eq!(number(&fixture.0, in_a_week).await, 1);
     fixture.run("ENABLE INTEGRATION hook").await;
     receiver.await_values(0..20).await;
     fixture.run("DROP INTEGRATION hook").await;
