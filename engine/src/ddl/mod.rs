@@ -14,7 +14,7 @@ pub use extend::find_stable;
 
 use futures::future::BoxFuture;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
-use model::{Error, Feature, Result, WalOptions};
+use model::{Error, Feature, Result};
 use query::ast::{Right, Statement};
 use routing::MetadataChange;
 
@@ -60,9 +60,11 @@ impl Engine {
                 Statement::DropStable { if_exists, name } => {
                     self.drop_stable(session, cx, &name, if_exists).await
                 }
-                Statement::CreateDatabase { if_not_exists, name, mut options, sets_wal_retention } => {
-                    if !sets_wal_retention && self.cache.metadata().level().has(Feature::UnreadPeriod) {
-                        options.wal.unread_period_s = WalOptions::UNREAD_PERIOD_S_NEW;
+                Statement::CreateDatabase { if_not_exists, name, mut options, implied_unread_period_s } => {
+                    if let Some(period_s) = implied_unread_period_s
+                        && self.cache.metadata().level().has(Feature::UnreadPeriod)
+                    {
+                        options.wal.unread_period_s = period_s;
                     }
                     let spec = Box::new(DatabaseSpec { name, if_not_exists, options: *options });
                     self.change_metadata(session, MetadataChange::CreateDatabase(spec)).await

@@ -123,8 +123,9 @@ impl Engine {
                 let _ = write!(sql, " {option} {value}");
             }
         }
+        // Releases before 0.4.0 and TDengine do not know this option, and skip the comment.
         if o.wal.unread_period_s != 0 {
-            let _ = write!(sql, " WAL_UNREAD_PERIOD {}", o.wal.unread_period_s);
+            let _ = write!(sql, " /*! WAL_UNREAD_PERIOD {} */", o.wal.unread_period_s);
         }
         Outcome::text([("Database", vec![info.name.clone()]), ("Create Database", vec![sql])])
     }

@@ -30,7 +30,9 @@ async fn only_a_database_without_its_own_retention_gets_a_week_and_a_copy_is_equ
         db.sql("DROP DATABASE e").await;
         db.sql(&shown).await;
         assert_eq!(period(&db, "e").await, [expected], "{shown}");
-        assert_eq!(shown.contains("WAL_UNREAD_PERIOD"), expected != "0", "{shown}");
+        let comment =
+            if expected == "0" { String::new() } else { format!(" /*! WAL_UNREAD_PERIOD {expected} */") };
+        assert!(shown.ends_with(&format!("KEEP_TIME_OFFSET 0{comment}")), "{shown}");
         db.sql("DROP DATABASE e").await;
     }
     db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 60").await;
@@ -45,6 +47,8 @@ async fn before_its_level_the_option_is_off_and_cannot_be_set() {
     for sql in ["CREATE DATABASE e WAL_UNREAD_PERIOD 60", "ALTER DATABASE d WAL_UNREAD_PERIOD 60"] {
         assert_eq!(db.try_sql(&db.root, sql).await.unwrap_err().code(), Code::UpgradeNotFinalized, "{sql}");
     }
+    db.sql("CREATE DATABASE copied VGROUPS 1 /*! WAL_UNREAD_PERIOD 60 */").await;
+    assert_eq!(period(&db, "copied").await, ["0"]);
     // The server creates `_executor` this way.
     db.sql("CREATE DATABASE e VGROUPS 1 WAL_UNREAD_PERIOD 0").await;
 }

@@ -1,7 +1,7 @@
 //! The databases that agents create.
 
 use engine::Engine;
-use model::{Code, DatabaseOptions, Error, ErrorKind, Precision, Result, Zone, quote_name};
+use model::{Code, DatabaseOptions, Error, ErrorKind, Precision, Result, WalOptions, Zone, quote_name};
 use query::ast::Statement;
 use query::parser::is_system_database;
 
@@ -21,7 +21,7 @@ pub(crate) fn create_database(name: String, replica: u8) -> Result<Statement> {
         if_not_exists: true,
         name,
         options: Box::new(options),
-        sets_wal_retention: false,
+        implied_unread_period_s: Some(WalOptions::UNREAD_PERIOD_S_NEW),
     })
 }
 

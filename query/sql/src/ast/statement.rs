@@ -19,9 +19,9 @@ pub enum Statement {
         name: String,
         /// Options as given; the rest are defaults.
         options: Box<DatabaseOptions>,
-        /// Whether it gives WAL_RETENTION_PERIOD, WAL_RETENTION_SIZE or WAL_UNREAD_PERIOD. If not, the engine chooses the
-        /// last, because its default depends on the cluster level.
-        sets_wal_retention: bool,
+        /// WAL_UNREAD_PERIOD for a cluster whose level has that option: from an executable comment, or the default. `None`
+        /// leaves `options` as they are.
+        implied_unread_period_s: Option<i64>,
     },
     /// ALTER DATABASE: the changes in the order given.
     AlterDatabase {

@@ -123,9 +123,7 @@ impl Parser<'_> {
             "WAL_RETENTION_SIZE" => {
                 Change::WalRetentionSizeKib(self.retention(place, "walRetentionSize", i64::MAX)?)
             }
-            "WAL_UNREAD_PERIOD" => {
-                Change::WalUnreadPeriodS(self.retention(place, "walUnreadPeriod", i64::from(i32::MAX))?)
-            }
+            "WAL_UNREAD_PERIOD" => Change::WalUnreadPeriodS(self.unread_period(place)?),
             "WAL_ROLL_PERIOD" => {
                 Change::WalRollPeriodS(self.ranged("walRollPeriod", 0, i64::from(i32::MAX))?)
             }
@@ -255,6 +253,10 @@ impl Parser<'_> {
     fn ranged<N: TryFrom<i64>>(&mut self, name: &str, min: i64, max: i64) -> Result<N> {
         let value = self.option_integer()?;
         in_range(name, value, min, max)
+    }
+
+    pub(super) fn unread_period(&mut self, place: OptionPlace) -> Result<i64> {
+        self.retention(place, "walUnreadPeriod", i64::from(i32::MAX))
     }
 
     /// How long or how much to keep of the log: -1 is without limit. ALTER takes any number below 0 for that, CREATE does

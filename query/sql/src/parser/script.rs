@@ -2,6 +2,7 @@
 
 use model::SqlDialect;
 
+use super::database::executable_comment;
 use super::{Parser, is_insert, parse_all, standard};
 use crate::ast::Statement;
 use crate::lexer::{Lexer, TokenKind};
@@ -34,7 +35,7 @@ pub fn split_statements_in(script: &str, mut dialect: SqlDialect) -> Vec<&str> {
     statements
 }
 
-/// The tokens before the first semicolon, and the text after it.
+/// The tokens before the first semicolon with an executable comment that ends them, and the text after it.
 fn first_statement(script: &str, dialect: SqlDialect) -> (&str, &str) {
     let text = |start, end| script.get(start..end).unwrap_or_default();
     let is_insert = is_insert(script);
@@ -46,7 +47,9 @@ fn first_statement(script: &str, dialect: SqlDialect) -> (&str, &str) {
     let (mut token, mut last_end) = (first, first.start);
     let (end, next) = loop {
         if matches!(token.kind, TokenKind::Semicolon | TokenKind::End) {
-            break (last_end, token.end);
+            let comment_end =
+                executable_comment(text(last_end, token.start)).map(|(_, rest)| token.start - rest.len());
+            break (comment_end.unwrap_or(last_end), token.end);
         }
         let is_word = |word: &str| text(token.start, token.end).eq_ignore_ascii_case(word);
         // `E'..'` and `$$..$$` may hold a semicolon.

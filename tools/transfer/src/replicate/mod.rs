@@ -278,42 +278,20 @@ async fn show_create_database(connection: &Connection, database: &str) -> Result
     rows.iter().next().ok_or_else(|| Error::with(Code::DatabaseNotExist, database))?.get(1)
 }
 
-async fn create_database(to: &Connection, into: &str, mut options: String) -> Result<()> {
-    let mut notes = Vec::new();
-    loop {
-        let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quote_name(into));
-        let Err(error) = to.sql(&create).await else { break };
-        let (fewer, reason) = reduced_options(&options, error.code(), into).ok_or(error)?;
-        options = fewer;
-        notes.push(reason);
-    }
-    notes.iter().for_each(|text| note(text));
-    Ok(())
-}
-
-/// The options without the one that the target has refused with `code`, and a note that says so.
-fn reduced_options(options: &str, code: Code, into: &str) -> Option<(String, String)> {
-    match code {
-        Code::NotEnoughDnodes if options.contains(" REPLICA 3") => Some((
-            options.replace(" REPLICA 3", " REPLICA 1"),
-            format!("the target has too few dnodes for REPLICA 3, so {into} has REPLICA 1"),
-        )),
-        // Releases before 0.4.0 do not know the option. SHOW CREATE DATABASE prints it last.
-        Code::Syntax | Code::UpgradeNotFinalized => Some((
-            options.split_once(" WAL_UNREAD_PERIOD ")?.0.to_owned(),
-            format!("the target does not support WAL_UNREAD_PERIOD yet, so {into} does not have it"),
-        )),
-        _ => None,
-    }
-}
-
 /// Creates the target database with the source's options if it is missing. An existing one must have the same
 /// precision.
 async fn ensure_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
     let wanted = show_create_database(from, database).await?;
     let prefix = format!("CREATE DATABASE {}", quote_name(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
-    create_database(to, into, options.to_owned()).await?;
+    let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quote_name(into));
+    match to.sql(&create).await {
+        Err(error) if error.code() == Code::NotEnoughDnodes => {
+            to.sql(&create.replace(" REPLICA 3", " REPLICA 1")).await?;
+            note(&format!("the target has too few dnodes for REPLICA 3, so {into} has REPLICA 1"));
+        }
+        created => drop(created?),
+    }
     let found = show_create_database(to, into).await?;
     if wanted.contains(" REPLICA 1") && found.contains(" REPLICA 1") {
         let dnodes = Dnodes::of(values(to, Dnodes::QUERY).await)?;
@@ -336,24 +314,4 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
         ),
     )
     .hint("choose another --into, or drop the database there"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_option_that_the_target_refuses_is_left_out_once() {
-        let reduced = |options: &str, code| reduced_options(options, code, "d").map(|(options, _)| options);
-        let all = " REPLICA 3 KEEP_TIME_OFFSET 0 WAL_UNREAD_PERIOD 604800";
-        for code in [Code::Syntax, Code::UpgradeNotFinalized] {
-            let older = reduced(all, code).unwrap();
-            assert_eq!(older, " REPLICA 3 KEEP_TIME_OFFSET 0");
-            assert_eq!(reduced(&older, code), None);
-        }
-        let smaller = reduced(all, Code::NotEnoughDnodes).unwrap();
-        assert_eq!(smaller, " REPLICA 1 KEEP_TIME_OFFSET 0 WAL_UNREAD_PERIOD 604800");
-        assert_eq!(reduced(&smaller, Code::NotEnoughDnodes), None);
-        assert_eq!(reduced(all, Code::NoPrivilege), None);
-    }
 }

@@ -54,19 +54,30 @@ fn what_show_create_database_prints_parses_back() {
 
 #[test]
 fn the_unread_period_is_an_option_and_no_reserved_word() {
-    for (sql, is_set) in [
-        ("WAL_LEVEL 2 WAL_SEGMENT_SIZE 1", false),
-        ("WAL_RETENTION_PERIOD 3600", true),
-        ("WAL_RETENTION_SIZE 0 VGROUPS 1", true),
-        ("WAL_UNREAD_PERIOD 0", true),
+    for (sql, expected) in [
+        ("WAL_LEVEL 2 WAL_SEGMENT_SIZE 1", Some(604_800)),
+        ("WAL_RETENTION_PERIOD 3600", None),
+        ("WAL_RETENTION_SIZE 0 VGROUPS 1", None),
+        ("WAL_UNREAD_PERIOD 0", None),
+        ("WAL_RETENTION_SIZE 0 /*! WAL_UNREAD_PERIOD 60 */", Some(60)),
+        ("/*!wal_unread_period -1*/ WAL_RETENTION_SIZE 0", Some(-1)),
+        ("/*! WAL_UNREAD_PERIOD 60 */ WAL_UNREAD_PERIOD 5", None),
+        ("WAL_RETENTION_SIZE 0 /* WAL_UNREAD_PERIOD 60 */", None),
+        ("WAL_RETENTION_SIZE 0 -- /*! WAL_UNREAD_PERIOD 60 */", None),
+        ("WAL_RETENTION_SIZE 0 /*!40100 DEFAULT CHARACTER SET utf8 */", None),
     ] {
-        let Ok(Statement::CreateDatabase { sets_wal_retention, .. }) =
-            parse(&format!("CREATE DATABASE d {sql}"))
-        else {
-            panic!("{sql}")
-        };
-        assert_eq!(sets_wal_retention, is_set, "{sql}");
+        let script = format!("CREATE DATABASE d {sql}\n; SHOW DATABASES");
+        let statements = crate::parser::split_statements(&script);
+        assert_eq!(statements.len(), 2, "{sql}");
+        for text in [statements[0], format!("CREATE DATABASE d {sql}").as_str()] {
+            let Ok(Statement::CreateDatabase { implied_unread_period_s, .. }) = parse(text) else {
+                panic!("{text}")
+            };
+            assert_eq!(implied_unread_period_s, expected, "{text}");
+        }
     }
+    assert!(option_error("/*! WAL_UNREAD_PERIOD -2 */").contains("walUnreadPeriod"));
+    assert!(parse("CREATE DATABASE d /*! WAL_UNREAD_PERIOD 60 VGROUPS 1 */").is_err());
     assert_eq!(options("wal_unread_period -1").wal.unread_period_s, -1);
     assert_eq!(
         option_error("WAL_UNREAD_PERIOD 2147483648"),
