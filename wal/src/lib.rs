@@ -108,7 +108,7 @@ pub use format::record::{Kind, SchemaKey};
 pub use format::segment::LastRecord;
 pub use format::{BODY_BYTES_MAX, FORMAT_VERSION};
 pub use last::last_record;
-pub use log::{AppendOutcome, RetainOutcome, Size, Wal};
+pub use log::{AppendOutcome, RetainOutcome, SegmentAge, Size, Wal};
 pub use model::Version;
 pub use open::{Ignored, IgnoredFile, OpenReport, TornTail};
 #[doc(hidden)]

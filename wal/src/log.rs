@@ -18,6 +18,7 @@ use crate::record::NewRecord;
 use crate::reservation::Reservation;
 use crate::retention::{self, Candidate, Retention};
 use crate::salt::Salts;
+use crate::segment::Segment;
 use crate::shared::Shared;
 use crate::sync_queue::SyncQueue;
 use crate::writer::{Writer, sync_or_poison};
@@ -351,10 +352,8 @@ impl Wal {
     fn count_expired(&self, now_ns: i64, below: Version, retention: Retention) -> (usize, u64) {
         let segments = self.shared.segments();
         let total = segments.iter().map(|segment| segment.end()).sum();
-        let pairs = segments.iter().zip(segments.iter().skip(1));
-        let closed = pairs.take_while(|(_, next)| next.first() <= below);
-        let candidates: Vec<_> =
-            closed.map(|(segment, next)| Candidate::before(&next.header, segment.end(), now_ns)).collect();
+        let closed = ages(&segments, now_ns).take_while(|age| age.next <= below);
+        let candidates = Vec::from_iter(closed.map(SegmentAge::candidate));
         let count = retention::count_expired(&candidates, total, now_ns, retention);
         (count, candidates.iter().take(count).map(|candidate| candidate.bytes).sum())
     }
@@ -376,6 +375,24 @@ impl Wal {
     #[must_use]
     pub fn has_expired(&self, now_ns: i64, below: Version, retention: Retention) -> bool {
         self.count_expired(now_ns, below, retention).0 > 0
+    }
+
+    /// The version after the last segment that [`retain`](Self::retain) would delete with this period and no size limit.
+    /// Zero if there is none. Does not block.
+    #[must_use]
+    pub fn expired_below(&self, now_ns: i64, below: Version, period_s: i64) -> Version {
+        let closed = self.segment_ages(now_ns);
+        let reached = closed.iter().copied().take_while(|age| age.next <= below);
+        let candidates = Vec::from_iter(reached.map(SegmentAge::candidate));
+        let count = retention::count_expired(&candidates, 0, now_ns, Retention { period_s, size_kb: 0 });
+        count.checked_sub(1).and_then(|last| closed.get(last)).map_or(Version::ZERO, |age| age.next)
+    }
+
+    /// The closed segments, oldest first. Does not block.
+    #[must_use]
+    pub fn segment_ages(&self, now_ns: i64) -> Vec<SegmentAge> {
+        let segments = self.shared.segments();
+        ages(&segments, now_ns).collect()
     }
 
     /// Whether retention would delete more segments with the limit `reachable` than with `below`. Does not block.
@@ -432,6 +449,30 @@ impl Wal {
         let segments = self.shared.segments();
         Size { segments: segments.len(), bytes: segments.iter().map(|segment| segment.end()).sum() }
     }
+}
+
+/// A closed segment as retention sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SegmentAge {
+    /// The version after its last record.
+    pub next: Version,
+    /// Its size on disk.
+    pub bytes: u64,
+    /// The time from which its age counts.
+    pub closed_ns: i64,
+}
+
+impl SegmentAge {
+    const fn candidate(self) -> Candidate {
+        Candidate { bytes: self.bytes, closed_ns: self.closed_ns }
+    }
+}
+
+fn ages(segments: &[Arc<Segment>], now_ns: i64) -> impl Iterator<Item = SegmentAge> {
+    segments.iter().zip(segments.iter().skip(1)).map(move |(segment, next)| {
+        let Candidate { bytes, closed_ns } = Candidate::before(&next.header, segment.end(), now_ns);
+        SegmentAge { next: next.first(), bytes, closed_ns }
+    })
 }
 
 /// Size of a log on disk.
