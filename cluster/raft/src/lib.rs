@@ -71,7 +71,7 @@ pub use error::of_join;
 pub use floor::{floor_next, verify_files};
 pub use group::{Group, Pending, Positions};
 pub use network::{Network, Transport};
-pub use options::{Fsync, GroupOptions, Replication};
+pub use options::{Fsync, GroupOptions, MakeRoom, Replication};
 pub use proposal::{Committed, Proposal, StateMachine};
 pub use restore::{RestoreSource, RestoredLog, Until};
 pub use snapshot::{adopt_snapshot, fork};

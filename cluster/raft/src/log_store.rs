@@ -73,14 +73,10 @@ impl LogStore {
         let rest = entries.split_off(self.batch.len());
         let members = self.prepare_members(&entries).await?;
         let bytes = self.batch.iter().map(|record| wal::record_bytes(record.body.len())).sum();
-        if self.shared.wal.try_append(first, &self.batch, now_ns).map_err(of_wal)?.is_none() {
-            // A segment is started first, or another thread is about it: that waits for the disk.
-            let batch = std::mem::take(&mut self.batch);
-            let append = move |shared: &Shared| {
-                shared.wal.append(first, &batch, now_ns).map_err(of_wal)?;
-                Ok(batch)
-            };
-            self.batch = self.shared.blocking(append).await?;
+        while let Err(error) = self.append_batch(first, now_ns).await {
+            if !self.shared.made_room(error.code()).await {
+                return Err(error);
+            }
         }
         self.last_time_ns = time_ns;
         self.shared.syncer.written(bytes);
@@ -100,6 +96,22 @@ impl LogStore {
             recent.push(entry);
         }
         Ok(rest)
+    }
+
+    /// Keeps the batch, also after an error.
+    async fn append_batch(&mut self, first: Version, now_ns: i64) -> Result<()> {
+        if self.shared.wal.try_append(first, &self.batch, now_ns).map_err(of_wal)?.is_some() {
+            return Ok(());
+        }
+        // A segment is started first, or another thread is about it: that waits for the disk.
+        let batch = std::mem::take(&mut self.batch);
+        let append = move |shared: &Shared| {
+            let appended = shared.wal.append(first, &batch, now_ns).map(drop).map_err(of_wal);
+            Ok((batch, appended))
+        };
+        let (batch, appended) = self.shared.blocking(append).await?;
+        self.batch = batch;
+        appended
     }
 
     /// Starts or ends the fsync of every append, as the members require. Returns the last membership in `entries`.

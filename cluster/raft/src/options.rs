@@ -1,6 +1,8 @@
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::DnodeId;
 
 use crate::network::Network;
@@ -21,6 +23,13 @@ impl Replication {
     }
 }
 
+/// Frees disk space that the host can do without.
+pub trait MakeRoom: Send + Sync + fmt::Debug {
+    /// Whether some was freed, so that a write that found the disk full is worth another attempt. It may delete segments of
+    /// the calling group, and must not wait for a proposal.
+    fn make_room(&self) -> BoxFuture<'_, bool>;
+}
+
 /// Settings of one group. Disk, clock and state machine are given beside them.
 #[derive(Clone, Debug)]
 pub struct GroupOptions {
@@ -39,6 +48,8 @@ pub struct GroupOptions {
     pub sync_before_apply: bool,
     /// Bound of what is proposed and not yet applied. [`enqueue`](crate::Group::enqueue) waits at the bound.
     pub in_flight_bytes_max: u32,
+    /// Asked before a record is refused for lack of space, on a follower too.
+    pub room: Option<Arc<dyn MakeRoom>>,
 }
 
 impl GroupOptions {
@@ -63,6 +74,7 @@ impl GroupOptions {
             fsync: Fsync::Never,
             sync_before_apply: false,
             in_flight_bytes_max: 16 << 20,
+            room: None,
         }
     }
 }

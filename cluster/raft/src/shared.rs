@@ -13,7 +13,7 @@ use wal::{Disk, Retention, Rolling, Version, Wal, Watermark};
 
 use crate::error::{of_join, of_wal};
 use crate::liveness::Liveness;
-use crate::options::GroupOptions;
+use crate::options::{GroupOptions, MakeRoom};
 use crate::reservation::Reservation;
 use crate::syncer::Syncer;
 use crate::types::{LogId, MembershipExt, StoredMembership, Vote};
@@ -54,6 +54,7 @@ pub(crate) struct Shared {
     /// Whether the group is open. Read-locked while a reservation may create files, so that none does after closing.
     pub(crate) is_open: RwLock<bool>,
     reserved: Arc<AtomicU64>,
+    room: Option<Arc<dyn MakeRoom>>,
     segment_bytes_max: AtomicU64,
     failed: AtomicBool,
     failing: Mutex<Failing>,
@@ -112,6 +113,7 @@ impl Shared {
             progress: Mutex::new(progress),
             applied: Arc::new(Watermark::new(applied)),
             reserved: Arc::default(),
+            room: options.room.clone(),
             segment_bytes_max: AtomicU64::new(options.wal.segment_bytes_max),
             failed: AtomicBool::new(false),
             failing: Mutex::default(),
@@ -144,9 +146,22 @@ impl Shared {
                 }
                 shared.wal.reserve(all, shared.clock.now_ns()).map_err(of_wal)
             };
-            self.blocking(reserve).await.inspect_err(|_| self.liveness.lock().note_write_failure())?;
+            while let Err(error) = self.blocking(reserve).await {
+                if !self.made_room(error.code()).await {
+                    self.liveness.lock().note_write_failure();
+                    return Err(error);
+                }
+            }
         }
         Ok(reservation)
+    }
+
+    /// Whether a write to the log that failed with `code` lacked space, and some has been freed since.
+    pub(crate) async fn made_room(&self, code: Code) -> bool {
+        match &self.room {
+            Some(room) if code == Code::NoDiskSpace && !self.wal.is_poisoned() => room.make_room().await,
+            _ => false,
+        }
     }
 
     /// Fsyncs what is written and answers those who waited for it.

@@ -2,7 +2,7 @@
 //! that a checkpoint is stored.
 
 use model::{Result, WalOptions};
-use wal::{RetainOutcome, Retention, Version};
+use wal::{RetainOutcome, Retention, SegmentAge, Version};
 
 use crate::checkpoint::Checkpoint;
 use crate::group::Group;
@@ -76,6 +76,20 @@ impl<S: StateMachine> Group<S> {
         self.shared.wal.has_expired(now_ns, self.retained_below(), retention)
     }
 
+    /// The version after the segments that [`retain`](Self::retain) would delete for their age. Zero if there are none. It
+    /// does not wait for the disk.
+    #[must_use]
+    pub fn expired_below(&self, retention: Retention) -> Version {
+        let (now_ns, retention) = self.shared.trusted(retention);
+        self.shared.wal.expired_below(now_ns, self.retained_below(), retention.period_s)
+    }
+
+    /// The closed segments, oldest first. It does not wait for the disk.
+    #[must_use]
+    pub fn segment_ages(&self) -> Vec<SegmentAge> {
+        self.shared.wal.segment_ages(self.shared.clock.now_ns())
+    }
+
     /// Whether there are segments that are past `retention` and below the keep version, and that only the floor holds
     /// back: they could go after another checkpoint. For a timer: it does not wait for the disk.
     #[must_use]
@@ -106,7 +120,8 @@ impl<S: StateMachine> Group<S> {
     }
 
     /// Up to where segments may go: the floor, the keep version or what a follower still needs, whichever is lowest.
-    fn retained_below(&self) -> Version {
+    #[must_use]
+    pub fn retained_below(&self) -> Version {
         let floor_next = self.shared.floor_next();
         self.held_from().map_or(floor_next, |held| held.min(floor_next))
     }
