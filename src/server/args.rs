@@ -64,6 +64,9 @@ pub struct ServeArgs {
     /// Disk space for queries that exceed their memory; 0 for none [default: 100 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_spill_bytes: Option<usize>,
+    /// Disk space for WAL that is kept only because it is unread [default: a quarter of the disk]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    pub wal_unread_bytes: Option<usize>,
     /// Cancel queries whose results stay unread this long [default: 600000]
     #[arg(long, value_name = "MS")]
     pub result_idle_timeout_ms: Option<u64>,

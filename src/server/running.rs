@@ -88,7 +88,8 @@ impl Server {
             // A new directory would have the default password, so it is not even created.
             return Err(Error::with(Code::InsecureListen, address));
         }
-        let data_dir = DataDir::open(&config.data_dir.value)?;
+        let data_dir =
+            DataDir::open(&config.data_dir.value)?.with_unread_bytes(config.wal_unread_bytes.value);
         let disk =
             Arc::new(DescriptorCache::new(config.wal_read_mode.value.disk(), descriptors::cache_capacity()));
         let storage_bytes = limits.storage_bytes();

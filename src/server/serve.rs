@@ -124,6 +124,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         memory_bytes: args.memory_bytes,
         query_memory_bytes: args.query_memory_bytes,
         query_spill_bytes: args.query_spill_bytes.map(|bytes| bytes as u64),
+        wal_unread_bytes: args.wal_unread_bytes.map(|bytes| bytes as u64),
         result_idle_timeout_ms: args.result_idle_timeout_ms,
         session_idle_timeout_ms: args.session_idle_timeout_ms,
         clock_grace_ms: args.clock_grace_ms,

@@ -19,7 +19,7 @@
 //! 6. [`propose`]: validates requests and appends them to the WAL.
 //! 7. [`state`], `options`: the deterministic state machine; options for opening a vnode.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
+//! 9. `held_space`, `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;
@@ -30,6 +30,7 @@ mod checkpoint;
 mod conversion;
 mod digest;
 mod flush_trigger;
+mod held_space;
 mod holds;
 mod options;
 pub mod propose;
@@ -47,6 +48,7 @@ mod wire;
 pub use blocking::set_memory_release;
 pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
+pub use held_space::{DiskSize, HeldSpace, MeasureDisk};
 pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
     ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,

@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use model::{ClusterLevel, DatabaseInfo, DnodeId, Result, ServiceReader, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
+use crate::held_space::HeldSpace;
 use crate::store::VnodeMemory;
 
 /// The identity and location of a vnode.
@@ -21,6 +22,8 @@ pub struct VnodeOptions {
     pub dir: PathBuf,
     /// The memory shared with the server's other vnodes.
     pub memory: Arc<VnodeMemory>,
+    /// The disk space for unread WAL segments, which is shared too.
+    pub space: Arc<HeldSpace>,
     /// The network to the other replicas, and the voters of a new vgroup.
     pub replication: raft::Replication,
     /// Confirms the options before anything is deleted by age. `None` if the vnode is [told](crate::Vnode::alter) of
@@ -64,4 +67,6 @@ pub struct WalHold {
     pub last: Version,
     /// The keep version or the oldest hold of a snapshot, whichever is lower.
     pub from: Option<Version>,
+    /// The first version that may have something for a reader. WAL_UNREAD_PERIOD keeps the WAL from there on.
+    pub unread: Option<Version>,
 }

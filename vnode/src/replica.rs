@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use wal::{Disk, Kind};
 
 use crate::blocking::blocking;
+use crate::held_space::HeldSpace;
 use crate::options::{OptionsSource, ReaderSource, WalHold};
 use crate::propose::Proposer;
 use crate::record::{OffsetRecord, PassedRange};
@@ -26,6 +27,7 @@ pub(crate) struct Replica {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<VnodeMemory>,
+    pub(crate) space: Arc<HeldSpace>,
     /// `None` without a cluster.
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     pub(crate) services: Services,
@@ -59,15 +61,15 @@ impl Replica {
         self.proposer.database()
     }
 
-    /// What the applied records hold.
+    /// What the applied records hold, apart from what is unread.
     pub(crate) fn applied_hold(&self) -> WalHold {
         // No hold times out while the clock is in doubt.
         let now_ns = self.clock.expiry_now_ns().unwrap_or(i64::MIN);
         let state = self.state.read();
-        WalHold { last: state.applied(), from: state.retain_from(now_ns) }
+        WalHold { last: state.applied(), from: state.retain_from(now_ns), unread: None }
     }
 
-    /// Includes the keep versions that are not applied yet. A leader may have committed one just before it failed.
+    /// Includes the keep versions and commits that are not applied yet. A leader may have committed one just before it failed.
     pub(crate) async fn wal_hold(&self) -> Result<WalHold> {
         let (mut hold, log) = (self.applied_hold(), self.group.log());
         let end = log.next_version();
@@ -80,11 +82,19 @@ impl Replica {
                 && let Some(record) = reader.next().map_err(Error::internal)?
             {
                 hold.last = record.version;
-                if record.kind == Kind::Offset
-                    && let OffsetRecord::Keep { from } = OffsetRecord::decode(&record.body)?
-                {
-                    hold.from = Some(hold.from.map_or(from, |held| held.min(from)));
-                }
+                let (held, from) = match record.kind {
+                    Kind::Offset => match OffsetRecord::decode(&record.body)? {
+                        OffsetRecord::Keep { from } => (&mut hold.from, from),
+                        OffsetRecord::Commit { offset, .. } | OffsetRecord::CommitRow { offset, .. } => {
+                            (&mut hold.unread, offset)
+                        }
+                        _ => continue,
+                    },
+                    // A reloaded topic may show what it hid.
+                    Kind::Topic => (&mut hold.unread, Version::ZERO),
+                    _ => continue,
+                };
+                *held = Some(held.map_or(from, |held| held.min(from)));
             }
             Ok(hold)
         })

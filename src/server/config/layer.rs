@@ -28,6 +28,7 @@ pub struct Layer {
     pub memory_bytes: Option<usize>,
     pub query_memory_bytes: Option<usize>,
     pub query_spill_bytes: Option<u64>,
+    pub wal_unread_bytes: Option<u64>,
     pub result_idle_timeout_ms: Option<u64>,
     pub session_idle_timeout_ms: Option<u64>,
     pub clock_grace_ms: Option<u64>,
@@ -93,6 +94,7 @@ impl Layer {
             memory_bytes: number(&lookup, "TIDEMARK_MEMORY_BYTES", "bytes, such as 8589934592")?,
             query_memory_bytes: number(&lookup, "TIDEMARK_QUERY_MEMORY_BYTES", "bytes, such as 1073741824")?,
             query_spill_bytes: number(&lookup, "TIDEMARK_QUERY_SPILL_BYTES", "bytes, such as 10737418240")?,
+            wal_unread_bytes: number(&lookup, "TIDEMARK_WAL_UNREAD_BYTES", "bytes, such as 10737418240")?,
             result_idle_timeout_ms: number(
                 &lookup,
                 "TIDEMARK_RESULT_IDLE_TIMEOUT_MS",

@@ -103,6 +103,8 @@ pub struct Config {
     pub query_memory_bytes: Setting<usize>,
     /// The most bytes in the spill files of all queries. 0 forbids spilling.
     pub query_spill_bytes: Setting<u64>,
+    /// The most bytes of WAL that are kept only because they are unread. 0 stands for a quarter of the file system.
+    pub wal_unread_bytes: Setting<u64>,
     /// Queries whose results stay unread this long are cancelled with [`Code::Terminated`].
     pub result_idle_timeout_ms: Setting<u64>,
     /// Sessions that are unused for this long end. 0 turns that off.
@@ -170,6 +172,7 @@ impl Config {
             memory_bytes: Setting::by_default((machine_bytes / 2).max(MEMORY_BYTES_MIN)),
             query_memory_bytes: Setting::by_default(EngineSettings::default().memory_bytes),
             query_spill_bytes: Setting::by_default(query::memory::SPILL_BYTES_DEFAULT),
+            wal_unread_bytes: Setting::by_default(0),
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
             session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
             clock_grace_ms: Setting::by_default(u64::try_from(CLOCK_GRACE.as_millis()).unwrap_or(u64::MAX)),
@@ -206,6 +209,7 @@ impl Config {
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
             lay(&mut config.query_spill_bytes, origin, layer.query_spill_bytes);
+            lay(&mut config.wal_unread_bytes, origin, layer.wal_unread_bytes);
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
             lay(&mut config.session_idle_timeout_ms, origin, layer.session_idle_timeout_ms);
             lay(&mut config.clock_grace_ms, origin, layer.clock_grace_ms);
@@ -428,6 +432,7 @@ impl fmt::Display for Config {
         print(f, "memory_bytes", &self.memory_bytes, ToString::to_string)?;
         print(f, "query_memory_bytes", &self.query_memory_bytes, ToString::to_string)?;
         print(f, "query_spill_bytes", &self.query_spill_bytes, ToString::to_string)?;
+        print(f, "wal_unread_bytes", &self.wal_unread_bytes, ToString::to_string)?;
         print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
         print(f, "session_idle_timeout_ms", &self.session_idle_timeout_ms, ToString::to_string)?;
         print(f, "clock_grace_ms", &self.clock_grace_ms, ToString::to_string)?;

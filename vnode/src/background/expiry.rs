@@ -1,4 +1,4 @@
-//! Deletes by age: rows that are past KEEP, and WAL segments that are past WAL_RETENTION_PERIOD.
+//! Deletes by age: rows that are past KEEP, and WAL segments that are past their period.
 //!
 //! Neither can be undone, so both need a trusted clock and options that are confirmed to be current. Rows expire through
 //! the log: the leader proposes a cut-off, and every replica applies it. Each replica deletes its own segments, because
@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, Error, Result};
+use model::{Code, DatabaseInfo, Error, Result, WalOptions};
 use tokio::sync::Mutex;
 
 use super::idle_groups;
 use crate::blocking::blocking;
-use crate::checkpoint::Checkpoints;
-use crate::holds::ServiceHolds;
+use crate::checkpoint::{Checkpoints, holds_unread};
+use crate::holds::{Holds, ServiceHolds};
 use crate::propose::expire::{Expiration, cut_off, removes_files};
 use crate::replica::Replica;
 use crate::subscribe::UnreadSearch;
@@ -31,6 +31,7 @@ pub(crate) struct Expiry {
     replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
     unread: UnreadSearch,
+    holds: Arc<Holds>,
     /// Held during a run.
     running: Arc<Mutex<()>>,
     /// Whether the last run failed, so that a lasting failure is logged once.
@@ -42,11 +43,13 @@ impl Expiry {
         replica: Arc<Replica>,
         checkpoints: Arc<Checkpoints>,
         unread: UnreadSearch,
+        holds: Arc<Holds>,
     ) -> Arc<Self> {
         Arc::new(Self {
             replica,
             checkpoints,
             unread,
+            holds,
             running: Arc::default(),
             is_failing: AtomicBool::new(false),
         })
@@ -54,7 +57,7 @@ impl Expiry {
 
     /// Starts a run in the background if something is due and none is running.
     pub(super) fn start(self: &Arc<Self>) {
-        if self.due_rows().is_none() && !self.checkpoints.has_expired_log(&self.replica) {
+        if self.due_rows().is_none() && !self.holds.is_due() {
             return;
         }
         let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
@@ -71,6 +74,7 @@ impl Expiry {
     /// Waits for the running expiry. The vnode must be closing, and its maintenance task must have ended.
     pub(crate) async fn stop(&self) {
         drop(self.running.lock().await);
+        self.checkpoints.stop_releasing().await;
     }
 
     /// Deletes what is due. A failure is logged, and the timer tries again.
@@ -92,9 +96,12 @@ impl Expiry {
 
     /// TRIM DATABASE .. WAL. Also fails if only the doubt about the clock keeps an old, flushed record.
     pub(crate) async fn trim_log(&self) -> Result<()> {
-        let period_s = self.confirmed().await?.options.wal.retention_period_s;
-        self.sparing_idle_groups(period_s, Box::pin(self.checkpoints.trim_log(&self.replica, period_s)))
-            .await?;
+        let wal = self.confirmed().await?.options.wal;
+        let period_s = wal.retention_period_s;
+        if holds_unread(&wal) {
+            self.holds.pass_hidden(self.checkpoints.expired_below(&self.replica)).await;
+        }
+        self.sparing_readers(&wal, Box::pin(self.checkpoints.trim_log(&self.replica, period_s))).await?;
         let Replica { clock, group, .. } = &*self.replica;
         if period_s <= 0 || !self.is_paused_leader() {
             return Ok(());
@@ -109,9 +116,19 @@ impl Expiry {
 
     /// The caller holds `running`.
     async fn expire(&self) -> Result<()> {
+        let expired = self.expire_by_age().await;
+        self.holds.enforce_bound().await;
+        expired
+    }
+
+    async fn expire_by_age(&self) -> Result<()> {
         // The clock is read first. The rows were then expired at a time when the confirmed KEEP was in force, or an ALTER
         // has since made them so.
-        let (rows, has_expired_log) = (self.due_rows(), self.checkpoints.has_expired_log(&self.replica));
+        let (rows, expired) = (self.due_rows(), self.checkpoints.expired_below(&self.replica));
+        if self.holds.is_search_due(expired) {
+            self.holds.pass_hidden(expired).await;
+        }
+        let has_expired_log = self.holds.has_work_below(expired);
         if rows.is_none() && !has_expired_log {
             return Ok(());
         }
@@ -119,19 +136,27 @@ impl Expiry {
         // The WAL comes first, because on a full disk it frees the space for the record.
         let mut log = Ok(());
         if has_expired_log {
-            let period_s = database.options.wal.retention_period_s;
-            let delete = Box::pin(self.checkpoints.expire_log(&self.replica, period_s));
-            log = self.sparing_idle_groups(period_s, delete).await;
+            let wal = &database.options.wal;
+            let delete: BoxFuture<'_, Result<()>> = if holds_unread(wal) {
+                Box::pin(self.holds.expire(wal, expired))
+            } else {
+                Box::pin(self.checkpoints.expire_log(&self.replica, wal))
+            };
+            log = self.sparing_readers(wal, delete).await;
         }
         let Some(rows) = rows else { return log };
         let first_kept = cut_off(&database.options, rows.now_ns);
         log.and(self.expire_rows(Expiration { first_kept, ..rows }).await)
     }
 
-    /// Runs `delete` on the WAL. If the work for idle groups fails, they only report a gap that held nothing for them.
-    async fn sparing_idle_groups(&self, period_s: i64, delete: BoxFuture<'_, Result<()>>) -> Result<()> {
-        let passes = idle_groups::check(&self.unread, period_s).await.unwrap_or_default();
-        ServiceHolds::new(self.unread.clone()).search_before_deletion().await;
+    /// Runs `delete` on the WAL. If the work for idle readers fails, they only report a gap that held nothing for them.
+    async fn sparing_readers(&self, wal: &WalOptions, delete: BoxFuture<'_, Result<()>>) -> Result<()> {
+        let mut passes = Vec::new();
+        // Otherwise `holds` has searched already.
+        if !holds_unread(wal) {
+            passes = idle_groups::check(&self.unread, wal.retention_period_s).await.unwrap_or_default();
+            ServiceHolds::new(self.unread.clone()).search_before_deletion().await;
+        }
         delete.await?;
         let services = ServiceHolds::new(self.unread.clone());
         if let Err(error) = self.bounded(services.log_passed(), Code::OutcomeUnknown).await {

@@ -2,6 +2,8 @@
 //!
 //! A member passes such records by itself. For the other groups, the leader checks them before they are deleted, and
 //! then moves the committed offset past them, so that the result outlives a restart or a failover.
+//!
+//! This is for a database without WAL_UNREAD_PERIOD. With it, `holds` passes such records before they are deleted.
 
 use model::{Error, Result, Version};
 use wal::Kind;
@@ -41,13 +43,15 @@ pub(super) async fn check(search: &UnreadSearch, period_s: i64) -> Result<Vec<Pa
         let kept = log.version_at_time(kept_from_ns).map_err(Error::internal)?.min(end);
         // A position inside padding would read as a truncation.
         let kept = log.padding_at(kept).map_or(kept, |padding| padding.end.min(end));
-        let expiring = groups.into_iter().filter(|(_, from)| *from < kept);
-        let ranges = Vec::from_iter(expiring.map(|(key, from)| (key, from..kept)));
+        let expiring = Vec::from_iter(groups.into_iter().filter(|(_, from)| *from < kept));
+        let unread_from = |key: &GroupKey, from: Version| {
+            search.replica.state.read().skip_hidden(key.0, &key.1, from, log.first_version())
+        };
+        let ranges =
+            Vec::from_iter(expiring.iter().map(|(key, from)| (key.clone(), unread_from(key, *from)..kept)));
         let found = search.find_all(&ranges, SEARCH_NS_MAX);
-        let passes = ranges.into_iter().zip(found);
-        Ok(passes
-            .map(|((key, range), unread)| Pass { key, from: range.start, to: unread.next.min(kept) })
-            .collect())
+        let passes = expiring.into_iter().zip(found);
+        Ok(passes.map(|((key, from), unread)| Pass { key, from, to: unread.next.min(kept) }).collect())
     })
     .await
 }
@@ -56,7 +60,9 @@ pub(super) async fn check(search: &UnreadSearch, period_s: i64) -> Result<Vec<Pa
 pub(super) async fn store(search: &UnreadSearch, passes: Vec<Pass>) -> Result<()> {
     let first = search.replica.group.log().first_version();
     for Pass { key, from, to } in passes {
-        if from >= first || search.tracker.gap_from(&key, from, first) < first {
+        // WAL_UNREAD_PERIOD may have been in force before.
+        let unread = search.replica.state.read().skip_hidden(key.0, &key.1, from, first);
+        if from >= first || search.tracker.gap_from(&key, unread, first) < first {
             continue;
         }
         let record = OffsetRecord::Pass { topic: key.0, group: key.1, from, to: to.max(first) };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
+use raft::MakeRoom as _;
 
 use super::{Checkpoints, Header, Snapshot};
 use crate::blocking::{blocking, blocking_and_release};
@@ -19,13 +20,22 @@ struct Captured {
 
 impl Checkpoints {
     pub(crate) async fn flush(&self, replica: &Replica) -> Result<()> {
-        let stored = match self.store(replica).await {
+        let mut stored = self.store_or_replace(replica).await;
+        while stored.as_ref().is_err_and(|error| error.code() == Code::NoDiskSpace)
+            && replica.space.make_room().await
+        {
+            stored = self.store_or_replace(replica).await;
+        }
+        // Apply retention even if the disk was too full to flush, because it frees space.
+        stored.and(self.tick(replica).await)
+    }
+
+    async fn store_or_replace(&self, replica: &Replica) -> Result<()> {
+        match self.store(replica).await {
             // The second attempt replaces the damaged file.
             Err(error) if error.code() == Code::Damaged && self.base().is_none() => self.store(replica).await,
             stored => stored,
-        };
-        // Apply retention even if the disk was too full to flush, because it frees space.
-        stored.and(self.tick(replica).await)
+        }
     }
 
     pub(super) async fn store(&self, replica: &Replica) -> Result<()> {

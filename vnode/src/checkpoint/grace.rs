@@ -17,7 +17,7 @@ use crate::store::io_error;
 const MARKER: &str = "restored";
 const NS_PER_S: i64 = 1_000_000_000;
 
-/// Suspends retention by age for one WAL_RETENTION_PERIOD after a restored vnode is opened.
+/// Suspends each retention period for its length after a restored vnode is opened.
 #[derive(Debug)]
 pub(super) struct Grace {
     marker: PathBuf,
@@ -54,20 +54,18 @@ impl Grace {
         matches!(*self.phase.lock(), Phase::NotStarted | Phase::Running { .. })
     }
 
-    /// The retention that is in force at `now_ns`. The size limit always applies.
-    pub(super) fn apply(&self, retention: Retention, now_ns: i64) -> Retention {
+    /// The retention that is in force at `now_ns`. The size limit always applies. `longest_s` is the longest finite period of
+    /// the database.
+    pub(super) fn apply(&self, retention: Retention, longest_s: i64, now_ns: i64) -> Retention {
         let mut phase = self.phase.lock();
         let since_ns = match *phase {
             Phase::NotStarted => now_ns,
             Phase::Running { since_ns } => since_ns,
             Phase::Ended | Phase::Absent => return retention,
         };
-        if now_ns >= since_ns.saturating_add(retention.period_s.saturating_mul(NS_PER_S)) {
-            *phase = Phase::Ended;
-            return retention;
-        }
-        *phase = Phase::Running { since_ns };
-        Retention { period_s: -1, ..retention }
+        let is_over = |period_s: i64| now_ns >= since_ns.saturating_add(period_s.saturating_mul(NS_PER_S));
+        *phase = if is_over(longest_s) { Phase::Ended } else { Phase::Running { since_ns } };
+        if is_over(retention.period_s) { retention } else { Retention { period_s: -1, ..retention } }
     }
 
     /// Removes the marker once the period is over.

@@ -118,6 +118,7 @@ pub(super) fn load(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Loade
         database: Arc::clone(database),
         dir: source.dir.clone(),
         memory: Arc::new(VnodeMemory::new(MEMORY_BYTES)),
+        space: Arc::default(),
         replication: raft::Replication::default(),
         current_options: None,
         readers: None,

@@ -4,11 +4,11 @@
 //! it, and while the clock is trusted. A follower that is behind applies neither. One that cannot know or cannot catch
 //! up learns the keep version from the other replicas.
 
-use model::{Result, Version};
+use model::{Result, WalOptions};
 use wal::{RetainOutcome, Retention};
 
 use super::Checkpoints;
-use crate::options::OptionsSource;
+use crate::options::{OptionsSource, WalHold};
 use crate::replica::Replica;
 
 const KEEP_ALL: Retention = Retention { period_s: -1, size_kb: 0 };
@@ -43,13 +43,14 @@ impl Checkpoints {
             && !self.is_behind_floor(replica)
     }
 
-    /// Deletes the segments that are past the retention period, if that is still the confirmed one.
-    pub(crate) async fn expire_log(&self, replica: &Replica, confirmed_period_s: i64) -> Result<()> {
+    /// Deletes the segments that are past the retention period, read or not, if the periods are still the confirmed ones.
+    pub(crate) async fn expire_log(&self, replica: &Replica, confirmed: &WalOptions) -> Result<()> {
         let _retention = self.retention.lock().await;
-        if self.is_behind_floor(replica) {
+        let unread_period_s = replica.database().options.wal.unread_period_s;
+        if self.is_behind_floor(replica) || unread_period_s != confirmed.unread_period_s {
             return Ok(());
         }
-        let retention = if_confirmed(self.wal_retention(replica), confirmed_period_s);
+        let retention = if_confirmed(self.wal_retention(replica), confirmed.retention_period_s);
         update_keep_version(replica);
         retain(replica, retention).await
     }
@@ -68,7 +69,7 @@ impl Checkpoints {
     }
 
     /// The WAL retention that is in force now, by this node's copy of the options.
-    pub(super) fn wal_retention(&self, replica: &Replica) -> Retention {
+    pub(crate) fn wal_retention(&self, replica: &Replica) -> Retention {
         if may_lack_keep_version(replica) {
             return KEEP_ALL;
         }
@@ -78,8 +79,15 @@ impl Checkpoints {
     fn configured_retention(&self, replica: &Replica) -> Retention {
         let wal = replica.database().options.wal;
         let retention = Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib };
+        self.in_force(replica, &wal, retention)
+    }
+
+    /// As much of `retention` as the clock and the grace period of a restore allow.
+    pub(super) fn in_force(&self, replica: &Replica, wal: &WalOptions, retention: Retention) -> Retention {
         match replica.clock.expiry_now_ns() {
-            Some(now_ns) => self.grace.apply(retention, now_ns),
+            Some(now_ns) => {
+                self.grace.apply(retention, wal.retention_period_s.max(wal.unread_period_s), now_ns)
+            }
             None => retention.without_age(),
         }
     }
@@ -94,39 +102,43 @@ fn may_lack_keep_version(replica: &Replica) -> bool {
     !replica.group.is_caught_up() && !replica.group.has_failed_to_write()
 }
 
-fn update_keep_version(replica: &Replica) {
+pub(super) fn update_keep_version(replica: &Replica) {
     replica.group.set_keep_version(replica.applied_hold().from);
 }
 
 /// Deletes the segments that neither this replica holds, nor one whose log reaches further. Heartbeats alone do not show that:
 /// they are late, a deposed leader trusts itself, and a replica on a full disk deletes while it is behind.
 async fn retain(replica: &Replica, retention: Retention) -> Result<()> {
-    let mut held = None;
-    if let Some(authority) = &replica.authority {
-        if !replica.group.has_expired(retention) {
-            return Ok(());
-        }
-        match confirmed_hold(replica, &**authority).await {
-            Ok(confirmed) => held = confirmed,
-            Err(error) => {
-                tracing::debug!(vgroup = %replica.vgroup, %error, "cannot confirm the keep version, will retry");
-                return Ok(());
-            }
-        }
+    if replica.authority.is_some() && !replica.group.has_expired(retention) {
+        return Ok(());
     }
-    note_deleted(replica, replica.group.retain_below(held, retention).await?);
+    let Some(hold) = confirmed_hold(replica).await else { return Ok(()) };
+    note_deleted(replica, replica.group.retain_below(hold.from, retention).await?);
     Ok(())
 }
 
-async fn confirmed_hold(replica: &Replica, authority: &dyn OptionsSource) -> Result<Option<Version>> {
+/// What this replica and those with a longer log hold, apart from what is unread by the records that this one has applied.
+/// `None` if that cannot be confirmed.
+pub(super) async fn confirmed_hold(replica: &Replica) -> Option<WalHold> {
+    let Some(authority) = &replica.authority else { return Some(replica.applied_hold()) };
+    let hold = ask_replicas(replica, &**authority).await;
+    hold.inspect_err(|error| {
+        tracing::debug!(vgroup = %replica.vgroup, %error, "cannot confirm the keep version, will retry");
+    })
+    .ok()
+}
+
+async fn ask_replicas(replica: &Replica, authority: &dyn OptionsSource) -> Result<WalHold> {
     let voters = replica.group.status().borrow().voters.clone();
     let holds = authority.wal_holds(replica.vgroup, voters).await?;
     let (applied, own) = (replica.applied_hold().last, replica.wal_hold().await?);
-    let newer = holds.into_iter().filter(|hold| hold.last > applied);
-    Ok(newer.chain([own]).filter_map(|hold| hold.from).min())
+    let newer = || holds.iter().filter(|hold| hold.last > applied).chain([&own]);
+    let from = newer().filter_map(|hold| hold.from).min();
+    let unread = newer().filter_map(|hold| hold.unread).min();
+    Ok(WalHold { last: own.last, from, unread })
 }
 
-fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
+pub(super) fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
     if deleted.segments > 0 {
         let RetainOutcome { segments, bytes, first } = deleted;
         tracing::info!(vgroup = %replica.vgroup, segments, bytes, %first, "WAL segments deleted");

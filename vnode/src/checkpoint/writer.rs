@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 
 use super::grace::Grace;
+use super::held::Held;
 use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking_and_release;
 use crate::store::FlushJob;
@@ -25,6 +26,7 @@ pub(crate) struct Checkpoints {
     /// Held while WAL segments are deleted or exported. Taken before `flushing`.
     pub(super) retention: tokio::sync::Mutex<()>,
     pub(super) grace: Grace,
+    pub(super) held: Mutex<Option<Held>>,
     /// The vnode's folder is about to be removed.
     is_closed: AtomicBool,
 }
@@ -38,6 +40,7 @@ impl Checkpoints {
             last: Mutex::new(last),
             flushing: tokio::sync::Mutex::default(),
             retention: tokio::sync::Mutex::default(),
+            held: Mutex::default(),
             is_closed: AtomicBool::new(false),
         }
     }

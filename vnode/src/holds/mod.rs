@@ -1,5 +1,197 @@
-//! What retention keeps for readers that have not read it.
+//! Keeps the WAL that groups, streams and alerts have not read, for up to WAL_UNREAD_PERIOD.
+//!
+//! A reader holds everything from its position on, until a search has shown that some of it has nothing for the reader.
+//! `groups` and `services` search, `passes` does so before segments expire and logs the result, and `report` tells who
+//! holds what. `docs/internals/expiry.md` describes the whole.
 
+mod groups;
+mod passes;
+mod report;
 mod services;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use model::{Result, TopicId, Version, WalHolder, WalOptions};
+use parking_lot::Mutex;
+
+use self::groups::GroupSearch;
+use self::passes::Schedule;
+use crate::blocking::uncancellable;
+use crate::checkpoint::{Checkpoints, holds_unread};
+use crate::held_space::{HeldSegments, Shortage};
+use crate::replica::Replica;
+use crate::state::GroupKey;
+use crate::subscribe::UnreadSearch;
+
 pub(crate) use services::ServiceHolds;
+
+/// While segments are released one by one, the warning repeats at this interval.
+const WARNING_INTERVAL_NS: u64 = 60_000_000_000;
+
+/// The holds of one vnode.
+pub(crate) struct Holds {
+    replica: Arc<Replica>,
+    checkpoints: Arc<Checkpoints>,
+    groups: GroupSearch,
+    services: ServiceHolds,
+    oldest_group: Mutex<Option<OldestGroup>>,
+    schedule: Mutex<Schedule>,
+    /// When the last warning about released segments was logged. `None` once a segment has gone in the ordinary way.
+    released_ns: Mutex<Option<i64>>,
+}
+
+/// The lowest position of any group, and what it was computed from.
+struct OldestGroup {
+    changes: u64,
+    first: Version,
+    managed: BTreeSet<GroupKey>,
+    unread_from: Option<Version>,
+}
+
+impl Holds {
+    pub(crate) fn new(checkpoints: Arc<Checkpoints>, search: UnreadSearch) -> Arc<Self> {
+        let holds = Arc::new(Self {
+            replica: Arc::clone(&search.replica),
+            checkpoints,
+            groups: GroupSearch::new(search.clone()),
+            services: ServiceHolds::new(search),
+            oldest_group: Mutex::default(),
+            schedule: Mutex::default(),
+            released_ns: Mutex::default(),
+        });
+        holds.replica.space.register(Arc::<Self>::downgrade(&holds));
+        holds
+    }
+
+    /// The first version that may have something for a reader, by the applied records. Does not block.
+    pub(crate) fn unread_from(&self) -> Option<Version> {
+        let services = self.services.positions();
+        let groups = self.groups_unread_from(managed_groups(&services));
+        services.into_iter().map(|(_, position)| position).chain(groups).min()
+    }
+
+    fn groups_unread_from(&self, managed: BTreeSet<GroupKey>) -> Option<Version> {
+        let first = self.replica.group.log().first_version();
+        let state = self.replica.state.read();
+        let (changes, mut oldest) = (state.groups.changes(), self.oldest_group.lock());
+        if let Some(known) = &*oldest
+            && (known.changes, known.first, &known.managed) == (changes, first, &managed)
+        {
+            return known.unread_from;
+        }
+        let is_managed =
+            |topic: TopicId, group: &str| managed.iter().any(|key| key.0 == topic && key.1 == group);
+        let holds = state.group_holds().filter(|(topic, group, _)| !is_managed(*topic, group));
+        let lowest = holds.map(|(_, _, hold)| hold.unread_from(first)).min();
+        let unread_from = lowest.filter(|lowest| *lowest < Version(u64::MAX));
+        *oldest = Some(OldestGroup { changes, first, managed, unread_from });
+        unread_from
+    }
+
+    /// Whether a timer should start an expiry for the WAL. Looks at no group unless one has changed.
+    pub(crate) fn is_due(&self) -> bool {
+        if !holds_unread(&self.wal()) {
+            return self.checkpoints.has_expired_log(&self.replica);
+        }
+        if self.is_resting() {
+            return false;
+        }
+        let expired = self.checkpoints.expired_below(&self.replica);
+        self.has_work_below(expired)
+            || self.is_search_due(expired)
+            || (self.has_held_segments() && self.replica.space.is_check_due())
+    }
+
+    /// Whether a segment below `expired` is to be deleted, or is not held yet.
+    pub(crate) fn has_work_below(&self, expired: Version) -> bool {
+        let (replica, wal) = (&*self.replica, self.wal());
+        if expired <= replica.group.log().first_version() {
+            return false;
+        }
+        let is_oldest_read = || {
+            let oldest_next = replica.group.segment_ages().first().map(|oldest| oldest.next);
+            self.unread_from().is_none_or(|unread| oldest_next.is_some_and(|next| next <= unread))
+        };
+        !holds_unread(&wal)
+            || expired > self.checkpoints.held_below(replica)
+            || replica.group.has_expired(self.checkpoints.unread_retention(replica, &wal))
+            || is_oldest_read()
+    }
+
+    /// Deletes or holds the segments below `expired`, by options that hold unread ones.
+    pub(crate) async fn expire(&self, confirmed: &WalOptions, expired: Version) -> Result<()> {
+        let log = self.replica.group.log();
+        let (first, unread_from) = (log.first_version(), || self.unread_from());
+        self.checkpoints.expire_unless_unread(&self.replica, confirmed, expired, &unread_from).await?;
+        if log.first_version() > first {
+            *self.released_ns.lock() = None;
+        }
+        Ok(())
+    }
+
+    /// Applies the server's bound, if this vnode counts towards it.
+    pub(crate) async fn enforce_bound(&self) {
+        if self.has_held_segments() {
+            self.replica.space.enforce().await;
+        }
+    }
+
+    fn has_held_segments(&self) -> bool {
+        self.checkpoints.held_below(&self.replica) > self.replica.group.log().first_version()
+    }
+
+    fn wal(&self) -> WalOptions {
+        self.replica.database().options.wal
+    }
+
+    async fn release_oldest(&self, bytes: u64, shortage: Shortage) -> Result<u64> {
+        let unread = self.unread_from();
+        let released = self.checkpoints.release_held(&self.replica, bytes).await?;
+        let first = self.replica.group.log().first_version();
+        if released > 0 && unread.is_some_and(|unread| unread < first) {
+            metrics::counter!("tidemark_wal_unread_released_bytes_total").increment(released);
+            self.warn_of_release(first, shortage);
+        }
+        Ok(released)
+    }
+
+    fn warn_of_release(&self, first: Version, shortage: Shortage) {
+        let (now_ns, mut released_ns) = (self.replica.clock.now_ns(), self.released_ns.lock());
+        if released_ns.is_some_and(|last_ns| last_ns.abs_diff(now_ns) < WARNING_INTERVAL_NS) {
+            return;
+        }
+        *released_ns = Some(now_ns);
+        let reason = match shortage {
+            Shortage::Bound => "they exceed wal_unread_bytes",
+            Shortage::Disk => "the disk is nearly full",
+        };
+        tracing::warn!(vgroup = %self.replica.vgroup, %first, reason, "unread WAL segments deleted before WAL_UNREAD_PERIOD");
+    }
+}
+
+/// The groups that resume at their position among `services`, and not at their committed offset.
+fn managed_groups(services: &[(WalHolder, Version)]) -> BTreeSet<GroupKey> {
+    BTreeSet::from_iter(services.iter().filter_map(|(holder, _)| match holder {
+        WalHolder::Group { topic, group } => Some((*topic, group.clone())),
+        WalHolder::Stream(_) | WalHolder::Alert(_) => None,
+    }))
+}
+
+impl HeldSegments for Holds {
+    fn held_bytes(&self) -> u64 {
+        self.checkpoints.held_segments(&self.replica).iter().map(|segment| segment.bytes).sum()
+    }
+
+    fn release(self: Arc<Self>, bytes: u64, shortage: Shortage) -> BoxFuture<'static, u64> {
+        Box::pin(async move {
+            let vgroup = self.replica.vgroup;
+            let released = uncancellable(async move { self.release_oldest(bytes, shortage).await }).await;
+            released.unwrap_or_else(|error| {
+                tracing::warn!(%vgroup, %error, "cannot delete held WAL segments");
+                0
+            })
+        })
+    }
+}

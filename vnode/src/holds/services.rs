@@ -59,7 +59,7 @@ impl ServiceHolds {
         }
     }
 
-    /// Call before any deletion by age, also without `WAL_UNREAD_PERIOD`. A deleted record that is unchecked counts as a loss.
+    /// Call before a deletion by age that waits for no reader. A deleted record that is unchecked counts as a loss.
     pub(crate) async fn search_before_deletion(self) {
         // Retention deletes nothing above the floor.
         let Some(end) = self.search.replica.group.positions().floor.map(Version::next) else { return };

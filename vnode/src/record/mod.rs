@@ -32,7 +32,7 @@ pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;
 pub(crate) use jump::JumpRecord;
 pub use meta::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
-pub use offset::{Fence, Interest, OffsetRecord, PassedRange, ReservedTime};
+pub use offset::{Fence, Interest, OffsetRecord, PassedGroup, PassedRange, ReservedTime};
 pub use owner::OwnerRecord;
 pub use snapshot::{RowPosition, SnapshotCursor, SnapshotRecord, SnapshotStep};
 pub use tag_update::{TagReplacement, TagsUsing, UpdatedChild};

@@ -103,6 +103,25 @@ pub enum OffsetRecord {
     /// Retention has deleted records that held nothing for services which resume before them. The next such record
     /// replaces the list. Needs [`model::Feature::ServiceHolds`].
     Passed(Vec<PassedRange>),
+    /// Retention need not keep these records for these groups. Needs [`model::Feature::UnreadPeriod`].
+    PassGroups(Vec<PassedGroup>),
+}
+
+/// Records that have no message for a group. Unlike with [`OffsetRecord::Pass`], its committed offset stays.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassedGroup {
+    /// Topic.
+    pub topic: TopicId,
+    /// Group.
+    pub group: String,
+    /// The definition of the topic that hides them.
+    pub definition_version: u32,
+    /// The first of them.
+    pub from: Version,
+    /// For a group that commits rows, the row at which they begin. That can be inside the first record.
+    pub row: Option<u64>,
+    /// The version after them.
+    pub to: Version,
 }
 
 /// Versions that hold nothing for a reader.

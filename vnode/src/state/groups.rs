@@ -27,6 +27,21 @@ pub struct GroupState {
     pub hold_ns: Option<i64>,
     /// The group had never committed when it inherited `start` from the parent of a split.
     pub was_new_at_split: bool,
+    /// Records that retention need not keep for the group.
+    pub pass: Option<GroupPass>,
+}
+
+/// Records in which the leader has found no message for a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupPass {
+    /// The first of them.
+    pub from: Version,
+    /// For a group that commits rows, the row at which they begin.
+    pub row: Option<u64>,
+    /// The version after them. `None` while only internal records follow, which belong to them too.
+    pub to: Option<Version>,
+    /// The definition of the topic that hides them.
+    pub definition_version: u32,
 }
 
 /// A committed offset and the commit that made it.
@@ -101,6 +116,12 @@ pub struct Groups {
     by_topic: BTreeMap<TopicId, BTreeMap<String, GroupState>>,
     /// Changed since the last checkpoint.
     pub(super) dirty: BTreeSet<GroupKey>,
+    /// Rises with each record that may have changed a group or its topic.
+    pub(super) changes: u64,
+    /// Whether a group may have [`GroupState::hold_ns`]. It saves the timer from looking at each.
+    pub(super) has_had_snapshot: bool,
+    /// Whether a [`GroupPass::to`] may be `None`.
+    has_open_pass: bool,
 }
 
 impl Groups {
@@ -127,8 +148,15 @@ impl Groups {
             .flat_map(|(topic, groups)| groups.iter().map(move |(name, held)| (*topic, name.as_str(), held)))
     }
 
+    /// While this stays the same, so do all groups and topics. It starts again when the vnode opens.
+    pub(crate) const fn changes(&self) -> u64 {
+        self.changes
+    }
+
     /// Takes in a group from a checkpoint.
     pub(crate) fn restore(&mut self, key: GroupKey, state: GroupState) {
+        self.has_had_snapshot |= state.hold_ns.is_some();
+        self.has_open_pass |= state.pass.is_some_and(|pass| pass.to.is_none());
         self.by_topic.entry(key.0).or_default().insert(key.1, state);
     }
 
@@ -193,6 +221,29 @@ impl Groups {
             committed.offset = hidden.end;
             if let Some(rows) = &mut committed.rows {
                 rows.row = None;
+            }
+        }
+    }
+
+    pub(super) fn set_pass(&mut self, topic: TopicId, group: &str, pass: GroupPass) {
+        if self.get(topic, group).is_some() {
+            self.has_open_pass |= pass.to.is_none();
+            self.entry(topic, group).pass = Some(pass);
+        }
+    }
+
+    /// Ends the open passes before a record for consumers.
+    pub(super) fn close_passes(&mut self, at: Version) {
+        if !std::mem::take(&mut self.has_open_pass) {
+            return;
+        }
+        self.changes += 1;
+        for (topic, groups) in &mut self.by_topic {
+            for (name, state) in groups {
+                if let Some(pass) = state.pass.as_mut().filter(|pass| pass.to.is_none()) {
+                    pass.to = Some(at);
+                    self.dirty.insert((*topic, name.clone()));
+                }
             }
         }
     }

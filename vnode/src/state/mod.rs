@@ -11,6 +11,7 @@ mod dirty;
 mod fences;
 mod forgotten;
 mod generated;
+mod group_holds;
 mod groups;
 mod passed;
 mod producers;
@@ -51,7 +52,8 @@ pub(crate) use fences::Fences;
 pub(crate) use forgotten::ForgottenIds;
 pub use generated::GENERATED_AHEAD_MAX_NS;
 pub(crate) use generated::{GeneratedTimes, TimeSpan, table_key, ticks_of};
-pub use groups::{Committed, GroupKey, GroupState, Groups, RowMark};
+pub(crate) use group_holds::GroupHold;
+pub use groups::{Committed, GroupKey, GroupPass, GroupState, Groups, RowMark};
 pub(crate) use passed::Passed;
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
 pub use row_numbers::RowNumbers;
@@ -202,6 +204,10 @@ impl VnodeState {
         if kind.is_for_consumers() {
             self.passed.extend_over_internal(self.shown_end, version);
             self.shown_end = version.next();
+            self.groups.close_passes(version);
+        }
+        if matches!(kind, Kind::Offset | Kind::Owner | Kind::Topic) {
+            self.groups.changes += 1;
         }
         self.received_ns = time_ns;
         if !matches!(kind, Kind::Membership | Kind::Noop) {
@@ -439,6 +445,7 @@ impl VnodeState {
             }
             OffsetRecord::Start { topic, group, at } => self.groups.start(topic, &group, at),
             OffsetRecord::Pass { topic, group, from, to } => self.groups.pass(topic, &group, from..to),
+            OffsetRecord::PassGroups(passes) => self.apply_group_passes(passes),
             OffsetRecord::DropGroup { topic, group } => self.groups.drop_group(topic, &group),
             OffsetRecord::Keep { from } => self.keep = Some(KeepVersion { from, set_ns: time_ns }),
             OffsetRecord::Snapshot(record) => self.apply_snapshot(version, time_ns, record),

@@ -56,6 +56,7 @@ impl VnodeState {
         if !self.groups.get(record.topic, &record.group).is_some_and(|held| held.accepts(&record)) {
             return;
         }
+        self.groups.has_had_snapshot = true;
         let is_sealed = self.split.seal.is_some();
         let SnapshotRecord { topic, group, consumer, sequence, step, .. } = record;
         let held = self.groups.entry(topic, &group);
@@ -140,6 +141,9 @@ impl VnodeState {
     /// The first version that retention must keep for snapshots. A group without an owner counts only if it was active
     /// after `active_after_ns`.
     pub(crate) fn held_from(&self, active_after_ns: i64) -> Option<Version> {
+        if !self.groups.has_had_snapshot {
+            return None;
+        }
         let held_from = |held: &GroupState| {
             let is_active = held.hold_ns? > active_after_ns || held.owner.is_some();
             let from = held.resume_point()?;

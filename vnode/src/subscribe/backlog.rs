@@ -43,7 +43,7 @@ pub(crate) fn has_backlog(
         (topic, group_state.and_then(GroupState::resume_point), state.shown_end())
     };
     let first = wal.first_version();
-    let position = position.unwrap_or(first);
+    let position = replica.state.read().skip_hidden(key.0, &key.1, position.unwrap_or(first), first);
     let mut at = tracker.unread_from(key, tracker.probed_to(key, position));
     if at < first.min(end) {
         // Retention has deleted unread records. Only a reader of this vnode can report that gap.

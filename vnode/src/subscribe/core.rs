@@ -303,7 +303,8 @@ impl Core {
         if self.position >= first {
             return;
         }
-        let from = self.log.tracker.gap_from(&self.key, self.position, first);
+        let unread = self.log.state.read().skip_hidden(self.key.0, &self.key.1, self.position, first);
+        let from = self.log.tracker.gap_from(&self.key, unread, first);
         self.position = first;
         let count = |range| self.log.wal.count_records(range);
         if count(from..first) == 0 || self.log.state.read().has_group_passed(self.key.0, &self.key.1, first) {

@@ -45,7 +45,8 @@ pub(crate) fn resolve(
         OffsetReset::Earliest | OffsetReset::None => committed(state, request).or_else(inherited),
     };
     if let Some(position) = request.position.or_else(committed_or_start) {
-        return check_retained(tracker, retained, request, position).map(|()| Resolved::at(position));
+        let unread = state.skip_hidden(request.topic, &request.group, position, retained);
+        return check_retained(tracker, retained, request, unread).map(|()| Resolved::at(position));
     }
     match request.reset {
         OffsetReset::None => Err(Error::of(Code::NoCommittedOffset)),

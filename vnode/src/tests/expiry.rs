@@ -309,7 +309,7 @@ async fn a_keep_version_that_only_another_replica_has_applied_holds_the_wal() {
         let stored = Stored::new().await;
         let (vnode, retained) = (&stored.vnode, stored.vnode.positions().retained);
         let answer = |last| {
-            *stored.authority.holds.lock() = Some(vec![WalHold { last, from: Some(retained) }]);
+            *stored.authority.holds.lock() = Some(vec![WalHold { last, from: Some(retained), unread: None }]);
         };
         *stored.authority.holds.lock() = None;
         for tick in 1..50 {
@@ -337,6 +337,31 @@ async fn a_keep_version_that_only_another_replica_has_applied_holds_the_wal() {
         assert!(vnode.positions().retained > retained, "is_by_size={is_by_size}");
         vnode.close().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn unread_segments_wait_for_confirmed_options_and_for_a_replica_that_is_ahead() {
+    let stored = Stored::new().await;
+    let (vnode, retained) = (&stored.vnode, stored.vnode.positions().retained);
+    let holding = |days: i64| {
+        let mut database = keeping(100);
+        database.options.wal.unread_period_s = days * 86_400;
+        database
+    };
+    // Only the other replica has applied the commit, and this node has yet to learn of the option and of its rise.
+    let ahead = WalHold { last: Version(u64::MAX), from: None, unread: Some(retained) };
+    *stored.authority.holds.lock() = Some(vec![ahead]);
+    for (own, confirmed) in [(0, 7), (1, 7), (7, 7)] {
+        *stored.authority.database.lock() = Some(holding(confirmed));
+        vnode.alter(Arc::new(holding(own)));
+        stored.clock.advance_ns(2 * DAY_NS);
+        vnode.tick().await.unwrap();
+        assert_eq!(vnode.positions().retained, retained, "own={own}");
+    }
+    *stored.authority.holds.lock() = Some(Vec::new());
+    vnode.tick().await.unwrap();
+    assert!(vnode.positions().retained > retained);
+    vnode.close().await.unwrap();
 }
 
 #[tokio::test]

@@ -9,8 +9,11 @@ mod compaction;
 mod digest;
 mod expiry;
 mod extension;
+mod full_disk;
 mod generated;
 mod groups;
+mod holds;
+mod holds_model;
 mod joining;
 mod keys;
 mod lag;
@@ -101,6 +104,7 @@ pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
         database,
         dir,
         memory: Arc::default(),
+        space: Arc::default(),
         replication: Default::default(),
         current_options: None,
         readers: None,

@@ -1,9 +1,9 @@
-//! The method of a [`Vnode`] that tells what consumer groups have yet to read.
+//! The methods of a [`Vnode`] that tell what consumer groups and other readers have yet to read.
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Result, TopicId, Version};
+use model::{Result, TopicId, UnreadHold, Version};
 
 use super::Vnode;
 use crate::blocking::blocking;
@@ -88,6 +88,17 @@ impl Vnode {
             }
             Ok(backlogs)
         })
+    }
+
+    /// Each group, stream and alert that has something unread. Reads the WAL for a bounded time, and the next call continues
+    /// there. What it has not reached counts as unread.
+    ///
+    /// # Errors
+    /// If the blocking thread fails.
+    #[inline(never)]
+    pub fn unread_holds(&self) -> BoxFuture<'_, Result<Vec<UnreadHold>>> {
+        let holds = Arc::clone(&self.holds);
+        Box::pin(blocking(move || Ok(holds.report())))
     }
 
     /// The committed row of a group that resumes there. A consumer that commits rows has no other position.

@@ -35,7 +35,9 @@ use wal::{Disk, Watermark};
 use crate::background::{Compactor, Expiry, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
 use crate::blocking::uncancellable;
-use crate::checkpoint::{Checkpoints, Loading};
+use crate::checkpoint::{Checkpoints, Loading, holds_unread};
+use crate::held_space::HeldSpace;
+use crate::holds::Holds;
 use crate::options::{VnodeOptions, WalHold};
 use crate::propose::{
     self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
@@ -66,6 +68,7 @@ pub struct Vnode {
     pub(crate) tracker: Arc<ReadTracker>,
     pub(crate) maintenance: Opaque<Arc<Maintenance>>,
     expiry: Opaque<Arc<Expiry>>,
+    pub(crate) holds: Opaque<Arc<Holds>>,
     pub(crate) compactor: Opaque<Arc<Compactor>>,
     pub(crate) cache_loader: Opaque<Arc<LastCacheLoader>>,
 }
@@ -92,6 +95,8 @@ impl Vnode {
             group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
             group_options.wal.reserved_versions = RESERVED_VERSIONS;
             group_options.replication = options.replication;
+            let space = options.space;
+            group_options.room = Some(Arc::<HeldSpace>::clone(&space));
             let opened = Group::open(
                 group_options,
                 Arc::clone(&disk),
@@ -130,6 +135,7 @@ impl Vnode {
                 disk,
                 clock,
                 memory,
+                space,
                 authority,
                 services,
                 closing,
@@ -144,7 +150,9 @@ impl Vnode {
                 topics: Arc::clone(&topics),
                 tracker: Arc::clone(&tracker),
             };
-            let expiry = Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread);
+            let holds = Holds::new(Arc::clone(&checkpoints), unread.clone());
+            let expiry =
+                Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread, Arc::clone(&holds));
             let maintenance = Maintenance::start(
                 Arc::clone(&replica),
                 Arc::clone(&checkpoints),
@@ -152,6 +160,10 @@ impl Vnode {
                 Arc::clone(&expiry),
                 flush_trigger,
             );
+            // Until an expiry has found the held segments again, they cannot yield to a write.
+            if holds_unread(&wal) && replica.group.has_closed_segment() {
+                maintenance.wake();
+            }
             Ok(Arc::new(Self {
                 vgroup,
                 planner: Opaque::new(ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader))),
@@ -161,6 +173,7 @@ impl Vnode {
                 tracker,
                 maintenance: Opaque::new(maintenance),
                 expiry: Opaque::new(expiry),
+                holds: Opaque::new(holds),
                 compactor: Opaque::new(compactor),
                 cache_loader: Opaque::new(cache_loader),
             }))
@@ -401,7 +414,10 @@ impl Vnode {
     /// # Errors
     /// If the records that it has yet to apply cannot be read.
     pub fn wal_hold(&self) -> BoxFuture<'_, Result<WalHold>> {
-        Box::pin(self.replica.wal_hold())
+        Box::pin(async move {
+            let hold = self.replica.wal_hold().await?;
+            Ok(WalHold { unread: hold.unread.into_iter().chain(self.holds.unread_from()).min(), ..hold })
+        })
     }
 
     /// The keep version; `None` if no consumer has set one.
@@ -432,9 +448,11 @@ impl Vnode {
         self.replica.group.applied()
     }
 
-    /// A group's offsets for one topic, and the range of the WAL.
+    /// A group's offsets for one topic, and the range of the WAL. The committed offset is moved past deleted records that
+    /// held nothing for the group, because clients take an offset before the WAL for a loss.
     #[must_use]
     pub fn offsets(&self, topic: TopicId, group: &str) -> GroupOffsets {
+        let retained = self.positions().retained;
         let (committed, start, snapshot) = {
             let state = self.replica.state.read();
             let group_state = state.groups.get(topic, group);
@@ -444,10 +462,11 @@ impl Vnode {
                 stables_digest: state.stables_digest(snapshot),
             });
             let committed = group_state.and_then(|h| h.committed.as_ref()).filter(|_| snapshot.is_none());
-            (committed.map(|c| c.offset), group_state.and_then(|h| h.start), snapshot)
+            let committed = committed.map(|c| state.skip_hidden(topic, group, c.offset, retained));
+            (committed, group_state.and_then(|h| h.start), snapshot)
         };
-        let positions = self.positions();
-        GroupOffsets { committed, start, log_first: positions.retained, log_end: positions.end(), snapshot }
+        let log_end = self.positions().end();
+        GroupOffsets { committed, start, log_first: retained, log_end, snapshot }
     }
 
     /// Finds the first record that was received at or after `time_ns`.
@@ -475,6 +494,7 @@ impl Vnode {
         let first = log.first_version();
         let has_passed = self.replica.state.read().has_group_passed(topic, group, first);
         let position = position.map(|position| if has_passed { position.max(first) } else { position });
+        let position = position.map(|at| self.replica.state.read().skip_hidden(topic, group, at, first));
         self.tracker.behind(&key, position, first, shown_end, |range| log.count_records(range))
     }
 
@@ -585,7 +605,7 @@ impl Vnode {
         })
     }
 
-    /// TRIM DATABASE .. WAL: deletes expired segments, including those that the keep version retains.
+    /// TRIM DATABASE .. WAL: deletes expired segments, including those that the keep version or a reader retains.
     ///
     /// # Errors
     /// I/O errors; the options cannot be confirmed; [`Code::ExpiryPaused`](model::Code::ExpiryPaused).

@@ -73,10 +73,24 @@ impl Vnode {
             }
             let rows = committed.and_then(|committed| committed.rows);
             let row = match rows.as_ref().and_then(|rows| rows.row) {
-                Some(row) => row,
+                Some(row) => self.skip_hidden_rows(topic, group, row).await?,
                 None => self.find_row(RowSearch::Version(version)).await?.number,
             };
             Ok(Some(RowOffset { row, metadata: rows.map(|rows| rows.metadata).unwrap_or_default() }))
         })
+    }
+
+    /// Moves a committed row past the rows that retention does not keep for the group, unless it has lost a message too.
+    async fn skip_hidden_rows(&self, topic: TopicId, group: &str, row: u64) -> Result<u64> {
+        let first = self.replica.group.log().first_version();
+        let unread = {
+            let state = self.replica.state.read();
+            let hold = state.group_hold(topic, group).filter(|hold| hold.intact_to() > hold.resume);
+            let hold = hold.filter(|hold| hold.intact_to() >= first);
+            hold.map(|hold| hold.unread_from(first).min(state.applied().next()))
+        };
+        let Some(version) = unread else { return Ok(row) };
+        let found = self.find_row(RowSearch::Version(version)).await?;
+        Ok(if found.is_trimmed { row } else { found.number.max(row) })
     }
 }

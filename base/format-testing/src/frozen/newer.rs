@@ -14,6 +14,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
     ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),
+    ("OffsetRecord::PassGroups", Some(Feature::UnreadPeriod)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
     ("OffsetRecord::Passed", Some(Feature::ServiceHolds)),
     ("Request::CheckpointAlerts", Some(Feature::ServiceHolds)),

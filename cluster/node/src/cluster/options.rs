@@ -95,7 +95,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_minority_does_not_stop_retention() {
-        let (vgroup, hold) = (VgroupId(2), WalHold { last: Version(9), from: Some(Version(4)) });
+        let (vgroup, hold) =
+            (VgroupId(2), WalHold { last: Version(9), from: Some(Version(4)), unread: None });
         let answers = || ready(encode(&hold)).boxed();
         let fails = || ready(Err::<Bytes, _>(Error::of(Code::Unreachable))).boxed();
         let hangs = || pending::<Result<Bytes>>().boxed();

@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use query::memory::SPILL_FILE_PREFIX;
 use routing::{DATA_FORMAT, DiskSpace};
 use rustix::fs::{FlockOperation, flock};
+use vnode::{DiskSize, HeldSpace};
 use wal::{Disk, StdDisk};
 
 use super::identity::Identity;
@@ -46,6 +47,7 @@ pub struct DataDir {
     /// The number in `FORMAT`. Locked while that is replaced.
     format: Arc<Mutex<u32>>,
     next_scratch: AtomicU64,
+    unread_bytes_max: Option<u64>,
 }
 
 impl DataDir {
@@ -65,7 +67,20 @@ impl DataDir {
             permissions::restrict_directory(dir);
         }
         remove_scratch(&path.join(SCRATCH_DIR))?;
-        Ok(Self { path: path.to_owned(), _lock: lock, format, next_scratch: AtomicU64::new(0) })
+        Ok(Self {
+            path: path.to_owned(),
+            _lock: lock,
+            format,
+            next_scratch: AtomicU64::new(0),
+            unread_bytes_max: None,
+        })
+    }
+
+    /// Bounds the WAL segments that are kept only because they are unread. 0 is the default, a share of the file system.
+    #[must_use]
+    pub fn with_unread_bytes(mut self, bytes_max: u64) -> Self {
+        self.unread_bytes_max = Some(bytes_max).filter(|bytes| *bytes > 0);
+        self
     }
 
     /// Durably raises `FORMAT` to that of `level`. This precedes every write that needs the level, so that an earlier
@@ -90,11 +105,13 @@ impl DataDir {
 
     /// The size of its file system. Blocks.
     pub(crate) fn space(&self) -> Option<DiskSpace> {
-        let stat = rustix::fs::statvfs(&self.path).ok().filter(|stat| stat.f_blocks > 0)?;
-        Some(DiskSpace {
-            free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-        })
+        measure(&self.path).map(|DiskSize { free_bytes, total_bytes }| DiskSpace { free_bytes, total_bytes })
+    }
+
+    /// The part of its file system that unread WAL segments may take.
+    pub(crate) fn held_space(&self) -> HeldSpace {
+        let path = self.path.clone();
+        HeldSpace::new(self.unread_bytes_max, Arc::new(move || measure(&path)))
     }
 
     /// The file that names the node's cluster.
@@ -445,6 +462,15 @@ pub(crate) fn write_format(disk: &dyn Disk, dir: &Path, format: u32) -> Result<(
     let file = dir.join("FORMAT");
     wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{format}\n").as_bytes())
         .map_err(|e| io("cannot write the format file", &file, e))
+}
+
+/// Blocks.
+fn measure(path: &Path) -> Option<DiskSize> {
+    let stat = rustix::fs::statvfs(path).ok().filter(|stat| stat.f_blocks > 0)?;
+    Some(DiskSize {
+        free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+        total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
+    })
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
 use routing::{VnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
-use vnode::{OptionsSource, Vnode, VnodeMemory, VnodeOptions};
+use vnode::{HeldSpace, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
 
 use super::data_dir::{DataDir, unknown_vgroup};
@@ -55,6 +55,7 @@ pub(crate) struct Vnodes {
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     memory: Arc<VnodeMemory>,
+    space: Arc<HeldSpace>,
     /// `None` without a cluster.
     member: Option<Member>,
     refuses_writes: Arc<AtomicBool>,
@@ -71,6 +72,7 @@ impl Vnodes {
         member: Option<Member>,
     ) -> Self {
         let memory = Arc::new(VnodeMemory::new(storage_bytes));
+        let space = Arc::new(data_dir.held_space());
         Self {
             slots: RwLock::default(),
             locks: Mutex::default(),
@@ -79,6 +81,7 @@ impl Vnodes {
             disk,
             clock,
             memory,
+            space,
             member,
             refuses_writes: Arc::default(),
             readers: Arc::default(),
@@ -189,6 +192,7 @@ impl Vnodes {
                 database: Arc::clone(database),
                 dir: self.data_dir.vnode(vgroup),
                 memory: Arc::clone(&self.memory),
+                space: Arc::clone(&self.space),
                 replication: Replication { network, initial_voters: voters.to_vec() },
                 current_options: self.member.as_ref().map(|member| Arc::clone(&member.options)),
                 readers: Some(Arc::<MetadataReaders>::clone(&self.readers)),

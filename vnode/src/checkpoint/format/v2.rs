@@ -54,8 +54,9 @@ oneof!(state::ChangeOutcome = pb::ChangeOutcome in change_outcome {
 message!(state::AppliedWrite = pb::AppliedWrite { sequence, version });
 message!(
     state::GroupState =
-        pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split }
+        pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split, pass }
 );
+message!(state::GroupPass = pb::GroupPass { from, row, to, definition_version });
 message!(state::SnapshotState = pb::SnapshotState { version, cursor, schemas });
 message!(state::Committed = pb::Committed { offset, consumer, sequence, rows });
 message!(state::RowMark = pb::RowMark { row, metadata });

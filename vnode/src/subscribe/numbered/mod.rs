@@ -2,9 +2,11 @@
 //!
 //! A row's number is the first number of its record plus its position in the record's blocks, before any filter. It
 //! therefore depends neither on the topic nor on the replica. `search` finds the record of a number, `scan` reads
-//! records from there, and `collect` applies the topic to many of them at once.
+//! records from there, and `collect` applies the topic to many of them at once. `rest` checks a record that a group
+//! has read in part.
 
 mod collect;
+mod rest;
 mod scan;
 mod search;
 mod types;

@@ -1,0 +1,303 @@
+//! WAL_UNREAD_PERIOD keeps what a group has not read. `holds_model` mixes these cases.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use model::{DnodeId, UnreadHold, Version, WalHolder};
+
+use super::cluster::{Cluster, eventually};
+use super::full_disk::FullDisk;
+use super::lag::commit;
+use super::reading::select_topic;
+use super::*;
+
+pub(super) const NS_PER_S: i64 = 1_000_000_000;
+pub(super) const RETENTION_S: i64 = 10;
+const UNREAD_S: i64 = 10_000;
+
+pub(super) fn holding(unread_period_s: i64) -> DatabaseInfo {
+    let mut database = database(1);
+    (database.options.wal.retention_period_s, database.options.wal.unread_period_s) =
+        (RETENTION_S, unread_period_s);
+    database
+}
+
+/// A topic of the rows whose value is above `v`.
+pub(super) fn above(v: i32, definition_version: u32) -> TopicDefinition {
+    select_topic(&format!("CREATE TOPIC t AS SELECT ts, v FROM meter WHERE v > {v}"), definition_version)
+}
+
+/// What a group reads from its committed offset on.
+pub(super) struct Consumed {
+    pub(super) values: Vec<i32>,
+    pub(super) has_gap: bool,
+    /// What a consumer would commit.
+    pub(super) next: Option<Version>,
+}
+
+pub(super) async fn consume(vnode: &Arc<Vnode>, group: &str, epoch: u64) -> Consumed {
+    let request =
+        SubscribeRequest { group: group.into(), epoch: Epoch(epoch), ..request(OffsetReset::Earliest) };
+    let mut reader = vnode.subscribe(request).await.unwrap();
+    let mut consumed = Consumed { values: Vec::new(), has_gap: false, next: None };
+    while let Read::Batch(batch) = reader.read(i64::MAX).unwrap() {
+        for block in &batch.blocks {
+            consumed
+                .values
+                .extend_from_slice(block.columns().unwrap()[1].as_primitive::<Int32Type>().values());
+        }
+        consumed.has_gap |= batch.skipped.is_some();
+        consumed.next = Some(batch.next);
+    }
+    consumed
+}
+
+/// The values that the group `g` reads, and whether it is told of a gap.
+async fn unread(vnode: &Arc<Vnode>) -> (Vec<i32>, bool) {
+    let Consumed { values, has_gap, .. } = consume(vnode, "g", 1).await;
+    (values, has_gap)
+}
+
+async fn write(vnode: &Arc<Vnode>, v: i32) -> Version {
+    vnode.write(rows(&[("a", v.into(), v)], Some(1))).await.unwrap().version
+}
+
+async fn pass(vnode: &Vnode, time: &ManualClock, s: i64) {
+    time.advance_ns(s * NS_PER_S);
+    vnode.tick().await.unwrap();
+}
+
+/// Writes each value into a segment of its own, and lets the retention period pass.
+async fn write_aged(vnode: &Arc<Vnode>, time: &ManualClock, values: impl IntoIterator<Item = i32>) {
+    for v in values {
+        write(vnode, v).await;
+        vnode.flush().await.unwrap();
+    }
+    pass(vnode, time, RETENTION_S + 1).await;
+}
+
+async fn hold(vnode: &Vnode) -> UnreadHold {
+    let [hold] = <[UnreadHold; 1]>::try_from(vnode.unread_holds().await.unwrap()).unwrap();
+    hold
+}
+
+/// Vnodes on one disk, each with the topic [`above`] 0 and a group `g` that has committed.
+#[derive(Default)]
+struct Node {
+    disk: FullDisk,
+    space: Arc<HeldSpace>,
+}
+
+impl Node {
+    async fn open(&self, dir: &Path, time: &Arc<ManualClock>) -> Arc<Vnode> {
+        let options = VnodeOptions { space: Arc::clone(&self.space), ..options(dir, holding(UNREAD_S)) };
+        Vnode::open(options, Arc::new(self.disk.clone()), Arc::clone(time) as _).await.unwrap()
+    }
+
+    async fn create(&self, dir: &Path, time: &Arc<ManualClock>) -> Arc<Vnode> {
+        let vnode = self.open(dir, time).await;
+        with_meter(&vnode).await;
+        vnode.apply_topic(TopicDdl::Create(above(0, 1))).await.unwrap();
+        own(&vnode, "g", ME, 1).await;
+        commit(&vnode, "g", 1, vnode.positions().end()).await;
+        vnode
+    }
+}
+
+#[tokio::test]
+async fn a_hold_ends_at_the_reported_time_and_waits_for_a_trusted_clock() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = Node::default().create(dir.path(), &time).await;
+    write(&vnode, -1).await;
+    assert_eq!(vnode.unread_holds().await.unwrap(), []);
+    write_aged(&vnode, &time, [1]).await;
+    let (holder, bytes) =
+        (WalHolder::Group { topic: T, group: "g".into() }, vnode.replica.group.segment_ages()[0].bytes);
+    assert_eq!(
+        hold(&vnode).await,
+        UnreadHold { holder, bytes, expires_ns: Some(START_NS + UNREAD_S * NS_PER_S) }
+    );
+
+    pass(&vnode, &time, UNREAD_S - RETENTION_S - 1).await;
+    time.pause_expiry(true);
+    pass(&vnode, &time, 1).await;
+    assert_eq!((unread(&vnode).await, hold(&vnode).await.expires_ns), ((vec![1], false), None));
+    time.pause_expiry(false);
+    vnode.tick().await.unwrap();
+    assert_eq!(unread(&vnode).await, (vec![], true));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_size_limit_wins_and_leaves_no_date() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = Node::default().create(dir.path(), &time).await;
+    write_aged(&vnode, &time, 1..=20).await;
+    let mut limited = holding(UNREAD_S);
+    limited.options.wal.retention_size_kib = 2;
+    vnode.alter(Arc::new(limited));
+    vnode.tick().await.unwrap();
+    assert_eq!(hold(&vnode).await.expires_ns, None);
+    assert!(unread(&vnode).await.1);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_restored_vnode_gets_a_new_unread_period() {
+    let (dir, time, node) = (tempfile::tempdir().unwrap(), clock(), Node::default());
+    let vnode = node.create(dir.path(), &time).await;
+    write_aged(&vnode, &time, [1]).await;
+    crash(vnode).await;
+    std::fs::write(dir.path().join("restored"), "").unwrap();
+    time.advance_ns(2 * UNREAD_S * NS_PER_S);
+    let vnode = node.open(dir.path(), &time).await;
+    for s in [0, UNREAD_S - 1] {
+        pass(&vnode, &time, s).await;
+        assert_eq!(unread(&vnode).await, (vec![1], false));
+    }
+    pass(&vnode, &time, 1).await;
+    assert_eq!(unread(&vnode).await, (vec![], true));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_reload_holds_the_passed_records_that_it_shows() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = Node::default().create(dir.path(), &time).await;
+    write_aged(&vnode, &time, [-1]).await;
+    // The periodic round passes this one in the open segment.
+    let written = write(&vnode, -2).await;
+    vnode.holds.pass_hidden(vnode.positions().end()).await;
+    assert!(vnode.holds.unread_from().is_none_or(|unread| unread > written));
+    vnode.apply_topic(TopicDdl::Reload(above(-9, 2))).await.unwrap();
+    write_aged(&vnode, &time, [-3]).await;
+    assert_eq!(unread(&vnode).await, (vec![-2, -3], false));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_bound_takes_the_oldest_segments_of_the_largest_holder() {
+    const BOUND: u64 = 3_000;
+    let (dirs, time) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), clock());
+    let total_bytes = Arc::new(AtomicU64::new(1 << 40));
+    let measured = Arc::clone(&total_bytes);
+    let measure =
+        move || Some(DiskSize { free_bytes: 1 << 40, total_bytes: measured.load(Ordering::Relaxed) });
+    let node = Node { space: Arc::new(HeldSpace::new(None, Arc::new(measure))), ..Node::default() };
+    let (small, large) = (node.create(dirs[0].path(), &time).await, node.create(dirs[1].path(), &time).await);
+    write_aged(&small, &time, [-1]).await;
+    write_aged(&small, &time, [1]).await;
+    write_aged(&large, &time, 1..=30).await;
+    assert!(hold(&large).await.bytes > BOUND);
+
+    total_bytes.store(4 * BOUND, Ordering::Relaxed);
+    small.tick().await.unwrap();
+    let (kept, cut) = (hold(&small).await, hold(&large).await);
+    assert!(kept.bytes + cut.bytes <= BOUND && kept.expires_ns.is_some() && cut.expires_ns.is_none());
+    assert_eq!(unread(&small).await, (vec![1], false));
+    let (values, has_gap) = unread(&large).await;
+    assert_eq!((values.last(), has_gap), (Some(&30), true));
+    for vnode in [small, large] {
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn held_segments_yield_to_a_write_or_a_flush_of_another_vgroup() {
+    #[derive(Clone, Copy, PartialEq)]
+    enum Refused {
+        Reservation,
+        Append,
+        Flush,
+    }
+    for refused in [Refused::Reservation, Refused::Append, Refused::Flush] {
+        let (dirs, time, node) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), clock(), Node::default());
+        let (holder, other) =
+            (node.create(dirs[0].path(), &time).await, node.create(dirs[1].path(), &time).await);
+        write_aged(&holder, &time, 1..=5).await;
+        write(&other, 1).await;
+        if refused == Refused::Reservation {
+            other.flush().await.unwrap();
+        }
+        // Not even the clock is needed.
+        time.pause_expiry(true);
+        node.disk.fill(3);
+        if refused == Refused::Flush {
+            other.flush().await.unwrap();
+        }
+        write(&other, 2).await;
+        assert_eq!(unread(&holder).await, (vec![4, 5], true), "no more is deleted than needed");
+        assert_eq!(unread(&other).await, (vec![1, 2], false));
+        for vnode in [holder, other] {
+            vnode.close().await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_timer_has_nothing_to_do_while_holders_stand_still() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = Node::default().create(dir.path(), &time).await;
+    for v in 1..20 {
+        let (group, written) = (format!("g{v}"), write(&vnode, v).await);
+        own(&vnode, &group, ME, 1).await;
+        commit(&vnode, &group, 1, written).await;
+    }
+    write_aged(&vnode, &time, [20]).await;
+    pass(&vnode, &time, 1).await;
+    let expired = vnode.replica.group.segment_ages()[0].next;
+    assert!(!vnode.holds.has_work_below(expired) && !vnode.holds.is_search_due(expired));
+    assert_eq!(vnode.unread_holds().await.unwrap().len(), 20);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_parent_and_the_child_of_a_split_hold_for_a_group_that_had_committed() {
+    let (dirs, time, node) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), clock(), Node::default());
+    let parent = node.create(dirs[0].path(), &time).await;
+    own(&parent, "never committed", ME, 1).await;
+    write(&parent, 1).await;
+    let after = holding(UNREAD_S).split(VgroupId(2), [VgroupId(3), VgroupId(4)]).unwrap();
+    let vgroup = after.vgroup_of("a").unwrap();
+    parent.seal().await.unwrap();
+    parent.fork(Arc::new(after.clone()), vgroup, &[DnodeId(1)], dirs[1].path()).await.unwrap();
+    let options = VnodeOptions { vgroup, ..options(dirs[1].path(), after) };
+    let child = Vnode::open(options, Arc::new(node.disk.clone()), Arc::clone(&time) as _).await.unwrap();
+    write_aged(&child, &time, [-1, 2]).await;
+    parent.tick().await.unwrap();
+    own(&child, "g", ME, 1).await;
+    assert_eq!((unread(&parent).await, unread(&child).await), ((vec![1], false), (vec![2], false)));
+    assert_eq!(hold(&child).await.holder, WalHolder::Group { topic: T, group: "g".into() });
+
+    assert!(!parent.is_drained());
+    commit(&parent, "g", 2, parent.shown_end()).await;
+    parent.drop_group(T, "never committed").await.unwrap();
+    parent.tick().await.unwrap();
+    assert!(parent.is_drained());
+    for vnode in [parent, child] {
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_failover_loses_no_message_and_reports_no_gap() {
+    let mut cluster = Cluster::start(holding(UNREAD_S)).await;
+    let (node, leader) = cluster.leader().await;
+    leader.apply_topic(TopicDdl::Reload(above(0, 2))).await.unwrap();
+    commit(&leader, "g", 1, leader.positions().end()).await;
+    let hidden = write(&leader, -1).await;
+    for v in [-2, 1, 2] {
+        write(&leader, v).await;
+        cluster.converge().await;
+        for vnode in cluster.vnodes.values() {
+            vnode.flush().await.unwrap();
+        }
+    }
+    pass(&leader, &cluster.clock, RETENTION_S + 1).await;
+    let has_passed = || cluster.vnodes.values().all(|vnode| vnode.positions().retained > hidden);
+    eventually("every replica to delete the hidden rows", || has_passed().then_some(())).await;
+    drop(leader);
+    cluster.close(node).await;
+    let (_, successor) = cluster.leader().await;
+    assert_eq!(unread(&successor).await, (vec![1, 2], false));
+    cluster.stop().await;
+}
