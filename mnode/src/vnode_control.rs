@@ -193,8 +193,14 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// Of the vnode's log.
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()>;
 
-    /// Forgets those of `groups` that have no offset, snapshot or inherited start in the vgroup, and no owner of a later
-    /// epoch. Returns the groups of which it holds nothing now. Needs [`model::Feature::EmptyGroupRemoval`].
+    /// Those of `groups` for which no consumer has committed in the vgroup or its ancestors, and that have no owner of a
+    /// later epoch. Needs [`model::Feature::EmptyGroupRemoval`].
+    ///
+    /// # Errors
+    /// If the vgroup does not serve or is lost.
+    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>>;
+
+    /// Forgets the [empty](Self::empty_groups) ones of `groups`. Returns the groups of which it holds nothing now.
     ///
     /// # Errors
     /// Of the vnode's log, and if the vgroup does not serve or is lost.

@@ -305,15 +305,22 @@ fn has_group(server: &Server, group: &str) -> bool {
 fn a_group_that_has_committed_nothing_disappears_and_can_still_be_dropped() {
     let server = start_on(Server::start_on_held_clock(), "");
     insert(&server, 0..1);
-    for (group, flag) in [("kept", "--commit=auto"), ("never", "--commit=never"), ("replay", "--replay")] {
-        let args = ["t", "-g", group, "--from", "earliest", "--limit", "1", flag];
+    let runs: [(&str, &[&str]); 5] = [
+        ("kept", &[]),
+        ("copied", &["--snapshot"]),
+        ("never", &["--commit=never"]),
+        ("replay", &["--replay"]),
+        ("peek", &["--snapshot", "--commit=never"]),
+    ];
+    for (group, flags) in runs {
+        let args = [&["t", "-g", group, "--from", "earliest", "--limit", "1"][..], flags].concat();
         assert_eq!(lines(&server.run("subscribe", &args)).len(), 1);
         assert!(has_group(&server, group), "its final progress is shown for a while");
     }
-    while has_group(&server, "never") || has_group(&server, "replay") {
+    while ["never", "replay", "peek"].iter().any(|group| has_group(&server, group)) {
         server.advance(std::time::Duration::from_secs(10));
     }
-    assert!(has_group(&server, "kept"));
+    assert!(has_group(&server, "kept") && has_group(&server, "copied"));
     server.sql("DROP CONSUMER GROUP replay ON t");
 }
 
@@ -340,10 +347,9 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
         while server.sql("SHOW CONSUMERS").lines().count() > 1 {
             server.advance(std::time::Duration::from_secs(2));
         }
-        // A group without offsets is removed meanwhile.
-        while commits == "never" && has_group(&server, group) {
-            server.advance(std::time::Duration::from_secs(10));
-        }
+        // Also a group without offsets waits for a member that has timed out.
+        server.advance(std::time::Duration::from_secs(120));
+        assert!(has_group(&server, group));
         insert(&server, first..first + 1);
         signal(Signal::CONT);
         // What else it says of its connection is chance.

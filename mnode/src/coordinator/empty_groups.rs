@@ -1,7 +1,6 @@
-//! Decides when the vnodes are asked to forget a group without members: after [`GRACE_S`], or at once if its topic has no
-//! room for a new group. A group that some vnode keeps is not asked about again until it has had another member.
+//! Decides when the vnodes are asked to forget a group without members: after a grace period, or at once if its topic has
+//! no room for a new group. A group that some vnode keeps is not asked about again until it has had another member.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{DatabaseId, Epoch, Feature, TopicId, VgroupId};
@@ -13,13 +12,17 @@ use crate::vnode_control::IdleGroup;
 
 /// How long SHOW SUBSCRIPTIONS keeps the final progress of an empty group, and the pause after a failed removal.
 const GRACE_S: i64 = 60;
+/// The grace period if a member has timed out. It may only be suspended, and `tidemark subscribe` joins again only if its
+/// group still exists.
+const TIMEOUT_GRACE_S: i64 = 7 * 24 * 3_600;
 /// The groups of one removal. A vnode takes no write while it forgets them.
 const BATCH_MAX: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
 struct Idle {
     epoch: Epoch,
-    idle_s: i64,
+    /// The rest of the grace period. Negative once it has passed.
+    left_s: i64,
     has_position: bool,
 }
 
@@ -40,10 +43,10 @@ pub(crate) struct Removal {
 
 impl Removal {
     /// The groups that are in the answer of every vgroup.
-    pub(crate) fn forgotten(&self, answers: &[Vec<GroupKey>]) -> Vec<IdleGroup> {
+    pub(crate) fn named_by_all(&self, answers: &[Vec<GroupKey>]) -> Vec<IdleGroup> {
         let answers = Vec::from_iter(answers.iter().map(BTreeSet::<&GroupKey>::from_iter));
-        let is_forgotten = |idle: &&IdleGroup| answers.iter().all(|answer| answer.contains(&idle.key));
-        self.groups.iter().filter(is_forgotten).cloned().collect()
+        let is_named = |idle: &&IdleGroup| answers.iter().all(|answer| answer.contains(&idle.key));
+        self.groups.iter().filter(is_named).cloned().collect()
     }
 
     /// The command that removes the `forgotten` groups, if there are any.
@@ -68,15 +71,19 @@ impl IdleGroups {
             while before.next_if(|(known, _)| known < key).is_some() {}
             match before.next_if(|(known, idle)| known == key && idle.epoch == epoch) {
                 Some((known, idle)) => {
-                    (known, Idle { idle_s: idle.idle_s.saturating_add(elapsed_s), ..idle })
+                    (known, Idle { left_s: idle.left_s.saturating_sub(elapsed_s), ..idle })
                 }
-                None => (key.clone(), Idle { epoch, idle_s: 0, has_position: false }),
+                None => {
+                    let has_timed_out = state.group(key).is_some_and(|group| group.had_timeout);
+                    let left_s = if has_timed_out { TIMEOUT_GRACE_S } else { GRACE_S };
+                    (key.clone(), Idle { epoch, left_s, has_position: false })
+                }
             }
         });
         self.groups = groups.collect();
     }
 
-    /// Those that may be empty and are `selected`, by database. The one that has been idle longest is first.
+    /// Those that may be empty and are `selected`, by database. The one whose grace period ends first is first.
     fn candidates(
         &self,
         state: &MnodeState,
@@ -85,7 +92,7 @@ impl IdleGroups {
         let mut found = Vec::from_iter(
             self.groups.iter().filter(|&(key, idle)| !idle.has_position && selected(key, idle)),
         );
-        found.sort_by_key(|(_, idle)| (Reverse(idle.idle_s), idle.epoch));
+        found.sort_by_key(|(_, idle)| (idle.left_s, idle.epoch));
         let mut batches = BTreeMap::<DatabaseId, Vec<IdleGroup>>::new();
         for (key, idle) in found {
             let Some(topic) = state.catalog().topic_by_id(key.topic) else { continue };
@@ -106,7 +113,7 @@ impl IdleGroups {
 impl Coordinator {
     pub(super) fn tick_idle_groups(&mut self, state: &MnodeState) {
         self.idle_groups.refresh(state, state.setting(REBALANCE_INTERVAL_S));
-        self.schedule_removals(state, |_, idle| idle.idle_s >= GRACE_S);
+        self.schedule_removals(state, |_, idle| idle.left_s <= 0);
     }
 
     /// Ends the grace period of a full topic's oldest idle groups. Returns whether to wait: false if no group of the topic
@@ -158,7 +165,7 @@ impl Coordinator {
                 && idle.epoch == asked.epoch
             {
                 idle.has_position = forgotten.is_some_and(|forgotten| !forgotten.contains(asked));
-                idle.idle_s = 0;
+                idle.left_s = idle.left_s.max(GRACE_S);
             }
         }
     }

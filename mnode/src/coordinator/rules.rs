@@ -291,7 +291,9 @@ fn an_existing_group_ignores_the_limit_and_outlives_its_members() {
     for n in 0..world.state.groups_max() {
         world.subscribe_as(World::spec(n as u64, &format!("g{n}")), &["t"]).unwrap();
     }
-    assert_eq!(code(world.subscribe_as(World::spec(500, "one more"), &["t"])), Some(Code::GroupLimit));
+    let error = world.subscribe_as(World::spec(500, "one more"), &["t"]).unwrap_err();
+    assert_eq!(error.code(), Code::GroupLimit);
+    assert!(error.message().starts_with("Group num out of range 100: topic t has the groups g0"), "{error}");
     world.subscribe_as(World::spec(501, "g7"), &["t"]).unwrap();
     world.drive();
     for id in [7, 501] {

@@ -30,12 +30,22 @@ impl Inner {
     }
 
     async fn forget_and_remove(&self, term: u64, removal: &Removal) -> Result<Vec<IdleGroup>> {
-        let mut calls = Vec::with_capacity(removal.vgroups.len());
+        // A group with a commit in one vgroup must keep its snapshots and inherited starts in the others, so ask first.
+        let mut questions = Vec::with_capacity(removal.vgroups.len());
         for vgroup in &removal.vgroups {
-            calls.push(self.vnodes.forget_groups(*vgroup, &removal.groups));
+            questions.push(self.vnodes.empty_groups(*vgroup, &removal.groups));
         }
-        let answers = bounded(try_join_all(calls)).await?;
-        let forgotten = removal.forgotten(&answers);
+        let answers = bounded(try_join_all(questions)).await?;
+        let empty = removal.named_by_all(&answers);
+        if empty.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut orders = Vec::with_capacity(removal.vgroups.len());
+        for vgroup in &removal.vgroups {
+            orders.push(self.vnodes.forget_groups(*vgroup, &empty));
+        }
+        let answers = bounded(try_join_all(orders)).await?;
+        let forgotten = removal.named_by_all(&answers);
         if let Some(command) = removal.command(&forgotten) {
             self.submit_in(term, &command).await?;
             tracing::info!(groups = forgotten.len(), "removed consumer groups without members and offsets");

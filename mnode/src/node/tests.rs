@@ -56,6 +56,11 @@ impl TestVnodes {
         self.0.lock().offsets.insert((vgroup, group.to_owned()));
     }
 
+    /// The vgroups that know `group`.
+    pub(super) fn count_knowing(&self, group: &str) -> usize {
+        self.0.lock().owners.keys().filter(|(_, _, name)| name == group).count()
+    }
+
     async fn answers(&self, vgroup: VgroupId) {
         self.1.subscribe().wait_for(|hanging| !hanging.contains(&vgroup)).await.unwrap();
     }
@@ -146,6 +151,13 @@ impl VnodeControl for TestVnodes {
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
         self.call(vgroup, |h| {
             h.owners.remove(&(vgroup, topic, group.to_owned()));
+        })
+    }
+
+    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        self.call(vgroup, |h| {
+            let keys = groups.iter().map(|idle| idle.key.clone());
+            keys.filter(|key| !h.offsets.contains(&(vgroup, key.group.clone()))).collect()
         })
     }
 

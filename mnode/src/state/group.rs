@@ -84,6 +84,8 @@ pub struct Group {
     pub pending: Option<Pending>,
     /// Totals of former owners.
     pub settled: BTreeMap<VgroupId, Settled>,
+    /// Whether a member has ever timed out. Set only with [`model::Feature::EmptyGroupRemoval`].
+    pub had_timeout: bool,
 }
 
 impl Group {

@@ -76,8 +76,9 @@ impl MnodeState {
         let target = self.resolve(spec, topics)?;
         self.check_one_protocol(spec, &target)?;
         if let Some(topic) = target.iter().find(|topic| !self.has_room(topic.id, &spec.group)) {
-            let detail = format!("groups_max={}, and topic {} has the groups", self.groups_max(), topic.name);
-            return Err(Error::with(Code::GroupLimit, detail).naming(self.counted_groups(topic.id)));
+            let (what, limit) = (Code::GroupLimit.message(), self.groups_max());
+            let text = format!("{what} {limit}: topic {} has the groups", topic.name);
+            return Err(Error::text(Code::GroupLimit, text).naming(self.counted_groups(topic.id)));
         }
         let target: BTreeSet<TopicId> = target.iter().map(|t| t.id).collect();
         match known {
@@ -202,12 +203,19 @@ impl MnodeState {
     /// Timed-out consumers lose their topics like one that unsubscribes, but stay listed until they are deleted.
     pub(super) fn apply_expire(&mut self, ids: &BTreeMap<ConsumerId, u64>) -> Vec<Event> {
         let mut gone = BTreeSet::new();
+        let stores_timeouts = self.level().has(Feature::EmptyGroupRemoval);
         for (id, subscription) in ids {
             if let Some(consumer) = self.consumers.get_mut(id)
                 && !consumer.expired
                 && consumer.subscription == *subscription
             {
                 consumer.expired = true;
+                if stores_timeouts && !consumer.is_lease() {
+                    for topic in &consumer.target {
+                        let key = GroupKey { topic: *topic, group: consumer.group.clone() };
+                        self.groups.entry(key).and_modify(|group| group.had_timeout = true);
+                    }
+                }
                 consumer.target.clear();
                 gone.insert(*id);
             }

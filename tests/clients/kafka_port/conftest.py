@@ -9,23 +9,17 @@ import pytest
 from kafka_port.broker import Broker
 from kafka_port.nodes import Cluster, Node, start_cluster
 
-# Each test has its own topics, and a server allows only 20 by default.
-MORE_TOPICS = "ALTER ALL DNODES 'tmqMaxTopicNum' '1000'"
-
 
 @pytest.fixture(scope="session")
 def broker(http: str, grpc: str) -> Broker:
     """The server that all tests of a file share. It has no TLS."""
-    broker = Broker(os.environ["TIDEMARK_TEST_KAFKA"], http, grpc)
-    broker.sql(MORE_TOPICS)
-    return broker
+    return Broker(os.environ["TIDEMARK_TEST_KAFKA"], http, grpc)
 
 
 @pytest.fixture(scope="session")
 def tls_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
     """A second shared server, with TLS."""
     with Node(tmp_path_factory.mktemp("tls"), tls=True) as node:
-        node.broker.sql(MORE_TOPICS)
         yield node.broker
 
 

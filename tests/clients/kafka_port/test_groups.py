@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import confluent_kafka
@@ -16,7 +17,7 @@ from confluent_kafka.admin import AdminClient
 from kafka_port.broker import PATIENCE_S, Broker, Failed, eventually, together
 from kafka_port.nodes import Node
 from kafka_port.ovens import START_MS, Ovens
-from processes import BINARY
+from processes import BINARY, serve
 
 QUICK = {
     "heartbeat_interval_ms": 100,
@@ -273,6 +274,35 @@ def test_groups_are_described_and_dropped_like_native_ones(broker: Broker) -> No
         commit_from_outside(admin, "_queue.Main", name, 1)
     commit_from_outside(admin, name, name, 1)
     broker.sql(f"DROP TOPIC {name}")
+
+
+def test_a_group_without_commits_disappears_after_a_restart(tmp_path: Path) -> None:
+    # The restart also ends the leases, which would outlast their members by ten seconds.
+    with serve(tmp_path, "--kafka", "127.0.0.1:0") as server:
+        broker = Broker(server.listeners["kafka"], server.http, server.grpc)
+        ovens = Ovens(broker, "VGROUPS 1")
+        name = ovens.name
+        ovens.write(broker, [300])
+        with Reader(broker, name, group_id="billing") as billing, Reader(broker, name, group_id="console") as console:
+            assert billing.read(1) == [300]
+            poll_until([console], lambda: console.values)
+
+    with serve(tmp_path, "--kafka", "127.0.0.1:0") as server:
+        broker = Broker(server.listeners["kafka"], server.http, server.grpc)
+        admin = AdminClient(broker.librdkafka())
+
+        def groups() -> list[str]:
+            return sorted(group.group_id for group in admin.list_consumer_groups().result().valid)
+
+        def has_disappeared() -> bool:
+            server.advance(10_000)
+            return "console" not in groups()
+
+        assert groups() == ["billing", "console"]
+        eventually(has_disappeared)
+        assert groups() == ["billing"]
+        assert list(committed(admin, "billing")) == [(name, 0)]
+        admin.delete_consumer_groups(["console"])["console"].result()
 
 
 def test_user_neither_sees_nor_joins_the_groups_of_other_topics(broker: Broker) -> None:

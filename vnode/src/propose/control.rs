@@ -61,8 +61,10 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) 
     let group_state = group_state.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
     let is_stored = group_state.committed.as_ref().is_some_and(|last| last.offset == offset);
     let is_row = group_state.committed.as_ref().is_some_and(|last| last.rows.is_some());
+    // The first commit keeps the group from being removed, also if a snapshot has stored the same offset.
+    let is_repeated = is_stored && !is_row && !state.groups.is_uncommitted(topic, &group);
     if !group_state.is_next_commit(consumer, sequence)
-        || (is_idle && is_stored && !is_row && group_state.snapshot.is_none())
+        || (is_idle && is_repeated && group_state.snapshot.is_none())
     {
         return Ok(None);
     }

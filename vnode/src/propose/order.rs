@@ -10,7 +10,7 @@ use wal::Kind;
 
 use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl, stables};
 use crate::record::{Fence, OffsetRecord, OrderHeader};
-use crate::state::{GroupState, VnodeState};
+use crate::state::VnodeState;
 
 /// A change that the mnode has decided. Each is idempotent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,7 +44,14 @@ pub(crate) fn check(
     }
 }
 
-/// The records that drop those of `groups` that have no position here, and no owner of a later epoch than the given one.
+/// Whether no consumer has committed for the group, here or before a split, and it has no owner later than `epoch`.
+pub(crate) fn is_empty_group(state: &VnodeState, topic: TopicId, group: &str, epoch: Epoch) -> bool {
+    state.groups.get(topic, group).is_none_or(|held| {
+        held.epoch <= epoch && (held.is_new(state.split.origin) || state.groups.is_uncommitted(topic, group))
+    })
+}
+
+/// The records that drop those of `groups` that are empty.
 pub(crate) fn forget_groups(
     state: &VnodeState,
     context: &Context,
@@ -53,8 +60,7 @@ pub(crate) fn forget_groups(
 ) -> Result<Vec<Checked>> {
     let mut records = Vec::new();
     for (topic, group, epoch) in groups {
-        let is_empty = |held: &GroupState| held.epoch <= *epoch && !held.has_position(state.split.origin);
-        if state.groups.get(*topic, group).is_some_and(is_empty) {
+        if is_empty_group(state, *topic, group, *epoch) {
             records.extend(control::drop_group(state, *topic, group)?);
         }
     }

@@ -94,12 +94,6 @@ impl GroupState {
         (self.owner.is_none() || committed.rows.is_some()).then_some(committed.offset)
     }
 
-    /// Whether anything outlives the group's members: an offset, a snapshot, or a start that it has inherited from the
-    /// parent of a split. `origin` is that of the vnode.
-    pub(crate) fn has_position(&self, origin: Option<Version>) -> bool {
-        self.committed.is_some() || self.snapshot.is_some() || (origin.is_some() && self.start == origin)
-    }
-
     /// Whether a change of owner is news. One with an older epoch has been overtaken, one with the same is a retry.
     #[must_use]
     pub fn is_new_owner(&self, epoch: Epoch) -> bool {
@@ -122,6 +116,9 @@ pub struct Groups {
     pub(super) has_had_snapshot: bool,
     /// Whether a [`GroupPass::to`] may be `None`.
     has_open_pass: bool,
+    /// Groups whose offset only marks the start of a snapshot: no consumer has ever committed for them. A checkpoint does
+    /// not store this, so after it is loaded their offsets count as committed.
+    pub(super) uncommitted: BTreeSet<GroupKey>,
 }
 
 impl Groups {
@@ -129,6 +126,11 @@ impl Groups {
     #[must_use]
     pub fn get(&self, topic: TopicId, group: &str) -> Option<&GroupState> {
         self.by_topic.get(&topic).and_then(|groups| groups.get(group))
+    }
+
+    /// Whether the group's offset only marks the start of a snapshot.
+    pub(crate) fn is_uncommitted(&self, topic: TopicId, group: &str) -> bool {
+        !self.uncommitted.is_empty() && self.uncommitted.contains(&(topic, group.to_owned()))
     }
 
     /// All groups of a topic, by name.
@@ -157,6 +159,7 @@ impl Groups {
     pub(crate) fn restore(&mut self, key: GroupKey, state: GroupState) {
         self.has_had_snapshot |= state.hold_ns.is_some();
         self.has_open_pass |= state.pass.is_some_and(|pass| pass.to.is_none());
+        self.uncommitted.remove(&key);
         self.by_topic.entry(key.0).or_default().insert(key.1, state);
     }
 
@@ -204,6 +207,7 @@ impl Groups {
             state.committed = Some(committed);
             state.start = None;
             state.snapshot = None;
+            self.uncommitted.remove(&(topic, group.to_owned()));
         }
     }
 
@@ -250,12 +254,14 @@ impl Groups {
 
     pub(super) fn drop_group(&mut self, topic: TopicId, group: &str) {
         self.dirty.insert((topic, group.to_owned()));
+        self.uncommitted.remove(&(topic, group.to_owned()));
         if let Some(groups) = self.by_topic.get_mut(&topic) {
             groups.remove(group);
         }
     }
 
     pub(super) fn drop_topic(&mut self, topic: TopicId) {
+        self.uncommitted.retain(|key| key.0 != topic);
         for (group, _) in self.by_topic.remove(&topic).into_iter().flatten() {
             self.dirty.insert((topic, group));
         }

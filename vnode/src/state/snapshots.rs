@@ -59,6 +59,13 @@ impl VnodeState {
         self.groups.has_had_snapshot = true;
         let is_sealed = self.split.seal.is_some();
         let SnapshotRecord { topic, group, consumer, sequence, step, .. } = record;
+        let is_new = self.groups.get(topic, &group).is_some_and(|held| held.is_new(self.split.origin));
+        // Only a consumer's commit has a sequence number.
+        if sequence.is_some() {
+            self.groups.uncommitted.remove(&(topic, group.clone()));
+        } else if is_new {
+            self.groups.uncommitted.insert((topic, group.clone()));
+        }
         let held = self.groups.entry(topic, &group);
         let last = held.committed.as_ref().filter(|last| last.consumer == consumer);
         let sequence = sequence.or(last.map(|last| last.sequence)).unwrap_or_default();

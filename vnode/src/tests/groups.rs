@@ -96,6 +96,32 @@ async fn only_a_group_without_a_position_or_a_later_owner_is_forgotten() {
 }
 
 #[tokio::test]
+async fn a_snapshot_keeps_its_group_only_once_a_consumer_has_committed() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_meter(&vnode).await;
+    vnode.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+    with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+    let mut snapshot = request(OffsetReset::Earliest);
+    snapshot.options.snapshot = true;
+    let asked = [(T, "g".to_owned(), Epoch(2))];
+    let begun_at = || vnode.offsets(T, "g").snapshot.map(|snapshot| snapshot.version.0);
+
+    drop(vnode.subscribe(snapshot.clone()).await.unwrap());
+    assert_eq!(vnode.empty_groups(&asked).await.unwrap().len(), 1);
+    assert!(begun_at().is_some(), "asking changes nothing");
+    assert_eq!(vnode.forget_groups(&asked, None).await.unwrap().len(), 1);
+    assert_eq!(begun_at(), None);
+
+    own(&vnode, "g", ME, 2).await;
+    drop(vnode.subscribe(SubscribeRequest { epoch: Epoch(2), ..snapshot }).await.unwrap());
+    vnode.commit(commit(ME, 2, 1, begun_at().unwrap())).await.unwrap();
+    assert!(vnode.empty_groups(&asked).await.unwrap().is_empty());
+    assert!(vnode.forget_groups(&asked, None).await.unwrap().is_empty());
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_commit_in_flight_keeps_its_group_or_is_refused() {
     for is_commit_first in [true, false] {
         let dir = tempfile::tempdir().unwrap();

@@ -527,10 +527,26 @@ async fn lost_descendants_are_rescued_from_a_parent_that_has_its_rows() {
 }
 
 #[tokio::test]
-async fn a_child_does_not_forget_a_group_that_has_inherited_its_start() {
-    let mut node = Node::start().await;
-    node.split(PARENT, CHILDREN).await;
-    let asked = [(T, "g".to_owned(), Epoch(9))];
-    assert!(node.vnodes[&CHILDREN[0]].forget_groups(&asked, None).await.unwrap().is_empty());
-    node.stop().await;
+async fn a_child_forgets_a_group_only_if_it_had_not_committed_in_the_parent() {
+    for has_committed in [false, true] {
+        let mut node = Node::start().await;
+        if has_committed {
+            let commit = CommitRequest {
+                topic: T,
+                group: "g".into(),
+                consumer: ME,
+                epoch: Epoch(1),
+                offset: Version(1),
+                sequence: 1,
+                keep: false,
+                snapshot: None,
+            };
+            node.vnodes[&PARENT].commit(commit).await.unwrap();
+        }
+        node.split(PARENT, CHILDREN).await;
+        let asked = [(T, "g".to_owned(), Epoch(9))];
+        let forgotten = node.vnodes[&CHILDREN[0]].forget_groups(&asked, None).await.unwrap();
+        assert_eq!(forgotten.is_empty(), has_committed);
+        node.stop().await;
+    }
 }

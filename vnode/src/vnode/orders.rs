@@ -96,8 +96,30 @@ impl Vnode {
         self.carry_out(Order::DropGroup(topic, group.to_owned()), None)
     }
 
-    /// Drops those of `groups` that have no position here, and no owner of a later epoch than the given one. A commit in
-    /// flight either keeps its group or is refused. Returns the groups of which the vnode holds nothing now.
+    /// Those of `groups` for which no consumer has committed, here or before a split, and that have no owner of a later
+    /// epoch than the given one.
+    ///
+    /// # Errors
+    /// As [`Self::read_barrier`].
+    #[inline(never)]
+    pub fn empty_groups<'a>(
+        &'a self,
+        groups: &'a [(TopicId, String, Epoch)],
+    ) -> BoxFuture<'a, Result<Vec<(TopicId, String)>>> {
+        Box::pin(async move {
+            self.read_barrier().await?;
+            let mut empty = Vec::new();
+            for (topic, group, epoch) in groups {
+                if order::is_empty_group(&self.replica.state.read(), *topic, group, *epoch) {
+                    empty.push((*topic, group.clone()));
+                }
+            }
+            Ok(empty)
+        })
+    }
+
+    /// Drops the [empty](Self::empty_groups) ones of `groups`. A commit in flight either keeps its group or is refused.
+    /// Returns the groups of which the vnode holds nothing now.
     ///
     /// # Errors
     /// As [`Self::carry_out`].

@@ -13,6 +13,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
+    ("Order::EmptyGroups", Some(Feature::EmptyGroupRemoval)),
     ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),
     ("OffsetRecord::PassGroups", Some(Feature::UnreadPeriod)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),

@@ -35,6 +35,8 @@ pub(super) enum Order {
     /// Sent with the mnode's version too, so that no late order can give a forgotten group an owner. Needs
     /// [`model::Feature::EmptyGroupRemoval`].
     ForgetGroups(Vec<(TopicId, String, Epoch)>),
+    /// Needs [`model::Feature::EmptyGroupRemoval`].
+    EmptyGroups(Vec<(TopicId, String, Epoch)>),
 }
 
 /// The leader's side.
@@ -74,6 +76,7 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::FinalState => encode(&vnodes.final_state(vgroup).await?),
         Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
         Order::Fenced(order) => encode(&vnodes.carry_out(vgroup, (**order).clone(), issued_at).await?),
+        Order::EmptyGroups(groups) => encode(&vnodes.get(vgroup)?.empty_groups(groups).await?),
         Order::ForgetGroups(groups) => encode(&vnodes.get(vgroup)?.forget_groups(groups, issued_at).await?),
     }
 }
@@ -249,6 +252,10 @@ impl VnodeControl for ClusterControl {
 
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
         self.order(vgroup, Order::Fenced(Box::new(vnode::Order::DropGroup(topic, group.to_owned())))).await
+    }
+
+    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        self.order(vgroup, Order::EmptyGroups(idle_groups(groups))).await.map(group_keys)
     }
 
     async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {

@@ -198,6 +198,11 @@ impl VnodeControl for Vnodes {
         self.carry_out(vgroup, Order::DropGroup(topic, group.to_owned()), None).await
     }
 
+    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
+        vnode.empty_groups(&groups).await.map(group_keys)
+    }
+
     async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
         let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
         vnode.forget_groups(&groups, None).await.map(group_keys)

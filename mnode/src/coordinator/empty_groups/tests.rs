@@ -69,7 +69,7 @@ impl Model {
                 self.running = Some((removal, answers));
             }
             None => {
-                let forgotten = removal.forgotten(&answers);
+                let forgotten = removal.named_by_all(&answers);
                 let is_done =
                     removal.command(&forgotten).is_none_or(|command| self.world.run(command).is_ok());
                 self.world.coordinator.end_removal(&removal, is_done.then_some(&forgotten[..]));
@@ -83,6 +83,11 @@ impl Model {
             self.world.tick();
             while self.step() {}
         }
+    }
+
+    fn pass_timeout_grace(&mut self) {
+        self.world.coordinator.idle_groups.refresh(&self.world.state, TIMEOUT_GRACE_S);
+        self.pass(1);
     }
 
     fn hasten(&mut self) -> bool {
@@ -113,6 +118,35 @@ fn an_empty_group_goes_after_the_grace_period_and_can_still_be_dropped_once() {
     model.world.restart();
     model.world.drop_group("empty", "t", false).unwrap();
     assert_eq!(model.world.drop_group("empty", "t", false).unwrap_err().code(), Code::GroupNotExist);
+}
+
+#[test]
+fn a_group_waits_longer_for_a_member_that_has_timed_out_unless_its_topic_is_full() {
+    for is_full in [false, true] {
+        let mut model = Model::new(1).upgraded();
+        model.world.subscribe(1, &["t"]).unwrap();
+        model.pass(GRACE_TICKS);
+        assert_eq!(model.world.state.consumers().count(), 0);
+        model.world.restart();
+        model.pass(2 * GRACE_TICKS);
+        assert_eq!(model.groups(), ["g"]);
+        if is_full {
+            assert!(model.hasten());
+            model.pass(1);
+        } else {
+            model.pass_timeout_grace();
+        }
+        assert!(model.groups().is_empty());
+    }
+}
+
+#[test]
+fn a_timeout_is_not_stored_before_the_level() {
+    let mut model = Model::new(1);
+    model.world.subscribe(1, &["t"]).unwrap();
+    model.pass(GRACE_TICKS);
+    assert_eq!(model.world.state.consumers().count(), 0);
+    assert!(!model.world.group("t").had_timeout);
 }
 
 #[test]
@@ -215,6 +249,7 @@ fn exactly_the_groups_without_members_and_offsets_go() {
         // The members time out.
         model.world.broken.clear();
         model.pass(3 * GRACE_TICKS);
+        model.pass_timeout_grace();
         let expected = BTreeSet::from_iter(model.offsets.iter().map(|(_, key)| key.group.as_str()));
         assert_eq!(BTreeSet::from_iter(model.groups()), expected, "seed {seed}");
         assert!(

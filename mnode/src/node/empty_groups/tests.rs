@@ -7,11 +7,11 @@ use crate::node::KafkaMember;
 use crate::node::tests::{Node, QUERY};
 use crate::spec::{ConsumerParameters, DropGroupSpec};
 
-/// Topic `t` on vgroup 2, at the newest level.
-async fn start(dir: &tempfile::TempDir) -> Node {
+/// Topic `t` on the vgroups from 2 on, at the newest level.
+async fn start(dir: &tempfile::TempDir, vgroups: u32) -> Node {
     let node = Node::start(dir.path()).await;
     node.mnode.raise_level_if_alone().await.unwrap();
-    node.database("d", 1).await.unwrap();
+    node.database("d", vgroups).await.unwrap();
     node.topic("t", QUERY).await.unwrap();
     node
 }
@@ -39,13 +39,14 @@ async fn visit(node: &Node, id: u64) -> Result<()> {
 #[tokio::test]
 async fn short_lived_groups_never_fill_a_topic() {
     let dir = tempfile::tempdir().unwrap();
-    let node = start(&dir).await;
+    let node = start(&dir, 2).await;
     node.vnodes.store_offset(VgroupId(2), "g7");
     for first in (0..2_000).step_by(200) {
         try_join_all((first..first + 200).map(|id| visit(&node, id))).await.unwrap();
     }
     let rows = node.mnode.show_subscriptions("root");
-    assert!(rows.len() <= 1_000 && rows.iter().any(|row| row.group == "g7"));
+    assert!(rows.len() <= 2 * 1_000 && rows.iter().any(|row| row.group == "g7"));
+    assert_eq!(node.vnodes.count_knowing("g7"), 2, "an offset in one vgroup keeps the group in all");
     assert!(rows.iter().all(|row| row.group != "g8"), "the oldest give way");
 
     assert_eq!(node.mnode.kafka_term().unwrap().topics_of_removed_group("root", "g8"), ["t"]);
@@ -58,7 +59,7 @@ async fn short_lived_groups_never_fill_a_topic() {
 #[tokio::test]
 async fn a_lease_without_members_gives_way_and_a_group_with_members_does_not() {
     let dir = tempfile::tempdir().unwrap();
-    let node = start(&dir).await;
+    let node = start(&dir, 1).await;
     try_join_all((1..1_000).map(|id| join(&node, id))).await.unwrap();
     let (term, catalog) = (node.mnode.kafka_term().unwrap(), node.mnode.catalog());
     let topic = catalog.topic("t").unwrap();

@@ -135,7 +135,7 @@ frozen!(struct Group => state::Group {
     owners: BTreeMap<u32, Owner>,
     pending: Option<Pending>,
     settled: BTreeMap<u32, Settled>,
-});
+} with { had_timeout: false });
 frozen!(struct Intent => state::Intent {
     id: u64,
     database: u32,

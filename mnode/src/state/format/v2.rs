@@ -154,7 +154,7 @@ oneof!(state::ReportedOffset = pb::ReportedOffset in reported_offset { Policy(va
 message!(state::Place = pb::Place { offset, end });
 message!(state::Settled = pb::Settled { rows, place });
 message!(state::Pending = pb::Pending { epoch, members, next, moved });
-message!(state::Group = pb::Group { epoch, members, owners, pending, settled });
+message!(state::Group = pb::Group { epoch, members, owners, pending, settled, had_timeout });
 message!(state::Intent = pb::Intent { id, database, kind, undo, create_time_ns });
 oneof!(state::IntentKind = pb::IntentKind in intent_kind {
     CreateDatabase { database, creator },

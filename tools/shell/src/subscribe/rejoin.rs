@@ -26,8 +26,8 @@ impl Printed {
     /// nothing has come yet.
     ///
     /// # Errors
-    /// Of the poll; 0x03E6 stays one where the configuration says not to reconnect, and where the group was dropped by
-    /// force. Why the consumer may not join.
+    /// Of the poll; 0x03E6 stays one where the configuration says not to reconnect, and where the group is gone, which is
+    /// what somebody wanted who dropped it by force. Why the consumer may not join.
     pub(super) async fn poll(
         &mut self,
         topic: &str,
@@ -43,7 +43,7 @@ impl Printed {
     }
 
     async fn join_again(&mut self, topic: &str, consumer: &Consumer, error: Error) -> Result<()> {
-        if !is_timeout(&error) && !has_group(topic, consumer).await? {
+        if !has_group(topic, consumer).await? {
             return Err(error);
         }
         note(&format!("rejoining the group: {}", error.message()));
@@ -77,13 +77,7 @@ impl Printed {
     }
 }
 
-/// Whether the server says that the consumer timed out. Its group may be gone then, only because it has no offsets. Every
-/// removal has the same code, so the setting that the message names is the only sign.
-fn is_timeout(error: &Error) -> bool {
-    ["session.timeout.ms", "max.poll.interval.ms"].iter().any(|setting| error.message().contains(setting))
-}
-
-/// Whether the consumer's group is still there.
+/// Whether the consumer's group is still there. One that its last member has left is.
 async fn has_group(topic: &str, consumer: &Consumer) -> Result<bool> {
     let config = consumer.settings();
     let sql = format!(

@@ -217,6 +217,10 @@ impl VnodeControl for FakeVnodes {
         Ok(FinalState { next_row: u64::from(vgroup.0) * 100, groups: Vec::new() })
     }
 
+    async fn empty_groups(&self, _: VgroupId, _: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        Ok(Vec::new())
+    }
+
     async fn forget_groups(&self, _: VgroupId, _: &[IdleGroup]) -> Result<Vec<GroupKey>> {
         Ok(Vec::new())
     }
