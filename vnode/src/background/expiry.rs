@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, Error, Result, WalOptions};
+use model::{Code, DatabaseInfo, Error, Result, Version, WalOptions};
 use tokio::sync::Mutex;
 
 use super::idle_groups;
@@ -157,16 +157,34 @@ impl Expiry {
             passes = idle_groups::check(&self.unread, wal.retention_period_s).await.unwrap_or_default();
             ServiceHolds::new(self.unread.clone()).search_before_deletion().await;
         }
+        // Before the deletion, so that a crash right after it shows no loss. Afterwards too, because it may have gone
+        // further, or made room for the record.
+        self.log_passed(self.deletable_below(wal)).await;
         delete.await?;
-        let services = ServiceHolds::new(self.unread.clone());
-        if let Err(error) = self.bounded(services.log_passed(), Code::OutcomeUnknown).await {
-            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot log the records that services have passed");
-        }
+        self.log_passed(Version::ZERO).await;
         if let Err(error) = self.bounded(idle_groups::store(&self.unread, passes), Code::OutcomeUnknown).await
         {
             tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot move the offsets of idle groups");
         }
         Ok(())
+    }
+
+    /// The version after the segments that are past WAL_RETENTION_PERIOD, and that nothing holds.
+    fn deletable_below(&self, wal: &WalOptions) -> Version {
+        let group = &self.replica.group;
+        let expired = self.checkpoints.expired_below(&self.replica).min(group.retained_below());
+        let unread = self.holds.unread_from().filter(|_| holds_unread(wal));
+        let below = unread.map_or(expired, |unread| unread.min(expired));
+        let ends = group.segment_ages().into_iter().map(|segment| segment.next);
+        ends.filter(|next| *next <= below).max().unwrap_or_default()
+    }
+
+    async fn log_passed(&self, deleting: Version) {
+        let services = ServiceHolds::new(self.unread.clone());
+        let logged = services.log_passed(self.checkpoints.expired_below(&self.replica), deleting);
+        if let Err(error) = self.bounded(logged, Code::OutcomeUnknown).await {
+            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot log the records that services have passed");
+        }
     }
 
     /// The expiration by this node's copy of KEEP, if this replica leads and it would remove a file.

@@ -95,7 +95,7 @@ impl Holds {
             self.bounded(self.replica.proposer.pipelined(|_, _, _| Ok(Some(checked)))).await??;
         }
         // The bound, or this replica as a follower, may have deleted records since the last time.
-        self.bounded(self.services.log_passed()).await??;
+        self.bounded(self.services.log_passed(expired, Version::ZERO)).await??;
         if is_complete {
             let mut schedule = self.schedule.lock();
             (schedule.searched, schedule.searched_ns) = (Some(inputs), now_ns);

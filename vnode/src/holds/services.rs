@@ -1,8 +1,8 @@
 //! Where streams, alerts, integrations and queues resume in this vnode.
 //!
 //! The metadata of each node has their positions, so no record sets or releases such a hold. Each replica searches its own
-//! WAL for the first record that holds something for them. Once retention has deleted records before that one, the leader
-//! logs that they held nothing, so that the service reports no loss after a restart or a failover either.
+//! WAL for the first record that holds something for them. Before retention deletes earlier records, the leader logs
+//! that they hold nothing, so that the service reports no loss after a restart or a failover either.
 
 use std::collections::BTreeMap;
 
@@ -75,15 +75,18 @@ impl ServiceHolds {
         }
     }
 
-    /// Logs which deleted records held nothing for the services, unless the log has that already. Only the leader does.
-    pub(crate) async fn log_passed(&self) -> Result<()> {
+    /// Logs which records hold nothing for the services, unless the log has that already. Only the leader does.
+    ///
+    /// It covers the deleted records, those below `deleting`, which are about to go, and for streams and alerts also those
+    /// below `expired`, which may stay for another reader.
+    pub(crate) async fn log_passed(&self, expired: Version, deleting: Version) -> Result<()> {
         let replica = &*self.search.replica;
         let may_log =
             replica.services.source.as_ref().is_some_and(|it| it.level().has(Feature::ServiceHolds));
         if !may_log || replica.group.serving_term().is_err() {
             return Ok(());
         }
-        let Some(ranges) = self.unlogged_ranges() else { return Ok(()) };
+        let Some(ranges) = self.unlogged_ranges(expired, deleting) else { return Ok(()) };
         let record = OffsetRecord::Passed(ranges);
         replica.proposer.pipelined(|_, _, _| Checked::new(Kind::Offset, record.encode()).map(Some)).await?;
         Ok(())
@@ -126,25 +129,26 @@ impl ServiceHolds {
         }
     }
 
-    /// The ranges that begin in deleted records, if the log lacks one of them.
-    fn unlogged_ranges(&self) -> Option<Vec<PassedRange>> {
+    /// The ranges for [`Self::log_passed`], if the log lacks one of them.
+    fn unlogged_ranges(&self, expired: Version, deleting: Version) -> Option<Vec<PassedRange>> {
         let replica = &*self.search.replica;
         let first = replica.group.log().first_version();
         let searched = self.refreshed();
-        let spared = searched.values().filter(|it| it.from < first && it.passed.first <= it.from);
-        let ranges = Vec::from_iter(spared.map(|it| {
-            let next = match it.passed.interest {
-                Interest::Changes { .. } => it.passed.next,
-                // After RELOAD TOPIC, retained records may hold something.
-                Interest::Group { .. } => first,
-            };
-            PassedRange { interest: it.passed.interest.clone(), first: it.from, next }
-        }));
         let state = replica.state.read();
-        ranges
-            .iter()
-            .any(|range| state.passed_to(&range.interest, range.first) < Some(first))
-            .then_some(ranges)
+        let (mut ranges, mut is_logged) = (Vec::new(), true);
+        for Searched { from, passed, .. } in searched.values().filter(|it| it.passed.first <= it.from) {
+            let gone = deleting.max(first).min(passed.next);
+            let (needed, next) = match passed.interest {
+                Interest::Changes { .. } => (expired.min(passed.next).max(gone), passed.next),
+                // After RELOAD TOPIC, retained records may hold something.
+                Interest::Group { .. } => (gone, gone),
+            };
+            if *from < needed {
+                is_logged &= state.passed_to(&passed.interest, *from) >= Some(needed);
+                ranges.push(PassedRange { interest: passed.interest.clone(), first: *from, next });
+            }
+        }
+        (!is_logged).then_some(ranges)
     }
 
     /// The results so far, for exactly the services that exist now. No position is below the first retained version.

@@ -100,7 +100,7 @@ pub enum OffsetRecord {
     },
     /// Like [`Self::Fence`], but it never evicts the fence of the mnode's orders. Needs [`model::Feature::LastingOrderFence`].
     StreamFence(Fence),
-    /// Retention has deleted records that held nothing for services which resume before them. The next such record
+    /// Retention deletes records that hold nothing for services which resume before them. The next such record
     /// replaces the list. Needs [`model::Feature::ServiceHolds`].
     Passed(Vec<PassedRange>),
     /// Retention need not keep these records for these groups. Needs [`model::Feature::UnreadPeriod`].

@@ -8,6 +8,7 @@ use super::reading::select_topic;
 use super::*;
 use crate::changes::{ChangeBatch, ChangesRequest};
 use crate::holds::ServiceHolds;
+use crate::record::Interest;
 
 const MINUTE_NS: i64 = 60_000_000_000;
 
@@ -153,6 +154,20 @@ async fn an_idle_vnode_logs_a_passed_range_once_and_only_at_its_level() {
 }
 
 #[tokio::test]
+async fn a_passed_range_is_logged_before_its_records_are_deleted() {
+    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let relation = model::TableUid(999);
+    fixture.list(vec![ServiceReader::Stream { id: 1, relation, child: None, from }, group(from)]);
+    let held = write(&vnode, 1).await;
+    fixture.age(&vnode).await;
+    assert!(vnode.positions().retained <= held);
+    let interest = Interest::Changes { relation, child: None };
+    let passed = vnode.unread_search().replica.state.read().passed_to(&interest, from);
+    assert!(passed > Some(held));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_managed_group_holds_and_has_no_gap_before_its_first_commit() {
     let (fixture, vnode, start) = Fixture::start(ClusterLevel::NEWEST).await;
     fixture.list(vec![group(start)]);
@@ -172,7 +187,7 @@ async fn a_managed_group_holds_and_has_no_gap_before_its_first_commit() {
 }
 
 #[tokio::test]
-async fn an_empty_parent_waits_for_a_stream_that_has_lost_nothing() {
+async fn an_empty_parent_waits_for_a_stream_that_has_lost_nothing_until_the_period_is_over() {
     let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
     vnode.apply_topic(TopicDdl::Drop(T)).await.unwrap();
     fixture.list(vec![stream(from)]);
@@ -183,6 +198,10 @@ async fn an_empty_parent_waits_for_a_stream_that_has_lost_nothing() {
     let batch = read(&vnode, from).await;
     assert!(!batch.lost && batch.sealed && batch.is_caught_up());
     fixture.list(Vec::new());
+    assert!(vnode.is_drained());
+    fixture.list(vec![stream(from)]);
+    assert!(!vnode.is_drained());
+    fixture.time.advance_ns(1_441 * MINUTE_NS);
     assert!(vnode.is_drained());
     vnode.close().await.unwrap();
 }

@@ -493,7 +493,10 @@ impl Vnode {
         let log = self.replica.group.log();
         let first = log.first_version();
         let has_passed = self.replica.state.read().has_group_passed(topic, group, first);
-        let position = position.map(|position| if has_passed { position.max(first) } else { position });
+        // The versions before the origin are those of a split's parent.
+        let lowest =
+            if has_passed { first } else { self.replica.state.read().split.origin.unwrap_or_default() };
+        let position = position.map(|position| position.max(lowest));
         let position = position.map(|at| self.replica.state.read().skip_hidden(topic, group, at, first));
         self.tracker.behind(&key, position, first, shown_end, |range| log.count_records(range))
     }

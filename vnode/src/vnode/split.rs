@@ -74,16 +74,14 @@ impl Vnode {
     }
 
     /// Whether the vnode is sealed, retention has deleted every record that a consumer could receive, and no group has
-    /// yet to learn that it missed some. With `WAL_UNREAD_PERIOD`, it also waits for a stream or an alert that has missed
+    /// yet to learn that it missed some. For `WAL_UNREAD_PERIOD`, it also waits for a stream or an alert that has missed
     /// nothing, because that would take the end of the vgroup for a loss.
     #[must_use]
     pub fn is_drained(&self) -> bool {
         if self.sealed_at().is_none() || self.replica.group.positions().first < self.shown_end() {
             return false;
         }
-        if self.database().options.wal.unread_period_s != 0
-            && ServiceHolds::new(self.unread_search()).has_feed_without_loss()
-        {
+        if self.is_within_unread_period() && ServiceHolds::new(self.unread_search()).has_feed_without_loss() {
             return false;
         }
         let groups: Vec<(TopicId, String)> = {
@@ -92,6 +90,16 @@ impl Vnode {
             state.topics.iter().flat_map(|topic| groups_of(topic.id)).collect()
         };
         !groups.iter().any(|(topic, group)| self.has_backlog(*topic, group))
+    }
+
+    /// Counts from the last record, because the time of the seal is not stored.
+    fn is_within_unread_period(&self) -> bool {
+        let wal = self.database().options.wal;
+        let last_ns = self.replica.state.read().received_ns();
+        let is_running =
+            |(period_s, now_ns): (i64, i64)| now_ns.saturating_sub(last_ns) / 1_000_000_000 < period_s;
+        wal.unread_period_s != 0
+            && wal.unread_retention_s().zip(self.replica.clock.expiry_now_ns()).is_none_or(is_running)
     }
 
     /// Whether a group may still receive a message from this vnode, starting at its committed offset, or else its start
