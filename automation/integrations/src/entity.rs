@@ -133,8 +133,13 @@ impl Integrations {
         Box::pin(async move {
             session.check_open()?;
             let executors = self.engine.mnode().executors().await?;
-            let entity = |found: &Integration| to_entity(found, &Condition::of(found, Some(&executors)));
-            self.owned(session, direction).iter().map(|found| entity(found).map(Value::from)).collect()
+            let owned = self.owned(session, direction);
+            let conditions = self.conditions(&owned, &executors).await;
+            owned
+                .iter()
+                .zip(&conditions)
+                .map(|(found, condition)| to_entity(found, condition).map(Value::from))
+                .collect()
         })
     }
 

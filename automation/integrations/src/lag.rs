@@ -6,11 +6,13 @@ use std::sync::Arc;
 use engine::service::{ManagedGroup, by_vgroup};
 use engine::{Backlog, Session};
 use futures::future::BoxFuture;
+use mnode::Executors;
 use model::VgroupId;
 use model::integration::{Integration, SinkType};
 use routing::MNODE_GROUP;
 
 use crate::service::Integrations;
+use crate::status::Condition;
 
 /// This node's share of the integrations' gauges. The sum over all nodes counts everything once.
 #[derive(Debug, Default)]
@@ -34,6 +36,27 @@ impl Integrations {
             parts.into_values().fold((!integration.is_backlog_dropped).then(Backlog::default), Backlog::sum)
         };
         integrations.iter().zip(by_vgroup).map(total).collect()
+    }
+
+    /// The condition of each integration. Asks the vgroups only about those that no executor reports on.
+    pub(crate) async fn conditions<'a>(
+        &self,
+        integrations: &[Arc<Integration>],
+        executors: &'a Executors,
+    ) -> Vec<Condition<'a>> {
+        let (mut conditions, mut stopped) = (Vec::new(), Vec::new());
+        for integration in integrations {
+            let condition = Condition::of(integration, Some(executors));
+            if !condition.is_reported() {
+                stopped.push(Arc::clone(integration));
+            }
+            conditions.push(condition);
+        }
+        let mut backlogs = self.integration_backlogs(&stopped).await.into_iter();
+        Vec::from_iter(conditions.into_iter().map(|condition| match condition.is_reported() {
+            true => condition,
+            false => condition.with_backlog(backlogs.next().flatten()),
+        }))
     }
 
     /// With a session, the backlogs are limited to its user's integrations. `led` is sorted.

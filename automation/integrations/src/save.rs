@@ -127,10 +127,13 @@ impl Integrations {
         }
         // The offsets are taken before the filters take effect, so they precede every message stored for the filters.
         let topics = definition.topics();
-        let skipped = if definition.starts_at_latest()? { topics.as_slice() } else { &[] };
+        let start = match definition.starts_at_latest()? {
+            true => self.engine.latest_offsets(&topics).await?,
+            false => self.engine.earliest_offsets(&topics).await,
+        };
         let integration = Box::new(Integration {
             id,
-            start: self.engine.latest_offsets(skipped).await?,
+            start,
             filters: definition.filters().to_vec(),
             is_spread: definition.is_spread()?,
             inbound: definition.inbound().cloned(),
@@ -184,6 +187,9 @@ impl Integrations {
         let mut start = stored.start.clone();
         start.retain(|offset| topics.contains(&offset.topic) && !skipped.contains(&offset.topic));
         start.extend(self.engine.latest_offsets(&skipped).await?);
+        let mut added = topics.clone();
+        added.retain(|topic| !stored.topics.contains(topic) && !skipped.contains(topic));
+        start.extend(self.engine.earliest_offsets(&added).await);
         let updated = Integration {
             filters: definition.filters().to_vec(),
             is_spread: definition.is_spread()?,

@@ -4,6 +4,7 @@ use engine::service::Listing;
 use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
 use model::integration::{Direction, Integration};
+use model::invariant::Invariant as _;
 use model::{Result, quote_name, quote_text};
 use query::ast::{ShowIntegration, ShowSource};
 use serde_json::Value;
@@ -12,7 +13,6 @@ use system_logs::{EventFilter, events_query};
 use crate::entity::to_entity;
 use crate::service::Integrations;
 use crate::settings::to_settings;
-use crate::status::Condition;
 use crate::tables::{EXECUTORS, INTEGRATIONS, SOURCES};
 use crate::target;
 
@@ -61,7 +61,10 @@ impl Integrations {
                 ShowIntegration::Json(name) | ShowIntegration::Source(ShowSource::Json(name)) => {
                     let integration = find(&name)?;
                     let executors = self.engine.mnode().executors().await?;
-                    let entity = to_entity(&integration, &Condition::of(&integration, Some(&executors)))?;
+                    let condition =
+                        self.conditions(std::slice::from_ref(&integration), &executors).await.pop();
+                    let entity =
+                        to_entity(&integration, &condition.invariant("an integration has a condition")?)?;
                     return Outcome::text([("json", vec![Value::from(entity).to_string()])]);
                 }
                 ShowIntegration::Events { name, kind, limit }

@@ -50,9 +50,14 @@ impl<'a> Condition<'a> {
         }
     }
 
+    /// Whether an executor reports on it.
+    pub fn is_reported(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
     /// Adds the loss of messages that no executor is there to report.
     pub fn with_backlog(self, backlog: Option<Backlog>) -> Self {
-        let has_loss = self.reports.is_empty() && backlog.is_some_and(|backlog| backlog.lost > 0);
+        let has_loss = !self.is_reported() && backlog.is_some_and(|backlog| backlog.lost > 0);
         Self { has_loss, ..self }
     }
 

@@ -48,6 +48,24 @@ impl Engine {
         })
     }
 
+    /// The first retained version of each vgroup of `topics`. With these as its start, a group can tell what it has lost
+    /// before its first commit. Empty if a vgroup is offline, because the group begins there without them too.
+    #[inline(never)]
+    pub fn earliest_offsets<'a>(&'a self, topics: &'a [String]) -> BoxFuture<'a, Vec<StartOffset>> {
+        Box::pin(async move {
+            let partitions = self.partitions(topics).unwrap_or_default();
+            let asked = partitions.iter().map(|partition| (partition.vgroup, partition.topic)).collect();
+            let offsets = self.router.scatter(asked, |vnode, topics: Vec<TopicId>| async move {
+                vnode.offsets("", &topics).await
+            });
+            let starts = partitions
+                .iter()
+                .zip(offsets.await)
+                .map(|(partition, offsets)| Some(partition.at(offsets.ok()?.log_first)));
+            starts.collect::<Option<Vec<_>>>().unwrap_or_default()
+        })
+    }
+
     /// In the order of `topics`, and then of their vgroups' ids. Retired vgroups come after all live ones.
     pub fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
         let catalog = self.cache.catalog();

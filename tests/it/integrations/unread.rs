@@ -89,6 +89,8 @@ async fn without_the_unread_period_a_disabled_integration_shows_when_and_that_it
     let note = fixture.0.sql("DISABLE INTEGRATION hook").await.unwrap().summary().unwrap().note.clone();
     assert!(note.contains("more than 1h in database d"), "{note}");
     fixture.await_event("hook", "LC_EVENT", "event", "STOPPED").await;
+    let early = create_statement("early", &receiver.url(), "'from' = 'earliest'");
+    fixture.run(&early.replace(" WITH", " DISABLED WITH")).await;
     fixture.write(0..20).await;
     let since = fixture.shown::<i64>("hook", "disabled_since").await.unwrap();
     let hour = fixture.shown::<i64>("hook", "backlog_expires").await.unwrap() - since;
@@ -104,4 +106,13 @@ async fn without_the_unread_period_a_disabled_integration_shows_when_and_that_it
     })
     .await;
     assert!(fixture.shown::<String>("hook", "reason").await.unwrap().contains("retention"));
+    // The second has no offset, and never had an executor.
+    for name in ["hook", "early"] {
+        let sql = format!("SHOW CREATE INTEGRATION {name} AS JSON");
+        wait_for("the JSON form shows the loss", || async {
+            apply_retention(&fixture).await;
+            fixture.column::<String>(&sql, "json").await.remove(0).contains(r#""health":"degraded""#)
+        })
+        .await;
+    }
 }

@@ -101,7 +101,9 @@ impl<H: Handler> Session<H> {
         if sought.is_some() || start.is_some_and(|start| next <= start && begin < start) {
             assigned.queue.pass(sought.unwrap_or(next));
         } else {
-            if let Some(error) = backlog_loss(&id, &message, start) {
+            // If other vgroups of the topic have a start, this one is the child of a later split, and all of it is due.
+            let is_child = || managed.options.start.keys().any(|other| other.topic == id.topic);
+            if let Some(error) = backlog_loss(&id, &message, start.or_else(|| is_child().then_some(0))) {
                 managed.handler.backlog_lost(error);
             }
             assigned.queue.push(managed.handler.items(&message), next);

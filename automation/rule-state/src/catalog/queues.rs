@@ -73,8 +73,11 @@ impl RuleState {
         kind: Option<String>,
         from_earliest: bool,
     ) -> Result<()> {
-        let skipped = if from_earliest { &[] } else { std::slice::from_ref(&topic) };
-        let start = self.engine.latest_offsets(skipped).await?;
+        let topics = std::slice::from_ref(&topic);
+        let start = match from_earliest {
+            true => self.engine.earliest_offsets(topics).await,
+            false => self.engine.latest_offsets(topics).await?,
+        };
         let binding = Binding { topic, kind: kind.unwrap_or_else(|| POST_TELEMETRY.to_owned()) };
         self.change_queue(session, queue, QueueChange::Bind { binding, start }).await
     }
