@@ -14,6 +14,7 @@ use wal::disk::Access;
 
 use super::format::FORMAT;
 use super::grace::Grace;
+use super::held::HeldMark;
 use super::memory_file::MemoryFile;
 use super::overlay_file::OverlayFile;
 use super::tables::{self, Contents, Reader, of_redb};
@@ -57,6 +58,11 @@ impl CheckpointFile {
     /// The retention grace of the vnode that this file belongs to.
     pub(super) fn grace(&self) -> Grace {
         Grace::load(&*self.disk, &self.dir)
+    }
+
+    /// What that vnode had confirmed to be past its retention period.
+    pub(super) fn held_mark(&self) -> HeldMark {
+        HeldMark::load(&*self.disk, &self.dir)
     }
 
     /// The checkpoint file of another directory on the same disk.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{Code, Error, Result};
 use raft::MakeRoom as _;
 
-use super::{Checkpoints, Header, Snapshot};
+use super::{Checkpoints, Header, Snapshot, holds_unread};
 use crate::blocking::{blocking, blocking_and_release};
 use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
@@ -116,6 +116,10 @@ impl Checkpoints {
     /// Rolls the WAL, applies its size limit and deletes obsolete data files. Deletes nothing by age.
     pub(crate) async fn tick(&self, replica: &Replica) -> Result<()> {
         let kept = self.tick_log(replica).await;
+        // The option implies the cluster level that allows it.
+        if holds_unread(&replica.database().options.wal) {
+            self.grace.store_start(&replica.disk).await;
+        }
         self.grace.tidy(&replica.disk).await;
         kept.and(self.remove_obsolete(replica).await)
     }

@@ -4,16 +4,18 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::Result;
 use parking_lot::Mutex;
 use wal::disk::Access;
 use wal::{Disk, Retention};
 
+use super::marker;
 use crate::blocking::blocking;
 use crate::store::io_error;
 
-/// An empty file in the vnode's directory. It is removed when the period is over.
+/// A file in the vnode's directory. It is empty, or a [`marker`] with the start. It is removed when the period is over.
 const MARKER: &str = "restored";
 const NS_PER_S: i64 = 1_000_000_000;
 
@@ -22,6 +24,7 @@ const NS_PER_S: i64 = 1_000_000_000;
 pub(super) struct Grace {
     marker: PathBuf,
     phase: Mutex<Phase>,
+    is_start_stored: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,9 +47,35 @@ impl Grace {
 
     /// Blocks.
     pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Self {
-        let marker = dir.join(MARKER);
-        let phase = if disk.open(&marker, Access::Read).is_ok() { Phase::NotStarted } else { Phase::Absent };
-        Self { marker, phase: Mutex::new(phase) }
+        let path = dir.join(MARKER);
+        let start = marker::read::<1>(disk, &path);
+        let phase = match start {
+            Some([since_ns]) => Phase::Running { since_ns },
+            None if disk.open(&path, Access::Read).is_ok() => Phase::NotStarted,
+            None => Phase::Absent,
+        };
+        Self { marker: path, phase: Mutex::new(phase), is_start_stored: AtomicBool::new(start.is_some()) }
+    }
+
+    /// The start, or `now_ns` if that is yet to come. `None` if the period is over.
+    pub(super) fn start_ns(&self, now_ns: i64) -> Option<i64> {
+        match *self.phase.lock() {
+            Phase::NotStarted => Some(now_ns),
+            Phase::Running { since_ns } => Some(since_ns),
+            Phase::Ended | Phase::Absent => None,
+        }
+    }
+
+    /// Keeps a restart from starting the period again. After a failure, the next call tries again.
+    pub(super) async fn store_start(&self, disk: &Arc<dyn Disk>) {
+        let phase = *self.phase.lock();
+        if let Phase::Running { since_ns } = phase
+            && !self.is_start_stored.swap(true, Ordering::Relaxed)
+            && let Err(error) = marker::write(disk, &self.marker, &[since_ns]).await
+        {
+            self.is_start_stored.store(false, Ordering::Relaxed);
+            tracing::debug!(%error, "cannot store the start of the grace period, will retry");
+        }
     }
 
     /// Whether the period has yet to start or end, which only [`apply`](Self::apply) notices.

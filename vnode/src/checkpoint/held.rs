@@ -1,26 +1,55 @@
 //! Keeps the segments that are past WAL_RETENTION_PERIOD for as long as they are unread, up to WAL_UNREAD_PERIOD.
 //!
 //! A segment counts as *held* once everything that its deletion needs has been confirmed, and only a reader has kept it.
-//! It can then be released at once, without the clock, the mnode or the other replicas.
+//! It can then be released at once, without the clock, the mnode or the other replicas, and also after a restart.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use model::{Result, Version, WalOptions};
-use wal::{Retention, SegmentAge};
+use parking_lot::Mutex;
+use wal::{Disk, Retention, SegmentAge};
 
-use super::Checkpoints;
 use super::retention::{confirmed_hold, note_deleted, update_keep_version};
+use super::{Checkpoints, marker};
 use crate::replica::Replica;
 
+/// A [`marker`] with a [`Held`].
+const FILE: &str = "held";
 const AT_ONCE: Retention = Retention { period_s: 0, size_kb: 0 };
 /// A write that needs room waits this long for an export, or for another deletion.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The segments below a version were confirmed to be past a retention period.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Held {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Held {
     below: Version,
     period_s: i64,
+}
+
+/// The last confirmation. It is stored, because a server that stopped on a full disk often starts with its clock in doubt.
+#[derive(Debug)]
+pub(super) struct HeldMark {
+    path: PathBuf,
+    confirmed: Mutex<Option<Held>>,
+}
+
+impl HeldMark {
+    /// Blocks.
+    pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Self {
+        let path = dir.join(FILE);
+        let stored = marker::read::<2>(disk, &path)
+            .map(|[below, period_s]| Held { below: Version(below.cast_unsigned()), period_s });
+        Self { path, confirmed: Mutex::new(stored) }
+    }
+
+    /// After a failure the earlier file stays, which is still true.
+    async fn store(&self, replica: &Replica, held: Held) {
+        let words = [held.below.get().cast_signed(), held.period_s];
+        if let Err(error) = marker::write(&replica.disk, &self.path, &words).await {
+            tracing::debug!(vgroup = %replica.vgroup, %error, "cannot store which WAL segments are held");
+        }
+    }
 }
 
 /// Whether unread segments are kept for longer than others.
@@ -35,6 +64,11 @@ impl Checkpoints {
         self.in_force(replica, wal, Retention { period_s, size_kb: 0 })
     }
 
+    /// When the periods of a restored vnode started again, unless they are over.
+    pub(crate) fn grace_start_ns(&self, now_ns: i64) -> Option<i64> {
+        self.grace.start_ns(now_ns)
+    }
+
     /// The version after the segments that retention would delete by age if nothing were unread. Zero if there are none.
     pub(crate) fn expired_below(&self, replica: &Replica) -> Version {
         if !replica.group.has_closed_segment() || self.is_behind_floor(replica) {
@@ -45,7 +79,7 @@ impl Checkpoints {
 
     /// The version after the held segments. A new retention period has to be confirmed again.
     pub(crate) fn held_below(&self, replica: &Replica) -> Version {
-        let held = *self.held.lock();
+        let held = *self.held.confirmed.lock();
         let is_current = |held: &Held| held.period_s == replica.database().options.wal.retention_period_s;
         held.filter(is_current).map_or(Version::ZERO, |held| held.below.min(replica.group.retained_below()))
     }
@@ -85,11 +119,17 @@ impl Checkpoints {
         }
         let expired = expired.min(self.expired_below(replica));
         let below = hold.from.map_or(expired, |keep| keep.min(expired));
-        *self.held.lock() = Some(Held { below, period_s });
+        // A clock that is in doubt by now takes back no earlier confirmation.
+        let reached = expired.max(self.held_below(replica));
+        let held = Held { below: hold.from.map_or(reached, |keep| keep.min(reached)), period_s };
+        let is_new = self.held.confirmed.lock().replace(held) != Some(held);
         let read = unread.map_or(below, |unread| unread.min(below));
         note_deleted(replica, replica.group.retain_below(Some(read), AT_ONCE).await?);
         let longer = self.unread_retention(replica, confirmed);
         note_deleted(replica, replica.group.retain_below(Some(below), longer).await?);
+        if is_new && held.below > replica.group.log().first_version() {
+            self.held.store(replica, held).await;
+        }
         Ok(())
     }
 
@@ -102,9 +142,11 @@ impl Checkpoints {
             return Ok(0);
         }
         update_keep_version(replica);
+        // After a restart, the record with the keep version may not be applied yet.
+        let keep = replica.wal_hold().await?.from;
         let (mut below, mut left) = (Version::ZERO, bytes);
         for segment in self.held_segments(replica) {
-            if left == 0 {
+            if left == 0 || keep.is_some_and(|keep| keep < segment.next) {
                 break;
             }
             (below, left) = (segment.next, left.saturating_sub(segment.bytes));

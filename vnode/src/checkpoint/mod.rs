@@ -14,6 +14,7 @@ mod grace;
 mod held;
 mod inspect;
 mod load;
+mod marker;
 mod memory_file;
 mod overlay_file;
 mod rescue;

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 
 use super::grace::Grace;
-use super::held::Held;
+use super::held::HeldMark;
 use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking_and_release;
 use crate::store::FlushJob;
@@ -26,7 +26,7 @@ pub(crate) struct Checkpoints {
     /// Held while WAL segments are deleted or exported. Taken before `flushing`.
     pub(super) retention: tokio::sync::Mutex<()>,
     pub(super) grace: Grace,
-    pub(super) held: Mutex<Option<Held>>,
+    pub(super) held: HeldMark,
     /// The vnode's folder is about to be removed.
     is_closed: AtomicBool,
 }
@@ -35,12 +35,12 @@ impl Checkpoints {
     pub(super) fn new(file: CheckpointFile, base: Option<Header>, last: Option<Version>) -> Self {
         Self {
             grace: file.grace(),
+            held: file.held_mark(),
             file,
             base: Mutex::new(base.map(Arc::new)),
             last: Mutex::new(last),
             flushing: tokio::sync::Mutex::default(),
             retention: tokio::sync::Mutex::default(),
-            held: Mutex::default(),
             is_closed: AtomicBool::new(false),
         }
     }

@@ -160,7 +160,7 @@ impl Vnode {
                 Arc::clone(&expiry),
                 flush_trigger,
             );
-            // Until an expiry has found the held segments again, they cannot yield to a write.
+            // Segments that have expired meanwhile can yield to a write only after an expiry has confirmed that.
             if holds_unread(&wal) && replica.group.has_closed_segment() {
                 maintenance.wake();
             }
