@@ -171,16 +171,19 @@ groups:
           description: SHOW SUBSCRIPTIONS has the group, with a nonzero skipped. Raise WAL_UNREAD_PERIOD.
 
       # A day ahead, or after half of a period below two days, so that a reader that keeps up never fires it.
+      # A database that keeps messages forever has no period, but the size limits still apply.
       - alert: TidemarkUnreadDataExpiring
         expr: >-
+          min by (job, database, kind, name, topic) (tidemark_unread_expiry_seconds) < 86400
+          unless
           min by (job, database, kind, name, topic) (tidemark_unread_expiry_seconds)
-          < on (job, database) group_left ()
-          clamp_max(max by (job, database) (tidemark_unread_period_seconds) / 2, 86400)
+          >= on (job, database) group_left ()
+          max by (job, database) (tidemark_unread_period_seconds) / 2
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: The {{ $labels.kind }} {{ $labels.name }} loses unread records in {{ $value | humanizeDuration }}.
-          description: Let it read again, or raise WAL_UNREAD_PERIOD of database {{ $labels.database }}.
+          description: Let it read again, or raise the limit that applies to database {{ $labels.database }} (WAL_UNREAD_PERIOD, WAL_RETENTION_SIZE, wal_unread_bytes or the disk).
 
       # A group that is catching up, or whose topic has no unread message, does not fire.
       # Each node reports only the vgroups that it leads.

@@ -153,6 +153,8 @@ tests:
         values: 604800x30
       - series: tidemark_unread_expiry_seconds{job="tidemark", instance="a", database="week", kind="group", name="away", topic="w"}
         values: 87000-60x30
+      - series: tidemark_unread_expiry_seconds{job="tidemark", instance="a", database="forever", kind="group", name="away", topic="f"}
+        values: 87000-60x30
       - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
         values: 1x30
       - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="timeout"}
@@ -187,7 +189,7 @@ tests:
           - { labels: '{alertname="TidemarkFlushFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkCompactionFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkUnreadDataLost"}', value: 1 }
-          - { labels: '{alertname="TidemarkUnreadDataExpiring"}', value: 2 }
+          - { labels: '{alertname="TidemarkUnreadDataExpiring"}', value: 3 }
           - { labels: '{alertname="TidemarkConsumerGroupBehind"}', value: 1 }
           - { labels: '{alertname="TidemarkIntegrationFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkIntegrationDeadLetters"}', value: 1 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::blocking::blocking;
+use crate::growth::{Growth, seconds_until};
 
 /// The default bound is the file system's size divided by this.
 const BOUND_DIVISOR: u64 = 4;
@@ -30,8 +31,12 @@ pub struct DiskSize {
 }
 
 impl DiskSize {
+    fn headroom(self) -> u64 {
+        HEADROOM_BYTES_MAX.min(self.total_bytes / HEADROOM_DIVISOR)
+    }
+
     fn missing_headroom(self) -> u64 {
-        HEADROOM_BYTES_MAX.min(self.total_bytes / HEADROOM_DIVISOR).saturating_sub(self.free_bytes)
+        self.headroom().saturating_sub(self.free_bytes)
     }
 }
 
@@ -50,6 +55,9 @@ pub(crate) trait HeldSegments: Send + Sync {
     /// Their size. Does not block.
     fn held_bytes(&self) -> u64;
 
+    /// How fast they grow. Does not block.
+    fn bytes_per_day(&self) -> u64;
+
     /// Deletes the oldest of them, until at least `bytes` or all are gone. Returns the size of those.
     fn release(self: Arc<Self>, bytes: u64, shortage: Shortage) -> BoxFuture<'static, u64>;
 }
@@ -57,6 +65,23 @@ pub(crate) trait HeldSegments: Send + Sync {
 struct Holder {
     segments: Arc<dyn HeldSegments>,
     bytes: u64,
+}
+
+/// The room for held segments, and what the other vnodes take of it.
+pub(crate) struct Outlook {
+    limit: u64,
+    others: Vec<Growth>,
+}
+
+impl Outlook {
+    /// When a vnode loses the oldest of the held segments `own`. By then, none has more than these, because the largest holder
+    /// yields first.
+    pub(crate) fn seconds_until_release(&self, own: Growth) -> Option<u64> {
+        seconds_until(self.limit, |seconds| {
+            let bytes = own.after(seconds);
+            self.others.iter().map(|other| other.after(seconds).min(bytes)).fold(bytes, u64::saturating_add)
+        })
+    }
 }
 
 /// The space for held segments, which all vnodes of a server share. The default has no bound.
@@ -98,11 +123,28 @@ impl HeldSpace {
         let disk = self.disk_size().await;
         let mut holders = self.holders();
         let held: u64 = holders.iter().map(|holder| holder.bytes).sum();
-        let bound = self.bytes_max.or(disk.map(|disk| disk.total_bytes / BOUND_DIVISOR));
-        let excess = bound.map_or(0, |bound| held.saturating_sub(bound));
+        let excess = self.bound(disk).map_or(0, |bound| held.saturating_sub(bound));
         let freed = self.release(&mut holders, excess, Shortage::Bound).await;
         let missing = disk.map_or(0, DiskSize::missing_headroom).saturating_sub(freed);
         self.release(&mut holders, missing, Shortage::Disk).await;
+    }
+
+    /// `None` if nothing limits the held segments of `vnode`. Blocks.
+    pub(crate) fn outlook(&self, vnode: &dyn HeldSegments) -> Option<Outlook> {
+        let (disk, holders) = (self.measure.as_ref().and_then(|measure| measure()), self.holders());
+        let held: u64 = holders.iter().map(|holder| holder.bytes).sum();
+        let room = disk.map(|disk| held.saturating_add(disk.free_bytes).saturating_sub(disk.headroom()));
+        let limit = self.bound(disk).into_iter().chain(room).min()?;
+        let others = holders
+            .iter()
+            .filter(|holder| !std::ptr::addr_eq(Arc::as_ptr(&holder.segments), std::ptr::from_ref(vnode)));
+        let growth =
+            |holder: &Holder| Growth { bytes: holder.bytes, bytes_per_day: holder.segments.bytes_per_day() };
+        Some(Outlook { limit, others: others.map(growth).collect() })
+    }
+
+    fn bound(&self, disk: Option<DiskSize>) -> Option<u64> {
+        self.bytes_max.or(disk.map(|disk| disk.total_bytes / BOUND_DIVISOR))
     }
 
     fn holders(&self) -> Vec<Holder> {
@@ -178,6 +220,10 @@ mod tests {
             self.0.load(Ordering::Relaxed)
         }
 
+        fn bytes_per_day(&self) -> u64 {
+            0
+        }
+
         fn release(self: Arc<Self>, bytes: u64, _: Shortage) -> BoxFuture<'static, u64> {
             let released = bytes.next_multiple_of(SEGMENT_BYTES).min(self.held_bytes());
             self.0.fetch_sub(released, Ordering::Relaxed);
@@ -208,6 +254,23 @@ mod tests {
             let (space, vnodes) = start(bytes_max, free_bytes, [300, 200, 40]);
             space.enforce().await;
             assert_eq!(vnodes.map(|vnode| vnode.held_bytes()), left, "{bytes_max:?} {free_bytes}");
+        }
+    }
+
+    #[test]
+    fn the_outlook_follows_the_order_in_which_holders_yield() {
+        for (bytes_max, free_bytes, expected) in [
+            // The second vnode is cut to 180 along with the first.
+            (None, 900, Some(81)),
+            (Some(600), 900, Some(261)),
+            (Some(600), 110, Some(56)),
+            (Some(200), 900, Some(0)),
+            (Some(u64::MAX), u64::MAX, None),
+        ] {
+            let (space, vnodes) = start(bytes_max, free_bytes, [100, 200, 40]);
+            let outlook = space.outlook(&*vnodes[0]).unwrap();
+            let left_s = outlook.seconds_until_release(Growth { bytes: 100, bytes_per_day: 86_400 });
+            assert_eq!(left_s, expected, "{bytes_max:?} {free_bytes}");
         }
     }
 

@@ -19,7 +19,7 @@
 //! 6. [`propose`]: validates requests and appends them to the WAL.
 //! 7. [`state`], `options`: the deterministic state machine; options for opening a vnode.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. `held_space`, `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
+//! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;
@@ -30,6 +30,7 @@ mod checkpoint;
 mod conversion;
 mod digest;
 mod flush_trigger;
+mod growth;
 mod held_space;
 mod holds;
 mod options;

@@ -27,8 +27,8 @@ pub struct UnreadHold {
     pub holder: WalHolder,
     /// The WAL bytes on disk that are kept only because they are unread. Readers that hold the same segment each count it.
     pub bytes: u64,
-    /// When retention will delete its oldest unread message, in nanoseconds since the Unix epoch. `None` means never, or
-    /// that the time cannot be foreseen.
+    /// When retention will delete its oldest unread message, in nanoseconds since the Unix epoch. If a size limit comes
+    /// first, it is an estimate. `None` means never, or that the time cannot be foreseen.
     pub expires_ns: Option<i64>,
 }
 

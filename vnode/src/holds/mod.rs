@@ -38,7 +38,7 @@ pub(crate) struct Holds {
     services: ServiceHolds,
     oldest_group: Mutex<Option<OldestGroup>>,
     schedule: Mutex<Schedule>,
-    /// When the last warning about released segments was logged. `None` once a segment has gone in the ordinary way.
+    /// When the last warning about released segments was logged.
     released_ns: Mutex<Option<i64>>,
 }
 
@@ -122,13 +122,8 @@ impl Holds {
 
     /// Deletes or holds the segments below `expired`, by options that hold unread ones.
     pub(crate) async fn expire(&self, confirmed: &WalOptions, expired: Version) -> Result<()> {
-        let log = self.replica.group.log();
-        let (first, unread_from) = (log.first_version(), || self.unread_from());
-        self.checkpoints.expire_unless_unread(&self.replica, confirmed, expired, &unread_from).await?;
-        if log.first_version() > first {
-            *self.released_ns.lock() = None;
-        }
-        Ok(())
+        let unread_from = || self.unread_from();
+        self.checkpoints.expire_unless_unread(&self.replica, confirmed, expired, &unread_from).await
     }
 
     /// Applies the server's bound, if this vnode counts towards it.
@@ -182,6 +177,10 @@ fn managed_groups(services: &[(WalHolder, Version)]) -> BTreeSet<GroupKey> {
 impl HeldSegments for Holds {
     fn held_bytes(&self) -> u64 {
         self.checkpoints.held_segments(&self.replica).iter().map(|segment| segment.bytes).sum()
+    }
+
+    fn bytes_per_day(&self) -> u64 {
+        self.held_per_day(&self.replica.group.segment_ages())
     }
 
     fn release(self: Arc<Self>, bytes: u64, shortage: Shortage) -> BoxFuture<'static, u64> {

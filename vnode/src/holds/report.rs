@@ -1,36 +1,80 @@
 //! Tells what each reader holds, and when it will lose its oldest unread message.
 
-use model::{UnreadHold, Version, WalHolder};
+use std::collections::BTreeMap;
+
+use model::{UnreadHold, Version, WalHolder, WalOptions};
 use wal::SegmentAge;
 
 use super::{Holds, managed_groups};
+use crate::checkpoint::holds_unread;
+use crate::growth::{Growth, bytes_per_day, seconds_until};
+use crate::held_space::Outlook;
 
 /// How long one call searches for groups, and again for services. What it does not reach counts as unread.
 const SEARCH_NS_MAX: i64 = 25_000_000;
-/// For this long after held segments were released, more are expected to follow.
-const RELEASING_NS: u64 = 86_400_000_000_000;
 const NS_PER_S: i64 = 1_000_000_000;
+/// A reader whose message has waited this long is not keeping up.
+const BEHIND_NS: i64 = 3_600 * NS_PER_S;
 
-/// What retention will do with the closed segments.
+/// What retention will do with the segments if no reader moves.
 struct Forecast {
+    now_ns: i64,
+    wal: WalOptions,
+    /// The last one is the open segment, as if it were closed now.
     segments: Vec<SegmentAge>,
-    /// For each held segment, its size and that of the later ones.
-    held_bytes: Vec<u64>,
-    /// `None` if the segments are not deleted by age, or go earlier for their size.
-    period_s: Option<i64>,
+    held_below: Version,
     keep: Option<Version>,
+    /// After a restore, no period starts before this.
+    grace_ns: i64,
+    written_per_day: u64,
+    held_per_day: u64,
+    /// `None` if no bound applies.
+    outlook: Option<Outlook>,
 }
 
 impl Forecast {
-    fn hold_of(&self, holder: WalHolder, position: Version) -> UnreadHold {
-        let at = self.segments.partition_point(|segment| segment.next <= position);
-        let segment =
-            self.segments.get(at).filter(|segment| self.keep.is_none_or(|keep| segment.next <= keep));
-        let expires_ns = segment
-            .zip(self.period_s)
-            .map(|(segment, period_s)| segment.closed_ns.saturating_add(period_s.saturating_mul(NS_PER_S)));
-        UnreadHold { holder, bytes: self.held_bytes.get(at).copied().unwrap_or(0), expires_ns }
+    /// The held bytes and the expiry for a reader whose oldest message is in the segment `at`. A pause for the clock is left
+    /// out, because it can end at any time.
+    fn of_segment(&self, at: usize) -> (u64, Option<i64>) {
+        let unread = self.segments.get(at..).unwrap_or_default();
+        let Some(oldest) = unread.first() else { return (0, None) };
+        let held = unread.iter().take_while(|segment| segment.next <= self.held_below);
+        let held_bytes: u64 = held.map(|segment| segment.bytes).sum();
+        if self.keep.is_some_and(|keep| keep < oldest.next) {
+            return (held_bytes, None);
+        }
+        let by_age = self.wal.unread_retention_s().map(|period_s| self.end_of(oldest, period_s));
+        // A limit can leave less than a day even to a new message. That must raise no alert for a reader that keeps up.
+        let waited_ns = self.now_ns.saturating_sub(oldest.closed_ns);
+        let is_behind =
+            |cut_ns: &i64| held_bytes > 0 || waited_ns >= BEHIND_NS.min(cut_ns.saturating_sub(self.now_ns));
+        let by_limits = [self.by_size(unread), self.by_bound(oldest, held_bytes)];
+        (held_bytes, by_limits.into_iter().flatten().filter(is_behind).chain(by_age).min())
     }
+
+    fn end_of(&self, segment: &SegmentAge, period_s: i64) -> i64 {
+        segment.closed_ns.max(self.grace_ns).saturating_add(period_s.saturating_mul(NS_PER_S))
+    }
+
+    fn by_size(&self, unread: &[SegmentAge]) -> Option<i64> {
+        let kib = u64::try_from(self.wal.retention_size_kib).ok().filter(|kib| *kib > 0)?;
+        let bytes = unread.iter().map(|segment| segment.bytes).sum();
+        let growth = Growth { bytes, bytes_per_day: self.written_per_day };
+        let left_s = seconds_until(kib.saturating_mul(1_024), |seconds| growth.after(seconds))?;
+        Some(later(self.now_ns, left_s))
+    }
+
+    fn by_bound(&self, oldest: &SegmentAge, held_bytes: u64) -> Option<i64> {
+        let growth = Growth { bytes: held_bytes.max(oldest.bytes), bytes_per_day: self.held_per_day };
+        let left_s = self.outlook.as_ref()?.seconds_until_release(growth)?;
+        let held_ns =
+            if held_bytes > 0 { self.now_ns } else { self.end_of(oldest, self.wal.retention_period_s) };
+        Some(later(held_ns.max(self.now_ns), left_s))
+    }
+}
+
+fn later(time_ns: i64, seconds: u64) -> i64 {
+    time_ns.saturating_add(seconds.cast_signed().saturating_mul(NS_PER_S))
 }
 
 impl Holds {
@@ -49,30 +93,45 @@ impl Holds {
         let groups = groups
             .into_iter()
             .map(|group| (WalHolder::Group { topic: group.key.0, group: group.key.1 }, group.next));
-        let unread = groups.chain(services).filter(|(_, position)| first.max(*position) < end);
-        let forecast = self.forecast();
-        unread.map(|(holder, position)| forecast.hold_of(holder, position)).collect()
+        let unread =
+            Vec::from_iter(groups.chain(services).filter(|(_, position)| first.max(*position) < end));
+        if unread.is_empty() {
+            return Vec::new();
+        }
+        let (forecast, mut by_segment) = (self.forecast(), BTreeMap::new());
+        Vec::from_iter(unread.into_iter().map(|(holder, position)| {
+            let at = forecast.segments.partition_point(|segment| segment.next <= position);
+            let (bytes, expires_ns) = *by_segment.entry(at).or_insert_with(|| forecast.of_segment(at));
+            UnreadHold { holder, bytes, expires_ns }
+        }))
     }
 
+    /// How fast the held segments grow. Those that are past the retention period tell best, because they are compressed.
+    pub(super) fn held_per_day(&self, segments: &[SegmentAge]) -> u64 {
+        let now_ns = self.replica.clock.now_ns();
+        let old_ns = now_ns.saturating_sub(self.wal().retention_period_s.saturating_mul(NS_PER_S));
+        bytes_per_day(segments, old_ns).or_else(|| bytes_per_day(segments, now_ns)).unwrap_or(0)
+    }
+
+    /// Blocks.
     fn forecast(&self) -> Forecast {
         let (replica, wal) = (&*self.replica, self.wal());
-        let (segments, held_below) = (replica.group.segment_ages(), self.checkpoints.held_below(replica));
-        let (mut held_bytes, mut sum) = (Vec::new(), 0);
-        for segment in segments.iter().rev().filter(|segment| segment.next <= held_below) {
-            sum += segment.bytes;
-            held_bytes.push(sum);
+        let (mut segments, now_ns) = (replica.group.segment_ages(), replica.clock.now_ns());
+        let (written_per_day, held_per_day) =
+            (bytes_per_day(&segments, now_ns).unwrap_or(0), self.held_per_day(&segments));
+        let closed_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
+        let bytes = replica.group.log_bytes().saturating_sub(closed_bytes);
+        segments.push(SegmentAge { next: Version(u64::MAX), bytes, closed_ns: now_ns });
+        Forecast {
+            now_ns,
+            wal,
+            segments,
+            held_below: self.checkpoints.held_below(replica),
+            keep: replica.applied_hold().from,
+            grace_ns: self.checkpoints.grace_start_ns(now_ns).unwrap_or(i64::MIN),
+            written_per_day,
+            held_per_day,
+            outlook: if holds_unread(&wal) { replica.space.outlook(self) } else { None },
         }
-        held_bytes.reverse();
-        // The size limit keeps the WAL within one segment of it.
-        let largest = segments.iter().map(|segment| segment.bytes).max().unwrap_or(0);
-        let size_max = u64::try_from(wal.retention_size_kib).ok().filter(|kib| *kib > 0);
-        let is_full =
-            size_max.is_some_and(|kib| replica.group.log_bytes() + largest > kib.saturating_mul(1_024));
-        let now_ns = replica.clock.now_ns();
-        let is_releasing =
-            self.released_ns.lock().is_some_and(|last_ns| last_ns.abs_diff(now_ns) < RELEASING_NS);
-        let period_s = self.checkpoints.unread_retention(replica, &wal).period_s;
-        let period_s = (period_s >= 0 && !is_full && !is_releasing).then_some(period_s);
-        Forecast { segments, held_bytes, period_s, keep: replica.applied_hold().from }
     }
 }

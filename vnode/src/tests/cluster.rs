@@ -10,6 +10,7 @@ use model::{Code, DnodeId, Error};
 use parking_lot::Mutex;
 use raft::{Network, Replication, Transport};
 
+use super::full_disk::FullDisk;
 use super::*;
 
 pub(super) const NODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
@@ -52,6 +53,8 @@ pub(super) struct Cluster {
     pub(super) clock: Arc<ManualClock>,
     /// Replaces `clock` for a replica that is opened later.
     pub(super) own_clocks: BTreeMap<DnodeId, Arc<ManualClock>>,
+    /// Replaces the plain disk for a replica that is opened later.
+    pub(super) own_disks: BTreeMap<DnodeId, Arc<FullDisk>>,
     pub(super) database: DatabaseInfo,
     pub(super) vgroup: VgroupId,
     pub(super) vnodes: BTreeMap<DnodeId, Arc<Vnode>>,
@@ -75,6 +78,7 @@ impl Cluster {
         let mut cluster = Self {
             clock: clock(),
             own_clocks: BTreeMap::new(),
+            own_disks: BTreeMap::new(),
             database,
             vgroup: VgroupId(2),
             vnodes,
@@ -103,7 +107,11 @@ impl Cluster {
             ..options(&self.dir(node, self.vgroup), self.database.clone())
         };
         let clock = self.own_clocks.get(&node).unwrap_or(&self.clock);
-        let vnode = Vnode::open(options, Arc::new(StdDisk), Arc::clone(clock) as _).await.unwrap();
+        let disk: Arc<dyn wal::Disk> = match self.own_disks.get(&node) {
+            Some(disk) => Arc::<FullDisk>::clone(disk),
+            None => Arc::new(StdDisk),
+        };
+        let vnode = Vnode::open(options, disk, Arc::clone(clock) as _).await.unwrap();
         self.vnodes.insert(node, vnode);
     }
 

@@ -2,13 +2,14 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use model::{DnodeId, UnreadHold, Version, WalHolder};
+use model::{Clock as _, DnodeId, UnreadHold, Version, WalHolder};
 
 use super::cluster::{Cluster, eventually};
 use super::full_disk::FullDisk;
 use super::lag::commit;
 use super::reading::select_topic;
 use super::*;
+use crate::held_space::HeldSegments as _;
 
 pub(super) const NS_PER_S: i64 = 1_000_000_000;
 pub(super) const RETENTION_S: i64 = 10;
@@ -80,6 +81,10 @@ async fn hold(vnode: &Vnode) -> UnreadHold {
     hold
 }
 
+async fn left_s(vnode: &Vnode, time: &ManualClock) -> i64 {
+    (hold(vnode).await.expires_ns.unwrap() - time.now_ns()) / NS_PER_S
+}
+
 /// Vnodes on one disk, each with the topic [`above`] 0 and a group `g` that has committed.
 #[derive(Default)]
 struct Node {
@@ -109,7 +114,10 @@ async fn a_hold_ends_at_the_reported_time_and_waits_for_a_trusted_clock() {
     let vnode = Node::default().create(dir.path(), &time).await;
     write(&vnode, -1).await;
     assert_eq!(vnode.unread_holds().await.unwrap(), []);
-    write_aged(&vnode, &time, [1]).await;
+    write(&vnode, 1).await;
+    assert_eq!(left_s(&vnode, &time).await, UNREAD_S, "the open segment can close at once");
+    vnode.flush().await.unwrap();
+    pass(&vnode, &time, RETENTION_S + 1).await;
     let (holder, bytes) =
         (WalHolder::Group { topic: T, group: "g".into() }, vnode.replica.group.segment_ages()[0].bytes);
     assert_eq!(
@@ -120,7 +128,7 @@ async fn a_hold_ends_at_the_reported_time_and_waits_for_a_trusted_clock() {
     pass(&vnode, &time, UNREAD_S - RETENTION_S - 1).await;
     time.pause_expiry(true);
     pass(&vnode, &time, 1).await;
-    assert_eq!((unread(&vnode).await, hold(&vnode).await.expires_ns), ((vec![1], false), None));
+    assert_eq!((unread(&vnode).await, left_s(&vnode, &time).await), ((vec![1], false), -1));
     time.pause_expiry(false);
     vnode.tick().await.unwrap();
     assert_eq!(unread(&vnode).await, (vec![], true));
@@ -128,7 +136,7 @@ async fn a_hold_ends_at_the_reported_time_and_waits_for_a_trusted_clock() {
 }
 
 #[tokio::test]
-async fn the_size_limit_wins_and_leaves_no_date() {
+async fn the_size_limit_wins_and_shows_in_the_expiry() {
     let (dir, time) = (tempfile::tempdir().unwrap(), clock());
     let vnode = Node::default().create(dir.path(), &time).await;
     write_aged(&vnode, &time, 1..=20).await;
@@ -136,7 +144,7 @@ async fn the_size_limit_wins_and_leaves_no_date() {
     limited.options.wal.retention_size_kib = 2;
     vnode.alter(Arc::new(limited));
     vnode.tick().await.unwrap();
-    assert_eq!(hold(&vnode).await.expires_ns, None);
+    assert!(left_s(&vnode, &time).await < 600);
     assert!(unread(&vnode).await.1);
     vnode.close().await.unwrap();
 }
@@ -150,10 +158,15 @@ async fn a_restored_vnode_gets_a_new_unread_period() {
     std::fs::write(dir.path().join("restored"), "").unwrap();
     time.advance_ns(2 * UNREAD_S * NS_PER_S);
     let vnode = node.open(dir.path(), &time).await;
-    for s in [0, UNREAD_S - 1] {
-        pass(&vnode, &time, s).await;
-        assert_eq!(unread(&vnode).await, (vec![1], false));
-    }
+    pass(&vnode, &time, 0).await;
+    // The timer may be the one that stores the start.
+    let has_start = || std::fs::metadata(dir.path().join("restored")).unwrap().len() > 0;
+    eventually("the start to be stored", || has_start().then_some(())).await;
+    pass(&vnode, &time, UNREAD_S - 1).await;
+    crash(vnode).await;
+    let vnode = node.open(dir.path(), &time).await;
+    pass(&vnode, &time, 0).await;
+    assert_eq!((unread(&vnode).await, left_s(&vnode, &time).await), ((vec![1], false), 1));
     pass(&vnode, &time, 1).await;
     assert_eq!(unread(&vnode).await, (vec![], true));
     vnode.close().await.unwrap();
@@ -192,7 +205,8 @@ async fn the_bound_takes_the_oldest_segments_of_the_largest_holder() {
     total_bytes.store(4 * BOUND, Ordering::Relaxed);
     small.tick().await.unwrap();
     let (kept, cut) = (hold(&small).await, hold(&large).await);
-    assert!(kept.bytes + cut.bytes <= BOUND && kept.expires_ns.is_some() && cut.expires_ns.is_none());
+    assert!(kept.bytes + cut.bytes <= BOUND);
+    assert!(left_s(&large, &time).await < 600 && left_s(&small, &time).await > UNREAD_S / 2);
     assert_eq!(unread(&small).await, (vec![1], false));
     let (values, has_gap) = unread(&large).await;
     assert_eq!((values.last(), has_gap), (Some(&30), true));
@@ -231,6 +245,75 @@ async fn held_segments_yield_to_a_write_or_a_flush_of_another_vgroup() {
             vnode.close().await.unwrap();
         }
     }
+}
+
+#[tokio::test]
+async fn the_bound_is_foreseen_for_a_reader_that_is_behind() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let total_bytes = Arc::new(AtomicU64::new(1 << 40));
+    let measured = Arc::clone(&total_bytes);
+    let measure =
+        move || Some(DiskSize { free_bytes: 1 << 40, total_bytes: measured.load(Ordering::Relaxed) });
+    let node = Node { space: Arc::new(HeldSpace::new(None, Arc::new(measure))), ..Node::default() };
+    let vnode = node.create(dir.path(), &time).await;
+    for v in 1..=20 {
+        write_aged(&vnode, &time, [v]).await;
+    }
+    // They took 220 s, and the bound has room for as many again.
+    total_bytes.store(8 * hold(&vnode).await.bytes, Ordering::Relaxed);
+    let left = left_s(&vnode, &time).await;
+    assert!((100..600).contains(&left), "{left}");
+
+    let written = write(&vnode, 21).await;
+    commit(&vnode, "g", 2, written).await;
+    assert_eq!(left_s(&vnode, &time).await, UNREAD_S);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn held_segments_yield_after_a_restart_with_the_clock_in_doubt() {
+    let (dir, time, node) = (tempfile::tempdir().unwrap(), clock(), Node::default());
+    let vnode = node.create(dir.path(), &time).await;
+    write_aged(&vnode, &time, 1..=3).await;
+    time.pause_expiry(true);
+    crash(vnode).await;
+    let vnode = node.open(dir.path(), &time).await;
+    write(&vnode, 4).await;
+    node.disk.fill(1);
+    write(&vnode, 5).await;
+    assert_eq!(unread(&vnode).await, (vec![2, 3, 4, 5], true));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_held_segments_of_a_follower_yield_to_its_append() {
+    let mut cluster = Cluster::start(holding(UNREAD_S)).await;
+    let (node, disk) = (cluster.other_than(cluster.leader().await.0).0, Arc::new(FullDisk::default()));
+    cluster.close(node).await;
+    cluster.own_disks.insert(node, Arc::clone(&disk));
+    cluster.open(node).await;
+    let (leader, follower) = (cluster.leader().await.1, Arc::clone(&cluster.vnodes[&node]));
+    leader.apply_topic(TopicDdl::Reload(above(0, 2))).await.unwrap();
+    commit(&leader, "g", 1, leader.positions().end()).await;
+    let (oldest, mut newest) = (write(&leader, 1).await, Version::ZERO);
+    for v in [2, 3] {
+        cluster.converge().await;
+        follower.flush().await.unwrap();
+        newest = write(&leader, v).await;
+    }
+    cluster.converge().await;
+    cluster.clock.advance_ns((RETENTION_S + 1) * NS_PER_S);
+    let is_held = || follower.holds.held_bytes() > 0;
+    eventually("the follower to hold segments", || is_held().then_some(())).await;
+    follower.tick().await.unwrap();
+    assert!(follower.positions().retained <= oldest);
+
+    disk.fill(1);
+    write(&leader, 4).await;
+    cluster.converge().await;
+    assert!((oldest.next()..newest).contains(&follower.positions().retained));
+    assert_eq!(unread(&leader).await, (vec![1, 2, 3, 4], false));
+    cluster.stop().await;
 }
 
 #[tokio::test]

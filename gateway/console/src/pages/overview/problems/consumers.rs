@@ -74,7 +74,8 @@ fn expiring(holder: &HolderStatus, now_ms: i64) -> Option<Problem> {
         HolderKind::Stream => ("Stream", "/console/streams".to_owned()),
         HolderKind::Alert => ("Alert", "/console/alerts".to_owned()),
     };
-    let period_ms = u64::try_from(holder.period_s?).ok()?.saturating_mul(1_000);
+    // Without a period, the size limits still apply.
+    let period_ms = u64::try_from(holder.period_s.unwrap_or(i64::MAX)).ok()?.saturating_mul(1_000);
     let left_ms = holder.unread.expires_in_ms(now_ms)?;
     // With a shorter period, even a reader that keeps up would be at risk.
     if period_ms < BACKLOG_AGE_MS || !is_at_risk(left_ms, period_ms) {

@@ -221,12 +221,14 @@ fn a_reader_is_listed_on_the_last_day_of_its_unread_records() {
         holder(HolderKind::Integration, "disabled", 168 * HOUR_S, 25 * HOUR_S),
         holder(HolderKind::Alert, "healthy", HOUR_S, HOUR_S - 5),
         holder(HolderKind::Queue, "stuck", HOUR_S, 600),
+        HolderStatus { period_s: None, ..holder(HolderKind::Queue, "bounded", 0, HOUR_S) },
     ];
     assert_eq!(
         listed(&Facts { holders, ..healthy() }),
         [
             "bad: Stream paused is about to lose unread records",
-            "bad: Queue stuck is about to lose unread records"
+            "bad: Queue stuck is about to lose unread records",
+            "bad: Queue bounded is about to lose unread records"
         ]
     );
 }
