@@ -1,14 +1,14 @@
 //! Iterates over the blocks of one segment file and verifies each. Recovery, readers, index building and `verify` all
 //! use it, so they agree on which blocks are intact.
 
-use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::disk::{DiskFile, ReadBuffer, ReadRange};
-use crate::error::Fault;
+use crate::content::Content;
+use crate::disk::{ReadBuffer, ReadRange};
+use crate::error::{Fault, ReadError};
+use crate::format::block_bytes;
 use crate::format::record::{self, BadRecord, BlockType, DecodedHeader, RecordHeader, body_crc};
 use crate::{SchemaKey, Version};
 
@@ -46,24 +46,11 @@ impl Block {
     }
 }
 
-/// Why a cursor cannot continue.
-#[derive(Debug)]
-pub(crate) enum CursorError {
-    Io(io::Error),
-    Invalid(Fault),
-}
-
-impl From<io::Error> for CursorError {
-    fn from(e: io::Error) -> Self {
-        Self::Io(e)
-    }
-}
-
 /// Size of a cursor's first read.
 const AHEAD_BYTES_FIRST: usize = 16 << 10;
 
 pub(crate) struct Cursor {
-    file: Arc<dyn DiskFile>,
+    file: Content,
     seed: u32,
     at: Start,
     read_bytes: usize,
@@ -79,7 +66,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// `seed` is the segment's CRC seed. `read_bytes` is the largest read-ahead.
-    pub(crate) fn new(file: Arc<dyn DiskFile>, seed: u32, at: Start, read_bytes: usize) -> Self {
+    pub(crate) fn new(file: Content, seed: u32, at: Start, read_bytes: usize) -> Self {
         let (buffer, chunk) = (ReadBuffer::default(), Bytes::new());
         // The range between two index entries holds either one large block, or the wanted block among smaller ones.
         let expected = usize::try_from(at.bytes).unwrap_or(usize::MAX);
@@ -107,8 +94,8 @@ impl Cursor {
         Self { buffer, ..self }
     }
 
-    pub(crate) fn into_buffer(self) -> ReadBuffer {
-        self.buffer
+    pub(crate) fn into_parts(self) -> (Content, ReadBuffer) {
+        (self.file, self.buffer)
     }
 
     pub(crate) fn release_buffer(&mut self) {
@@ -121,7 +108,7 @@ impl Cursor {
     }
 
     /// Moves to another segment and keeps the buffer.
-    pub(crate) fn restart(&mut self, file: Arc<dyn DiskFile>, seed: u32, at: Start) {
+    pub(crate) fn restart(&mut self, file: Content, seed: u32, at: Start) {
         self.file = file;
         self.seed = seed;
         self.at = at;
@@ -131,40 +118,40 @@ impl Cursor {
 
     /// The block at the cursor, or `None` at `limit`. No block may extend past `limit`.
     #[inline(always)]
-    pub(crate) fn block(&mut self, limit: u64) -> Result<Option<Block>, CursorError> {
+    pub(crate) fn block(&mut self, limit: u64) -> Result<Option<Block>, ReadError> {
         let offset = self.at.offset;
         if offset >= limit {
             return Ok(None);
         }
         if limit - offset < record::HEADER_BYTES as u64 {
-            return Err(CursorError::Invalid(Fault::Truncated));
+            return Err(ReadError::Invalid(Fault::Truncated));
         }
         let DecodedHeader { header, crc } = self.decode(offset, limit)?;
         if self.at.chain.is_some_and(|chain| chain != header.chain) {
-            return Err(CursorError::Invalid(Fault::Chain));
+            return Err(ReadError::Invalid(Fault::Chain));
         }
         if self.at.version.is_some_and(|version| version != header.version) {
-            return Err(CursorError::Invalid(Fault::Version));
+            return Err(ReadError::Invalid(Fault::Version));
         }
         if header.block_bytes() > limit - offset {
-            return Err(CursorError::Invalid(Fault::Truncated));
+            return Err(ReadError::Invalid(Fault::Truncated));
         }
         Ok(Some(Block { offset, header, crc }))
     }
 
     /// The verified body of a block, aligned to 64 bytes.
-    pub(crate) fn body(&mut self, block: &Block, limit: u64) -> Result<Bytes, CursorError> {
+    pub(crate) fn body(&mut self, block: &Block, limit: u64) -> Result<Bytes, ReadError> {
         self.verify_body(block, limit)?;
         Ok(self.verified_body(block))
     }
 
     /// Reads the body of a block and checks its CRC.
     #[inline(always)]
-    pub(crate) fn verify_body(&mut self, block: &Block, limit: u64) -> Result<(), CursorError> {
+    pub(crate) fn verify_body(&mut self, block: &Block, limit: u64) -> Result<(), ReadError> {
         self.fetch(block.offset, record::HEADER_BYTES + block.header.body_len as usize, limit)?;
         let body = self.body_range(block);
         if body_crc(&self.chunk[body]) != block.header.body_crc {
-            return Err(CursorError::Invalid(Fault::BodyCrc));
+            return Err(ReadError::Invalid(Fault::BodyCrc));
         }
         Ok(())
     }
@@ -174,6 +161,15 @@ impl Cursor {
     #[inline(always)]
     pub(crate) fn verified_body(&self, block: &Block) -> Bytes {
         self.chunk.slice(self.body_range(block))
+    }
+
+    /// A verified block as it is stored: header, body and padding.
+    pub(crate) fn whole_block(&mut self, block: &Block, limit: u64) -> Result<Bytes, ReadError> {
+        let len = block_bytes(block.header.body_len as usize);
+        self.fetch(block.offset, len, limit)?;
+        self.verify_body(block, limit)?;
+        let from = self.in_chunk(block.offset);
+        Ok(self.chunk.slice(from..from + len))
     }
 
     fn body_range(&self, block: &Block) -> Range<usize> {
@@ -198,14 +194,14 @@ impl Cursor {
     }
 
     #[inline(always)]
-    fn decode(&mut self, offset: u64, limit: u64) -> Result<DecodedHeader, CursorError> {
+    fn decode(&mut self, offset: u64, limit: u64) -> Result<DecodedHeader, ReadError> {
         self.fetch(offset, record::HEADER_BYTES, limit)?;
         let from = self.in_chunk(offset);
         let Some(bytes) = self.chunk[from..].first_chunk() else {
-            return Err(CursorError::Invalid(Fault::Truncated));
+            return Err(ReadError::Invalid(Fault::Truncated));
         };
         RecordHeader::decode(bytes, self.seed).map_err(|bad| {
-            CursorError::Invalid(match bad {
+            ReadError::Invalid(match bad {
                 BadRecord::Magic => Fault::Magic,
                 BadRecord::Crc => Fault::HeaderCrc,
             })
@@ -214,7 +210,7 @@ impl Cursor {
 
     /// Ensures that the chunk holds `len` bytes at `offset`, which is 64-byte aligned like all headers.
     #[inline]
-    fn fetch(&mut self, offset: u64, len: usize, limit: u64) -> io::Result<()> {
+    fn fetch(&mut self, offset: u64, len: usize, limit: u64) -> Result<(), ReadError> {
         let held = self.chunk_offset..self.chunk_offset + self.chunk.len() as u64;
         if held.start <= offset && offset + len as u64 <= held.end {
             return Ok(());
@@ -223,7 +219,7 @@ impl Cursor {
     }
 
     #[cold]
-    fn read_chunk(&mut self, offset: u64, len: usize, limit: u64) -> io::Result<()> {
+    fn read_chunk(&mut self, offset: u64, len: usize, limit: u64) -> Result<(), ReadError> {
         let available = usize::try_from(limit - offset).unwrap_or(usize::MAX);
         // Round down to whole blocks, assuming equal sizes, because a partial block would be read twice.
         let ahead = match usize::try_from(self.block_bytes) {
@@ -236,7 +232,7 @@ impl Cursor {
         let sealed_len = (self.may_map && is_sequential).then_some(limit);
         self.ahead = (self.ahead * 2).min(self.read_bytes);
         self.chunk = Bytes::new(); // Frees the buffer for reuse.
-        self.chunk = self.file.read(ReadRange { offset, len: wanted, sealed_len }, &mut self.buffer)?;
+        self.chunk = self.file.read(ReadRange { offset, len: wanted, sealed_len }, len, &mut self.buffer)?;
         self.chunk_offset = offset;
         Ok(())
     }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::cursor::{Cursor, CursorError};
-use crate::disk::{Access, Disk};
-use crate::error::{Result, WalError};
+use crate::cursor::Cursor;
+use crate::disk::Disk;
+use crate::error::{Damage, Fault, ReadError, Result, WalError};
 use crate::find::{OpenSegment, SegmentFile, find};
 use crate::format::record::{BlockType, RecordHeader};
 use crate::open::check_link;
@@ -51,8 +51,9 @@ impl DumpFilter {
 }
 
 /// Iterates in order over the intact records that match `filter`, in a segment, a log's directory, or all logs in a
-/// directory tree. Damage yields an error, and the iteration continues with the next segment. It skips segments outside
-/// the version range and the bodies of other records; [`verify`](crate::verify()) checks those.
+/// directory tree. Damage yields an error, and the iteration continues with the next segment, or after a damaged
+/// piece. It skips segments outside the version range and the bodies of other records; [`verify`](crate::verify()) checks
+/// those.
 ///
 /// # Errors
 /// I/O errors from listing directories.
@@ -94,19 +95,31 @@ struct SegmentDump {
 
 impl SegmentDump {
     /// Returns `None` if the segment is blank, superseded or deleted.
-    fn open(disk: &Arc<dyn Disk>, found: SegmentFile) -> Result<Option<Self>> {
-        let path = found.path();
-        let file = match disk.open(&path, Access::Read) {
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            file => file.map_err(WalError::io("open segment", &path))?,
-        };
-        let file_bytes = file.len().map_err(WalError::io("read segment", &path))?;
+    fn open(disk: &Arc<dyn Disk>, found: SegmentFile, filter: &DumpFilter) -> Result<Option<Self>> {
         if found.blank || found.superseded {
             return Ok(None);
         }
-        let opened = OpenSegment::new(disk, &found, file_bytes)?;
-        let cursor = opened.segment.cursor(opened.segment.start())?;
-        Ok(Some(Self { version: found.first, found, opened, cursor }))
+        let opened = match OpenSegment::new(disk, &found) {
+            Err(WalError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
+            opened => opened?,
+        };
+        let start = match filter.from.filter(|_| opened.content.compressed().is_some()) {
+            Some(from) => opened.segment.start_near(from)?,
+            None => opened.segment.start(),
+        };
+        let cursor = opened.segment.cursor(start)?;
+        Ok(Some(Self { version: start.version.unwrap_or(found.first), found, opened, cursor }))
+    }
+
+    /// Continues with the next piece, if `error` is the damage of one piece and another follows.
+    fn resume_after(self, error: &WalError) -> Option<Self> {
+        let WalError::Damaged(Damage { what: Fault::Piece { .. }, offset, .. }) = error else { return None };
+        // A failure here follows from the damage that is being reported.
+        let start = self.opened.segment.start_after(self.cursor.offset().max(*offset)).ok()??;
+        let cursor = self.opened.segment.cursor(start).ok()?;
+        Some(Self { version: start.version?, cursor, ..self })
     }
 
     fn next(&mut self, disk: &dyn Disk, filter: &DumpFilter) -> Result<Option<Record>> {
@@ -125,7 +138,9 @@ impl SegmentDump {
             let (block, body) = match read {
                 Ok(Some(read)) if read.0.header.version < self.opened.below => read,
                 Ok(_) => return self.check_end(disk).map(|()| None),
-                Err(CursorError::Invalid(_)) if self.found.is_last => {
+                Err(ReadError::Invalid(_))
+                    if self.found.is_last && self.opened.content.compressed().is_none() =>
+                {
                     // A torn tail ends the dump. Any other fault is reported with its position.
                     return self.check_tail().map(|()| None);
                 }
@@ -160,7 +175,7 @@ impl SegmentDump {
     fn check_end(&self, disk: &dyn Disk) -> Result<()> {
         let segment = &self.opened.segment;
         match self.found.next {
-            Some(next) => check_link(disk, &self.found.dir, &segment.header, segment.seed, &next),
+            Some(next) => check_link(disk, &self.found.dir, &segment.header, segment.seed, &next).map(drop),
             None => Ok(()),
         }
     }
@@ -185,7 +200,7 @@ impl Iterator for Dump {
             }
             let Some(walk) = &mut self.current else {
                 let found = self.left.pop_front()?;
-                match SegmentDump::open(&self.disk, found) {
+                match SegmentDump::open(&self.disk, found, &self.filter) {
                     Ok(walk) => self.current = walk,
                     Err(e) => return Some(Err(e)),
                 }
@@ -198,7 +213,7 @@ impl Iterator for Dump {
                 }
                 Ok(None) => self.current = None,
                 Err(e) => {
-                    self.current = None;
+                    self.current = self.current.take().and_then(|walk| walk.resume_after(&e));
                     return Some(Err(e));
                 }
             }

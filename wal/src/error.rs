@@ -121,7 +121,7 @@ impl WalError {
 pub struct Damage {
     /// The segment.
     pub file: PathBuf,
-    /// Byte offset of the header concerned.
+    /// Byte offset of the header concerned. In a compressed segment, it counts the plain bytes.
     pub offset: u64,
     /// The version that is expected there.
     pub version: Version,
@@ -159,6 +159,36 @@ pub enum Fault {
     Version,
     /// A body fails its checksum.
     BodyCrc,
+    /// A piece of a compressed segment fails its checksum, or cannot be decoded.
+    Piece {
+        /// Where the piece starts in the file.
+        file_offset: u64,
+    },
+    /// The piece table of a compressed segment is malformed, or fails its checksum.
+    PieceTable,
+}
+
+/// Why the bytes of a segment cannot be read. The caller knows the file and the position.
+#[derive(Debug)]
+pub(crate) enum ReadError {
+    Io(io::Error),
+    Invalid(Fault),
+}
+
+impl From<io::Error> for ReadError {
+    fn from(e: io::Error) -> Self {
+        Self::Io(e)
+    }
+}
+
+impl ReadError {
+    /// The error of `op` on `file`, at `offset`, where `version` was expected.
+    pub(crate) fn at(self, op: &'static str, file: &Path, offset: u64, version: Version) -> WalError {
+        match self {
+            Self::Io(source) => WalError::io(op, file)(source),
+            Self::Invalid(what) => Damage { file: file.to_path_buf(), offset, version, what }.into(),
+        }
+    }
 }
 
 impl fmt::Display for Fault {
@@ -177,6 +207,10 @@ impl fmt::Display for Fault {
             Self::Chain => "record does not follow the previous record",
             Self::Version => "record has an unexpected version",
             Self::BodyCrc => "record body checksum mismatch",
+            Self::Piece { file_offset } => {
+                return write!(f, "compressed piece at byte {file_offset} is not valid");
+            }
+            Self::PieceTable => "piece table is not valid",
         })
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use crate::disk::copy_prefix;
 use crate::error::{Result, WalError};
 use crate::format::marker::EndMarker;
 use crate::format::segment::file_name;
@@ -82,11 +81,13 @@ impl Wal {
         disk.create_dir_all(into).map_err(WalError::io("create directory", into))?;
         for segment in closed {
             let to = into.join(file_name(segment.first()));
+            let _not_replaced = self.shared.linking.lock();
             disk.link(segment.path(), &to).map_err(WalError::io("link segment", &to))?;
         }
         let (end, _) = end_before(last, next)?;
         let to = into.join(file_name(last.first()));
-        copy_prefix(disk, &*last.file()?, end.offset, &to).map_err(WalError::io("copy segment", &to))?;
+        let copied = last.file()?.copy_prefix(disk, end.offset, &to);
+        copied.map_err(|error| error.at("copy segment", last.path(), 0, last.first()))?;
         retained::store(disk, into, closed.first().unwrap_or(last).first())?;
         let padding = self.shared.padding.read().clone();
         EndMarker { segment: last.first(), sequence: last.header.sequence, limit: next, padding }

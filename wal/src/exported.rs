@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::disk::{Access, Disk};
+use crate::content::Content;
+use crate::disk::Disk;
 use crate::error::{Result, WalError};
 use crate::find::{OpenSegment, SegmentFile, find};
 use crate::format::segment::file_name;
@@ -34,7 +35,8 @@ pub struct ClosedSegment {
     pub name: String,
     /// The bytes that belong to the log. The file may be longer.
     pub len: u64,
-    /// Its salt, length and last checksum. The checksums are chained, so these identify its bytes.
+    /// Its salt, length and last checksum, and the checksum of its piece table if it is compressed. The checksums are
+    /// chained, so these identify its bytes.
     pub identity: String,
     found: SegmentFile,
 }
@@ -54,20 +56,19 @@ impl ExportedLog {
             return Err(missing());
         };
         verify(disk, newest)?;
-        let path = newest.path();
-        let len = disk.open(&path, Access::Read).and_then(|file| file.len());
-        let tail =
-            OpenSegment::new(disk, newest, len.map_err(WalError::io("open segment", &path))?)?.scan()?;
+        let tail = OpenSegment::new(disk, newest)?.scan()?;
         let header = open_header(&**disk, dir, oldest.first)?;
         let describe = |found: &SegmentFile| {
-            let salt = open_header(&**disk, dir, found.first)?.salt;
+            let (content, header) = Content::open(&**disk, &found.path(), found.first)?;
             let end = found.next.and_then(|next| next.prev).ok_or_else(missing)?;
-            Ok(ClosedSegment {
-                name: file_name(found.first),
-                len: end.end,
-                identity: format!("{}-{salt:016x}-{}-{:08x}", found.first, end.end, end.last_crc),
-                found: found.clone(),
-            })
+            let plain = format!("{}-{:016x}-{}-{:08x}", found.first, header.salt, end.end, end.last_crc);
+            let (len, identity) = match content.compressed() {
+                Some(compressed) => {
+                    (compressed.file_bytes(), format!("{plain}-{:08x}", compressed.table_crc))
+                }
+                None => (end.end, plain),
+            };
+            Ok(ClosedSegment { name: file_name(found.first), len, identity, found: found.clone() })
         };
         Ok(Self {
             first: oldest.first,

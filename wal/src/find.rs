@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::content::Content;
 use crate::disk::Disk;
 use crate::error::{Result, WalError};
 use crate::format::marker::{self, EndMarker};
@@ -142,20 +143,25 @@ fn inspect_log(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<En
 
 pub(crate) struct OpenSegment {
     pub(crate) segment: Arc<Segment>,
-    /// The end of its blocks, or the file size if no successor stores the end.
+    /// Held, so that all reads see one file even if a running server compresses the segment.
+    pub(crate) content: Content,
+    /// The end of its blocks, or the length of its content if no successor stores the end.
     pub(crate) limit: u64,
     /// Its records are below this version. Any others were truncated.
     pub(crate) below: Version,
 }
 
 impl OpenSegment {
-    pub(crate) fn new(disk: &Arc<dyn Disk>, found: &SegmentFile, file_bytes: u64) -> Result<Self> {
-        let header = open_header(&**disk, &found.dir, found.first)?;
+    pub(crate) fn new(disk: &Arc<dyn Disk>, found: &SegmentFile) -> Result<Self> {
+        let path = found.path();
+        let (content, header) = Content::open(&**disk, &path, found.first)?;
+        let len = content.len().map_err(WalError::io("read segment", &path))?;
         let prev = found.next.and_then(|next| next.prev).filter(|prev| prev.first == found.first);
-        let limit = prev.map_or(file_bytes, |prev| prev.end.min(file_bytes));
+        let limit = prev.map_or(len, |prev| prev.end.min(len));
         let below = found.below.unwrap_or(Version(u64::MAX));
         let segment = Segment::new(disk, &found.dir, header, limit, &Options::default());
-        Ok(Self { segment: Arc::new(segment.read_only()), limit, below })
+        segment.share(&content);
+        Ok(Self { segment: Arc::new(segment.read_only()), content, limit, below })
     }
 
     pub(crate) fn scan(&self) -> Result<Scan> {

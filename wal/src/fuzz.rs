@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::format::compressed::{self, CompressedHeader};
 use crate::format::index::{self, IndexFile};
 use crate::format::record::{HEADER_BYTES, RecordHeader};
 use crate::format::{Fields, crc, segment};
@@ -74,9 +75,43 @@ pub fn segment(data: &[u8]) {
         first = Version(fields.u64(16));
         *header = fields.0;
     }
+    only_segment(first, &bytes);
+}
+
+/// Like [`segment`], for a compressed segment.
+pub fn compressed_segment(data: &[u8]) {
+    let mut bytes = data.to_vec();
+    let first = fix_compressed_checksums(&mut bytes);
+    only_segment(first.unwrap_or_default(), &bytes);
+}
+
+/// Recomputes the checksums of the header, and of the pieces and the table that it leads to. Returns the first version.
+fn fix_compressed_checksums(bytes: &mut [u8]) -> Option<Version> {
+    let mut fields = Fields::<{ compressed::HEADER_BYTES }>(*bytes.first_chunk()?);
+    let sum = crc(0, &fields.0[..60]);
+    fields.put_u32(60, sum);
+    let mut header = CompressedHeader::decode(&fields.0).ok()?;
+    let table = usize::try_from(header.table().start).ok().zip(usize::try_from(header.table().end).ok());
+    if let Some((before, table)) =
+        table.and_then(|(start, end)| bytes.get_mut(..end)?.split_at_mut_checked(start))
+    {
+        let mut offset = compressed::HEADER_BYTES;
+        for entry in table.as_chunks_mut::<{ compressed::ENTRY_BYTES }>().0 {
+            let mut fields = Fields(*entry);
+            let end = offset.saturating_add(fields.u32(4) as usize);
+            fields.put_u32(8, crc(0, before.get(offset..end).unwrap_or_default()));
+            (*entry, offset) = (fields.0, end);
+        }
+        header.table_crc = crc(0, table);
+    }
+    *bytes.first_chunk_mut()? = header.encode();
+    Some(header.segment.first)
+}
+
+fn only_segment(first: Version, bytes: &[u8]) {
     let disk = SimDisk::new();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-    disk.put(&Path::new(DIR).join(segment::file_name(first)), &bytes);
+    disk.put(&Path::new(DIR).join(segment::file_name(first)), bytes);
     expect_damage(crate::verify(&shared, Path::new(DIR)).map(drop));
     if let Ok(dump) = crate::dump(&shared, Path::new(DIR), crate::DumpFilter::default()) {
         dump.for_each(drop);

@@ -47,6 +47,11 @@ impl Index {
         after.checked_sub(1).and_then(|at| self.entries.get(at)).copied()
     }
 
+    /// The first entry after `offset`.
+    pub(crate) fn after_offset(&self, offset: u64) -> Option<IndexEntry> {
+        self.entries.get(self.entries.partition_point(|entry| entry.offset <= offset)).copied()
+    }
+
     pub(crate) fn schema_offset(&self, key: SchemaKey) -> Option<u64> {
         self.schemas.get(&key).copied()
     }

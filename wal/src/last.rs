@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::disk::{Access, Disk};
-use crate::error::{Result, WalError};
+use crate::disk::Disk;
+use crate::error::Result;
 use crate::find::{OpenSegment, find};
 use crate::format::segment::LastRecord;
 use crate::scan::check_torn_tail;
@@ -22,9 +22,7 @@ pub fn last_record(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<LastRecord
     let Some(found) = log.segments.iter().rfind(|found| !found.blank && !found.superseded) else {
         return Ok(None);
     };
-    let path = found.path();
-    let file_bytes = disk.open(&path, Access::Read).and_then(|file| file.len());
-    let opened = OpenSegment::new(disk, found, file_bytes.map_err(WalError::io("read segment", &path))?)?;
+    let opened = OpenSegment::new(disk, found)?;
     let scanned = opened.scan()?;
     if let Some(fault) = scanned.stopped {
         check_torn_tail(&opened.segment, &scanned, fault, opened.limit)?;

@@ -14,11 +14,11 @@
 //! A module imports only the modules that are named after it.
 //!
 //! 1. `fuzz`, `exported`, `dump`, `last`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
-//! 2. `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
+//! 2. `compress`, `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
 //! 3. `open`, `scan`: recovery.
 //! 4. `time`, `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
 //! 5. `retention`, `retained`, `marker`: which segments the log must have.
-//! 6. `record`, `segment`, `index`, `cursor`: one segment.
+//! 6. `record`, `segment`, `index`, `cursor`, `content`: one segment.
 //! 7. `options`, `error`, [`disk`], `format`: settings, files and bytes.
 //! 8. `sync_queue`, `watermark`, `sync`, `salt`: self-contained primitives.
 //!
@@ -54,6 +54,8 @@
 extern crate self as wal;
 
 mod batch;
+mod compress;
+mod content;
 mod cursor;
 pub mod disk;
 mod dump;
@@ -96,6 +98,7 @@ mod watermark;
 mod writer;
 
 pub use batch::record_bytes;
+pub use compress::{CompressOutcome, Compression};
 pub use disk::{
     Disk, DiskFile, ReadMode, StdDisk, is_out_of_space, read_file, reserve_replacement, write_file_atomic,
 };

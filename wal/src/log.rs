@@ -351,7 +351,7 @@ impl Wal {
     /// The number of expired segments, and their size in bytes.
     fn count_expired(&self, now_ns: i64, below: Version, retention: Retention) -> (usize, u64) {
         let segments = self.shared.segments();
-        let total = segments.iter().map(|segment| segment.end()).sum();
+        let total = segments.iter().map(|segment| segment.stored_bytes()).sum();
         let closed = ages(&segments, now_ns).take_while(|age| age.next <= below);
         let candidates = Vec::from_iter(closed.map(SegmentAge::candidate));
         let count = retention::count_expired(&candidates, total, now_ns, retention);
@@ -447,7 +447,7 @@ impl Wal {
     #[must_use]
     pub fn size(&self) -> Size {
         let segments = self.shared.segments();
-        Size { segments: segments.len(), bytes: segments.iter().map(|segment| segment.end()).sum() }
+        Size { segments: segments.len(), bytes: segments.iter().map(|segment| segment.stored_bytes()).sum() }
     }
 }
 
@@ -470,7 +470,7 @@ impl SegmentAge {
 
 fn ages(segments: &[Arc<Segment>], now_ns: i64) -> impl Iterator<Item = SegmentAge> {
     segments.iter().zip(segments.iter().skip(1)).map(move |(segment, next)| {
-        let Candidate { bytes, closed_ns } = Candidate::before(&next.header, segment.end(), now_ns);
+        let Candidate { bytes, closed_ns } = Candidate::before(&next.header, segment.stored_bytes(), now_ns);
         SegmentAge { next: next.first(), bytes, closed_ns }
     })
 }
@@ -480,7 +480,7 @@ fn ages(segments: &[Arc<Segment>], now_ns: i64) -> impl Iterator<Item = SegmentA
 pub struct Size {
     /// Segment files.
     pub segments: usize,
-    /// Bytes up to their logical ends.
+    /// Their bytes: up to the logical end of a plain segment, and the whole file of a compressed one.
     pub bytes: u64,
 }
 

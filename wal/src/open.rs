@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::disk::{Access, DirEntry, Disk, DiskFile};
-use crate::error::{Damage, Fault, Result, WalError};
-use crate::format::index;
+use crate::content::Content;
+use crate::disk::{Access, DirEntry, Disk, DiskFile, ReadBuffer, ReadRange};
+use crate::error::{Damage, Fault, ReadError, Result, WalError};
 use crate::format::marker::EndMarker;
 use crate::format::record::{self, RecordHeader};
 use crate::format::segment::{PrevSegment, SegmentHeader, file_name, parse_file_name};
+use crate::format::{compressed, index};
 use crate::options::Planted;
 use crate::retained;
 use crate::scan::{Scan, check_torn_tail, is_blank, scan};
-use crate::segment::{Segment, read_header};
+use crate::segment::Segment;
 use crate::shared::SYNC_FAILED_MARKER;
 use crate::writer::Tail;
 use crate::{LastRecord, Options, Version};
@@ -65,7 +66,7 @@ pub struct IgnoredFile {
 pub enum Ignored {
     /// A last segment that is empty or all zeros, and to which no record was ever appended. Removed.
     BlankSegment,
-    /// A segment whose creation was interrupted. Removed.
+    /// A segment whose creation or compression was interrupted. Removed.
     Unfinished,
     /// An empty index. Rebuilt when needed.
     EmptyIndex,
@@ -100,9 +101,10 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
     marker.check(dir, &headers)?;
     skip_superseded(dir, &mut headers, &mut ignored);
     retained::check(&**disk, dir, headers.first())?;
+    let mut compressed_bytes = Vec::with_capacity(headers.len());
     for pair in headers.windows(2) {
         if let [header, next] = pair {
-            check_link(&**disk, dir, header, options.seed(header), next)?;
+            compressed_bytes.push(check_link(&**disk, dir, header, options.seed(header), next)?);
         }
     }
     skip_leftovers(dir, &listed, &headers, &mut ignored);
@@ -111,6 +113,9 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
     for (at, header) in headers.iter().enumerate() {
         let end = headers.get(at + 1).and_then(|next| next.prev).map_or(0, |prev| prev.end);
         let segment = Segment::new(disk, dir, *header, end, options);
+        if let Some(Some(bytes)) = compressed_bytes.get(at) {
+            segment.set_compressed(*bytes);
+        }
         if options.planted == Some(Planted::EndIgnored) && at + 1 < headers.len() {
             let len = segment.file()?.len().map_err(WalError::io("read segment", segment.path()))?;
             segment.publish_end(len);
@@ -189,9 +194,7 @@ fn read_headers(disk: &dyn Disk, dir: &Path, files: &[Version]) -> Result<Vec<Se
 
 /// Opens a segment file and reads its header.
 pub(crate) fn open_header(disk: &dyn Disk, dir: &Path, first: Version) -> Result<SegmentHeader> {
-    let path = dir.join(file_name(first));
-    let file = disk.open(&path, Access::Read).map_err(WalError::io("open segment", &path))?;
-    read_header(&*file, &path, first)
+    Content::open(disk, &dir.join(file_name(first)), first).map(|(_, header)| header)
 }
 
 /// Which of the segments, given in version order, belong to the log. A segment was truncated if an earlier one has a
@@ -217,14 +220,15 @@ fn skip_superseded(dir: &Path, headers: &mut Vec<SegmentHeader>, ignored: &mut V
     }
 }
 
-/// Checks that `next` starts where `header`'s segment ends, and that the last block of that segment exists.
+/// Checks that `next` starts where `header`'s segment ends, and that the last block of that segment exists. Returns the
+/// size of that segment's file if it is compressed.
 pub(crate) fn check_link(
     disk: &dyn Disk,
     dir: &Path,
     header: &SegmentHeader,
     seed: u32,
     next: &SegmentHeader,
-) -> Result<()> {
+) -> Result<Option<u64>> {
     let damage =
         |file: PathBuf, offset, version, what| WalError::from(Damage { file, offset, version, what });
     let prev = match next.prev {
@@ -236,25 +240,30 @@ pub(crate) fn check_link(
     };
     let path = dir.join(file_name(header.first));
     let last = next.first.prev().unwrap_or_default();
-    match last_block_fault(disk, &path, seed, prev)? {
-        None => Ok(()),
-        Some(fault) => Err(damage(path, prev.last_offset, last, fault)),
-    }
+    let (content, _) = Content::open(disk, &path, header.first)?;
+    check_last_block(&content, seed, prev)
+        .map_err(|error| error.at("read segment", &path, prev.last_offset, last))?;
+    Ok(content.compressed().map(compressed::CompressedHeader::file_bytes))
 }
 
-fn last_block_fault(disk: &dyn Disk, path: &Path, seed: u32, prev: PrevSegment) -> Result<Option<Fault>> {
-    let read = WalError::io("read segment", path);
-    let file = disk.open(path, Access::Read).map_err(WalError::io("open segment", path))?;
-    if file.len().map_err(WalError::io("read segment", path))? < prev.end {
-        return Ok(Some(Fault::Truncated));
+fn check_last_block(content: &Content, seed: u32, prev: PrevSegment) -> Result<(), ReadError> {
+    let (compressed, file_bytes) = (content.compressed(), content.file_bytes()?);
+    if compressed
+        .map_or(file_bytes < prev.end, |header| file_bytes < header.file_bytes() || header.end < prev.end)
+    {
+        return Err(ReadError::Invalid(Fault::Truncated));
     }
-    let mut bytes = [0; record::HEADER_BYTES];
-    file.read_at(&mut bytes, prev.last_offset).map_err(read)?;
-    Ok(match RecordHeader::decode(&bytes, seed) {
-        Ok(last) if last.crc == prev.last_crc => None,
-        Ok(_) => Some(Fault::Chain),
-        Err(_) => Some(Fault::HeaderCrc),
-    })
+    let last_crc = match compressed {
+        // Only a truncation after the compression makes it necessary to read a piece.
+        Some(header) if (header.end, header.last_crc) == (prev.end, prev.last_crc) => header.last_crc,
+        _ => {
+            let range = ReadRange { offset: prev.last_offset, len: record::HEADER_BYTES, sealed_len: None };
+            let bytes = content.read(range, range.len, &mut ReadBuffer::default())?;
+            let last = bytes.first_chunk().and_then(|bytes| RecordHeader::decode(bytes, seed).ok());
+            last.ok_or(ReadError::Invalid(Fault::HeaderCrc))?.crc
+        }
+    };
+    if last_crc == prev.last_crc { Ok(()) } else { Err(ReadError::Invalid(Fault::Chain)) }
 }
 
 /// Skips unfinished segments, empty indexes and indexes without a segment.
@@ -266,7 +275,8 @@ fn skip_leftovers(
 ) {
     let firsts: BTreeSet<_> = headers.iter().map(|header| header.first).collect();
     for entry in listed.iter().filter(|entry| !entry.is_dir) {
-        let unfinished = entry.name.strip_suffix(".tmp").and_then(parse_file_name).is_some();
+        let unfinished = entry.name.strip_suffix(".tmp").and_then(parse_file_name).is_some()
+            || compressed::is_temp_file_name(&entry.name);
         let why = match index::parse_file_name(&entry.name) {
             Some(first) if !firsts.contains(&first) => Ignored::StrayIndex,
             Some(_) if entry.len == 0 => Ignored::EmptyIndex,
@@ -297,8 +307,9 @@ fn recover(
     let path = segment.path();
     let file: Arc<dyn DiskFile> =
         disk.open(path, Access::Write).map_err(WalError::io("open segment", path))?;
-    segment.share_file(&file);
-    let file_len = file.len().map_err(WalError::io("read segment", path))?;
+    // The last segment is compressed only if its successors are gone, as after a repair.
+    let content = segment.file()?;
+    let file_len = content.len().map_err(WalError::io("read segment", path))?;
     let mut found = scan(segment, options.index_bytes, file_len)?;
     let trailing = match found.stopped {
         Some(fault) => Some((check_torn_tail(segment, &found, fault, file_len)?, fault)),
@@ -322,7 +333,7 @@ fn recover(
     segment.set_index(std::mem::take(&mut found.index));
     report.scanned_bytes = found.end.offset;
     // Never append after a torn tail, or its stale bytes could be mistaken for newer records.
-    let open = report.torn.is_none();
+    let open = report.torn.is_none() && !segment.is_compressed();
     let segment = Arc::clone(segment);
     // An idle log holds no handle. The first append reopens the file.
     let tail = Tail::new(segment, found.end, file_len, found.next);

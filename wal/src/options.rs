@@ -14,6 +14,8 @@ pub struct Options {
     pub index_bytes: u64,
     /// The read size of a sequential reader, after some smaller reads at its start.
     pub read_bytes: usize,
+    /// The most plain bytes in one piece of a compressed segment. A seek decodes one piece.
+    pub piece_bytes: usize,
     /// A large append also writes zeros up to the next multiple of this, which later appends overwrite. A power of two
     /// up to 64 KiB; 0 turns it off. The page cache takes an aligned range in one piece, and any other page by page.
     pub filler_bytes: u64,
@@ -71,6 +73,7 @@ impl Default for Options {
             roll_period_ns: 0,
             index_bytes: 16 << 10,
             read_bytes: 256 << 10,
+            piece_bytes: 128 << 10,
             filler_bytes: FILLER_BYTES_MAX as u64,
             salt_seed: 0,
             reserved_versions: 0,

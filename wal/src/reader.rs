@@ -4,8 +4,9 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::content::Content;
 use crate::cursor::{Cursor, Start};
-use crate::disk::{DiskFile, ReadBuffer};
+use crate::disk::ReadBuffer;
 use crate::error::{Result, WalError};
 use crate::format::record::BlockType;
 use crate::record::Record;
@@ -36,6 +37,7 @@ impl WalReader {
             at: from,
             position: None,
             spare: ReadBuffer::default(),
+            spare_file: None,
             may_map: true,
         }
     }
@@ -119,6 +121,8 @@ pub struct Reader {
     position: Option<Box<Position>>,
     /// The read buffer from before a seek, kept for reuse.
     spare: ReadBuffer,
+    /// The compressed file from before a seek. Holding it keeps its last piece, where a binary search ends.
+    spare_file: Option<Content>,
     may_map: bool,
 }
 
@@ -146,14 +150,16 @@ impl Reader {
         if version != self.at {
             self.at = version;
             if let Some(position) = self.position.take() {
-                self.spare = position.cursor.into_buffer();
+                let file;
+                (file, self.spare) = position.cursor.into_parts();
+                self.spare_file = file.compressed().is_some().then_some(file);
             }
         }
     }
 
     /// Frees the read-ahead buffer and keeps the position. Call it before a long wait.
     pub fn release_buffer(&mut self) {
-        self.spare = ReadBuffer::default();
+        (self.spare, self.spare_file) = Default::default();
         if let Some(position) = &mut self.position {
             position.cursor.release_buffer();
         }
@@ -235,6 +241,7 @@ impl Reader {
     /// Opens the segment of `self.at`, near that version. Reuses the previous position's buffer.
     #[cold]
     fn locate(&mut self, mut old: Option<Box<Position>>) -> Result<Box<Position>> {
+        let _kept_open = self.spare_file.take();
         let mut tries = 0;
         loop {
             let segment = self.shared.segment_of(self.at)?;
@@ -253,7 +260,7 @@ impl Reader {
     fn new_position(
         &mut self,
         segment: Arc<Segment>,
-        file: Arc<dyn DiskFile>,
+        file: Content,
         start: Start,
         old: Option<Box<Position>>,
     ) -> Box<Position> {

@@ -39,6 +39,11 @@ impl Candidate {
         let last = next.before.filter(|last| next.follows_clock_step() && last.time_ns <= now_ns);
         Self { bytes, closed_ns: last.map_or(next.created_ns, |last| last.time_ns) }
     }
+
+    /// Whether a retention period of `period_s` is over for it.
+    pub(crate) fn is_older_than(&self, period_s: i64, now_ns: i64) -> bool {
+        is_over(self.closed_ns, now_ns, period_s)
+    }
 }
 
 /// How many of `candidates` to delete, oldest first. A candidate expires if the log exceeds its size limit or its

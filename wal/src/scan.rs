@@ -2,9 +2,10 @@
 
 use model::invariant::Invariant as _;
 
-use crate::cursor::{CursorError, Start};
+use crate::content::Content;
+use crate::cursor::Start;
 use crate::disk::DiskFile;
-use crate::error::{Damage, Fault, Result, WalError};
+use crate::error::{Damage, Fault, ReadError, Result, WalError};
 use crate::format::record::BlockType;
 use crate::format::{ALIGN, FILLER_BYTES_MAX};
 use crate::index::Index;
@@ -57,11 +58,11 @@ pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below:
         let block = match checked {
             Ok(Some(block)) => block,
             Ok(None) => return Ok(scan),
-            Err(CursorError::Invalid(fault)) => {
+            Err(ReadError::Invalid(fault)) => {
                 scan.stopped = Some(fault);
                 return Ok(scan);
             }
-            Err(error @ CursorError::Io(_)) => {
+            Err(error @ ReadError::Io(_)) => {
                 return Err(segment.read_error(error, scan.end.offset, scan.next));
             }
         };
@@ -104,7 +105,7 @@ pub(crate) struct TrailingBytes {
 /// Decides whether a crash explains why a scan of the *last* segment stopped. A crash may lose any sectors written
 /// since the last sync. Lost sectors read as zeros, because data is never overwritten. So the tail is torn if no intact
 /// block follows. It is also torn if all following blocks were written before the bad block was durable, and a zeroed
-/// sector is visible. Anything else is damage.
+/// sector is visible. Anything else is damage, as is every fault of a compressed segment, which was durable as a whole.
 pub(crate) fn check_torn_tail(
     segment: &Segment,
     scan: &Scan,
@@ -112,20 +113,22 @@ pub(crate) fn check_torn_tail(
     file_len: u64,
 ) -> Result<TrailingBytes> {
     let at = scan.end.offset;
+    let damage =
+        || Damage { file: segment.path().to_path_buf(), offset: at, version: scan.next, what: fault };
+    let Content::Plain(file) = segment.file()? else { return Err(damage().into()) };
     let trailing = find_trailing_blocks(segment, scan, fault, file_len)?;
     let io = |e| WalError::io("read segment", segment.path())(e);
     let explained = match trailing.first {
         None => true,
         Some(_) if trailing.durable_next > scan.next => false,
-        Some(first) => has_zeroed_sector(&*segment.file()?, at, first).map_err(io)?,
+        Some(first) => has_zeroed_sector(&*file, at, first).map_err(io)?,
     };
     if explained {
         let short = file_len.saturating_sub(at) <= FILLER_BYTES_MAX as u64;
-        let is_filler =
-            trailing.blocks == 0 && short && is_zero(&*segment.file()?, at, file_len).map_err(io)?;
+        let is_filler = trailing.blocks == 0 && short && is_zero(&*file, at, file_len).map_err(io)?;
         return Ok(TrailingBytes { is_filler, ..trailing });
     }
-    Err(Damage { file: segment.path().to_path_buf(), offset: at, version: scan.next, what: fault }.into())
+    Err(damage().into())
 }
 
 /// Searches for intact blocks after the offset where a scan stopped.
@@ -163,8 +166,8 @@ pub(crate) fn find_trailing_blocks(
                 offset = block.end();
             }
             Ok(None) => break,
-            Err(CursorError::Invalid(_)) => offset += ALIGN as u64,
-            Err(error @ CursorError::Io(_)) => return Err(segment.read_error(error, offset, scan.next)),
+            Err(ReadError::Invalid(_)) => offset += ALIGN as u64,
+            Err(error @ ReadError::Io(_)) => return Err(segment.read_error(error, offset, scan.next)),
         }
     }
     Ok(trailing)

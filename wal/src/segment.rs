@@ -1,19 +1,21 @@
-//! A segment as readers see it: an append-only file, readable up to a published end.
+//! A segment as readers see it: an append-only file, readable up to a published end. Offsets are those of the plain
+//! file, also after compression.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use crate::cursor::{Block, Cursor, CursorError, Start};
-use crate::disk::{Access, Disk, DiskFile, read_file, write_all_at};
-use crate::error::{Damage, Fault, Result, WalError};
+use crate::content::{Content, WeakContent};
+use crate::cursor::{Block, Cursor, Start};
+use crate::disk::{Disk, DiskFile, read_file, write_all_at};
+use crate::error::{Fault, ReadError, Result, WalError};
+use crate::format::FORMAT_VERSION;
 use crate::format::index::{self, IndexFile};
 use crate::format::segment::{HEADER_BYTES, SegmentHeader, file_name};
-use crate::format::{BadHeader, FORMAT_VERSION};
 use crate::index::Index;
 use crate::{Options, SchemaKey, Version};
 
@@ -22,6 +24,9 @@ const SCHEMA_READ_BYTES: usize = 4096;
 
 /// An idle segment may keep an index of this size in memory.
 const INDEX_KEPT_BYTES: usize = 4096;
+
+/// The failure count of a segment that compression found damaged.
+const DAMAGED: u32 = u32::MAX;
 
 pub(crate) struct Segment {
     disk: Arc<dyn Disk>,
@@ -39,7 +44,10 @@ pub(crate) struct Segment {
     /// Whether the index was used since the last `unload_unused_index`.
     index_used: AtomicBool,
     /// Open only while a reader or the writer holds it, so that an idle segment uses no handle.
-    file: Mutex<Option<Weak<dyn DiskFile>>>,
+    file: Mutex<Option<WeakContent>>,
+    /// The size of the file if it is compressed, otherwise 0.
+    compressed_bytes: AtomicU64,
+    compression_failures: AtomicU32,
 }
 
 impl Segment {
@@ -63,6 +71,8 @@ impl Segment {
             index: RwLock::new(None),
             index_used: AtomicBool::new(false),
             file: Mutex::new(None),
+            compressed_bytes: AtomicU64::new(0),
+            compression_failures: AtomicU32::new(0),
         }
     }
 
@@ -89,6 +99,36 @@ impl Segment {
         self.end.store(end, Ordering::Release);
     }
 
+    /// Its size on disk, without any bytes after the end of a plain file.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        match self.compressed_bytes.load(Ordering::Acquire) {
+            0 => self.end(),
+            bytes => bytes,
+        }
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.compressed_bytes.load(Ordering::Acquire) > 0
+    }
+
+    /// Notes that its file is compressed. New readers open that file, so that the space of the plain one is freed soon.
+    pub(crate) fn set_compressed(&self, file_bytes: u64) {
+        self.compressed_bytes.store(file_bytes, Ordering::Release);
+        *self.file.lock() = None;
+        *self.index.write() = None;
+    }
+
+    /// How often its compression has failed. `None` if it is compressed or damaged.
+    pub(crate) fn compression_failures(&self) -> Option<u32> {
+        let failures = self.compression_failures.load(Ordering::Relaxed);
+        (!self.is_compressed() && failures != DAMAGED).then_some(failures)
+    }
+
+    pub(crate) fn note_compression_failure(&self, is_damaged: bool) {
+        let failures = self.compression_failures().filter(|_| !is_damaged);
+        self.compression_failures.store(failures.map_or(DAMAGED, |failures| failures + 1), Ordering::Relaxed);
+    }
+
     /// Whether its index is in memory.
     pub(crate) fn has_index(&self) -> bool {
         self.index.read().is_some()
@@ -98,25 +138,39 @@ impl Segment {
         *self.index.write() = Some(index);
     }
 
-    /// Lets readers use a handle that is already open.
+    /// Lets readers use the writer's handle. It holds a compressed file only to close it after a truncation.
     pub(crate) fn share_file(&self, file: &Arc<dyn DiskFile>) {
-        *self.file.lock() = Some(Arc::downgrade(file));
+        if !self.is_compressed() {
+            self.share(&Content::Plain(Arc::clone(file)));
+        }
+    }
+
+    /// Lets readers use a handle that is already open.
+    pub(crate) fn share(&self, content: &Content) {
+        self.note_kind(content);
+        *self.file.lock() = Some(content.downgrade());
+    }
+
+    fn note_kind(&self, content: &Content) {
+        if let Some(compressed) = content.compressed() {
+            self.compressed_bytes.store(compressed.file_bytes(), Ordering::Release);
+        }
     }
 
     /// The file, opened if necessary. Fails with `NotFound` if the segment has been deleted, or replaced by another of
     /// the same name.
-    pub(crate) fn file(&self) -> Result<Arc<dyn DiskFile>> {
+    pub(crate) fn file(&self) -> Result<Content> {
         let mut known = self.file.lock();
-        if let Some(file) = known.as_ref().and_then(Weak::upgrade) {
+        if let Some(file) = known.as_ref().and_then(WeakContent::upgrade) {
             return Ok(file);
         }
-        let file =
-            self.disk.open(&self.path, Access::Read).map_err(WalError::io("open segment", &self.path))?;
-        if read_header(&*file, &self.path, self.first())? != self.header {
+        let (file, header) = Content::open(&*self.disk, &self.path, self.first())?;
+        if header != self.header {
             let gone = std::io::ErrorKind::NotFound.into();
             return Err(WalError::io("open segment", &self.path)(gone));
         }
-        *known = Some(Arc::downgrade(&file));
+        self.note_kind(&file);
+        *known = Some(file.downgrade());
         Ok(file)
     }
 
@@ -127,13 +181,25 @@ impl Segment {
 
     /// The nearest indexed position at or before `version`.
     pub(crate) fn start_near(&self, version: Version) -> Result<Start> {
-        if version <= self.first() {
+        // The first record of a compressed segment does not depend on the pieces of its schemas.
+        if version <= self.first() && !self.is_compressed() {
             return Ok(self.start());
         }
         let entry = self.with_index(|index| index.floor(version))?;
         let Some((entry, next)) = entry else { return Ok(self.start()) };
         let bytes = next.map_or(0, |next| next.offset.saturating_sub(entry.offset));
         Ok(Start { offset: entry.offset, version: Some(entry.version), chain: None, bytes })
+    }
+
+    /// The first indexed position after `offset`.
+    pub(crate) fn start_after(&self, offset: u64) -> Result<Option<Start>> {
+        let entry = self.with_index(|index| index.after_offset(offset))?;
+        Ok(entry.map(|entry| Start {
+            offset: entry.offset,
+            version: Some(entry.version),
+            chain: None,
+            bytes: 0,
+        }))
     }
 
     /// The last indexed version whose record is older than `time_ns`, or the segment's first version.
@@ -161,7 +227,7 @@ impl Segment {
         );
         let found = cursor.block(limit).and_then(|block| match block {
             Some(block) if block.schema_key() == Some(key) => cursor.body(&block, limit),
-            _ => Err(CursorError::Invalid(Fault::Magic)),
+            _ => Err(ReadError::Invalid(Fault::Magic)),
         });
         found.map(Some).map_err(|error| self.read_error(error, offset, self.first()))
     }
@@ -238,9 +304,21 @@ impl Segment {
     fn load_index(&self, end: u64) -> Result<Option<Index>> {
         let path = self.index_path();
         let content = read_file(&*self.disk, &path).map_err(WalError::io("read index", &path))?;
-        let Some(file) = content.as_deref().and_then(IndexFile::decode) else { return Ok(None) };
-        let fits = file.salt == self.header.salt && file.end == end && file.is_within_segment(self.first());
-        Ok(fits.then(|| Index::from_file(file)))
+        let is_own = |file: &IndexFile| file.salt == self.header.salt && file.is_within_segment(self.first());
+        let stored = content.as_deref().and_then(IndexFile::decode);
+        if let Some(file) = stored.filter(|file| file.end == end && is_own(file)) {
+            return Ok(Some(Index::from_file(file)));
+        }
+        if !self.is_compressed() {
+            return Ok(None);
+        }
+        let contained = self.file()?.index().map_err(WalError::io("read index", &self.path))?;
+        Ok(contained.filter(|file| file.end >= end && is_own(file)).map(|file| {
+            let mut index = Index::from_file(file);
+            // A truncation may have followed the compression.
+            index.truncate(end);
+            index
+        }))
     }
 
     fn build_index(&self, end: u64) -> Result<Index> {
@@ -274,11 +352,8 @@ impl Segment {
     }
 
     /// The error for a cursor that failed at `offset`, where `version` was expected.
-    pub(crate) fn read_error(&self, error: CursorError, offset: u64, version: Version) -> WalError {
-        match error {
-            CursorError::Io(source) => WalError::io("read segment", &self.path)(source),
-            CursorError::Invalid(what) => self.damage(offset, version, what),
-        }
+    pub(crate) fn read_error(&self, error: ReadError, offset: u64, version: Version) -> WalError {
+        error.at("read segment", &self.path, offset, version)
     }
 
     pub(crate) fn unknown_kind(&self, block: &Block, kind: u8) -> WalError {
@@ -290,35 +365,10 @@ impl Segment {
             format: FORMAT_VERSION,
         }
     }
-
-    fn damage(&self, offset: u64, version: Version, what: Fault) -> WalError {
-        Damage { file: self.path.clone(), offset, version, what }.into()
-    }
 }
 
 impl fmt::Debug for Segment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Segment").field("path", &self.path).field("end", &self.end()).finish_non_exhaustive()
-    }
-}
-
-/// Reads and checks a segment's header.
-pub(crate) fn read_header(file: &dyn DiskFile, path: &Path, first: Version) -> Result<SegmentHeader> {
-    let damage = |what| Damage { file: path.to_path_buf(), offset: 0, version: first, what };
-    let mut bytes = [0; HEADER_BYTES];
-    match file.read_at(&mut bytes, 0) {
-        Ok(()) => {}
-        Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => {
-            return Err(damage(Fault::SegmentHeader).into());
-        }
-        Err(e) => return Err(WalError::io("read segment header", path)(e)),
-    }
-    match SegmentHeader::decode(&bytes) {
-        Ok(header) if header.first == first => Ok(header),
-        Ok(_) => Err(damage(Fault::SegmentName).into()),
-        Err(BadHeader::Damaged) => Err(damage(Fault::SegmentHeader).into()),
-        Err(BadHeader::Newer(found)) => {
-            Err(WalError::NewerFormat { file: path.to_path_buf(), found, known: FORMAT_VERSION })
-        }
     }
 }

@@ -34,6 +34,11 @@ pub(crate) struct Shared {
     pub(crate) padding: RwLock<Vec<Range<Version>>>,
     /// Held during an fsync. No other lock is taken while it is held.
     pub(crate) fsync: Mutex<()>,
+    /// Whether a compression is running.
+    pub(crate) is_compressing: AtomicBool,
+    /// Held while a segment is hard-linked or replaced, because a link to a file that is being replaced can fail. Lock
+    /// order: before the writer lock.
+    pub(crate) linking: Mutex<()>,
     pub(crate) appended_records: Counter,
     pub(crate) appended_bytes: Counter,
 }
@@ -57,6 +62,8 @@ impl Shared {
             poisoned: AtomicBool::new(false),
             padding: RwLock::new(padding),
             fsync: Mutex::new(()),
+            is_compressing: AtomicBool::new(false),
+            linking: Mutex::new(()),
             appended_records: metrics::counter!("tidemark_wal_appended_records_total"),
             appended_bytes: metrics::counter!("tidemark_wal_appended_bytes_total"),
         }
@@ -114,13 +121,18 @@ impl Shared {
     /// opening removes. Deleting segments one at a time never leaves a gap between them.
     pub(crate) fn delete(&self, segment: &Segment) -> Result<()> {
         self.delete_file(segment.path())?;
+        self.delete_index(segment);
+        Ok(())
+    }
+
+    /// Removes the index file of a segment. A failure is harmless.
+    pub(crate) fn delete_index(&self, segment: &Segment) {
         let index = segment.index_path();
         if let Err(error) = self.disk.remove(&index)
             && error.kind() != ErrorKind::NotFound
         {
-            tracing::debug!(file = %index.display(), %error, "cannot remove the index, will retry at the next start");
+            tracing::debug!(file = %index.display(), %error, "cannot remove the index");
         }
-        Ok(())
     }
 
     /// Durably removes a file. Also succeeds if an earlier attempt removed it but failed to sync the directory.

@@ -21,10 +21,12 @@ pub struct SegmentReport {
     pub next: Version,
     /// Intact records.
     pub records: u64,
-    /// Bytes up to the end of the last intact record.
+    /// Plain bytes up to the end of the last intact record.
     pub bytes: u64,
     /// Size of the file.
     pub file_bytes: u64,
+    /// Whether the file is compressed.
+    pub is_compressed: bool,
     /// Whether it is intact.
     pub state: SegmentState,
 }
@@ -89,6 +91,7 @@ fn missing(fault: WalError) -> SegmentReport {
         records: 0,
         bytes: 0,
         file_bytes: 0,
+        is_compressed: false,
         state: SegmentState::Bad(fault),
     }
 }
@@ -102,6 +105,7 @@ pub(crate) fn verify_segment(disk: &Arc<dyn Disk>, found: &SegmentFile) -> Optio
         records: 0,
         bytes: 0,
         file_bytes: 0,
+        is_compressed: false,
         state: SegmentState::Intact,
     };
     match check(disk, found, &mut report) {
@@ -122,7 +126,9 @@ fn check(disk: &Arc<dyn Disk>, found: &SegmentFile, report: &mut SegmentReport) 
     if found.blank {
         return Ok(SegmentState::Blank);
     }
-    let opened = OpenSegment::new(disk, found, report.file_bytes)?;
+    let opened = OpenSegment::new(disk, found)?;
+    report.is_compressed = opened.content.compressed().is_some();
+    report.file_bytes = opened.content.file_bytes().map_err(WalError::io("read segment", &path))?;
     let scanned = opened.scan()?;
     report.next = scanned.next;
     report.records = scanned.records;

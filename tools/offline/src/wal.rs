@@ -162,7 +162,12 @@ fn line(report: &SegmentReport) -> String {
         SegmentState::Bad(error) => error.to_string(),
         other => format!("{other:?}"),
     };
-    format!("{} first={first} last={last} records={records} bytes={bytes} {state}", file.display())
+    let compressed =
+        if report.is_compressed { format!(" compressed_bytes={}", report.file_bytes) } else { String::new() };
+    format!(
+        "{} first={first} last={last} records={records} bytes={bytes}{compressed} {state}",
+        file.display()
+    )
 }
 
 /// Prints a line for each record; whether there was nothing but records.

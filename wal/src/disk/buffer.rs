@@ -47,11 +47,11 @@ pub struct ReadBuffer {
 
 impl ReadBuffer {
     /// A buffer of `len` bytes, filled by `fill`.
-    pub(crate) fn filled(
+    pub(crate) fn filled<E: From<io::Error>>(
         &mut self,
         len: usize,
-        fill: impl FnOnce(&mut [u8]) -> io::Result<()>,
-    ) -> io::Result<Bytes> {
+        fill: impl FnOnce(&mut [u8]) -> Result<(), E>,
+    ) -> Result<Bytes, E> {
         let mut buffer = self.last.take().unwrap_or_else(|| Arc::new(Aligned::new(len)));
         let unused = match Arc::get_mut(&mut buffer) {
             Some(unused) if unused.capacity() >= len => unused,
@@ -59,7 +59,7 @@ impl ReadBuffer {
                 buffer = Arc::new(Aligned::new(len));
                 match Arc::get_mut(&mut buffer) {
                     Some(unused) => unused,
-                    None => return Err(io::ErrorKind::Other.into()), // unreachable: the buffer is not shared yet
+                    None => return Err(io::Error::from(io::ErrorKind::Other).into()), // unreachable: the buffer is not shared yet
                 }
             }
         };
@@ -81,7 +81,7 @@ mod tests {
         let mut get = |len, byte| {
             let bytes = buffers.filled(len, |b| {
                 b.fill(byte);
-                Ok(())
+                io::Result::Ok(())
             });
             bytes.unwrap()
         };

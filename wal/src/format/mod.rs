@@ -1,13 +1,15 @@
 //! The on-disk format. Every offset, magic number and checksum rule of segments, records and indexes is defined here
 //! and drawn in `docs/internals/wal-format.md`. All numbers are little-endian.
 
+pub(crate) mod compressed;
 pub(crate) mod index;
 pub(crate) mod marker;
+pub(crate) mod piece;
 pub(crate) mod record;
 pub(crate) mod retained;
 pub(crate) mod segment;
 
-/// The format that this build writes, and the newest that it reads.
+/// The format of every file but a compressed segment.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// Headers and bodies start on multiples of this, so that a body can be used as Arrow memory in place.

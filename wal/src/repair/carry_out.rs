@@ -1,17 +1,15 @@
 //! Executes a repair. A crash between any two steps leaves the log either damaged as before or repaired. Planning and
 //! executing again gives the same result.
 
-use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 
 use super::{Cut, GivenUp, Repair, RetainedUpdate, ends};
-use crate::disk::{Access, Disk, DiskFile, temp_path, write_all_at};
+use crate::content::Content;
+use crate::disk::{Access, Disk, copy_prefix, temp_path};
 use crate::error::{Result, WalError};
 use crate::format::index;
 use crate::format::segment::parse_file_name;
 use crate::retained;
-
-const COPY_BYTES: usize = 1 << 20;
 
 impl Repair {
     /// Executes the repair. Durable when it returns. The log then opens with the versions from [`first`](Self::first)
@@ -67,31 +65,23 @@ impl Repair {
         Ok(())
     }
 
-    /// Saves a copy of the whole file, then replaces the file with its intact prefix. It copies instead of renaming, so
-    /// that the retained records are never missing from the log.
+    /// Saves a copy of the whole file, then replaces the file with its intact prefix, which is plain. It copies instead
+    /// of renaming, so that the retained records are never missing from the log.
     fn cut_file(&self, disk: &dyn Disk, cut: &Cut) -> Result<()> {
         let source = disk.open(&cut.file, Access::Read).map_err(WalError::io("open segment", &cut.file))?;
         let len = source.len().map_err(WalError::io("read segment", &cut.file))?;
-        self.copy(disk, &*source, len, &cut.aside)?;
-        self.copy(disk, &*source, cut.end, &cut.file)
+        let copied = copy_prefix(disk, &*source, len, &temp_path(&cut.aside));
+        copied.map_err(WalError::io("copy segment", &cut.aside))?;
+        self.install(disk, &cut.aside)?;
+        let (content, _) = Content::open(disk, &cut.file, cut.first)?;
+        let copied = content.copy_prefix(disk, cut.end, &temp_path(&cut.file));
+        copied.map_err(|error| error.at("copy segment", &cut.file, 0, cut.first))?;
+        self.install(disk, &cut.file)
     }
 
-    fn copy(&self, disk: &dyn Disk, source: &dyn DiskFile, len: u64, to: &Path) -> Result<()> {
-        let temp = temp_path(to);
-        let copied = disk.create(&temp).and_then(|file| {
-            let mut buf = vec![0; usize::try_from(len).unwrap_or(COPY_BYTES).min(COPY_BYTES)];
-            let mut at = 0;
-            while at < len {
-                let part = usize::try_from(len - at).unwrap_or(COPY_BYTES).min(COPY_BYTES);
-                let part = &mut buf[..part];
-                source.read_at(part, at)?;
-                write_all_at(&*file, &mut [IoSlice::new(part)], at)?;
-                at += part.len() as u64;
-            }
-            file.sync()?;
-            disk.rename(&temp, to)
-        });
-        copied.map_err(WalError::io("copy segment", to))?;
+    /// Durably renames the temporary file of `path`.
+    fn install(&self, disk: &dyn Disk, path: &Path) -> Result<()> {
+        disk.rename(&temp_path(path), path).map_err(WalError::io("copy segment", path))?;
         self.sync_dir(disk)
     }
 

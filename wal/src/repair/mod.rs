@@ -47,7 +47,7 @@ pub struct GivenUp {
     /// Version after the last record that is known to have existed. Unreadable bytes at the very end of the log may
     /// have held more. Equal to `from` if the bytes held no records of the log.
     pub to: Version,
-    /// Discarded bytes of the file.
+    /// Discarded bytes of the file. For a part of a compressed segment, these are plain bytes.
     pub bytes: u64,
     /// The reason.
     pub why: Why,
@@ -98,10 +98,11 @@ impl fmt::Display for Why {
     }
 }
 
-/// A segment that is truncated to `end` bytes.
+/// A segment that is truncated to `end` plain bytes.
 #[derive(Debug)]
 struct Cut {
     file: PathBuf,
+    first: Version,
     aside: PathBuf,
     end: u64,
 }
@@ -228,7 +229,7 @@ impl Repair {
         if part.is_tail() {
             return; // Recovery finds its end.
         }
-        let bytes = part.file_bytes.saturating_sub(part.end);
+        let bytes = part.len.saturating_sub(part.end);
         let why = part.fault.as_ref().map_or(Why::Superseded, |fault| Why::Damaged(fault.clone()));
         if bytes == 0 && part.next >= part.to {
             return;
@@ -236,7 +237,7 @@ impl Repair {
         let (file, from, to) = (part.path.clone(), part.next, part.to);
         let aside = if bytes > 0 { Some(survey.damaged_path(&part.path)) } else { None };
         if let Some(aside) = aside.clone() {
-            self.cut = Some(Cut { file: file.clone(), aside, end: part.end });
+            self.cut = Some(Cut { file: file.clone(), first: part.first, aside, end: part.end });
         }
         self.given_up.push(GivenUp { file, aside, from, to, bytes, why });
     }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::content::Content;
 use crate::disk::{Access, DirEntry, Disk, read_file};
 use crate::error::{Damage, Fault, Result, WalError};
 use crate::format::segment::{SegmentHeader, file_name};
@@ -19,6 +20,8 @@ pub(super) struct SurveyedSegment {
     pub(super) first: Version,
     pub(super) header: Option<SegmentHeader>,
     pub(super) file_bytes: u64,
+    /// The length of its plain bytes.
+    pub(super) len: u64,
     /// Offset after the intact prefix of the blocks that belong to the log.
     pub(super) end: u64,
     /// Version after the last record of that prefix.
@@ -212,6 +215,7 @@ fn inspect_segment(
         first,
         header: header.as_ref().ok().copied(),
         file_bytes,
+        len: file_bytes,
         end: 0,
         next: first,
         to: below.unwrap_or(first),
@@ -223,8 +227,11 @@ fn inspect_segment(
     };
     let Some(header) = part.header.filter(|_| !superseded) else { return Ok(part) };
     let prev = later.first().and_then(|(header, _)| header.as_ref()?.prev).filter(|prev| prev.first == first);
-    let limit = prev.map_or(file_bytes, |prev| prev.end.min(file_bytes));
+    let (content, _) = Content::open(&**disk, &path, first)?;
+    part.len = content.len().map_err(read)?;
+    let limit = prev.map_or(part.len, |prev| prev.end.min(part.len));
     let segment = Segment::new(disk, dir, header, limit, &Options::default()).read_only();
+    segment.share(&content);
     let scan = scan_below(&segment, u64::MAX, limit, below.unwrap_or(Version(u64::MAX)))?;
     (part.end, part.next, part.last_crc) = (scan.end.offset, scan.next, scan.end.chain);
     part.to = below.unwrap_or(scan.next);
@@ -242,10 +249,14 @@ fn inspect_segment(
 /// The damage at the end of the last segment. A torn tail is not damage.
 fn end_fault(segment: &Segment, scan: &Scan, part: &mut SurveyedSegment) -> Result<Option<Damage>> {
     let Some(fault) = scan.stopped else { return Ok(None) };
-    match check_torn_tail(segment, scan, fault, part.file_bytes) {
+    match check_torn_tail(segment, scan, fault, part.len) {
         Ok(_) => Ok(None),
         Err(WalError::Damaged(damage)) => {
-            part.to = find_trailing_blocks(segment, scan, fault, part.file_bytes)?.next.max(scan.next);
+            let next = match segment.file()?.compressed() {
+                Some(header) => header.next,
+                None => find_trailing_blocks(segment, scan, fault, part.len)?.next,
+            };
+            part.to = next.max(scan.next);
             Ok(Some(damage))
         }
         Err(e) => Err(e),

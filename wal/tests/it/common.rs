@@ -85,3 +85,12 @@ pub(crate) fn segments(disk: &SimDisk) -> Vec<PathBuf> {
 pub(crate) fn content(disk: &SimDisk, path: &Path) -> Vec<u8> {
     disk.files().into_iter().find(|(other, _)| other == path).unwrap().1
 }
+
+/// Compresses every closed segment, and returns their first versions.
+pub(crate) fn compress_all(wal: &Wal) -> Result<Vec<u64>> {
+    let mut firsts = Vec::new();
+    while let Some(compression) = wal.compress(0, Version(u64::MAX), 0)? {
+        firsts.extend(compression.finish(wal)?.map(|outcome| outcome.first.0));
+    }
+    Ok(firsts)
+}

@@ -69,6 +69,11 @@ fn segment() {
 }
 
 #[test]
+fn compressed_segment() {
+    run("compressed_segment", wal::fuzz::compressed_segment, 5_000);
+}
+
+#[test]
 fn index() {
     run("index", wal::fuzz::index, 20_000);
 }

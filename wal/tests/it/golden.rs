@@ -103,3 +103,36 @@ fn old_bytes_are_read() {
     let key = wal::SchemaKey { owner: 5, version: 3 };
     assert_eq!(records[0].schema(key).unwrap().unwrap(), schema_bytes(key));
 }
+
+/// Floats of every scale, which take the byte planes, and text that is larger than a piece.
+fn compressed_bodies() -> [bytes::Bytes; 2] {
+    let divisors = [1.0, 10.0, 100.0, 1_000.0, 10_000.0, 100_000.0];
+    let floats = (0..480_i16).map(|at| f32::from(at * 7 - 1_000) / divisors[at.unsigned_abs() as usize / 80]);
+    [floats.flat_map(f32::to_le_bytes).collect(), "some text, ".repeat(200).into()]
+}
+
+/// Another version of zstd may write other pieces, so this pins what is read, and only the header of what is written.
+#[test]
+fn a_compressed_segment() {
+    let written = SimDisk::new();
+    let options = wal::Options { salt_seed: 3, piece_bytes: 2048, ..wal::Options::default() };
+    let (wal, _) = open_with(&written, options).unwrap();
+    wal.append(Version(7), &compressed_bodies().map(|body| with_schema(record(body), 5, 3)), 1).unwrap();
+    wal.roll(2).unwrap();
+    compress_all(&wal).unwrap();
+
+    let golden = golden_disk(include_str!("golden_v2.txt"));
+    let (new, old) = (content(&written, &segment(7)), content(&golden, &segment(7)));
+    for fields in [0..32, 48..60, 64..192] {
+        assert_eq!(new[fields.clone()], old[fields]);
+    }
+    let encodings: Vec<_> = old[old.len() - 4 * 16..].chunks(16).map(|entry| entry[12]).collect();
+    assert_eq!(encodings, [1, 2, 1, 1]);
+
+    let (wal, _) = open(&golden);
+    let records = read_all(&wal).unwrap();
+    assert!(records.iter().map(|record| record.body.clone()).eq(compressed_bodies()));
+    let key = wal::SchemaKey { owner: 5, version: 3 };
+    assert_eq!(records[1].schema(key).unwrap().unwrap(), schema_bytes(key));
+    assert_eq!(golden.files().len(), 2, "its own index was accepted, so none was rebuilt");
+}

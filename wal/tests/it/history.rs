@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use wal::{Kind, Options, Planted, Reader, Record, Retention, SchemaKey, Version, Wal, WalError};
+use wal::{
+    Compression, Kind, Options, Planted, Reader, Record, Retention, SchemaKey, Version, Wal, WalError,
+};
 use wal_sim::{Op, SimDisk, SimFault};
 
 use crate::common::*;
@@ -33,6 +35,8 @@ struct History {
     began: Option<u64>,
     now_ns: i64,
     readers: Vec<Reader>,
+    /// A compression in progress. Any other operation may come between its steps.
+    compression: Option<Compression>,
     records_made: u64,
     log: Vec<String>,
 }
@@ -66,6 +70,7 @@ impl History {
             segment_bytes_max: *[600, 2000, 8000].choose(&mut rng).unwrap(),
             index_bytes: *[64, 300, 4096].choose(&mut rng).unwrap(),
             read_bytes: *[64, 700, 65536].choose(&mut rng).unwrap(),
+            piece_bytes: *[512, 2048, 65536].choose(&mut rng).unwrap(),
             filler_bytes: *[0, 64, 512].choose(&mut rng).unwrap(),
             roll_period_ns: *[0, 30 * S].choose(&mut rng).unwrap(),
             salt_seed: seed,
@@ -88,6 +93,7 @@ impl History {
             began: None,
             now_ns: S,
             readers,
+            compression: None,
             records_made: 0,
             log: vec![],
         };
@@ -132,7 +138,7 @@ impl History {
     }
 
     fn step(&mut self) -> Check {
-        let what = self.rng.random_range(0..100);
+        let what = self.rng.random_range(0..112);
         self.log.push(format!("{what} next={}", self.main.next()));
         match what {
             0..40 => {
@@ -150,7 +156,8 @@ impl History {
             84..88 => self.seek(),
             88..92 => self.crash(),
             92..96 => self.reopen(),
-            _ => self.heal(),
+            96..100 => self.heal(),
+            _ => self.compress(),
         }
     }
 
@@ -315,6 +322,27 @@ impl History {
         }
     }
 
+    /// Starts or continues a compression. It changes nothing in the model, whatever its outcome.
+    fn compress(&mut self) -> Check {
+        let (steps, finishes) = (self.rng.random_range(0..3), self.rng.random_ratio(2, 3));
+        let mut work = || {
+            let started = match self.compression.take() {
+                Some(running) => Some(running),
+                None => self.wal.compress(self.now_ns, Version(self.main.next()), 0)?,
+            };
+            let Some(mut compression) = started else { return Ok(()) };
+            for _ in 0..steps {
+                compression.step()?;
+            }
+            if finishes {
+                return compression.finish(&self.wal).map(drop);
+            }
+            self.compression = Some(compression);
+            Ok(())
+        };
+        work().or_else(|e| self.may_fail(&e))
+    }
+
     /// Advances one of the readers, which survive everything but a restart.
     fn read_some(&mut self) -> Check {
         let which = self.rng.random_range(0..READERS);
@@ -396,6 +424,11 @@ impl History {
         let opened = open_with(&self.disk, Options { salt_seed: self.rng.random(), ..self.options.clone() });
         let (wal, report) = opened.map_err(|e| format!("does not open: {e}"))?;
         self.wal = wal;
+        let is_left = |path: &std::path::Path| path.to_string_lossy().ends_with(".compressed.tmp");
+        ensure(!self.disk.files().iter().any(|(path, _)| is_left(path)), || {
+            "a temporary file is left".into()
+        })?;
+        self.compression = None;
         let verified = wal::verify(&sim(&self.disk), dir()).map_err(|e| e.to_string())?;
         let repair = wal::repair::plan(&sim(&self.disk), dir(), Version(0)).map_err(|e| e.to_string())?;
         let is_damaged = repair.is_needed() || verified.iter().any(|report| report.state.is_bad());

@@ -3,6 +3,7 @@
 #![allow(clippy::cast_possible_truncation, reason = "numbers of tests are small")]
 
 mod common;
+mod compression;
 mod concurrent;
 mod corruption;
 mod disk;

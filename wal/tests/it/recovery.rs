@@ -206,9 +206,9 @@ fn lost_write_is_a_torn_tail_unless_it_was_durable() {
 #[test]
 fn a_newer_format_is_refused() {
     let (disk, _) = one_segment(2);
-    disk.damage(&segment(0), |bytes| (bytes[8], bytes[100]) = (2, 1));
+    disk.damage(&segment(0), |bytes| (bytes[8], bytes[100]) = (3, 1));
     let refused = open_with(&disk, small()).unwrap_err();
-    assert!(matches!(refused, WalError::NewerFormat { found: 2, known: 1, .. }));
+    assert!(matches!(refused, WalError::NewerFormat { found: 3, known: 2, .. }));
     assert!(refused.to_string().contains("newer format"), "{refused}");
 }
 
