@@ -47,6 +47,9 @@ pub enum Feature {
     /// The limits are 1,000 topics by default, and 1,000 groups a topic.
     MoreTopicsAndGroups,
 
+    /// Old WAL segments are compressed.
+    CompressedWal,
+
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
 }
@@ -74,6 +77,8 @@ impl Feature {
             Self::EmptyGroupRemoval => (11, "removing an empty consumer group"),
 
             Self::MoreTopicsAndGroups => (11, "the higher limits on topics and groups"),
+
+            Self::CompressedWal => (11, "compressing WAL segments"),
 
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
         }

@@ -9,7 +9,7 @@
 //!
 //! Each module imports only those after it:
 //!
-//! 1. `upkeep`, `group`, `erased`: the API, and its non-generic, boxed futures.
+//! 1. `compression`, `upkeep`, `group`, `erased`: the API, and its non-generic, boxed futures.
 //! 2. `inbound`, `driver`, `membership`, `leadership`, `replica`: one open replica. The first four add its methods for
 //!    the requests of peers, elections and recovery, changes of members, and the status.
 //! 3. `core`, `direct`: one run of openraft, and the proposals of a group of one, which bypass it.
@@ -24,6 +24,7 @@
 
 mod checkpoint;
 mod clocks;
+mod compression;
 mod core;
 mod coverage;
 mod direct;
@@ -66,6 +67,7 @@ mod tests;
 
 pub use checkpoint::{Checkpoint, LogPosition};
 pub use clocks::ComparedClock;
+pub use compression::DueSegments;
 pub use coverage::check_log_covers;
 pub use error::of_join;
 pub use floor::{floor_next, verify_files};

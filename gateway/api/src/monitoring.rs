@@ -44,6 +44,7 @@ const COUNTERS: &[&str] = &[
     "tidemark_subscribe_gaps_total",
     "tidemark_subscribe_skipped_versions_total",
     "tidemark_vgroup_moves_total",
+    "tidemark_wal_compression_failures_total",
     "tidemark_wal_fsync_failures_total",
     "tidemark_wal_unread_released_bytes_total",
     "tidemark_written_rows_total",

@@ -151,7 +151,7 @@ async fn run(compactor: Weak<Compactor>, wake: Arc<Notify>, mut closing: watch::
 }
 
 /// Throttles one job. Holds its permit and its memory charge until dropped.
-struct Throttle {
+pub(super) struct Throttle {
     permit: CompactionPermit,
     charge: Charge,
     progress: Arc<CompactionProgress>,
@@ -162,7 +162,11 @@ struct Throttle {
 
 impl Throttle {
     /// Waits for a permit for a job with `files` inputs; `None` if it is cancelled first.
-    async fn acquire(memory: &VnodeMemory, files: usize, progress: &Arc<CompactionProgress>) -> Option<Self> {
+    pub(super) async fn acquire(
+        memory: &VnodeMemory,
+        files: usize,
+        progress: &Arc<CompactionProgress>,
+    ) -> Option<Self> {
         let permit = tokio::select! {
             biased;
             () = progress.stopped() => None,
@@ -173,7 +177,7 @@ impl Throttle {
     }
 
     /// Called after each batch. Records the memory in use and blocks for the pause that the scheduler asks for.
-    fn pause(&mut self, held_bytes: usize) {
+    pub(super) fn pause(&mut self, held_bytes: usize) {
         self.charge.set(held_bytes);
         let pause = self.permit.pause(self.since.elapsed());
         if !pause.is_zero() {

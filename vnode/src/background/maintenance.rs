@@ -1,5 +1,5 @@
-//! Flushes when memory or the disk fills up, starts expiry on a timer, and stalls writers when flushing falls
-//! behind.
+//! Flushes when memory or the disk fills up, starts expiry and WAL compression on a timer, and stalls writers when
+//! flushing falls behind.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Weak};
@@ -9,6 +9,7 @@ use model::{Code, Error, Result, Version, VgroupId};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::compaction::Compactor;
+use super::compression::WalCompressor;
 use super::expiry::Expiry;
 use super::keep_version::PendingKeepVersion;
 use super::task::Task;
@@ -31,6 +32,7 @@ pub(crate) struct Maintenance {
     checkpoints: Arc<Checkpoints>,
     compactor: Arc<Compactor>,
     expiry: Arc<Expiry>,
+    compressor: Arc<WalCompressor>,
     trigger: Arc<FlushTrigger>,
     pending_keep: Arc<PendingKeepVersion>,
     /// Whether the vgroup is retired, so that its rows are deleted once no snapshot needs them.
@@ -51,6 +53,7 @@ impl Maintenance {
         let maintenance = Arc::new(Self {
             _registration: replica.memory.register(),
             is_retired: AtomicBool::new(replica.database().is_retired(replica.vgroup)),
+            compressor: WalCompressor::new(Arc::clone(&replica), Arc::clone(&expiry)),
             replica,
             checkpoints,
             compactor,
@@ -72,6 +75,7 @@ impl Maintenance {
     pub(crate) async fn stop(&self) {
         self.wake();
         self.task.join().await;
+        self.compressor.stop().await;
         self.expiry.stop().await;
     }
 
@@ -106,6 +110,12 @@ impl Maintenance {
             self.checkpoints.release_rows(&self.replica).await?;
         }
         if self.checkpoints.is_due(&self.replica) { self.flush().await } else { ticked }
+    }
+
+    /// Compresses the WAL segments that are due, as the timer does.
+    #[cfg(test)]
+    pub(crate) async fn compress_log(&self) -> Result<()> {
+        self.compressor.run_now().await
     }
 
     /// Stalls a write while memtables are over their limit.
@@ -162,6 +172,9 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
             continue;
         }
         let disk_was_full = trigger.take_disk_full();
+        if disk_was_full {
+            service.compressor.cancel();
+        }
         // An idle vnode may hold memory that others need.
         service.replica.state.read().check_memory();
         if service.replica.state.read().checks.is_waiting() {
@@ -173,6 +186,9 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
             Box::pin(service.tick()).await
         };
         service.expiry.start();
+        if !disk_was_full {
+            service.compressor.start();
+        }
         if let Err(error) = &done {
             tracing::warn!(vgroup = %service.replica.vgroup, %error, "flush or retention failed, will retry");
             trigger.note_failure(error);

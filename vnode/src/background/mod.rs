@@ -4,6 +4,7 @@
 
 mod cache_loader;
 mod compaction;
+mod compression;
 mod expiry;
 mod idle_groups;
 mod keep_version;

@@ -98,6 +98,21 @@ impl Stored {
 }
 
 #[tokio::test]
+async fn the_wal_is_compressed_only_from_level_11_on() {
+    let stored = Stored::new().await;
+    let mut database = keeping(100);
+    database.options.wal.retention_period_s = -1;
+    stored.alter(database);
+    stored.clock.advance_ns(DAY_NS);
+    for (level, expected) in [(ClusterLevel::PREVIOUS, 0), (ClusterLevel::NEWEST, 1)] {
+        *stored.authority.level.lock() = level;
+        stored.vnode.maintenance.compress_log().await.unwrap();
+        assert_eq!(super::compression::compressed(stored.dir.path()), expected);
+    }
+    stored.vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn replicas_lose_the_same_rows_whatever_they_have_flushed() {
     let mut cluster = Cluster::start(keeping(100)).await;
     let (leader_node, leader) = cluster.leader().await;

@@ -6,6 +6,7 @@ mod changes;
 mod checkpoint_damage;
 mod cluster;
 mod compaction;
+mod compression;
 mod digest;
 mod expiry;
 mod extension;
