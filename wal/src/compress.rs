@@ -198,7 +198,7 @@ impl Compression {
         Ok(())
     }
 
-    /// Writes the index, the piece table and the header, and syncs the file. Returns its size.
+    /// Writes the index, the piece table and both headers, and syncs the file. Returns its size.
     fn write_end(&self) -> Result<u64> {
         if self.output.plain_offset != self.link.end {
             let error = io::Error::other("an earlier step has failed");
@@ -219,8 +219,10 @@ impl Compression {
                 pieces: length(table.len() / compressed::ENTRY_BYTES)?,
                 table_crc: crc(0, table),
             };
-            write_all_at(&**file, &mut [IoSlice::new(&index), IoSlice::new(table)], *offset)?;
-            write_all_at(&**file, &mut [IoSlice::new(&header.encode())], 0)?;
+            let encoded = header.encode();
+            let mut end = [IoSlice::new(&index), IoSlice::new(table), IoSlice::new(&encoded)];
+            write_all_at(&**file, &mut end, *offset)?;
+            write_all_at(&**file, &mut [IoSlice::new(&encoded)], 0)?;
             file.sync().map(|()| header.file_bytes())
         };
         write().map_err(WalError::io("compress segment", &self.claim.temp))
@@ -271,13 +273,14 @@ impl Output {
         let piece = Piece {
             plain_offset: self.plain_offset,
             plain_bytes: length(plain.len())?,
-            offset: self.offset,
+            offset: self.offset + compressed::ENTRY_BYTES as u64,
             stored_bytes: length(stored.len())?,
             crc: crc(0, &stored),
             encoding,
         };
-        write_all_at(&*self.file, &mut [IoSlice::new(&stored)], piece.offset)?;
-        self.table.extend_from_slice(&piece.encode());
+        let entry = piece.encode();
+        write_all_at(&*self.file, &mut [IoSlice::new(&entry), IoSlice::new(&stored)], self.offset)?;
+        self.table.extend_from_slice(&entry);
         (self.plain_offset, self.offset) = (piece.plain_end(), piece.stored().end);
         if self.offset - self.synced >= SYNC_BYTES {
             self.file.sync()?;

@@ -60,15 +60,32 @@ impl Content {
     fn read_header(file: Arc<dyn DiskFile>) -> io::Result<Result<(Self, SegmentHeader), BadHeader>> {
         let mut bytes = [0; HEADER_BYTES];
         file.read_at(&mut bytes, 0)?;
-        if !CompressedHeader::is_start(&bytes) {
-            return Ok(SegmentHeader::decode(&bytes).map(|header| (Self::Plain(file), header)));
-        }
-        let mut bytes = [0; compressed::HEADER_BYTES];
-        file.read_at(&mut bytes, 0)?;
-        Ok(CompressedHeader::decode(&bytes).map(|header| {
+        let decoded = if CompressedHeader::is_start(&bytes) {
+            Self::read_compressed_header(&*file, 0)?
+        } else {
+            match SegmentHeader::decode(&bytes) {
+                Err(BadHeader::Damaged) => None,
+                plain => return Ok(plain.map(|header| (Self::Plain(file), header))),
+            }
+        };
+        let decoded = if decoded.is_some() { decoded } else { Self::read_header_copy(&*file)? };
+        Ok(decoded.ok_or(BadHeader::Damaged).map(|header| {
             let file = CompressedFile { file, header, table: OnceLock::new(), recent: Mutex::new(None) };
             (Self::Compressed(Arc::new(file)), header.segment)
         }))
+    }
+
+    fn read_compressed_header(file: &dyn DiskFile, offset: u64) -> io::Result<Option<CompressedHeader>> {
+        let mut bytes = [0; compressed::HEADER_BYTES];
+        file.read_at(&mut bytes, offset)?;
+        Ok(CompressedHeader::decode(&bytes).ok())
+    }
+
+    /// The header at the end of the file, if it is a compressed segment.
+    fn read_header_copy(file: &dyn DiskFile) -> io::Result<Option<CompressedHeader>> {
+        let len = file.len()?;
+        let Some(offset) = len.checked_sub(compressed::HEADER_BYTES as u64) else { return Ok(None) };
+        Ok(Self::read_compressed_header(file, offset)?.filter(|header| header.file_bytes() == len))
     }
 
     pub(crate) fn compressed(&self) -> Option<&CompressedHeader> {
@@ -193,13 +210,29 @@ impl CompressedFile {
         })
     }
 
-    fn table(&self) -> Result<&[Piece], ReadError> {
+    fn table(&self) -> io::Result<&[Piece]> {
         if let Some(table) = self.table.get() {
             return Ok(table);
         }
-        let bytes = self.read_stored(self.header.table())?.ok_or(ReadError::Invalid(Fault::Truncated))?;
-        let table = self.header.decode_table(&bytes).ok_or(ReadError::Invalid(Fault::PieceTable))?;
+        let stored = self.read_stored(self.header.table())?;
+        let table = match stored.and_then(|bytes| self.header.decode_table(&bytes)) {
+            Some(table) => table,
+            None => self.rebuild_table()?,
+        };
         Ok(self.table.get_or_init(|| table))
+    }
+
+    /// Collects the entries that precede the pieces, up to the first one that is missing or malformed.
+    fn rebuild_table(&self) -> io::Result<Vec<Piece>> {
+        let mut pieces = Vec::new();
+        loop {
+            let (_, offset) = compressed::ends(&pieces);
+            let entry = self.read_stored(offset..offset.saturating_add(compressed::ENTRY_BYTES as u64))?;
+            match entry.and_then(|entry| self.header.decode_entry(&pieces, entry.first_chunk()?)) {
+                Some(piece) => pieces.push(piece),
+                None => return Ok(pieces),
+            }
+        }
     }
 
     /// A range of the file, or `None` if the file ends before it does.

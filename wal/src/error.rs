@@ -164,8 +164,6 @@ pub enum Fault {
         /// Where the piece starts in the file.
         file_offset: u64,
     },
-    /// The piece table of a compressed segment is malformed, or fails its checksum.
-    PieceTable,
 }
 
 /// Why the bytes of a segment cannot be read. The caller knows the file and the position.
@@ -210,7 +208,6 @@ impl fmt::Display for Fault {
             Self::Piece { file_offset } => {
                 return write!(f, "compressed piece at byte {file_offset} is not valid");
             }
-            Self::PieceTable => "piece table is not valid",
         })
     }
 }

@@ -35,8 +35,8 @@ pub struct ClosedSegment {
     pub name: String,
     /// The bytes that belong to the log. The file may be longer.
     pub len: u64,
-    /// Its salt, length and last checksum, and the checksum of its piece table if it is compressed. The checksums are
-    /// chained, so these identify its bytes.
+    /// Its salt, length and last checksum, and if it is compressed its size and the checksum of its piece table. The
+    /// checksums are chained, so these identify its bytes.
     pub identity: String,
     found: SegmentFile,
 }
@@ -64,7 +64,9 @@ impl ExportedLog {
             let plain = format!("{}-{:016x}-{}-{:08x}", found.first, header.salt, end.end, end.last_crc);
             let (len, identity) = match content.compressed() {
                 Some(compressed) => {
-                    (compressed.file_bytes(), format!("{plain}-{:08x}", compressed.table_crc))
+                    let len = content.file_bytes().map_err(WalError::io("read segment", &found.path()))?;
+                    let len = len.min(compressed.file_bytes());
+                    (len, format!("{plain}-{len}-{:08x}", compressed.table_crc))
                 }
                 None => (end.end, plain),
             };

@@ -98,8 +98,9 @@ fn fix_compressed_checksums(bytes: &mut [u8]) -> Option<Version> {
         let mut offset = compressed::HEADER_BYTES;
         for entry in table.as_chunks_mut::<{ compressed::ENTRY_BYTES }>().0 {
             let mut fields = Fields(*entry);
-            let end = offset.saturating_add(fields.u32(4) as usize);
-            fields.put_u32(8, crc(0, before.get(offset..end).unwrap_or_default()));
+            let start = offset.saturating_add(compressed::ENTRY_BYTES);
+            let end = start.saturating_add(fields.u32(4) as usize);
+            fields.put_u32(8, crc(0, before.get(start..end).unwrap_or_default()));
             (*entry, offset) = (fields.0, end);
         }
         header.table_crc = crc(0, table);

@@ -248,9 +248,11 @@ pub(crate) fn check_link(
 
 fn check_last_block(content: &Content, seed: u32, prev: PrevSegment) -> Result<(), ReadError> {
     let (compressed, file_bytes) = (content.compressed(), content.file_bytes()?);
-    if compressed
-        .map_or(file_bytes < prev.end, |header| file_bytes < header.file_bytes() || header.end < prev.end)
-    {
+    // What follows the pieces can be rebuilt.
+    let is_short = compressed.map_or(file_bytes < prev.end, |header| {
+        header.end < prev.end || (header.end == prev.end && file_bytes < header.index_offset)
+    });
+    if is_short {
         return Err(ReadError::Invalid(Fault::Truncated));
     }
     let last_crc = match compressed {

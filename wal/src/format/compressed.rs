@@ -1,5 +1,8 @@
 //! A compressed segment: its header and its piece table. It has the name of the plain segment that it replaces, and
 //! decodes to the same bytes, so all offsets in other headers and in indexes stay valid.
+//!
+//! All pieces depend on the header and the table, so the file has both twice: the header at either end, and each entry of
+//! the table also before its piece.
 
 use std::ops::Range;
 
@@ -36,7 +39,7 @@ const AT_STORED_BYTES: usize = 4;
 const AT_PIECE_CRC: usize = 8;
 const AT_ENCODING: usize = 12;
 
-/// The header of a compressed segment. The pieces, the index and the piece table follow, in this order.
+/// The header of a compressed segment. The pieces, the index, the piece table and its own copy follow, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CompressedHeader {
     pub(crate) segment: SegmentHeader,
@@ -58,7 +61,7 @@ pub(crate) struct Piece {
     /// Its offset in the plain segment. Like `offset`, it is not stored, but the sum of the lengths before it.
     pub(crate) plain_offset: u64,
     pub(crate) plain_bytes: u32,
-    /// Its offset in the file.
+    /// The offset of its stored bytes in the file. A copy of its entry precedes them.
     pub(crate) offset: u64,
     pub(crate) stored_bytes: u32,
     /// CRC of the stored bytes.
@@ -127,7 +130,7 @@ impl CompressedHeader {
 
     /// The size of the file.
     pub(crate) fn file_bytes(&self) -> u64 {
-        self.table().end
+        self.table().end.saturating_add(HEADER_BYTES as u64)
     }
 
     /// Returns `None` unless the table is intact, and its pieces cover the plain blocks and their part of the file.
@@ -135,22 +138,31 @@ impl CompressedHeader {
         if crc(0, bytes) != self.table_crc {
             return None;
         }
-        let (mut plain_offset, mut offset) = (segment::HEADER_BYTES as u64, HEADER_BYTES as u64);
         let mut pieces = Vec::with_capacity(bytes.len() / ENTRY_BYTES);
         for entry in bytes.as_chunks::<ENTRY_BYTES>().0 {
-            let f = Fields(*entry);
-            let (plain_bytes, stored_bytes) = (f.u32(AT_PLAIN_BYTES), f.u32(AT_STORED_BYTES));
-            let len = plain_bytes as usize;
-            if !(ALIGN..=PIECE_BYTES_MAX).contains(&len) || !len.is_multiple_of(ALIGN) {
-                return None;
-            }
-            let (crc, encoding) = (f.u32(AT_PIECE_CRC), Encoding::from_number(f.u8(AT_ENCODING))?);
-            pieces.push(Piece { plain_offset, plain_bytes, offset, stored_bytes, crc, encoding });
-            plain_offset += u64::from(plain_bytes);
-            offset += u64::from(stored_bytes);
+            pieces.push(self.decode_entry(&pieces, entry)?);
         }
-        ((plain_offset, offset) == (self.end, self.index_offset)).then_some(pieces)
+        (ends(&pieces) == (self.end, self.index_offset)).then_some(pieces)
     }
+
+    /// The piece after `before`. Returns `None` if the entry is malformed, or the piece is out of bounds.
+    pub(crate) fn decode_entry(&self, before: &[Piece], entry: &[u8; ENTRY_BYTES]) -> Option<Piece> {
+        let (f, (plain_offset, entry_offset)) = (Fields(*entry), ends(before));
+        let (plain_bytes, stored_bytes) = (f.u32(AT_PLAIN_BYTES), f.u32(AT_STORED_BYTES));
+        let (crc, encoding) = (f.u32(AT_PIECE_CRC), Encoding::from_number(f.u8(AT_ENCODING))?);
+        let (len, offset) = (plain_bytes as usize, entry_offset.checked_add(ENTRY_BYTES as u64)?);
+        let is_valid = (ALIGN..=PIECE_BYTES_MAX).contains(&len)
+            && len.is_multiple_of(ALIGN)
+            && plain_offset.checked_add(plain_bytes.into())? <= self.end
+            && offset.checked_add(stored_bytes.into())? <= self.index_offset;
+        is_valid.then_some(Piece { plain_offset, plain_bytes, offset, stored_bytes, crc, encoding })
+    }
+}
+
+/// Where the first `pieces` of a segment end: in the plain bytes, and in the file.
+pub(crate) fn ends(pieces: &[Piece]) -> (u64, u64) {
+    let start = (segment::HEADER_BYTES as u64, HEADER_BYTES as u64);
+    pieces.last().map_or(start, |last| (last.plain_end(), last.stored().end))
 }
 
 impl Piece {

@@ -1,5 +1,6 @@
 //! Compressed segments: they read like plain ones, damage stays within its piece, and no step loses a record.
 
+use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -69,6 +70,18 @@ fn dumped(disk: &SimDisk, from: Option<u64>) -> (Vec<u64>, usize) {
     let found: Vec<_> = wal::dump(&sim(disk), dir(), filter).unwrap().collect();
     let versions = found.iter().flatten().map(|found| found.record.version.0).collect();
     (versions, found.iter().filter(|found| found.is_err()).count())
+}
+
+/// Where the stored bytes of each piece are in a compressed file.
+fn pieces(file: &[u8]) -> Vec<Range<usize>> {
+    let number = |at: usize| u32::from_le_bytes(file[at..at + 4].try_into().unwrap()) as usize;
+    let mut end = 192;
+    let next = |_| {
+        let start = end + 16;
+        end = start + number(end + 4);
+        start..end
+    };
+    (0..number(12)).map(next).collect()
 }
 
 #[test]
@@ -149,9 +162,7 @@ fn a_restart_reads_no_piece_and_a_seek_reads_one() {
 #[test]
 fn a_damaged_piece_is_reported_and_costs_no_other() {
     let (disk, _) = compressed_log();
-    let intact = content(&disk, &segment(0));
-    let index_offset = u64::from_le_bytes(intact[32..40].try_into().unwrap()) as usize;
-    for at in (192..index_offset).step_by(23) {
+    for at in pieces(&content(&disk, &segment(0))).into_iter().flatten().step_by(23) {
         disk.damage(&segment(0), |bytes| bytes[at] ^= 4);
         let wal = reopen(&disk);
         let report = wal::verify(&sim(&disk), dir()).unwrap().remove(0);
@@ -173,6 +184,42 @@ fn a_damaged_piece_is_reported_and_costs_no_other() {
         assert_eq!(dumped(&disk, None), (kept, 1));
         disk.damage(&segment(0), |bytes| bytes[at] ^= 4);
     }
+}
+
+#[test]
+fn damage_outside_the_pieces_costs_nothing() {
+    let intact = content(&compressed_log().0, &segment(0));
+    let pieces = pieces(&intact);
+    let check = |damage: &dyn Fn(&mut Vec<u8>)| {
+        let (disk, _) = compressed_log();
+        disk.damage(&segment(0), damage);
+        assert_eq!(states(&disk, dir()), [(true, true), (true, true), (false, true)]);
+        let wal = reopen(&disk);
+        assert_holds(&wal, 0, 90);
+        wal.export(Version(90), Path::new("/export")).unwrap();
+        let exported = ExportedLog::open(&sim(&disk), Path::new("/export")).unwrap();
+        assert_eq!(exported.closed[0].len, content(&disk, &segment(0)).len() as u64);
+    };
+    for at in (0..intact.len()).step_by(4).filter(|at| !pieces.iter().any(|piece| piece.contains(at))) {
+        check(&|bytes| bytes[at] ^= 1);
+    }
+    check(&|bytes| bytes[..192].fill(0));
+    check(&|bytes| bytes.truncate(pieces.last().unwrap().end));
+}
+
+#[test]
+fn a_repair_keeps_the_whole_pieces_of_a_shortened_file() {
+    let mut kept = Vec::new();
+    for piece in pieces(&content(&compressed_log().0, &segment(40))) {
+        let (disk, _) = compressed_log();
+        disk.damage(&segment(40), |bytes| bytes.truncate(piece.end - 1));
+        assert!(open_with(&disk, options()).unwrap_err().is_damage());
+        let repair = wal::repair::plan(&sim(&disk), dir(), Version(0)).unwrap();
+        repair.carry_out(&disk).unwrap();
+        assert_holds(&reopen(&disk), 0, repair.next.0);
+        kept.push(repair.next.0);
+    }
+    assert!(kept.is_sorted() && kept[0] == 40 && (72..80).contains(kept.last().unwrap()), "{kept:?}");
 }
 
 #[test]

@@ -126,7 +126,8 @@ fn a_compressed_segment() {
     for fields in [0..32, 48..60, 64..192] {
         assert_eq!(new[fields.clone()], old[fields]);
     }
-    let encodings: Vec<_> = old[old.len() - 4 * 16..].chunks(16).map(|entry| entry[12]).collect();
+    let encodings: Vec<_> =
+        old[old.len() - 192 - 4 * 16..].chunks(16).take(4).map(|entry| entry[12]).collect();
     assert_eq!(encodings, [1, 2, 1, 1]);
 
     let (wal, _) = open(&golden);
