@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, Version};
 use wal::Disk;
 
 use super::{Checkpoints, DATA_DIR, Header};
@@ -26,7 +26,28 @@ impl Checkpoints {
         blocking(move || reset_dir(&*disk, &dir).and_then(|()| links.create(&dir.join(DATA_DIR)))).await?;
         let (file, dir, header) = (self.file.clone(), into.to_owned(), Arc::clone(&base));
         blocking(move || file.copy_to(&dir, &base)).await.inspect_err(|error| self.note_damage(error))?;
+        self.forget_removed_exports(replica).await?;
+        let linked_below = replica.group.segment_ages().last().map_or(Version::ZERO, |segment| segment.next);
+        self.exports.lock().push((into.to_owned(), linked_below));
         replica.group.export_log(into).await.map(|()| header)
+    }
+
+    /// The version after the WAL segments that an export still links. Deleting those frees no space.
+    pub(super) async fn exported_below(&self, replica: &Replica) -> Result<Version> {
+        self.forget_removed_exports(replica).await?;
+        Ok(self.exports.lock().iter().map(|(_, below)| *below).max().unwrap_or(Version::ZERO))
+    }
+
+    async fn forget_removed_exports(&self, replica: &Replica) -> Result<()> {
+        let mut removed = self.exports.lock().clone();
+        let disk = Arc::clone(&replica.disk);
+        let removed = blocking(move || {
+            removed.retain(|(dir, _)| disk.list(dir).is_err());
+            Ok(removed)
+        })
+        .await?;
+        self.exports.lock().retain(|export| !removed.contains(export));
+        Ok(())
     }
 }
 

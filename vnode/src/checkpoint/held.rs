@@ -12,6 +12,7 @@ use wal::{Disk, Retention, SegmentAge};
 
 use super::retention::{confirmed_hold, note_deleted, update_keep_version};
 use super::{Checkpoints, marker};
+use crate::held_space::Shortage;
 use crate::replica::Replica;
 
 /// A [`marker`] with a [`Held`].
@@ -134,11 +135,20 @@ impl Checkpoints {
     }
 
     /// Deletes the oldest held segments, until at least `bytes` or all are gone. Returns the size of those.
-    pub(crate) async fn release_held(&self, replica: &Replica, bytes: u64) -> Result<u64> {
+    pub(crate) async fn release_held(
+        &self,
+        replica: &Replica,
+        bytes: u64,
+        shortage: Shortage,
+    ) -> Result<u64> {
         let Ok(_retention) = tokio::time::timeout(RELEASE_WAIT_MAX, self.retention.lock()).await else {
             return Ok(0);
         };
         if *replica.closing.borrow() || self.is_behind_floor(replica) {
+            return Ok(0);
+        }
+        // The readers would lose their backlog, and the disk would stay full until the backup or the copy ends.
+        if shortage == Shortage::Disk && self.exported_below(replica).await? >= self.held_below(replica) {
             return Ok(0);
         }
         update_keep_version(replica);

@@ -1,5 +1,6 @@
 //! Serializes writes to the checkpoint file.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -25,6 +26,8 @@ pub(crate) struct Checkpoints {
     flushing: tokio::sync::Mutex<Vec<FlushJob>>,
     /// Held while WAL segments are deleted or exported. Taken before `flushing`.
     pub(super) retention: tokio::sync::Mutex<()>,
+    /// The directories of exports that may still exist, each with the version after the WAL segments that it links.
+    pub(super) exports: Mutex<Vec<(PathBuf, Version)>>,
     pub(super) grace: Grace,
     pub(super) held: HeldMark,
     /// The vnode's folder is about to be removed.
@@ -41,6 +44,7 @@ impl Checkpoints {
             last: Mutex::new(last),
             flushing: tokio::sync::Mutex::default(),
             retention: tokio::sync::Mutex::default(),
+            exports: Mutex::default(),
             is_closed: AtomicBool::new(false),
         }
     }

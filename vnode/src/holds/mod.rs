@@ -143,7 +143,7 @@ impl Holds {
 
     async fn release_oldest(&self, bytes: u64, shortage: Shortage) -> Result<u64> {
         let unread = self.unread_from();
-        let released = self.checkpoints.release_held(&self.replica, bytes).await?;
+        let released = self.checkpoints.release_held(&self.replica, bytes, shortage).await?;
         let first = self.replica.group.log().first_version();
         if released > 0 && unread.is_some_and(|unread| unread < first) {
             metrics::counter!("tidemark_wal_unread_released_bytes_total").increment(released);

@@ -136,6 +136,21 @@ async fn a_hold_ends_at_the_reported_time_and_waits_for_a_trusted_clock() {
 }
 
 #[tokio::test]
+async fn segments_that_a_backup_links_are_not_given_up_for_space() {
+    let (dir, backup, time) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), clock());
+    let node = Node::default();
+    let vnode = node.create(dir.path(), &time).await;
+    write_aged(&vnode, &time, [1, 2]).await;
+    vnode.export_for_backup(&backup.path().join("export")).await.unwrap();
+    assert!(!raft::MakeRoom::make_room(&*node.space).await);
+    assert_eq!(unread(&vnode).await, (vec![1, 2], false));
+    drop(backup);
+    assert!(raft::MakeRoom::make_room(&*node.space).await);
+    assert_eq!(unread(&vnode).await, (vec![2], true));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn the_size_limit_wins_and_shows_in_the_expiry() {
     let (dir, time) = (tempfile::tempdir().unwrap(), clock());
     let vnode = Node::default().create(dir.path(), &time).await;
