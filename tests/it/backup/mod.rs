@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod cluster;
+mod compressed;
 mod contents;
 mod repository;
 mod restored;

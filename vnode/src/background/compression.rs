@@ -18,8 +18,9 @@ use crate::store::CompactionProgress;
 
 /// No segment waits longer than this, whatever WAL_RETENTION_PERIOD is.
 const AGE_MAX_S: i64 = 3_600;
-/// The wait after opening, so that the replay of other vnodes and returning clients come first.
-const START_DELAY: Duration = Duration::from_secs(10);
+/// The wait after opening, so that the replay of other vnodes and returning clients come first. Unit tests count WAL
+/// bytes, so there the job waits until it is asked for.
+const START_DELAY: Duration = Duration::from_secs(if cfg!(test) { 86_400 } else { 10 });
 /// The wait after a failure, as on a full disk.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// About what a job's buffers and zstd contexts take.
@@ -29,7 +30,7 @@ const JOB_BYTES: usize = 2 << 20;
 pub(super) struct WalCompressor {
     replica: Arc<Replica>,
     expiry: Arc<Expiry>,
-    opened: Instant,
+    not_before: Mutex<Instant>,
     /// Held during a run, and during the wait after a failed one.
     running: Arc<tokio::sync::Mutex<()>>,
     /// Cancels the latest run.
@@ -41,7 +42,7 @@ impl WalCompressor {
         Arc::new(Self {
             replica,
             expiry,
-            opened: Instant::now(),
+            not_before: Mutex::new(Instant::now() + START_DELAY),
             running: Arc::default(),
             current: Mutex::default(),
         })
@@ -49,7 +50,7 @@ impl WalCompressor {
 
     /// Starts a run in the background if a segment is due and none is running.
     pub(super) fn start(self: &Arc<Self>) {
-        if self.opened.elapsed() < START_DELAY {
+        if Instant::now() < *self.not_before.lock() {
             return;
         }
         let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
@@ -81,6 +82,11 @@ impl WalCompressor {
     pub(super) async fn stop(&self) {
         self.cancel();
         drop(self.running.lock().await);
+    }
+
+    #[cfg(test)]
+    pub(super) fn skip_start_delay(&self) {
+        *self.not_before.lock() = Instant::now();
     }
 
     /// One whole run, without the timer.

@@ -118,6 +118,13 @@ impl Maintenance {
         self.compressor.run_now().await
     }
 
+    /// Lets the timer compress WAL segments from now on.
+    #[cfg(test)]
+    pub(crate) fn start_compressing(&self) {
+        self.compressor.skip_start_delay();
+        self.wake();
+    }
+
     /// Stalls a write while memtables are over their limit.
     pub(crate) async fn wait_for_memory(&self) -> Result<()> {
         let memory = &self.replica.memory;

@@ -1,9 +1,8 @@
 //! Which WAL segments are compressed, and that their readers notice nothing.
 
-use std::time::Duration;
-
 use super::cluster::eventually;
 use super::*;
+use crate::subscribe::RowSearch;
 
 const NS_PER_S: i64 = 1_000_000_000;
 
@@ -33,26 +32,34 @@ async fn flushed(dir: &Path, clock: &Arc<ManualClock>, period_s: i64) -> (Arc<Vn
     (vnode, (0..50).map(|tick| row("a", tick, 1)).collect())
 }
 
+/// The versions at which some Kafka row numbers are found.
+async fn row_versions(vnode: &Arc<Vnode>) -> Vec<model::Version> {
+    let mut versions = Vec::new();
+    for number in [31, 0, 49, 7] {
+        let found = vnode.find_row(RowSearch::Number(number)).await.unwrap();
+        assert_eq!(found.number, number);
+        versions.push(found.version);
+    }
+    versions
+}
+
 #[tokio::test]
 async fn the_timer_compresses_an_old_segment_and_a_consumer_reads_it_after_a_restart() {
     let (dir, clock) = (tempfile::tempdir().unwrap(), clock());
     let (vnode, written) = flushed(dir.path(), &clock, -1).await;
-    let plain_bytes = vnode.counts().wal_bytes;
+    let (plain_rows, plain_bytes) = (row_versions(&vnode).await, vnode.counts().wal_bytes);
     clock.advance_ns(3_600 * NS_PER_S);
     vnode.maintenance.compress_log().await.unwrap();
     assert_eq!(compressed(dir.path()), 0);
 
     clock.advance_ns(NS_PER_S);
-    // Past the delay after opening.
-    tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(10)).await;
-    tokio::time::resume();
-    vnode.maintenance.wake();
+    vnode.maintenance.start_compressing();
     eventually("the compression", || (vnode.counts().wal_bytes < plain_bytes / 2).then_some(())).await;
     crash(vnode).await;
     assert_eq!(compressed(dir.path()), 1);
 
     let vnode = try_open(dir.path(), &clock, retaining(-1)).await.unwrap();
+    assert_eq!(row_versions(&vnode).await, plain_rows);
     own(&vnode, "g", ME, 1).await;
     let batches = drain(&mut subscribe(&vnode, OffsetReset::Earliest).await);
     assert_eq!(Vec::from_iter(batches.into_iter().flat_map(|(_, rows)| rows)), written);
