@@ -35,6 +35,8 @@ fn it_touches_nothing_but_its_own_database() {
     }
     let consume = ["bench", "consume", "--rows", "5000", "--batch", "1000", "-h", server.address()];
     report(&tidemark().args(consume).args(["-o", "json"]).output().expect("it runs"));
+    let again = ["bench", "consume", "--existing", "--rows", "5000", "-h", server.address(), "-o", "json"];
+    assert_eq!(report(&tidemark().args(again).output().expect("it runs")).1["rows"], 5_000);
     assert_eq!(look(), before);
     let databases = server.sql("SHOW DATABASES");
     let names: Vec<&str> =

@@ -71,6 +71,9 @@ pub enum BenchCommand {
         /// Rows per write
         #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
         batch: u64,
+        /// Write nothing, and read --rows rows of the existing topic tidemark_bench. For benches/gateway.
+        #[arg(long, hide = true, conflicts_with_all = ["kind", "batch"])]
+        existing: bool,
     },
     /// Measure write-to-delivery latency and compare it with a ping
     #[command(disable_help_flag = true)]

@@ -12,6 +12,7 @@ use crate::write::{Load, write_all};
 
 /// Tables of the backlog.
 const TABLES: u64 = 1_000;
+const GROUP: &str = "bench";
 
 pub(super) async fn run(
     target: &Target,
@@ -59,6 +60,21 @@ pub(super) async fn run(
     Ok(report)
 }
 
+/// Reads a backlog that the caller has prepared, such as a compressed one, from its start.
+pub(super) async fn run_on_existing(target: &Target, consumers: u32, rows: u64) -> Result<Report> {
+    let connection = target.connect().await?;
+    connection.sql(&format!("DROP CONSUMER GROUP IF EXISTS {GROUP} ON {DATABASE}")).await?.rows().await?;
+    let started = now();
+    let (counted, _) = read_all(target, consumers.max(1), rows).await?;
+    let seconds = started.elapsed().as_secs_f64();
+    let mut report = Report::default();
+    report.asked("benchmark", "consume");
+    report.measured("rows", counted);
+    report.measured("seconds", seconds);
+    report.measured("rows_per_s", float(counted) / seconds);
+    Ok(report)
+}
+
 /// Makes the topic of the kind.
 pub(super) async fn create_topic(connection: &Connection, kind: TopicKindArg) -> Result<()> {
     let source = match kind {
@@ -93,7 +109,7 @@ async fn read(
 ) -> Result<Vec<Duration>> {
     use std::sync::atomic::Ordering;
     let config =
-        ConsumerSettings::new("bench").with("auto.offset.reset", "earliest").map_err(Error::internal)?;
+        ConsumerSettings::new(GROUP).with("auto.offset.reset", "earliest").map_err(Error::internal)?;
     let consumer = connection.consumer_with(config)?;
     consumer.subscribe([DATABASE]).await?;
     let mut times = Vec::new();
