@@ -21,7 +21,7 @@ BENCHMARKS = {
     "write --tables 1000 --rows 5000 --batch 100 --clients 1": RATE,
     "consume --rows 10000000": RATE,
     "consume --rows 5000000 --batch 100": RATE,
-    "latency --rate 1000 --seconds 2": ["p50_us", "server_cpu_s_per_mrow"],
+    "latency --rate 1000 --seconds 2": ["p50_us", "p99_us", "server_cpu_s_per_mrow"],
     "tables --tables 500000": [
         "tables_per_s",
         "checkpoint_ms",

@@ -7,9 +7,11 @@ from functools import partial
 from pathlib import Path
 
 import consumers
+import holding_groups
 import ingest
 import kafka_port
 import mqtt
+import old_backlog
 import point_query
 import postgres_queries
 import postgres_transfer
@@ -26,6 +28,9 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "sparse": schemas.sparse,
     "widths": schemas.widths,
     "backlog": consumers.backlog,
+    "old-backlog": old_backlog.rate,
+    "old-backlog-cost": old_backlog.cost,
+    "holding-groups": holding_groups.cost,
     "idle": consumers.idle,
     "idle-vgroups": vgroups.idle,
     "point-query": point_query.latency,
@@ -52,7 +57,7 @@ COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
 # The ratios of the other workloads are of rates.
 LOWER_IS_BETTER = {"ingest-memory", "schema-changes", "sparse", "widths", "idle", "point-query", "mqtt-sessions"}
 LOWER_IS_BETTER |= {"postgres-prepared", "postgres-idle", "postgres-fetch", "kafka-latency", "kafka-idle"}
-LOWER_IS_BETTER |= {"idle-vgroups"}
+LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups"}
 
 
 def main() -> None:

@@ -30,6 +30,8 @@ class Server:
     kafka: str = ""
     # The libpq connection string.
     postgres: str = ""
+    # Tidemark's data directory.
+    data: Path = Path()
 
     def client(self, name: str, *arguments: str | Path) -> list[str | Path]:
         """The command that connects psql or pgbench to this server."""
@@ -50,11 +52,21 @@ class Server:
             raise RuntimeError(f"{path}: {response.status} {text[:500]!r}")
         return text
 
-    def sql(self, statement: str) -> Any:
+    def answer(self, statement: str) -> Any:
         result = json.loads(self.post("/rest/sql", statement.encode()))
         if result["code"]:
             raise RuntimeError(f"{statement}: {result}")
-        return result["data"]
+        return result
+
+    def sql(self, statement: str) -> Any:
+        return self.answer(statement)["data"]
+
+    def rows(self, statement: str) -> list[dict[str, Any]]:
+        """Like `sql`, with the names of the columns."""
+        result = self.answer(statement)
+        return [
+            {column[0]: cell for column, cell in zip(result["column_meta"], row, strict=True)} for row in result["data"]
+        ]
 
     def memory_mib(self, field: str) -> float:
         status = Path(f"/proc/{self.pid}/status").read_text()
@@ -141,7 +153,7 @@ def tidemark(
     if has_kafka:
         flags += ["--kafka", kafka]
     with TemporaryDirectory() as data, running([binary, "serve", "--data-dir", data, *flags], address) as server:
-        server.grpc, server.mqtt, server.kafka = grpc, mqtt, kafka
+        server.grpc, server.mqtt, server.kafka, server.data = grpc, mqtt, kafka, Path(data)
         if has_postgres:
             server.postgres = connection_string(postgres, f"user=root password=taosdata dbname={DATABASE}")
         server.sql(f"CREATE DATABASE {DATABASE} PRECISION 'ns'")
