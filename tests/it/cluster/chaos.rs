@@ -6,6 +6,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 
+use super::absent::AbsentGroup;
 use super::deletes::Deletes;
 use super::history::Event;
 use super::workload::{Workload, contents};
@@ -85,6 +86,7 @@ async fn run(seed: u64, faults: usize) {
         Cluster::start_with(ClusterOptions { nodes: NODES, kafka: true, ..ClusterOptions::default() }).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let deletes = Deletes::start(&cluster, seed);
+    let mut absent = AbsentGroup::leave(&cluster.connect().await).await;
     let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
     let mut deck = Vec::from_iter(FAULTS.into_iter().take(faults));
     for number in 0..faults {
@@ -94,20 +96,27 @@ async fn run(seed: u64, faults: usize) {
         let (fault, victim) = (deck[number % deck.len()], chaos.rng.random_range(1..=NODES));
         eprintln!("{} fault {number}: {fault:?} on dnode {victim}", chrono::Utc::now().format("%T%.3f"));
         let earlier_rows = chaos.workload.acknowledged();
+        if matches!(fault, Fault::FullDisk) {
+            // A full disk may delete what is held.
+            absent.catch_up(&chaos.cluster.connect().await).await;
+        }
         chaos.inject(fault, victim).await;
         await_settled(&mut chaos.cluster).await;
         chaos.workload.await_delivery().await;
+        absent.write_segment(&chaos.cluster.connect().await).await;
         // Kafka clients take seconds to recover, so the next fault does not wait for their newest rows.
         chaos.workload.await_fetched(earlier_rows).await;
     }
 
     let Chaos { mut cluster, workload, .. } = chaos;
     deletes.verify(&cluster.connect_to(1).await).await;
+    absent.await_compression(&cluster).await;
     query(&cluster.connect_to(1).await, &format!("DROP DNODE {NODES}")).await;
     cluster.kill(NODES);
     let mut history = workload.stop().await;
     for id in cluster.up() {
-        force_leader(&mut cluster, id, &["d"]).await;
+        force_leader(&mut cluster, id, &["d", AbsentGroup::DATABASE]).await;
+        absent.assert_backlog(&cluster.connect_to(id).await).await;
         history.contents.insert(id, contents(&cluster.connect_to(id).await).await);
     }
     assert_eq!(checker::check(&history), Ok(()));

@@ -1,5 +1,6 @@
 //! Clusters of real processes: the operator's procedures, and faults under load.
 
+mod absent;
 mod addresses;
 mod certificates;
 mod chaos;

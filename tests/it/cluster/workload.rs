@@ -300,7 +300,7 @@ async fn read_offsets(shared: Arc<Shared>, connection: Connection) {
 /// The committed offsets of the native groups in the vgroups that answer. It is -1 where there is a position but no commit.
 async fn offsets(connection: &Connection) -> client::Result<BTreeMap<Partition, i64>> {
     let mut offsets = BTreeMap::new();
-    for row in &connection.sql("SHOW SUBSCRIPTIONS").await?.rows().await? {
+    for row in &connection.sql(&format!("SHOW SUBSCRIPTIONS LIKE '{TOPIC}'")).await?.rows().await? {
         let has_answered = row.by_name::<Option<i64>>("skipped")?.is_some();
         let committed = row.by_name::<Option<String>>("committed")?;
         let offset = committed.map_or(-1, |text| text.strip_prefix("wal:").unwrap().parse().unwrap());

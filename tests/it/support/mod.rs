@@ -29,6 +29,7 @@ mod previous_level;
 #[cfg(target_os = "linux")]
 mod proxy;
 mod sdk;
+mod segments;
 mod server;
 mod source_files;
 
@@ -45,5 +46,6 @@ pub use log::Log;
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
+pub use segments::has_compressed_segment;
 pub use server::{PATIENCE, Server, Variable, send_signal, tidemark};
 pub use source_files::rust_files;
