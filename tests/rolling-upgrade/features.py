@@ -19,6 +19,25 @@ def feature(function):
     return function
 
 
+def assert_unread_period(cluster, database, seconds):
+    for node in cluster.nodes:
+        query = f"SELECT wal_unread_period FROM information_schema.ins_databases WHERE name = '{database}'"
+        assert node.sql(query) == [{"wal_unread_period": seconds}]
+
+
+@feature
+def create_with_unread_period(cluster):
+    yield "CREATE DATABASE patient VGROUPS 1 WAL_UNREAD_PERIOD 7200"
+    assert_unread_period(cluster, "patient", 7200)
+
+
+@feature
+def alter_unread_period(cluster):
+    assert_unread_period(cluster, "plant", 0)
+    yield "ALTER DATABASE plant WAL_UNREAD_PERIOD 86400"
+    assert_unread_period(cluster, "plant", 86400)
+
+
 @feature
 def cancel_drop_dnode(cluster):
     """A damaged file cannot be copied, so the drop stays pending while every node is online."""

@@ -7,6 +7,7 @@ import os
 import re
 import secrets
 import subprocess
+import time
 from dataclasses import dataclass
 
 from reserved_port import address, reserved_port
@@ -66,6 +67,7 @@ class Server:
         # From the ready line until just before a signal.
         self.is_up = False
         self.starts = 0
+        self.ready_at_s = 0.0
         stack.callback(self.kill)
 
     def __repr__(self):
@@ -89,7 +91,7 @@ class Server:
     def await_ready(self):
         wait_until(f"{self} is ready", lambda: self.is_ready() or self.process.poll() is not None)
         assert self.is_ready(), f"{self} exited with {self.process.returncode}"
-        self.is_up = True
+        self.is_up, self.ready_at_s = True, time.monotonic()
 
     def start(self, release=None):
         self.spawn(release or self.release)
@@ -163,6 +165,11 @@ class Dnode(Server):
         """The size and the time of each stored file. Even a start that is refused takes the lock."""
         paths = [path for path in self.data.rglob("*") if path.is_file() and path.name != "LOCK"]
         return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in paths}
+
+    def wal_formats(self, vgroup):
+        """The format number of each closed segment, oldest first. It fails if one is deleted meanwhile."""
+        segments = sorted(self.data.glob(f"vnode/{vgroup}/wal/*.log"))[:-1]
+        return [int.from_bytes(segment.read_bytes()[8:12], "little") for segment in segments]
 
     def request(self, path, body=None):
         """The body of a successful HTTP response."""

@@ -7,6 +7,7 @@ import pytest
 import finalization
 import operations
 import sql_suite
+from behaviors import BEHAVIORS
 from features import FEATURES
 from finalization import DNODE_OFFLINE, NOT_FINALIZED, assert_refused
 from load import Load
@@ -53,12 +54,15 @@ def test_case_2_a_mixed_cluster_does_everything(cluster, load, new_nodes):
 
 
 def test_case_3_the_cluster_can_go_back(cluster, load):
+    behaviors = [behavior(cluster) for behavior in BEHAVIORS]
     cluster.upgrade()
     # Two files in each vgroup, so that the compaction has something to merge.
     cluster.sql("FLUSH DATABASE plant")
     load.await_progress()
     operations.compact(cluster)
     operations.back_up(load, cluster.nodes[0])
+    for behavior in behaviors:
+        behavior.assert_old()
     cluster.executor.kill()
     cluster.executor.start(OLD)
     for node in cluster.nodes:
@@ -68,10 +72,13 @@ def test_case_3_the_cluster_can_go_back(cluster, load):
         OLD.run("verify", node.data)
         node.start(OLD)
         cluster.await_healthy()
+    for behavior in behaviors:
+        behavior.assert_old()
     load.verify()
 
 
 def test_case_4_features_wait_for_finalization(cluster, load):
+    behaviors = [behavior(cluster) for behavior in BEHAVIORS]
     cluster.upgrade()
     with ExitStack() as stack:
         statements = [stack.enter_context(feature(cluster)) for feature in FEATURES]
@@ -83,6 +90,8 @@ def test_case_4_features_wait_for_finalization(cluster, load):
         finalization.finalize(cluster)
         for statement in statements:
             cluster.sql(statement)
+    for behavior in behaviors:
+        behavior.assert_new()
     load.verify()
 
 

@@ -1,0 +1,302 @@
+"""What the new cluster level changes without a new statement. To add one, subclass `Behavior` and list it below."""
+
+import json
+import time
+from abc import ABC, abstractmethod
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from websockets.sync.client import connect
+
+from cluster import Cluster
+from nodes import NEW, OLD, PASSWORD, USER, Dnode, Release, SqlError
+from waiting import PATIENCE_S, eventually, note, wait_until
+
+TOPIC_LIMIT, GROUP_LIMIT, REPLAY_VGROUPS = 0x4004, 0x4005, 0x4013
+# The format numbers of WAL segments.
+PLAIN, COMPRESSED = 1, 2
+START_MS = time.time_ns() // 1_000_000
+
+
+class Behavior(ABC):
+    """Its constructor runs on the old release."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+
+    @abstractmethod
+    def assert_old(self) -> None:
+        """Runs after the upgrade, and again if the cluster has gone back."""
+
+    @abstractmethod
+    def assert_new(self) -> None:
+        """Runs after FINALIZE UPGRADE, and leaves the cluster healthy."""
+
+
+def subscribe(release: Release, node: Dnode, topic: str, group: str, *options: object) -> list[dict]:
+    """The lines that the command prints, including those of gaps."""
+    output = release.run("subscribe", topic, "--host", node.grpc, "--group", group, *options)
+    return [json.loads(line) for line in output.splitlines()]
+
+
+def numbers(lines: list[dict]) -> list[int | dict]:
+    return [line["row"]["n"] if "row" in line else line for line in lines]
+
+
+def groups(cluster: Cluster, topic: str) -> set[str]:
+    return {row["consumer_group"] for row in cluster.sql(f"SHOW SUBSCRIPTIONS LIKE '{topic}'")}
+
+
+class Backlog:
+    """A database with one vgroup, and a group that has read only the first row. All three have the same name."""
+
+    SEGMENTS, ROWS_PER_SEGMENT = 3, 500
+
+    def __init__(self, cluster: Cluster, name: str, *options: str) -> None:
+        self.cluster, self.name = cluster, name
+        cluster.sql(f"CREATE DATABASE {name} VGROUPS 1 REPLICA 3")
+        cluster.sql(f"CREATE TABLE {name}.t (ts TIMESTAMP, n INT, celsius FLOAT)")
+        cluster.sql(f"CREATE TOPIC {name} AS SELECT n, celsius FROM {name}.t")
+        self.vgroup = self.shown()["vgroup_id"]
+        self.write_segment(range(1))
+        lines = subscribe(OLD, cluster.nodes[0], name, name, "--from", "earliest", "--limit", 1, *options)
+        assert numbers(lines) == [0]
+        for segment in range(self.SEGMENTS):
+            first = 1 + segment * self.ROWS_PER_SEGMENT
+            self.write_segment(range(first, first + self.ROWS_PER_SEGMENT))
+
+    def write_segment(self, rows: range) -> None:
+        values = " ".join(f"({START_MS + n}, {n}, {n % 300 / 10})" for n in rows)
+        self.cluster.sql(f"INSERT INTO {self.name}.t VALUES {values}")
+        self.cluster.sql(f"FLUSH DATABASE {self.name}")
+
+    def shown(self) -> dict:
+        [row] = self.cluster.sql(f"SHOW {self.name}.VGROUPS")
+        return row
+
+    def await_format(self, nodes: list[Dnode], expected: int) -> None:
+        """Of the oldest segments. Restarts close further ones."""
+
+        def check() -> None:
+            for node in nodes:
+                assert node.wal_formats(self.vgroup)[: self.SEGMENTS] == [expected] * self.SEGMENTS, node
+
+        eventually(check, (AssertionError, FileNotFoundError))
+
+    def assert_whole(self, node: Dnode) -> None:
+        """With the old command line, because applications are upgraded after the servers."""
+        rows = self.SEGMENTS * self.ROWS_PER_SEGMENT
+        lines = subscribe(OLD, node, self.name, self.name, "--from", "none", "--commit", "never", "--limit", rows)
+        assert numbers(lines) == list(range(1, rows + 1))
+
+
+class Compression(Behavior):
+    """A keep version holds segments that are past their retention, so only the level keeps them plain."""
+
+    # A vnode starts to compress 10 s after it has opened, and looks for work every 2 s.
+    DUE_S = 14
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        self.backlog = Backlog(cluster, "marked", "--set", "enable.wal.marker=true")
+        wait_until("the keep version is set", lambda: self.backlog.shown()["keep_version"])
+        cluster.sql("ALTER DATABASE marked WAL_RETENTION_PERIOD 1")
+
+    def assert_old(self) -> None:
+        for node in self.cluster.running(NEW):
+            time.sleep(max(0, node.ready_at_s + self.DUE_S - time.monotonic()))
+        self.backlog.await_format(self.cluster.nodes, PLAIN)
+        self.backlog.assert_whole(self.cluster.nodes[0])
+
+    def assert_new(self) -> None:
+        self.backlog.await_format(self.cluster.nodes, COMPRESSED)
+        self.backlog.assert_whole(self.cluster.nodes[0])
+
+
+class AbsentGroup(Behavior):
+    """The old release has written its backlog and its offset."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        self.backlog = Backlog(cluster, "away")
+
+    def subscription(self) -> dict:
+        [row] = self.cluster.sql("SHOW SUBSCRIPTIONS LIKE 'away'")
+        return row
+
+    def assert_old(self) -> None:
+        assert not self.subscription().get("held_bytes")
+
+    def assert_new(self) -> None:
+        cluster, backlog = self.cluster, self.backlog
+        cluster.sql("ALTER DATABASE away WAL_UNREAD_PERIOD 86400 WAL_RETENTION_PERIOD 1")
+        # Without its first segment, the log cannot be replayed on a new replica, which gets the files instead.
+        wait_until("the read segment is deleted", lambda: backlog.shown()["wal_first"])
+        wait_until("the others are held", lambda: self.subscription()["held_bytes"])
+        backlog.await_format(cluster.nodes, COMPRESSED)
+
+        [leader] = cluster.vgroup_leaders("away").values()
+        note(f"killing {leader}, which leads the backlog's vgroup")
+        leader.kill()
+        cluster.mnode_leader()
+        backlog.assert_whole(cluster.others(leader)[0])
+        leader.start()
+        cluster.await_healthy()
+
+        cluster.sql("ALTER DATABASE away REPLICA 1")
+        cluster.await_healthy()
+        target = cluster.others(*cluster.vgroup_leaders("away").values())[0]
+        note(f"moving the backlog's only replica to {target}")
+        cluster.sql(f"REDISTRIBUTE VGROUP {backlog.vgroup} DNODE {target.id}")
+        assert cluster.vgroup_leaders("away") == {backlog.vgroup: target}
+        backlog.await_format([target], COMPRESSED)
+        # The copy has the group's offset and the option too.
+        wait_until(f"{target} holds the backlog", lambda: self.subscription()["held_bytes"])
+        backlog.assert_whole(target)
+
+
+class DefaultUnreadPeriod(Behavior):
+    OPTION = "/*! WAL_UNREAD_PERIOD 604800 */"
+
+    def definitions(self, options: str) -> list[str]:
+        """Of a new database, through each node."""
+        found = []
+        for node in self.cluster.nodes:
+            node.sql(f"CREATE DATABASE fresh VGROUPS 1 {options}")
+            found.append(node.sql("SHOW CREATE DATABASE fresh")[0]["Create Database"])
+            node.sql("DROP DATABASE fresh")
+        return found
+
+    def assert_old(self) -> None:
+        for options in ("", self.OPTION):
+            assert not [sql for sql in self.definitions(options) if "WAL_UNREAD_PERIOD" in sql]
+
+    def assert_new(self) -> None:
+        assert all(sql.endswith(self.OPTION) for sql in self.definitions(""))
+
+
+class Replay(Behavior):
+    """Each node leads one of the topic's vgroups, and the writes alternate between them."""
+
+    ROWS = 36
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE replayed VGROUPS 3 REPLICA 3")
+        cluster.sql("CREATE STABLE replayed.s (ts TIMESTAMP, n INT) TAGS (k INT)")
+        cluster.sql("CREATE TOPIC replayed AS SELECT n FROM replayed.s")
+        cluster.spread_leaders("replayed")
+        for n in range(self.ROWS):
+            # The timestamps run backwards, so they cannot give the order.
+            cluster.sql(f"INSERT INTO replayed.t{n % 12} USING replayed.s TAGS (0) VALUES ({START_MS - n}, {n})")
+        self.options = ["--from", "earliest", "--replay", "--speed", 100, "--limit", self.ROWS]
+
+    def assert_old(self) -> None:
+        for node in self.cluster.nodes:
+            done = node.release.attempt("subscribe", "replayed", "--host", node.grpc, "-g", "replay", *self.options)
+            assert done.returncode == 1 and hex(REPLAY_VGROUPS) in done.stderr
+
+    def assert_new(self) -> None:
+        self.cluster.spread_leaders("replayed")
+        for release, node in zip((NEW, OLD, NEW), self.cluster.nodes, strict=True):
+            lines = subscribe(release, node, "replayed", "replay", *self.options)
+            assert numbers(lines) == list(range(self.ROWS))
+            assert len({line["vgroup"] for line in lines}) == 3
+
+
+class GroupLimit(Behavior):
+    """The groups are empty. At the old level they must not even make room for a new one."""
+
+    OLD_MAX = 100
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE crowded VGROUPS 1 REPLICA 3")
+        cluster.sql("CREATE TOPIC crowded AS DATABASE crowded")
+        self.first = self.join_all(range(self.OLD_MAX))
+
+    def join(self, number: int) -> int:
+        """Joins a group through one of the nodes, and leaves it again. Returns the error code, or 0."""
+        node = self.cluster.nodes[number % len(self.cluster.nodes)]
+        args = {"user": USER, "password": PASSWORD, "group_id": f"g{number}", "topics": ["crowded"]}
+        with connect(f"ws://{node.addresses['http']}/rest/tmq", proxy=None, open_timeout=PATIENCE_S) as socket:
+            for action in ("subscribe", "unsubscribe"):
+                socket.send(json.dumps({"action": action, "args": args}))
+                if code := json.loads(socket.recv(PATIENCE_S))["code"]:
+                    return code
+        return 0
+
+    def join_all(self, group_numbers: range) -> set[str]:
+        with ThreadPoolExecutor(16) as pool:
+            assert set(pool.map(self.join, group_numbers)) == {0}
+        return {f"g{number}" for number in group_numbers}
+
+    def assert_old(self) -> None:
+        assert [self.join(self.OLD_MAX + index) for index in range(3)] == [GROUP_LIMIT] * 3
+        assert groups(self.cluster, "crowded") == self.first
+
+    def assert_new(self) -> None:
+        later = self.join_all(range(self.OLD_MAX, self.OLD_MAX + 3))
+        assert groups(self.cluster, "crowded") == self.first | later
+
+
+class EmptyGroup(Behavior):
+    """It disappears a minute after the finalization, or after the mnode's last election."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE visited VGROUPS 1 REPLICA 3")
+        cluster.sql("CREATE TABLE visited.t (ts TIMESTAMP, n INT)")
+        cluster.sql("CREATE TOPIC visited AS SELECT n FROM visited.t")
+        cluster.sql("INSERT INTO visited.t VALUES (now, 1)")
+        for group, commit in (("committed", "end"), ("empty", "never")):
+            subscribe(OLD, cluster.nodes[0], "visited", group, "--from", "earliest", "--commit", commit, "--limit", 1)
+
+    def assert_old(self) -> None:
+        assert groups(self.cluster, "visited") == {"committed", "empty"}
+
+    def assert_new(self) -> None:
+        wait_until("the empty group is gone", lambda: "empty" not in groups(self.cluster, "visited"))
+        assert groups(self.cluster, "visited") == {"committed"}
+        self.cluster.sql("DROP CONSUMER GROUP `empty` ON visited")
+
+
+class TopicLimit(Behavior):
+    OLD_MAX, NEW_MAX = 20, 1_000
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE filled VGROUPS 1")
+        # The server's own topics do not count.
+        count = sum(not row["topic_name"].startswith("_") for row in cluster.sql("SHOW TOPICS"))
+        for number in range(count, self.OLD_MAX):
+            cluster.sql(f"CREATE TOPIC filled{number} AS DATABASE filled")
+
+    def assert_limit(self, limit: int) -> None:
+        for node in self.cluster.nodes:
+            assert [int(row["value"]) for row in node.sql("SHOW VARIABLES LIKE 'tmqMaxTopicNum'")] == [limit]
+
+    def assert_old(self) -> None:
+        self.assert_limit(self.OLD_MAX)
+        for node in self.cluster.nodes:
+            with pytest.raises(SqlError) as refusal:
+                node.sql("CREATE TOPIC surplus AS DATABASE filled")
+            assert refusal.value.code == TOPIC_LIMIT
+
+    def assert_new(self) -> None:
+        self.assert_limit(self.NEW_MAX)
+        for node in self.cluster.nodes:
+            node.sql(f"CREATE TOPIC surplus{node.id} AS DATABASE filled")
+
+
+# The group limit is checked before its groups disappear, and the wait for that overlaps with the other checks.
+# The topic limit leaves no room for further topics.
+BEHAVIORS: list[type[Behavior]] = [
+    GroupLimit,
+    AbsentGroup,
+    Compression,
+    Replay,
+    DefaultUnreadPeriod,
+    EmptyGroup,
+    TopicLimit,
+]
