@@ -1,7 +1,7 @@
 //! The backups of a release, and those of the current format, are listed, verified and restored.
 
 use super::fixture::{Fixture, WITHOUT_EXECUTOR, verify};
-use crate::support::{Server, tidemark};
+use crate::support::{Server, has_compressed_segment, tidemark};
 
 /// A stopped server without a data directory, and the path of a fresh copy of the backups.
 fn unpack(fixture: &Fixture) -> (Server, String) {
@@ -20,7 +20,7 @@ fn run(args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) {
+fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) -> Server {
     let (mut server, backups) = unpack(fixture);
     let dir = server.data_dir();
     let restore = ["restore", backups.as_str(), "--data-dir", dir.to_str().unwrap()];
@@ -30,6 +30,7 @@ fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) {
     fixture.assert_answers_in(answers, &server, "sql");
     assert!(server.terminate().success());
     verify(&server).unwrap();
+    server
 }
 
 #[test]
@@ -80,5 +81,9 @@ fn incremental_backup_of_format_10_is_restored() {
 
 #[test]
 fn incremental_backup_of_format_11_is_restored() {
-    assert_restores(&Fixture::named("format-11"), &[], "answers-last.txt");
+    let fixture = Fixture::named("format-11");
+    let mut server = assert_restores(&fixture, &[], "answers-last.txt");
+    assert!(has_compressed_segment(&server.data_dir().join("vnode")));
+    server.start_again();
+    fixture.assert_answers(&server, "subscribe\taway_");
 }

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Instant;
 
-use crate::support::{Server, repository, tidemark};
+use crate::support::{PATIENCE, POLL_INTERVAL, Server, repository, tidemark};
 
 /// Commands that run at once. A `subscribe` spends most of its time idle.
 const CONCURRENT_COMMANDS: usize = 8;
@@ -93,6 +94,24 @@ fn has_more_columns(new: &str, old: &str) -> bool {
     old.strip_suffix('}')
         .and_then(|members| new.strip_prefix(members))
         .is_some_and(|rest| rest.starts_with(','))
+}
+
+/// The rows of `sql`, separated by spaces. `@` stands for the round.
+pub fn rows(server: &Server, round: &str, sql: &str) -> String {
+    server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ")
+}
+
+/// Waits until [`rows`] gives `expected`.
+pub fn await_rows(server: &Server, round: &str, sql: &str, expected: &str) {
+    let started = Instant::now();
+    loop {
+        let found = rows(server, round, sql);
+        if found == expected {
+            return;
+        }
+        assert!(started.elapsed() < PATIENCE, "{sql} in round {round}: {found}\n{}", server.log());
+        std::thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// Runs `tidemark verify`. The error is its report.

@@ -14,3 +14,4 @@ mod services;
 #[cfg(target_os = "linux")]
 mod sessions;
 mod sink_example;
+mod unread;

@@ -3,16 +3,14 @@
 //! `tests/fixtures/upgrade/services.sh` describes the state. No test advances the clock: three hours after the start,
 //! the cleanup would delete the old dead letters, cleared alarms and backlogs.
 
-use std::time::Instant;
-
 use client::{ConnectOptions, Connection, TimeUnit};
 use mqtt_protocol_core::mqtt::packet::{ContentType, CorrelationData, Property, ResponseTopic, UserProperty};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, verify};
+use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, await_rows, rows, verify};
 use crate::integrations::receiver::Receiver;
 use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
-use crate::support::{PATIENCE, POLL_INTERVAL, Server, wait_for};
+use crate::support::{Server, wait_for};
 
 const FORMAT_9: &str = "format-9-services";
 /// The fixtures that hold the state of services.
@@ -27,23 +25,6 @@ fn start(fixture: &str) -> Server {
     server.reconfigure(&[LISTEN[0], LISTEN[1], "--config", file.to_str().unwrap()], None);
     server.start_again();
     server
-}
-
-/// The rows of `sql`, separated by spaces. `@` stands for the round.
-fn rows(server: &Server, round: &str, sql: &str) -> String {
-    server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ")
-}
-
-fn await_rows(server: &Server, round: &str, sql: &str, expected: &str) {
-    let started = Instant::now();
-    loop {
-        let found = rows(server, round, sql);
-        if found == expected {
-            return;
-        }
-        assert!(started.elapsed() < PATIENCE, "{sql} in round {round}: {found}\n{}", server.log());
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }
 
 /// A query for a column of the messages that have left a node. It ignores messages that ran twice.
