@@ -87,7 +87,7 @@ async fn read(vnode: &Vnode, from: Version) -> ChangeBatch {
     vnode.read_changes(ChangesRequest { relation: METER, child: None, from, gap_ticks: 0 }).await.unwrap()
 }
 
-async fn write(vnode: &Vnode, tick: i64) -> Version {
+async fn write(vnode: &Arc<Vnode>, tick: i64) -> Version {
     vnode.write(rows(&[("a", tick, 1)], Some(1))).await.unwrap().version
 }
 
