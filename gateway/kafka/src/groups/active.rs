@@ -23,6 +23,8 @@ use crate::topics;
 const TOTAL_BYTES_MAX: usize = 64 << 20;
 /// An unused lease is kept this long, so that a client that commits without joining does not need a new one each time.
 const LINGER_MS: u64 = 10_000;
+/// How often a group's commits look for partitions in which it has no position.
+const START_CHECK_MS: u64 = 60_000;
 /// The hex digits at the end of a member id that are its `consumer_id` in SHOW CONSUMERS.
 const ID_DIGITS: usize = 16;
 
@@ -56,6 +58,8 @@ struct Held {
     used_ms: u64,
     /// How many partitions the topic had at the last review.
     partitions: usize,
+    /// When a commit next looks for partitions without a position.
+    start_check_ms: u64,
 }
 
 /// A request that the state machine will answer. Dropping it abandons the request.
@@ -151,6 +155,18 @@ impl ActiveGroup {
         state.group.members().get(member_id).map(|it| new_topics(&metadata, &it.profile)).unwrap_or_default()
     }
 
+    /// Whether the caller is to look for partitions of `topic` without a position. True for the first commit of a lease, and
+    /// then once a minute.
+    pub fn take_start_check(&self, topic: TopicId) -> bool {
+        self.update(|state, now_ms| match state.leases.get_mut(&topic) {
+            Some(held) if now_ms >= held.start_check_ms => {
+                held.start_check_ms = now_ms + START_CHECK_MS;
+                true
+            }
+            _ => false,
+        })
+    }
+
     /// The lease on a topic. Takes one if the group has none.
     pub async fn lease(self: &Arc<Self>, topic: &Arc<TopicInfo>) -> Result<Arc<KafkaLease>> {
         let held = || self.reviewed(|state, _| state.leases.get(&topic.id).map(|it| Arc::clone(&it.lease)));
@@ -167,7 +183,8 @@ impl ActiveGroup {
         let lease = Arc::new(self.term.lease(random_id(), &self.name, topic, members).await?);
         let partitions = self.engine.metadata().kafka().partitions(topic.database).len();
         self.update(|state, used_ms| {
-            state.leases.insert(topic.id, Held { lease: Arc::clone(&lease), used_ms, partitions });
+            let held = Held { lease: Arc::clone(&lease), used_ms, partitions, start_check_ms: 0 };
+            state.leases.insert(topic.id, held);
         });
         Ok(lease)
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
+use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowSearch};
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
 use model::{Code, Error, VgroupId};
@@ -94,6 +94,20 @@ impl<'a> OffsetCommit<'a> {
                 .push(async move { if is_new { Err(ErrorCode::RebalanceInProgress) } else { write.await } });
         }
         let outcomes = join_all(writes).await;
+        // A client outside the group may read only some partitions.
+        if sender.generation >= 0 {
+            let stored = parts.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
+            let stored = BTreeMap::from_iter(stored.map(|(part, _)| (part.topic.info.id, &part.topic)));
+            let mut starts = Vec::new();
+            for topic in stored.into_values() {
+                starts.extend(due_starts(&group, topic, parts).into_iter().map(|partition| {
+                    in_time(store_start(&request.client, &group, name, commit.sequence, topic, partition))
+                }));
+            }
+            for code in join_all(starts).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(group = ?name, ?code, "cannot store a start offset, a later commit will retry");
+            }
+        }
         Ok(Vec::from_iter(outcomes.into_iter().map(|outcome| match outcome {
             Ok(()) => ErrorCode::None,
             // Native members. This is Kafka's answer to an outsider's commit to a group with members.
@@ -149,6 +163,42 @@ impl<'a> Part<'a> {
         }
         outcome
     }
+}
+
+/// The partitions of `topic` that `parts` leave out, if it is time to check whether the group has a position in them.
+fn due_starts<'a>(group: &ActiveGroup, topic: &'a Topic, parts: &[Part<'_>]) -> Vec<&'a KafkaPartition> {
+    if topic.database.info.options.wal.unread_period_s == 0 || !group.take_start_check(topic.info.id) {
+        return Vec::new();
+    }
+    let of_topic = parts.iter().filter(|part| part.topic.info.id == topic.info.id);
+    let committed = BTreeSet::from_iter(of_topic.filter_map(|part| part.vgroup));
+    let partitions = topic.metadata.kafka().partitions(topic.info.database);
+    let served = partitions.iter().filter(|it| matches!(it.state, KafkaPartitionState::Served));
+    served.filter(|it| !committed.contains(&it.vgroup)).collect()
+}
+
+/// Commits the end of an empty partition in which the group has no position.
+///
+/// Clients commit only where they have read something, so the first rows of this partition would neither be kept for the
+/// group nor be read with `latest`. The client's reset policy is unknown, but here all policies give the same offset.
+async fn store_start(
+    client: &Client,
+    group: &Arc<ActiveGroup>,
+    name: &str,
+    sequence: u64,
+    topic: &Topic,
+    partition: &KafkaPartition,
+) -> model::Result<()> {
+    let (engine, vgroup) = (&*client.engine, partition.vgroup);
+    if position(engine, name, topic, partition).await?.is_some() {
+        return Ok(());
+    }
+    let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
+    if first.received_ns.is_some() {
+        return Ok(());
+    }
+    let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
+    start.store(engine, group, name, sequence).await
 }
 
 type Position = Result<Option<RowOffset>, ErrorCode>;
