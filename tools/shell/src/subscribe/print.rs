@@ -63,7 +63,8 @@ impl fmt::Display for Gap {
         write!(
             f,
             "vgroup {vgroup}: {records} no longer in the WAL because of retention (WAL_RETENTION_PERIOD, \
-             WAL_UNREAD_PERIOD, WAL_RETENTION_SIZE) or `tidemark wal repair`; resuming at {}",
+             WAL_UNREAD_PERIOD, WAL_RETENTION_SIZE, wal_unread_bytes), a nearly full disk, TRIM DATABASE or \
+             `tidemark wal repair`; resuming at {}",
             to + 1
         )
     }
@@ -197,7 +198,9 @@ mod tests {
         assert_eq!(gap.json(), r#""skipped":{"from":6,"to":10}"#);
         let text = gap.to_string();
         assert!(text.starts_with("vgroup 2: records 6 to 10 are no longer in the WAL "), "{text}");
-        assert!(text.contains("WAL_RETENTION_PERIOD") && text.contains("wal repair"), "{text}");
+        for cause in ["WAL_RETENTION_PERIOD", "wal_unread_bytes", "full disk", "TRIM", "wal repair"] {
+            assert!(text.contains(cause), "{text}");
+        }
         assert!(text.ends_with("resuming at 11"), "{text}");
         assert!(
             Gap { from: 0, to: 0, vgroup: 2, truncated: false }
