@@ -111,6 +111,12 @@ impl ServiceHolds {
         self.refreshed().values().any(|it| is_feed(it) && it.passed.first <= it.from)
     }
 
+    /// Whether retention has overtaken the start of an integration or a queue that has yet to commit it here.
+    pub(crate) fn has_group_with_loss(&self) -> bool {
+        let is_group = |it: &Searched| matches!(it.passed.interest, Interest::Group { .. });
+        self.refreshed().values().any(|it| is_group(it) && it.passed.first > it.from)
+    }
+
     /// The end of the search after `passed`, and whether the record there is sure to hold something.
     fn find(&self, passed: &PassedRange, end: Version, budget_ns: i64) -> (Version, bool) {
         let (replica, from) = (&*self.search.replica, passed.next);

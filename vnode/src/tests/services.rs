@@ -205,3 +205,24 @@ async fn an_empty_parent_waits_for_a_stream_that_has_lost_nothing_until_the_peri
     assert!(vnode.is_drained());
     vnode.close().await.unwrap();
 }
+
+#[tokio::test]
+async fn an_expired_parent_waits_to_report_the_loss_to_a_managed_group_that_has_never_run() {
+    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let topic = TopicId(2);
+    let all = select_topic("CREATE TOPIC t AS SELECT ts FROM meter", 1);
+    vnode.apply_topic(TopicDdl::Drop(T)).await.unwrap();
+    vnode.apply_topic(TopicDdl::Create(TopicDefinition { id: topic, ..all })).await.unwrap();
+    let queue = |start| vec![ServiceReader::Group { topic, group: "queue".into(), start }];
+    fixture.list(queue(from));
+    write(&vnode, 1).await;
+    vnode.seal().await.unwrap();
+    fixture.age(&vnode).await;
+    assert!(vnode.positions().retained < vnode.shown_end());
+    fixture.time.advance_ns(1_441 * MINUTE_NS);
+    fixture.age(&vnode).await;
+    assert!(vnode.positions().retained >= vnode.shown_end() && !vnode.is_drained());
+    fixture.list(queue(vnode.shown_end()));
+    assert!(vnode.is_drained(), "it has skipped the lost row");
+    vnode.close().await.unwrap();
+}

@@ -81,7 +81,12 @@ impl Vnode {
         if self.sealed_at().is_none() || self.replica.group.positions().first < self.shown_end() {
             return false;
         }
-        if self.is_within_unread_period() && ServiceHolds::new(self.unread_search()).has_feed_without_loss() {
+        let services = ServiceHolds::new(self.unread_search());
+        if self.is_within_unread_period() && services.has_feed_without_loss() {
+            return false;
+        }
+        // An integration or a queue that has not run since it got its start is not among the groups below.
+        if self.database().options.wal.unread_period_s != 0 && services.has_group_with_loss() {
             return false;
         }
         let groups: Vec<(TopicId, String)> = {
