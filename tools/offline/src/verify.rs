@@ -34,6 +34,9 @@ pub fn run(args: &VerifyArgs) -> Result<ExitCode> {
 }
 
 fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<bool> {
+    if path.is_file() {
+        return Err(not_a_data_dir(path).hint("use `tidemark wal verify` for a WAL segment"));
+    }
     let segments = verify_segments(disk, path, out)?;
     let mut intact = segments.unwrap_or(true);
     let mut small = |checked: Result<()>| -> Result<()> {
@@ -63,9 +66,13 @@ fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<boo
         }
     }
     if segments.is_none() {
-        return Err(Error::text(Code::Io, format!("not a data directory: path={}", path.display())));
+        return Err(not_a_data_dir(path));
     }
     Ok(intact)
+}
+
+fn not_a_data_dir(path: &Path) -> Error {
+    Error::text(Code::Io, format!("not a data directory: path={}", path.display()))
 }
 
 /// Folders of vgroups: those of a data directory, or the path itself.
@@ -88,4 +95,19 @@ fn line(report: &FileReport) -> String {
     let FileReport { file, meta, fault } = report;
     let state = fault.as_ref().map_or_else(|| "ok".to_owned(), |fault| fault.message().to_owned());
     format!("{} rows={} tables={} bytes={} {state}", file.display(), meta.rows, meta.tables, meta.bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_refused_without_a_report_of_damage() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        let mut out = Vec::new();
+        let error = verify(&disk, file.path(), &mut out).unwrap_err();
+        assert!(error.help().contains("tidemark wal verify"), "{error}");
+        assert!(out.is_empty());
+    }
 }

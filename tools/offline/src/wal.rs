@@ -384,6 +384,20 @@ mod tests {
     }
 
     #[test]
+    fn an_intact_segment_file_verifies_and_needs_no_repair() {
+        let dir = tempfile::tempdir().unwrap();
+        log(dir.path());
+        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        let file = wal::verify(&disk, dir.path()).unwrap().remove(0).file;
+        let mut out = Vec::new();
+        let is_intact = verify(&disk, &file, &mut out).unwrap();
+        let is_usable = repair(&disk, &file, false, &mut out).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(is_intact && is_usable, "{text}");
+        assert!(text.lines().all(|line| line.ends_with(" ok")), "{text}");
+    }
+
+    #[test]
     fn damage_is_named_with_its_place() {
         let dir = tempfile::tempdir().unwrap();
         log(dir.path());

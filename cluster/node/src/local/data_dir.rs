@@ -284,6 +284,9 @@ fn check_log(path: &Path, vgroup: VgroupId) -> Result<()> {
 /// # Errors
 /// Where the catalogue itself does not read.
 pub fn missing(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
+    if path.is_file() {
+        return Ok(Vec::new());
+    }
     match mismatches(disk, path) {
         Ok(faults) if faults.is_empty() => Ok(faults),
         // A running server may have dropped a database or replaced its snapshot in the meantime.
