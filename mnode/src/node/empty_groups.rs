@@ -14,8 +14,9 @@ use crate::spec::ConsumerSpec;
 use crate::state::{ChangeId, Command, MnodeState};
 use crate::vnode_control::IdleGroup;
 
-/// How long a subscription waits for room.
-const ROOM_WAIT: Duration = Duration::from_secs(10);
+/// How long a subscription waits while room is being made. A removal may queue behind a rebalance of every group of the
+/// topic. The SDK waits twice as long for its answer.
+const ROOM_WAIT: Duration = Duration::from_secs(60);
 
 impl Inner {
     /// Carries out the removal that is due in a database.

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use model::{ConsumerId, VgroupId};
 
 use super::*;
@@ -53,6 +54,30 @@ async fn short_lived_groups_never_fill_a_topic() {
     let (group, topic) = ("g8".into(), "t".into());
     let spec = DropGroupSpec { group, topic, if_exists: false, force: false, keeps_other_topics: true };
     node.mnode.drop_group("root", spec).await.unwrap();
+    node.mnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_new_group_waits_for_a_slow_removal() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(&dir, 1).await;
+    for first in (0..1_000).step_by(200) {
+        try_join_all((first..first + 200).map(|id| visit(&node, id))).await.unwrap();
+    }
+    let database = node.mnode.catalog().topic("t").unwrap().database;
+    let is_removing = || node.mnode.inner.notices.coordinator.lock().removal(database).is_some();
+    node.vnodes.set_hanging(VgroupId(2), true);
+    let mut joining = Box::pin(join(&node, 1_000));
+    while !is_removing() {
+        assert!(joining.as_mut().now_or_never().is_none());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    tokio::time::resume();
+    assert!(joining.as_mut().now_or_never().is_none(), "it is not refused");
+    node.vnodes.set_hanging(VgroupId(2), false);
+    joining.await.unwrap();
     node.mnode.close().await.unwrap();
 }
 
