@@ -114,7 +114,9 @@ impl ServiceHolds {
     /// Whether retention has overtaken the start of an integration or a queue that has yet to commit it here.
     pub(crate) fn has_group_with_loss(&self) -> bool {
         let is_group = |it: &Searched| matches!(it.passed.interest, Interest::Group { .. });
-        self.refreshed().values().any(|it| is_group(it) && it.passed.first > it.from)
+        // Only internal records follow the shown end, so a start there has skipped the loss.
+        let end = self.search.replica.state.read().shown_end();
+        self.refreshed().values().any(|it| is_group(it) && it.from < it.passed.first.min(end))
     }
 
     /// The end of the search after `passed`, and whether the record there is sure to hold something.
