@@ -239,6 +239,16 @@ def test_a_commit_gives_the_group_a_position_in_empty_partitions_only(broker: Br
     assert committed(admin, f"{name}_slow") == {(name, 0): 1}
 
 
+def test_a_commit_gives_the_group_a_position_where_the_topic_hides_all_rows(broker: Broker) -> None:
+    ovens = Ovens(broker)
+    name, admin = ovens.name, AdminClient(broker.librdkafka())
+    ovens.write(broker, range(100, 140))
+    with Reader(broker, name) as reader:
+        await_shares([reader], 2)
+        reader.client.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
+        assert (name, 1) in committed(admin, name)
+
+
 def test_native_and_kafka_consumers_take_turns_but_never_share_a_group(broker: Broker) -> None:
     ovens = Ovens(broker)
     name = ovens.name

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowSearch};
+use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
 use model::{Code, Error, VgroupId};
@@ -20,6 +20,8 @@ use crate::topics::{self, Topic};
 /// A negative offset clears the position: KafkaJS commits one to apply its reset policy. It is stored as row 0 with this
 /// metadata, so a native consumer that takes over skips nothing.
 const CLEARED: &str = "\0cleared";
+/// How many reads a commit spends on a partition to find out that its topic hides all rows.
+const HIDDEN_READS_MAX: usize = 8;
 
 pub(super) struct OffsetCommit<'a> {
     member: MemberRequest<'a>,
@@ -177,10 +179,10 @@ fn due_starts<'a>(group: &ActiveGroup, topic: &'a Topic, parts: &[Part<'_>]) -> 
     served.filter(|it| !committed.contains(&it.vgroup)).collect()
 }
 
-/// Commits the end of an empty partition in which the group has no position.
+/// Commits the start of a partition without messages in which the group has no position.
 ///
 /// Clients commit only where they have read something, so the first rows of this partition would neither be kept for the
-/// group nor be read with `latest`. The client's reset policy is unknown, but here all policies give the same offset.
+/// group nor be read with `latest`. The client's reset policy is unknown, but here all policies give the same messages.
 async fn store_start(
     client: &Client,
     group: &Arc<ActiveGroup>,
@@ -194,11 +196,24 @@ async fn store_start(
         return Ok(());
     }
     let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
-    if first.received_ns.is_some() {
+    if first.received_ns.is_some() && !hides_all(client, topic, vgroup, first.number).await? {
         return Ok(());
     }
     let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
     start.store(engine, group, name, sequence).await
+}
+
+/// Whether the topic is known to show none of the rows from `from` on.
+async fn hides_all(client: &Client, topic: &Topic, vgroup: VgroupId, mut from: u64) -> model::Result<bool> {
+    let mut reader = client.engine.row_reader(topic.info.id, vgroup);
+    for _ in 0..HIDDEN_READS_MAX {
+        let batch = reader.read(&client.session, RowRequest { from, rows_max: 1, bytes_max: 1 }).await?;
+        if batch.rows() > 0 || batch.next >= batch.bounds.next {
+            return Ok(batch.rows() == 0);
+        }
+        from = batch.next;
+    }
+    Ok(false)
 }
 
 type Position = Result<Option<RowOffset>, ErrorCode>;
