@@ -1,22 +1,80 @@
-//! Limits each consumer to one consume stream: the one opened last.
+//! Limits each consumer to one consume stream: the one opened last. Commits find there where its readers began.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use model::ConsumerId;
+use model::{ConsumerId, Epoch, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// Holds a sender for each open stream. Dropping it tells the stream that it was replaced.
 #[derive(Debug, Default)]
-pub(crate) struct StreamRegistry(Mutex<BTreeMap<ConsumerId, oneshot::Sender<()>>>);
+pub(crate) struct StreamRegistry(Mutex<BTreeMap<ConsumerId, Entry>>);
+
+type Entry = (oneshot::Sender<()>, Arc<Starts>);
 
 impl StreamRegistry {
     /// Registers a stream in place of the consumer's previous one.
-    pub(crate) fn register(self: &Arc<Self>, consumer: ConsumerId) -> Registration {
+    pub(crate) fn register(self: &Arc<Self>, starts: &Arc<Starts>) -> Registration {
+        let consumer = starts.consumer;
         let (sender, replaced) = oneshot::channel();
-        self.0.lock().insert(consumer, sender);
+        self.0.lock().insert(consumer, (sender, Arc::clone(starts)));
         Registration { registry: Arc::clone(self), consumer, replaced }
+    }
+
+    /// Those of the consumer's stream, if this node serves it.
+    pub(crate) fn starts(&self, consumer: ConsumerId) -> Option<Arc<Starts>> {
+        self.0.lock().get(&consumer).map(|(_, starts)| Arc::clone(starts))
+    }
+}
+
+/// How the readers of one stream began.
+#[derive(Debug)]
+pub(crate) struct Starts {
+    pub(crate) consumer: ConsumerId,
+    pub(crate) group: String,
+    pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
+    /// A reader was added since the consumer's last commit.
+    pub(crate) has_new_reader: AtomicBool,
+    pub(crate) has_committed: AtomicBool,
+}
+
+/// The first reader that a stream has opened in a vgroup under one epoch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReaderStart {
+    pub(crate) epoch: Epoch,
+    pub(crate) is_earliest: bool,
+    /// The position that the client asked for.
+    pub(crate) position: Option<Version>,
+    /// The group has an offset there, or the vgroup has another owner.
+    pub(crate) is_settled: bool,
+}
+
+impl Starts {
+    pub(crate) fn new(consumer: ConsumerId, group: &str) -> Arc<Self> {
+        Arc::new(Self {
+            consumer,
+            group: group.to_owned(),
+            readers: Mutex::default(),
+            has_new_reader: AtomicBool::new(false),
+            has_committed: AtomicBool::new(false),
+        })
+    }
+
+    /// Ignores a reader that only restarts, for example after a seek.
+    pub(crate) fn add(&self, key: (TopicId, VgroupId), start: ReaderStart) {
+        let mut readers = self.readers.lock();
+        if readers.get(&key).is_none_or(|known| known.epoch != start.epoch) {
+            readers.insert(key, start);
+            self.has_new_reader.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn settle(&self, key: (TopicId, VgroupId), epoch: Epoch) {
+        if let Some(start) = self.readers.lock().get_mut(&key) {
+            start.is_settled |= start.epoch == epoch;
+        }
     }
 }
 
@@ -40,7 +98,7 @@ impl Drop for Registration {
         self.replaced.close();
         let mut streams = self.registry.0.lock();
         // A sender that is still open belongs to a newer stream.
-        if streams.get(&self.consumer).is_some_and(oneshot::Sender::is_closed) {
+        if streams.get(&self.consumer).is_some_and(|(sender, _)| sender.is_closed()) {
             streams.remove(&self.consumer);
         }
     }
@@ -55,9 +113,10 @@ mod tests {
     #[test]
     fn a_new_stream_replaces_the_previous_one_of_its_consumer() {
         let streams = Arc::<StreamRegistry>::default();
-        let (mut first, mut other) = (streams.register(ConsumerId(1)), streams.register(ConsumerId(2)));
+        let register = |id| streams.register(&Starts::new(ConsumerId(id), "g"));
+        let (mut first, mut other) = (register(1), register(2));
         assert!(first.replaced().now_or_never().is_none());
-        let mut second = streams.register(ConsumerId(1));
+        let mut second = register(1);
         assert!(first.replaced().now_or_never().is_some());
         drop(first);
         assert!(second.replaced().now_or_never().is_none());

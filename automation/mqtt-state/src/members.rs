@@ -32,7 +32,8 @@ impl MqttState {
             }
             _ => self.engine.executor_session(),
         };
-        Ok(self.engine.subscriptions(session, None))
+        // Idle members commit all their vgroups, and take a missing offset for the sign of a new group.
+        Ok(self.engine.subscriptions(session, None).without_start_offsets())
     }
 
     /// Checks that `client` may still use the shared subscription `filter`. The subscription service checks a user's

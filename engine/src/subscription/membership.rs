@@ -8,7 +8,7 @@ use model::{Code, ConsumerId, Error, Result, TopicId, VgroupId};
 use proto::v1;
 use tokio::time::timeout;
 
-use super::wire;
+use super::{start_offsets, wire};
 use crate::engine::Engine;
 
 /// How long a heartbeat waits for a vgroup's WAL end. A vgroup without a leader must not cost the consumer its session.
@@ -32,6 +32,10 @@ pub(super) async fn subscribe(
         Err(error) if error.code() == Code::ConsumerNotExist => false,
         Err(error) => return Err(error),
     };
+    // The last chance for the vgroups that it gives up.
+    if is_member && let Some(starts) = engine.streams.starts(consumer) {
+        start_offsets::store(engine, &starts).await;
+    }
     if request.topics.is_empty() {
         return if is_member { engine.mnode.unsubscribe(consumer).await } else { Ok(()) };
     }

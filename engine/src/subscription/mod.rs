@@ -3,7 +3,7 @@
 //! The mnode decides who owns a vgroup, and the vnode fences everyone else. This module authorizes the calls and runs the
 //! consume streams: `stream` handles a client's requests, and one `reader` for each topic and vgroup pushes messages
 //! into the stream's `outbox`, as far as the client's credit allows. `split_order` holds back the children of a split vgroup.
-//! In a `replay`, the readers take turns by the `replay_order`.
+//! In a `replay`, the readers take turns by the `replay_order`. `start_offsets` commits where a consumer has not.
 //!
 //! `status`, `tail` and `reset` serve operators, who inspect topics and groups without being consumers.
 //! `row_reader` reads by row number, for consumers that keep their own position.
@@ -21,6 +21,7 @@ mod row_reader;
 mod schemas;
 mod service;
 mod split_order;
+mod start_offsets;
 mod status;
 mod stream;
 mod tail;

@@ -10,6 +10,7 @@ use vnode::CommitRequest;
 use vnode::subscribe::Since;
 
 use super::membership::error_context;
+use super::start_offsets;
 use super::wire::{self, is_outage};
 use crate::engine::Engine;
 
@@ -58,6 +59,11 @@ pub(super) async fn commit(
         }
     }
     engine.mnode.report_commits(&stored).await;
+    if !stored.is_empty()
+        && let Some(starts) = engine.streams.starts(consumer)
+    {
+        start_offsets::store_after_commit(engine, &starts).await;
+    }
     // Clients repeat a failed call, but not a failed offset. Sequence numbers make the repetition harmless.
     if let Some(error) = outage {
         return Err(error);

@@ -18,6 +18,7 @@ use super::split_order::{self, SplitOrder};
 use super::{outbox, wire};
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::stream_registry::{ReaderStart, Starts};
 
 /// The state that the readers of one stream share.
 pub(super) struct StreamContext {
@@ -32,6 +33,8 @@ pub(super) struct StreamContext {
     pub credit: Semaphore,
     pub schemas: Arc<SchemaNumbers>,
     pub split_order: SplitOrder,
+    /// `None` if the server stores no offsets for this consumer.
+    pub starts: Option<Arc<Starts>>,
     pub outbox: outbox::Sender,
 }
 
@@ -111,6 +114,7 @@ impl Reader<'_> {
         }
         // Opened before its turn, so that `latest` means now.
         let mut source = self.open().await?;
+        self.note_start();
         self.check_retired().await?;
         let mut has_changed = false;
         loop {
@@ -167,6 +171,22 @@ impl Reader<'_> {
 
     const fn key(&self) -> (TopicId, VgroupId) {
         (TopicId(self.start.topic), VgroupId(self.start.vgroup))
+    }
+
+    /// Lets the server store the group's start as its offset. A replay stores nothing, an offset would cancel a snapshot, and a
+    /// managed group has its start in the metadata.
+    fn note_start(&self) {
+        let StreamContext { engine, group, options, starts, .. } = self.stream;
+        let Some(starts) = starts else { return };
+        let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
+        if options.replay
+            || (options.snapshot && is_earliest)
+            || engine.cache.metadata().is_managed_group(group)
+        {
+            return;
+        }
+        let (epoch, position) = (Epoch(self.start.epoch), self.start.position.map(Version));
+        starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_settled: false });
     }
 
     /// Asks the leader where a retired vgroup ends. The reader's own view could be that of a deposed leader.

@@ -17,10 +17,10 @@ use super::pace::Pace;
 use super::reader::{self, StreamContext};
 use super::replay::Replay;
 use super::split_order::SplitOrder;
-use super::{membership, outbox, wire};
+use super::{membership, outbox, start_offsets, wire};
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::stream_registry::Registration;
+use crate::stream_registry::{Registration, Starts};
 
 /// Credit beyond this many messages is ignored.
 const CREDIT_MAX: usize = 1 << 16;
@@ -35,10 +35,12 @@ pub(super) fn spawn(
     session: Session,
     open: v1::ConsumeOpen,
     pace: Pace,
+    stores_starts: bool,
     requests: BoxStream<'static, v1::ConsumeRequest>,
 ) -> outbox::Receiver {
     let consumer = ConsumerId(open.consumer);
-    let registration = engine.streams.register(consumer);
+    let starts = Starts::new(consumer, &open.group);
+    let registration = engine.streams.register(&starts);
     let (outbox, responses, closer) = outbox::channel(OUTBOX_MESSAGES);
     let context = Arc::new(StreamContext {
         engine,
@@ -51,6 +53,7 @@ pub(super) fn spawn(
         credit: Semaphore::new(0),
         schemas: Arc::default(),
         split_order: SplitOrder::default(),
+        starts: stores_starts.then(|| Arc::clone(&starts)),
         outbox,
     });
     let (queue, queued) = mpsc::channel(HEARTBEATS_QUEUED);
@@ -60,6 +63,7 @@ pub(super) fn spawn(
         tokio::select! {
             () = stream.serve(requests) => {}
             () = forward_heartbeats(&context, queued) => {}
+            () = start_offsets::store_periodically(&context.engine, &starts) => {}
             error = terminated(&context, registration) => closer.close(error),
             () = context.engine.shutting_down() => {}
             () = context.outbox.closed() => {}

@@ -16,6 +16,7 @@ mod schemaless;
 mod sessions;
 mod split;
 mod split_consumers;
+mod start_offsets;
 mod system_stable;
 mod tags;
 mod tokens;

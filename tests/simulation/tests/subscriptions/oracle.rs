@@ -272,6 +272,9 @@ impl Oracle {
         // The first commit clears the start.
         if committed.is_none() {
             progress.start = start;
+        } else if before.is_none() && progress.start.is_none() && progress.processed.is_empty() {
+            // The server has committed the start before its reader sent anything.
+            progress.start = committed;
         }
         if is_dropping {
             if committed < before {

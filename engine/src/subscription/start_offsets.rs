@@ -1,0 +1,175 @@
+//! Gives a group that has committed anywhere an offset in the other vgroups that it reads.
+//!
+//! A consumer that commits single messages never commits in a vgroup that has had none. Retention would not wait for the
+//! group there, and with `latest` its next member would skip what was written in between. With `WAL_UNREAD_PERIOD`, the
+//! server therefore commits the offset at which the next owner would start anyway.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use model::{Code, Error, Result, TopicId, Version, VgroupId};
+use tokio::time::{sleep, timeout};
+use vnode::{CommitRequest, GroupOffsets};
+
+use crate::engine::Engine;
+use crate::stream_registry::{ReaderStart, Starts};
+
+/// How often a stream looks for the commits of other members, and repeats what has failed.
+const CHECK_PERIOD: Duration = Duration::from_secs(5);
+/// How long a vgroup without a leader may delay a commit to another one.
+const STORE_WAIT: Duration = Duration::from_secs(2);
+
+/// Call after the consumer has committed. It waits only the first time after a reader has opened.
+pub(super) async fn store_after_commit(engine: &Engine, starts: &Starts) {
+    starts.has_committed.store(true, Ordering::Relaxed);
+    if starts.has_new_reader.swap(false, Ordering::Relaxed) {
+        store(engine, starts).await;
+    }
+}
+
+/// Never returns.
+pub(super) async fn store_periodically(engine: &Engine, starts: &Starts) {
+    loop {
+        sleep(CHECK_PERIOD).await;
+        store(engine, starts).await;
+    }
+}
+
+/// Stores the missing offsets of a stream's readers, if the consumer or its group has committed.
+pub(super) async fn store(engine: &Engine, starts: &Starts) {
+    let mut topics = Vec::new();
+    for (topic, readers) in pending(engine, starts) {
+        topics.push(store_topic(engine, starts, topic, readers));
+    }
+    if timeout(STORE_WAIT, join_all(topics)).await.is_err() {
+        tracing::debug!(group = starts.group, "cannot store the start offsets in time, will retry");
+    }
+}
+
+/// The readers that may lack an offset, in databases that keep unread WAL.
+fn pending(engine: &Engine, starts: &Starts) -> BTreeMap<TopicId, Vec<(VgroupId, ReaderStart)>> {
+    let catalog = engine.cache.catalog();
+    let mut pending = BTreeMap::<TopicId, Vec<_>>::new();
+    let readers = starts.readers.lock();
+    for (&(topic, vgroup), &start) in readers.iter().filter(|(_, start)| !start.is_settled) {
+        let database = catalog.topic_by_id(topic).and_then(|it| catalog.database_by_id(it.database));
+        if database.is_some_and(|it| it.info.options.wal.unread_period_s != 0) {
+            pending.entry(topic).or_default().push((vgroup, start));
+        }
+    }
+    pending
+}
+
+async fn store_topic(
+    engine: &Engine,
+    starts: &Starts,
+    topic: TopicId,
+    readers: Vec<(VgroupId, ReaderStart)>,
+) {
+    if !starts.has_committed.load(Ordering::Relaxed) && !has_offset(engine, &starts.group, topic).await {
+        return;
+    }
+    let mut stores = Vec::new();
+    for (vgroup, start) in readers {
+        stores.push(async move {
+            match store_start(engine, starts, topic, vgroup, start).await {
+                Err(error) if error.code() != Code::ConsumerMismatch => {
+                    tracing::debug!(%vgroup, %error, "cannot store a start offset, will retry");
+                }
+                // After a rebalance, the next owner stores it.
+                Ok(()) | Err(_) => starts.settle((topic, vgroup), start.epoch),
+            }
+        });
+    }
+    join_all(stores).await;
+}
+
+/// Whether any vgroup is known to have an offset of the group. One without a leader does not delay the others.
+async fn has_offset(engine: &Engine, group: &str, topic: TopicId) -> bool {
+    let vgroups = engine.cache.catalog().topic_vgroups(topic);
+    let mut answers = FuturesUnordered::new();
+    for vgroup in vgroups {
+        answers.push(offsets(engine, group, topic, vgroup));
+    }
+    while let Some(answer) = answers.next().await {
+        if answer.is_ok_and(|offsets| offsets.committed.is_some()) {
+            return true;
+        }
+    }
+    false
+}
+
+async fn store_start(
+    engine: &Engine,
+    starts: &Starts,
+    topic: TopicId,
+    vgroup: VgroupId,
+    start: ReaderStart,
+) -> Result<()> {
+    let stored = offsets(engine, &starts.group, topic, vgroup).await?;
+    let Some(offset) = missing_offset(start, &stored) else { return Ok(()) };
+    // Clients count from 1, so this never replaces a commit of the consumer. The epoch fences those of other members.
+    let commit = CommitRequest {
+        topic,
+        group: starts.group.clone(),
+        consumer: starts.consumer,
+        epoch: start.epoch,
+        offset,
+        sequence: 0,
+        keep: false,
+        snapshot: None,
+    };
+    let vnode = engine.router.route(vgroup)?;
+    vnode.commit(vec![commit]).await?.into_iter().collect()
+}
+
+async fn offsets(engine: &Engine, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<GroupOffsets> {
+    let vnode = engine.router.route(vgroup)?;
+    let mut offsets = vnode.offsets(group, &[topic]).await?;
+    offsets.pop().ok_or_else(|| Error::internal("a vgroup gave no offsets"))
+}
+
+/// The offset to store, unless the group has one. The reader's position is the last resort, because after a seek or a
+/// reconnect it lies past messages that are not committed.
+fn missing_offset(start: ReaderStart, stored: &GroupOffsets) -> Option<Version> {
+    if stored.committed.is_some() || stored.snapshot.is_some() {
+        return None;
+    }
+    if start.is_earliest {
+        return Some(stored.start.map_or(stored.log_first, |at| at.min(stored.log_first)));
+    }
+    stored.start.or_else(|| start.position.map(|at| at.min(stored.log_end)))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Epoch;
+
+    use super::*;
+
+    #[test]
+    fn the_offset_is_never_after_the_place_where_the_next_owner_would_start() {
+        let offset = |is_earliest, position: Option<u64>, start: Option<u64>, committed: Option<u64>| {
+            let position = position.map(Version);
+            let reader = ReaderStart { epoch: Epoch(1), is_earliest, position, is_settled: false };
+            let stored = GroupOffsets {
+                committed: committed.map(Version),
+                start: start.map(Version),
+                log_first: Version(10),
+                log_end: Version(90),
+                snapshot: None,
+            };
+            missing_offset(reader, &stored).map(|at| at.0)
+        };
+        assert_eq!(offset(true, Some(50), None, None), Some(10), "a seek commits nothing");
+        assert_eq!(offset(true, None, Some(5), None), Some(5), "the child of a split keeps its gap");
+        assert_eq!(offset(false, Some(50), Some(30), None), Some(30), "a reconnect commits nothing");
+        assert_eq!(offset(false, Some(50), None, None), Some(50), "it sought before its first poll");
+        assert_eq!(offset(false, Some(99), None, None), Some(90));
+        assert_eq!(offset(true, None, None, Some(70)), None);
+    }
+}
