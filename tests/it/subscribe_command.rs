@@ -350,6 +350,10 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
         // Also a group without offsets waits for a member that has timed out.
         server.advance(std::time::Duration::from_secs(120));
         assert!(has_group(&server, group));
+        if commits == "never" {
+            // Stands in for its removal an hour later.
+            server.sql(&format!("DROP CONSUMER GROUP {group} ON t"));
+        }
         insert(&server, first..first + 1);
         signal(Signal::CONT);
         // What else it says of its connection is chance.

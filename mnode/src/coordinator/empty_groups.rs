@@ -12,9 +12,9 @@ use crate::vnode_control::IdleGroup;
 
 /// How long SHOW SUBSCRIPTIONS keeps the final progress of an empty group, and the pause after a failed removal.
 const GRACE_S: i64 = 60;
-/// The grace period if a member has timed out. It may only be suspended, and `tidemark subscribe` joins again only if its
-/// group still exists.
-const TIMEOUT_GRACE_S: i64 = 7 * 24 * 3_600;
+/// The grace period if a member has timed out. It may only be suspended, and `tidemark subscribe` of 0.3.0 joins again
+/// only if SHOW SUBSCRIPTIONS still lists its group.
+const TIMEOUT_GRACE_S: i64 = 3_600;
 /// The groups of one removal. A vnode takes no write while it forgets them.
 const BATCH_MAX: usize = 256;
 

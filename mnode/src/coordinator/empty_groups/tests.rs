@@ -86,7 +86,7 @@ impl Model {
     }
 
     fn pass_timeout_grace(&mut self) {
-        self.world.coordinator.idle_groups.refresh(&self.world.state, TIMEOUT_GRACE_S);
+        self.world.coordinator.idle_groups.refresh(&self.world.state, 3_600);
         self.pass(1);
     }
 
@@ -121,7 +121,7 @@ fn an_empty_group_goes_after_the_grace_period_and_can_still_be_dropped_once() {
 }
 
 #[test]
-fn a_group_waits_longer_for_a_member_that_has_timed_out_unless_its_topic_is_full() {
+fn a_group_waits_an_hour_for_a_member_that_has_timed_out_unless_its_topic_is_full() {
     for is_full in [false, true] {
         let mut model = Model::new(1).upgraded();
         model.world.subscribe(1, &["t"]).unwrap();

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{AutoOffsetReset, Consumer, Message};
+use client::{AutoOffsetReset, Consumer, ConsumerSettings, Message};
 use model::{Code, Error, Result, quote_text};
 use tool_common::{connect, note};
 
@@ -27,7 +27,8 @@ impl Printed {
     ///
     /// # Errors
     /// Of the poll; 0x03E6 stays one where the configuration says not to reconnect, and where the group is gone, which is
-    /// what somebody wanted who dropped it by force. Why the consumer may not join.
+    /// what somebody wanted who dropped it by force, unless it may have disappeared for being empty. Why the
+    /// consumer may not join.
     pub(super) async fn poll(
         &mut self,
         topic: &str,
@@ -43,7 +44,7 @@ impl Printed {
     }
 
     async fn join_again(&mut self, topic: &str, consumer: &Consumer, error: Error) -> Result<()> {
-        if !has_group(topic, consumer).await? {
+        if !may_have_disappeared(consumer.settings(), &error) && !has_group(topic, consumer).await? {
             return Err(error);
         }
         note(&format!("rejoining the group: {}", error.message()));
@@ -77,7 +78,15 @@ impl Printed {
     }
 }
 
-/// Whether the consumer's group is still there. One that its last member has left is.
+/// Whether the server may have removed the group for being empty: the consumer has timed out, and has committed nothing.
+/// Only the error's text tells a timeout from `FORCE`.
+fn may_have_disappeared(config: &ConsumerSettings, removal: &Error) -> bool {
+    let timeouts = ["within session.timeout.ms=", "within max.poll.interval.ms="];
+    (config.enable_replay || !config.enable_auto_commit)
+        && timeouts.iter().any(|timeout| removal.message().contains(timeout))
+}
+
+/// Whether the consumer's group is still there.
 async fn has_group(topic: &str, consumer: &Consumer) -> Result<bool> {
     let config = consumer.settings();
     let sql = format!(
