@@ -6,7 +6,7 @@ use std::ops::Range;
 use model::{ConsumerId, Epoch, TopicId, Version};
 
 use super::SnapshotState;
-use crate::record::OwnerRecord;
+use crate::record::{OwnerRecord, SnapshotCursor};
 
 /// One group on one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,6 +94,13 @@ impl GroupState {
         (self.owner.is_none() || committed.rows.is_some()).then_some(committed.offset)
     }
 
+    /// Whether the server has begun a snapshot and no consumer has committed since: their commits count from 1. The number
+    /// says nothing of a finished snapshot, because the server also commits the end of one that an earlier member has read.
+    fn has_only_begun_snapshot(&self) -> bool {
+        self.snapshot.as_ref().is_some_and(|snapshot| snapshot.cursor == SnapshotCursor::Start)
+            && self.committed.as_ref().is_some_and(|last| last.sequence == 0)
+    }
+
     /// Whether a change of owner is news. One with an older epoch has been overtaken, one with the same is a retry.
     #[must_use]
     pub fn is_new_owner(&self, epoch: Epoch) -> bool {
@@ -116,8 +123,8 @@ pub struct Groups {
     pub(super) has_had_snapshot: bool,
     /// Whether a [`GroupPass::to`] may be `None`.
     has_open_pass: bool,
-    /// Groups whose offset only marks the start of a snapshot: no consumer has ever committed for them. A checkpoint does
-    /// not store this, so after it is loaded their offsets count as committed.
+    /// Groups whose offset only marks the start of a snapshot: no consumer has ever committed for them. A checkpoint shows
+    /// this only for unfinished snapshots, so after it is loaded the offset of an empty snapshot counts as committed.
     pub(super) uncommitted: BTreeSet<GroupKey>,
 }
 
@@ -159,7 +166,11 @@ impl Groups {
     pub(crate) fn restore(&mut self, key: GroupKey, state: GroupState) {
         self.has_had_snapshot |= state.hold_ns.is_some();
         self.has_open_pass |= state.pass.is_some_and(|pass| pass.to.is_none());
-        self.uncommitted.remove(&key);
+        if state.has_only_begun_snapshot() {
+            self.uncommitted.insert(key.clone());
+        } else {
+            self.uncommitted.remove(&key);
+        }
         self.by_topic.entry(key.0).or_default().insert(key.1, state);
     }
 

@@ -122,6 +122,33 @@ async fn a_snapshot_keeps_its_group_only_once_a_consumer_has_committed() {
 }
 
 #[tokio::test]
+async fn a_checkpoint_tells_whether_a_consumer_has_committed_in_a_snapshot() {
+    for has_committed in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let time = clock();
+        let vnode = open(dir.path(), &time).await;
+        with_meter(&vnode).await;
+        vnode.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+        with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+        let mut snapshot = request(OffsetReset::Earliest);
+        snapshot.options.snapshot = true;
+        drop(vnode.subscribe(snapshot).await.unwrap());
+        if has_committed {
+            let begin = CommitRequest { snapshot: Some(SnapshotCommit::Begin), ..commit(ME, 1, 1, 1) };
+            vnode.commit(begin).await.unwrap();
+        }
+        vnode.flush().await.unwrap();
+        crash(vnode).await;
+
+        let vnode = open(dir.path(), &time).await;
+        let asked = [(T, "g".to_owned(), Epoch(1))];
+        assert_eq!(vnode.forget_groups(&asked, None).await.unwrap().is_empty(), has_committed);
+        assert_eq!(committed(&vnode).is_some(), has_committed);
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_commit_in_flight_keeps_its_group_or_is_refused() {
     for is_commit_first in [true, false] {
         let dir = tempfile::tempdir().unwrap();
