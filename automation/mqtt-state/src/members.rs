@@ -32,8 +32,7 @@ impl MqttState {
             }
             _ => self.engine.executor_session(),
         };
-        // Idle members commit all their vgroups, and take a missing offset for the sign of a new group.
-        Ok(self.engine.subscriptions(session, None).without_start_offsets())
+        Ok(self.engine.subscriptions(session, None))
     }
 
     /// Checks that `client` may still use the shared subscription `filter`. The subscription service checks a user's

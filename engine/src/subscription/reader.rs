@@ -33,8 +33,7 @@ pub(super) struct StreamContext {
     pub credit: Semaphore,
     pub schemas: Arc<SchemaNumbers>,
     pub split_order: SplitOrder,
-    /// `None` if the server stores no offsets for this consumer.
-    pub starts: Option<Arc<Starts>>,
+    pub starts: Arc<Starts>,
     pub outbox: outbox::Sender,
 }
 
@@ -177,7 +176,6 @@ impl Reader<'_> {
     /// managed group has its start in the metadata.
     fn note_start(&self) {
         let StreamContext { engine, group, options, starts, .. } = self.stream;
-        let Some(starts) = starts else { return };
         let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
         if options.replay
             || (options.snapshot && is_earliest)

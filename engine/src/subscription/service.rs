@@ -24,23 +24,16 @@ pub struct Subscriptions {
     engine: Arc<Engine>,
     session: Session,
     peer: Option<SocketAddr>,
-    stores_starts: bool,
 }
 
 impl Engine {
     /// The subscription service for `session`. SHOW CONSUMERS lists `peer` as the end point of its consumers.
     pub fn subscriptions(self: &Arc<Self>, session: Session, peer: Option<SocketAddr>) -> Subscriptions {
-        Subscriptions { engine: Arc::clone(self), session, peer, stores_starts: true }
+        Subscriptions { engine: Arc::clone(self), session, peer }
     }
 }
 
 impl Subscriptions {
-    /// The group gets an offset only where its consumers commit one. This is for callers that tell a new group by that.
-    #[must_use]
-    pub fn without_start_offsets(self) -> Self {
-        Self { stores_starts: false, ..self }
-    }
-
     /// An in-process consumer keeps this service for its lifetime, so each call checks that the session is still open.
     fn user(&self) -> Result<&str> {
         self.session.check_open().map(|()| &*self.session.user)
@@ -102,8 +95,7 @@ impl SubscriptionService for Subscriptions {
         self.engine.require_group_access(&self.session, &open.group)?;
         self.own_consumer(open.consumer).await?;
         let pace = Pace::at_speed(open.replay_speed)?;
-        let (engine, session) = (Arc::clone(&self.engine), self.session.clone());
-        Ok(stream::spawn(engine, session, open, pace, self.stores_starts, requests).boxed())
+        Ok(stream::spawn(Arc::clone(&self.engine), self.session.clone(), open, pace, requests).boxed())
     }
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {

@@ -35,7 +35,6 @@ pub(super) fn spawn(
     session: Session,
     open: v1::ConsumeOpen,
     pace: Pace,
-    stores_starts: bool,
     requests: BoxStream<'static, v1::ConsumeRequest>,
 ) -> outbox::Receiver {
     let consumer = ConsumerId(open.consumer);
@@ -53,7 +52,7 @@ pub(super) fn spawn(
         credit: Semaphore::new(0),
         schemas: Arc::default(),
         split_order: SplitOrder::default(),
-        starts: stores_starts.then(|| Arc::clone(&starts)),
+        starts,
         outbox,
     });
     let (queue, queued) = mpsc::channel(HEARTBEATS_QUEUED);
@@ -63,7 +62,7 @@ pub(super) fn spawn(
         tokio::select! {
             () = stream.serve(requests) => {}
             () = forward_heartbeats(&context, queued) => {}
-            () = start_offsets::store_periodically(&context.engine, &starts) => {}
+            () = start_offsets::store_periodically(&context.engine, &context.starts) => {}
             error = terminated(&context, registration) => closer.close(error),
             () = context.engine.shutting_down() => {}
             () = context.outbox.closed() => {}

@@ -127,6 +127,23 @@ async fn members_of_both_qos_come_and_go_and_no_row_is_repeated() {
 }
 
 #[tokio::test]
+async fn a_member_that_is_never_idle_gets_an_offset_in_quiet_vgroups() {
+    let (server, connection) = start(4).await;
+    // Two records of one table.
+    insert(&connection, 0..1).await;
+    insert(&connection, 8..9).await;
+    let mut client = join(&server, 1);
+    let (first, second) = (client.receive_unacknowledged(), client.receive_unacknowledged());
+    assert_eq!([row_number(&first), row_number(&second)], [0, 8]);
+    client.acknowledge(&first);
+    let sql = "SELECT COUNT(*) FROM information_schema.ins_subscriptions WHERE `committed` IS NOT NULL";
+    wait_for("each vgroup has an offset", || async { number(&connection, sql).await == 4 }).await;
+    client.disconnect();
+    await_no_members(&connection).await;
+    assert_eq!(receive(&mut join(&server, 1), 1), [8]);
+}
+
+#[tokio::test]
 async fn only_unacknowledged_rows_go_to_the_next_member() {
     let (mut server, connection) = start(1).await;
     insert(&connection, 0..10).await;
