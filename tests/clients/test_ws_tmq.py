@@ -271,6 +271,17 @@ def test_a_forced_drop_of_one_topic_is_reported_once_and_the_other_continues(htt
     socket.ok("commit")
 
 
+def test_a_waiting_poll_reports_a_removal_and_an_unread_message_comes_again(http, sql, db):
+    write(sql, db, ["a"])
+    socket = subscribe(http, db, group_id="g")
+    message = socket.poll()
+    sql(f"DROP CONSUMER GROUP FORCE g ON {db}")
+    # The notice is asynchronous, so a poll that does not wait can still be empty.
+    assert socket.call("poll", blocking_time=30_000, message_id=message["message_id"])["code"] == 0x03E6
+    assert socket.call("poll", blocking_time=0)["code"] == 0x03E6
+    assert read_tables(subscribe(http, db, group_id="g"), 1) == ["a"]
+
+
 def test_a_replay_returns_the_writes_of_all_vgroups_in_their_order(http, sql, new_database):
     name = new_database("VGROUPS 4")
     sql(f"CREATE STABLE {name}.st (ts TIMESTAMP, v INT) TAGS (t INT)")

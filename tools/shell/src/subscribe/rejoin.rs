@@ -27,8 +27,8 @@ impl Printed {
     ///
     /// # Errors
     /// Of the poll; 0x03E6 stays one where the configuration says not to reconnect, and where the group is gone, which is
-    /// what somebody wanted who dropped it by force, unless it may have disappeared for being empty. Why the
-    /// consumer may not join.
+    /// what somebody wanted who dropped it by force, unless it may have disappeared for being empty. Why the consumer may not
+    /// join.
     pub(super) async fn poll(
         &mut self,
         topic: &str,
