@@ -32,6 +32,8 @@ pub(crate) enum WeakContent {
 pub(crate) struct CompressedFile {
     file: Arc<dyn DiskFile>,
     header: CompressedHeader,
+    /// The size of the file when it was opened. That of a damaged file may differ from what its header says.
+    bytes: u64,
     /// Loaded by the first read.
     table: OnceLock<Vec<Piece>>,
     /// The piece that was last read on its own, and its plain offset. A large body, or a schema, often needs it next.
@@ -69,10 +71,10 @@ impl Content {
             }
         };
         let decoded = if decoded.is_some() { decoded } else { Self::read_header_copy(&*file)? };
-        Ok(decoded.ok_or(BadHeader::Damaged).map(|header| {
-            let file = CompressedFile { file, header, table: OnceLock::new(), recent: Mutex::new(None) };
-            (Self::Compressed(Arc::new(file)), header.segment)
-        }))
+        let Some(header) = decoded else { return Ok(Err(BadHeader::Damaged)) };
+        let bytes = file.len()?;
+        let file = CompressedFile { file, header, bytes, table: OnceLock::new(), recent: Mutex::new(None) };
+        Ok(Ok((Self::Compressed(Arc::new(file)), header.segment)))
     }
 
     fn read_compressed_header(file: &dyn DiskFile, offset: u64) -> io::Result<Option<CompressedHeader>> {
@@ -92,6 +94,14 @@ impl Content {
         match self {
             Self::Plain(_) => None,
             Self::Compressed(file) => Some(&file.header),
+        }
+    }
+
+    /// The size of the file, if it is compressed. Does no I/O.
+    pub(crate) fn compressed_bytes(&self) -> Option<u64> {
+        match self {
+            Self::Plain(_) => None,
+            Self::Compressed(file) => Some(file.bytes),
         }
     }
 

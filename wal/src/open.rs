@@ -243,15 +243,19 @@ pub(crate) fn check_link(
     let (content, _) = Content::open(disk, &path, header.first)?;
     check_last_block(&content, seed, prev)
         .map_err(|error| error.at("read segment", &path, prev.last_offset, last))?;
-    Ok(content.compressed().map(compressed::CompressedHeader::file_bytes))
+    Ok(content.compressed_bytes())
 }
 
 fn check_last_block(content: &Content, seed: u32, prev: PrevSegment) -> Result<(), ReadError> {
     let (compressed, file_bytes) = (content.compressed(), content.file_bytes()?);
-    // What follows the pieces can be rebuilt.
-    let is_short = compressed.map_or(file_bytes < prev.end, |header| {
-        header.end < prev.end || (header.end == prev.end && file_bytes < header.index_offset)
-    });
+    let is_short = match compressed {
+        // What follows the pieces can be rebuilt. The header only tells when to look for the last piece: a repair goes
+        // by the pieces, so it could not cure a refusal that they do not confirm.
+        Some(header) if header.end == prev.end => {
+            file_bytes < header.index_offset && !is_readable(content, prev.end.saturating_sub(1))?
+        }
+        _ => content.len()? < prev.end,
+    };
     if is_short {
         return Err(ReadError::Invalid(Fault::Truncated));
     }
@@ -266,6 +270,13 @@ fn check_last_block(content: &Content, seed: u32, prev: PrevSegment) -> Result<(
         }
     };
     if last_crc == prev.last_crc { Ok(()) } else { Err(ReadError::Invalid(Fault::Chain)) }
+}
+
+fn is_readable(content: &Content, offset: u64) -> Result<bool, ReadError> {
+    match content.read(ReadRange { offset, len: 1, sealed_len: None }, 1, &mut ReadBuffer::default()) {
+        Err(ReadError::Invalid(_)) => Ok(false),
+        read => read.map(|_| true),
+    }
 }
 
 /// Skips unfinished segments, empty indexes and indexes without a segment.

@@ -152,8 +152,8 @@ impl Segment {
     }
 
     fn note_kind(&self, content: &Content) {
-        if let Some(compressed) = content.compressed() {
-            self.compressed_bytes.store(compressed.file_bytes(), Ordering::Release);
+        if let Some(bytes) = content.compressed_bytes() {
+            self.compressed_bytes.store(bytes, Ordering::Release);
         }
     }
 

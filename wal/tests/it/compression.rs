@@ -196,6 +196,8 @@ fn damage_outside_the_pieces_costs_nothing() {
         assert_eq!(states(&disk, dir()), [(true, true), (true, true), (false, true)]);
         let wal = reopen(&disk);
         assert_holds(&wal, 0, 90);
+        let file_bytes: usize = segments(&disk).iter().map(|path| content(&disk, path).len()).sum();
+        assert_eq!(wal.size().bytes, file_bytes as u64);
         wal.export(Version(90), Path::new("/export")).unwrap();
         let exported = ExportedLog::open(&sim(&disk), Path::new("/export")).unwrap();
         assert_eq!(exported.closed[0].len, content(&disk, &segment(0)).len() as u64);
