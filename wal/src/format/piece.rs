@@ -2,20 +2,25 @@
 //!
 //! zstd finds few repeats in columns of measurements. It does much better, and decodes faster, if floats with few decimal
 //! places become integers, and if the bytes of equal significance lie together. Text and small records do better without
-//! that, so each piece takes the smaller of both encodings.
+//! that, so each piece takes the smaller of both encodings. Planes then give up a little of the gain to decode faster.
 
+use std::cell::Cell;
 use std::io;
 
-use zstd::bulk::Compressor;
+use zstd::bulk::{Compressor, Decompressor};
 
 /// Higher levels save little, and decode no faster. See `docs/decisions/0037-wal-compression.md`.
 const LEVEL: i32 = 1;
+/// Has no Huffman coding, and so decodes twice as fast.
+const FAST_LEVEL: i32 = -1;
 
 const WORD_BYTES: usize = 4;
 /// This many words share a scale.
 const GROUP_WORDS: usize = 8;
 const GROUP_BYTES: usize = GROUP_WORDS * WORD_BYTES;
 const _: () = assert!(super::ALIGN.is_multiple_of(GROUP_BYTES));
+/// Planes are joined in runs of this many words, which stay in the L1 cache.
+const RUN_WORDS: usize = 64 * GROUP_WORDS;
 
 /// The divisors of the scales 1 to 6. Scale 0 leaves a group unchanged.
 const DIVISORS: [f32; 6] = [1.0, 10.0, 100.0, 1_000.0, 10_000.0, 100_000.0];
@@ -40,37 +45,73 @@ impl Encoding {
 
     /// Fills `plain`. Returns `None` unless `stored` holds exactly that many bytes.
     pub(crate) fn decode(self, stored: &[u8], plain: &mut [u8]) -> Option<()> {
-        match self {
-            Self::Bytes => {
-                (zstd::bulk::decompress_to_buffer(stored, plain).ok()? == plain.len()).then_some(())
+        let mut decoder = DECODER.take().or_else(Decoder::new)?;
+        let decoded = decoder.decode(self, stored, plain);
+        if decoder.planes.capacity() <= KEPT_BYTES_MAX {
+            DECODER.set(Some(decoder));
+        }
+        decoded
+    }
+}
+
+/// A thread frees a larger buffer after use, so that rare large pieces do not pin memory.
+const KEPT_BYTES_MAX: usize = 1 << 20;
+
+thread_local! {
+    static DECODER: Cell<Option<Decoder>> = const { Cell::new(None) };
+}
+
+/// The memory that a thread reuses from piece to piece.
+struct Decoder {
+    zstd: Decompressor<'static>,
+    planes: Vec<u8>,
+}
+
+impl Decoder {
+    fn new() -> Option<Self> {
+        Some(Self { zstd: Decompressor::new().ok()?, planes: Vec::new() })
+    }
+
+    fn decode(&mut self, encoding: Encoding, stored: &[u8], plain: &mut [u8]) -> Option<()> {
+        match encoding {
+            Encoding::Bytes => {
+                (self.zstd.decompress_to_buffer(stored, plain).ok()? == plain.len()).then_some(())
             }
-            Self::Planes => {
+            Encoding::Planes => {
                 let len = plain.len() + plain.len() / GROUP_BYTES;
-                let planes = zstd::bulk::decompress(stored, len).ok()?;
-                (planes.len() == len).then(|| join_planes(&planes, plain))
+                self.planes.clear();
+                self.planes.reserve_exact(len);
+                let decoded = self.zstd.decompress_to_buffer(stored, &mut self.planes).ok()?;
+                (decoded == len).then(|| join_planes(&self.planes, plain))
             }
         }
     }
 }
 
 /// Encodes the pieces of one segment.
-pub(crate) struct Encoder(Compressor<'static>);
+pub(crate) struct Encoder {
+    small: Compressor<'static>,
+    fast: Compressor<'static>,
+}
 
 impl Encoder {
     pub(crate) fn new() -> io::Result<Self> {
-        Compressor::new(LEVEL).map(Self)
+        Ok(Self { small: Compressor::new(LEVEL)?, fast: Compressor::new(FAST_LEVEL)? })
     }
 
-    /// The smaller encoding of `plain`, whose length is a multiple of 64.
+    /// The better encoding of `plain`, whose length is a multiple of 64.
     pub(crate) fn encode(&mut self, plain: &[u8]) -> io::Result<(Encoding, Vec<u8>)> {
-        let bytes = self.0.compress(plain)?;
-        let mut planes = Vec::new();
-        // One frame each, so that each has its own Huffman table.
-        for plane in split_planes(plain) {
-            planes.append(&mut self.0.compress(&plane)?);
-        }
-        let (encoding, stored) =
-            if planes.len() < bytes.len() { (Encoding::Planes, planes) } else { (Encoding::Bytes, bytes) };
+        let bytes = self.small.compress(plain)?;
+        let planes = split_planes(plain);
+        let small = compress_planes(&mut self.small, &planes)?;
+        let (encoding, stored) = if small.len() < bytes.len() {
+            let fast = compress_planes(&mut self.fast, &planes)?;
+            // Speed may cost a quarter more space, as long as the piece shrinks to 30 %.
+            let bytes_max = (small.len() + small.len() / 4).min(plain.len() / 10 * 3);
+            (Encoding::Planes, if fast.len() <= bytes_max { fast } else { small })
+        } else {
+            (Encoding::Bytes, bytes)
+        };
         // The result replaces the only copy.
         let mut decoded = vec![0; plain.len()];
         if encoding.decode(&stored, &mut decoded).is_none() || decoded != plain {
@@ -78,6 +119,15 @@ impl Encoder {
         }
         Ok((encoding, stored))
     }
+}
+
+/// One frame each, so that each has its own Huffman table.
+fn compress_planes(zstd: &mut Compressor<'_>, planes: &[Vec<u8>]) -> io::Result<Vec<u8>> {
+    let mut stored = Vec::new();
+    for plane in planes {
+        stored.append(&mut zstd.compress(plane)?);
+    }
+    Ok(stored)
 }
 
 /// The four byte planes, and the scales.
@@ -95,16 +145,30 @@ fn join_planes(planes: &[u8], plain: &mut [u8]) {
     let (second, rest) = rest.split_at(words.len());
     let (third, rest) = rest.split_at(words.len());
     let (fourth, scales) = rest.split_at(words.len());
-    for ((((word, a), b), c), d) in words.iter_mut().zip(first).zip(second).zip(third).zip(fourth) {
-        *word =
-            (u32::from(*a) | u32::from(*b) << 8 | u32::from(*c) << 16 | u32::from(*d) << 24).to_le_bytes();
-    }
-    for (group, scale) in words.as_chunks_mut::<GROUP_WORDS>().0.iter_mut().zip(scales) {
-        if let Some(divisor) = DIVISORS.get(usize::from(*scale).wrapping_sub(1)) {
-            for word in group {
-                *word = unscaled(*word, *divisor);
+    let [a, b, c, d] = [first, second, third, fourth].map(|plane| plane.chunks(RUN_WORDS));
+    let runs = words.chunks_mut(RUN_WORDS).zip(scales.chunks(RUN_WORDS / GROUP_WORDS));
+    // Two steps through 16-bit halves vectorize better than one step from four bytes.
+    let (mut low, mut high) = ([0; RUN_WORDS], [0; RUN_WORDS]);
+    for (((((run, scales), a), b), c), d) in runs.zip(a).zip(b).zip(c).zip(d) {
+        interleave(&mut low, a, b);
+        interleave(&mut high, c, d);
+        for ((word, low), high) in run.iter_mut().zip(&low).zip(&high) {
+            *word = (u32::from(*low) | u32::from(*high) << 16).to_le_bytes();
+        }
+        for (group, scale) in run.as_chunks_mut::<GROUP_WORDS>().0.iter_mut().zip(scales) {
+            if let Some(divisor) = DIVISORS.get(usize::from(*scale).wrapping_sub(1)) {
+                for word in group {
+                    *word = unscaled(*word, *divisor);
+                }
             }
         }
+    }
+}
+
+#[inline]
+fn interleave(halves: &mut [u16], low: &[u8], high: &[u8]) {
+    for ((half, low), high) in halves.iter_mut().zip(low).zip(high) {
+        *half = u16::from(*low) | u16::from(*high) << 8;
     }
 }
 
@@ -163,6 +227,19 @@ mod tests {
         let states = ["door is open; ", "temperature is too high; ", "ok; "];
         let text: String = (0..8_192).map(|_| states[rng.random_range(0..3)]).collect();
         assert_eq!(encoded(&text.as_bytes()[..32_768]).0, Encoding::Bytes);
+    }
+
+    #[test]
+    fn speed_costs_bounded_space() {
+        let mut rng = ChaCha8Rng::seed_from_u64(2);
+        for (values, is_fast) in [(16, false), (200, true), (30_000, false)] {
+            let words = (0..16_400).map(|_| rng.random_range(0..values));
+            let plain = Vec::from_iter(words.flat_map(u32::to_le_bytes));
+            let level = if is_fast { FAST_LEVEL } else { LEVEL };
+            let expected =
+                compress_planes(&mut Compressor::new(level).unwrap(), &split_planes(&plain)).unwrap();
+            assert_eq!(encoded(&plain), (Encoding::Planes, expected.len()), "{values}");
+        }
     }
 
     #[test]
