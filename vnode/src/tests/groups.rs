@@ -143,7 +143,7 @@ async fn a_checkpoint_tells_whether_a_consumer_has_committed_in_a_snapshot() {
         let vnode = open(dir.path(), &time).await;
         let asked = [(T, "g".to_owned(), Epoch(1))];
         assert_eq!(vnode.forget_groups(&asked, None).await.unwrap().is_empty(), has_committed);
-        assert_eq!(committed(&vnode).is_some(), has_committed);
+        assert_eq!(vnode.offsets(T, "g").snapshot.is_some(), has_committed);
         vnode.close().await.unwrap();
     }
 }
