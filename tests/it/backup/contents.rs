@@ -117,8 +117,8 @@ async fn an_old_backup_keeps_its_backlog_for_one_retention_period() {
     let written = tokio::time::Instant::now();
     backups.take(&server);
 
-    let (mut restored, _) = backups.restore(None);
-    restored.kill();
+    // The period begins at the first start.
+    let (mut restored, _) = backups.restore_stopped(None);
     // The backup must be older than the period that is set below.
     tokio::time::sleep_until(written + Duration::from_millis(PERIOD_S * 1_000 + 100)).await;
     restored.reconfigure(&["--held-clock"], None);

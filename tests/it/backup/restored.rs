@@ -34,12 +34,18 @@ impl Backups {
 
     /// Restores, verifies the directory and starts a server on it. Also returns what the restore printed.
     pub(super) fn restore(&self, until: Option<&str>) -> (Server, String) {
+        let (mut server, report) = self.restore_stopped(until);
+        server.start_again();
+        (server, report)
+    }
+
+    /// Like [`restore`](Self::restore), but the server has not run on the restored directory yet.
+    pub(super) fn restore_stopped(&self, until: Option<&str>) -> (Server, String) {
         let mut server = Server::start();
         server.kill();
         std::fs::remove_dir_all(server.data_dir()).unwrap();
         let report = succeeded(&self.run_restore(&server.data_dir(), until));
         succeeded(&tidemark().arg("verify").arg(server.data_dir()).output().unwrap());
-        server.start_again();
         (server, report)
     }
 
