@@ -15,7 +15,6 @@ macro_rules! apis {
         impl Api {
             pub const ALL: &'static [Self] = &[$(Self::$name),+];
 
-            /// Only ConsumerGroupHeartbeat, which is refused unread, has tagged fields.
             pub const fn versions(self) -> RangeInclusive<i16> {
                 match self { $(Self::$name => $versions),+ }
             }
@@ -53,6 +52,17 @@ apis! {
 impl Api {
     pub fn of_key(key: i16) -> Option<Self> {
         Self::ALL.iter().copied().find(|api| *api as i16 == key)
+    }
+
+    /// Whether `version` is one of [`Self::versions`] that has varint lengths and tagged fields.
+    pub fn is_flexible(self, version: i16) -> bool {
+        let first = match self {
+            Self::ListOffsets => 6,
+            Self::ListGroups => 3,
+            Self::ConsumerGroupHeartbeat => 0,
+            _ => return false,
+        };
+        (first..=*self.versions().end()).contains(&version)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The Kafka protocol: stock clients consume topics, and write through mappings.
 //!
 //! This crate does not bind ports and stores nothing: an offset is a row number in a vgroup's WAL. It has no
-//! transactions, and none of the versions of requests with tagged fields. Each layer imports only those below it:
+//! transactions. Each layer imports only those below it:
 //!
 //! 1. `listener`: accepts connections up to the limit.
 //! 2. `connection`: frames, login, and the order of responses.

@@ -25,7 +25,7 @@ pub(crate) struct Request {
 
 impl Request {
     pub fn reader(&self) -> Reader<'_> {
-        Reader::new(&self.body)
+        Reader::with_layout(&self.body, self.api.is_flexible(self.version))
     }
 }
 

@@ -8,11 +8,8 @@ const CODE: ErrorCode = ErrorCode::UnsupportedVersion;
 
 /// Refuses `group.protocol=consumer`. ApiVersions lists the request, because librdkafka would otherwise wait silently.
 pub(crate) fn refuse_consumer_protocol(out: &mut Writer) {
-    // In this layout, the length of a string is a varint that counts from 1, and 0 is null.
-    const MESSAGE: &[u8] = b"\x1bset group.protocol=classic";
-    out.i8(0); // the header's tagged fields
-    out.i32(0).error(CODE).raw(MESSAGE);
-    out.i8(0).i32(0).i32(0).i8(-1).i8(0); // no member, epoch, interval, assignment or tagged fields
+    out.i32(0).error(CODE).string("set group.protocol=classic");
+    out.nullable_string(None).i32(0).i32(0).i8(-1).tags(); // no member, epoch, interval or assignment
 }
 
 /// Refuses a request that ApiVersions does not list, and returns whether the response has the layout that the client expects.

@@ -1,4 +1,4 @@
-//! Kafka's primitive types, in the versions of requests that have no tagged fields. Integers are big-endian.
+//! Kafka's primitive types, in the classic and the flexible versions of requests. Integers are big-endian.
 
 mod reader;
 mod writer;
@@ -25,6 +25,38 @@ mod tests {
         assert_eq!((input.i8(), input.string(), input.nullable_string()), (Ok(1), Ok("é"), Ok(None)));
         assert_eq!((input.bytes(), input.array(Reader::i16)), (Ok(&b"x"[..]), Ok(vec![5, 6])));
         assert!(input.rest().is_empty());
+    }
+
+    #[test]
+    fn flexible_versions_have_varint_lengths_and_tagged_fields() {
+        let mut out = Writer { is_flexible: true, ..Writer::default() };
+        out.string("é").nullable_string(None).bytes(b"x");
+        out.array(0..127, |out, item| {
+            out.i8(item).tags();
+        });
+        assert_eq!(out.buffer[..12], *b"\x03\xc3\xa9\0\x02x\x80\x01\0\0\x01\0");
+        // Two tagged fields, and a null array.
+        out.raw(b"\x02\0\x01a\x07\0\0");
+
+        let mut input = Reader::with_layout(&out.buffer, true);
+        assert_eq!(
+            (input.string(), input.nullable_string(), input.bytes()),
+            (Ok("é"), Ok(None), Ok(&b"x"[..]))
+        );
+        let items = input.array(|input| input.i8().and_then(|item| input.tags().map(|()| item)));
+        assert_eq!(items, Ok(Vec::from_iter(0..127)));
+        assert_eq!((input.tags(), input.nullable_array(Reader::i8)), (Ok(()), Ok(None)));
+        assert!(input.rest().is_empty());
+    }
+
+    #[test]
+    fn flexible_lengths_have_the_same_limits() {
+        let mut out = Writer { is_flexible: true, ..Writer::default() };
+        out.bytes(&[b'a'; 32_768]);
+        assert!(Reader::with_layout(&out.buffer, true).string().is_err());
+        assert!(Reader::with_layout(b"\xff\xff\xff\xff\x07a", true).array(Reader::i8).is_err());
+        assert!(Reader::with_layout(b"\xff\xff\xff\xff\x07\0\0", true).tags().is_err());
+        assert!(Reader::with_layout(b"\x01\0\x02a", true).tags().is_err());
     }
 
     #[test]

@@ -16,11 +16,17 @@ pub(crate) type Decoded<T> = Result<T, Malformed>;
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     elements_left: usize,
+    is_flexible: bool,
 }
 
 impl<'a> Reader<'a> {
     pub const fn new(input: &'a [u8]) -> Self {
-        Self { rest: input, elements_left: ELEMENTS_MAX }
+        Self::with_layout(input, false)
+    }
+
+    /// In a flexible version, lengths are varints and each structure ends with [`Self::tags`].
+    pub const fn with_layout(input: &'a [u8], is_flexible: bool) -> Self {
+        Self { rest: input, elements_left: ELEMENTS_MAX, is_flexible }
     }
 
     /// The bytes that have not been read.
@@ -53,9 +59,18 @@ impl<'a> Reader<'a> {
     /// A zigzag varint of up to 64 bits.
     #[inline]
     pub fn varint(&mut self) -> Decoded<i64> {
-        let is_short = self.rest.len() < varint::BYTES_MAX;
-        let reason = if is_short { "the request is truncated" } else { "a varint is too long" };
-        varint::read(&mut self.rest).map(varint::unzigzag).ok_or(Malformed(reason))
+        self.unsigned_varint().map(varint::unzigzag)
+    }
+
+    /// Skips the tagged fields at the end of a structure. Only flexible versions have them.
+    pub fn tags(&mut self) -> Decoded<()> {
+        if self.is_flexible {
+            for _ in 0..self.unsigned_varint()? {
+                let (_tag, size) = (self.unsigned_varint()?, self.unsigned_varint()?);
+                self.take(usize::try_from(size).unwrap_or(usize::MAX))?;
+            }
+        }
+        Ok(())
     }
 
     pub fn string(&mut self) -> Decoded<&'a str> {
@@ -63,7 +78,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn nullable_string(&mut self) -> Decoded<Option<&'a str>> {
-        let Some(count) = length(self.i16()?.into())? else { return Ok(None) };
+        let Some(count) = self.length(Self::i16)? else { return Ok(None) };
         str::from_utf8(self.take(count)?).map(Some).map_err(|_| Malformed("a string is not UTF-8"))
     }
 
@@ -73,7 +88,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn nullable_bytes(&mut self) -> Decoded<Option<&'a [u8]>> {
-        length(self.i32()?)?.map(|count| self.take(count)).transpose()
+        self.length(Self::i32)?.map(|count| self.take(count)).transpose()
     }
 
     /// Null reads as empty, because some clients send it for that.
@@ -85,7 +100,7 @@ impl<'a> Reader<'a> {
         &mut self,
         mut element: impl FnMut(&mut Self) -> Decoded<T>,
     ) -> Decoded<Option<Vec<T>>> {
-        let Some(count) = length(self.i32()?)? else { return Ok(None) };
+        let Some(count) = self.length(Self::i32)? else { return Ok(None) };
         self.elements_left =
             self.elements_left.checked_sub(count).ok_or(Malformed("the arrays have too many elements"))?;
         let mut elements = Vec::new();
@@ -95,18 +110,35 @@ impl<'a> Reader<'a> {
         Ok(Some(elements))
     }
 
+    /// `None` for null. `read` gives the length outside flexible versions, and its type bounds it in all versions.
+    fn length<T: TryFrom<u64> + Into<i64>>(
+        &mut self,
+        read: fn(&mut Self) -> Decoded<T>,
+    ) -> Decoded<Option<usize>> {
+        let length = if self.is_flexible {
+            let Some(length) = self.unsigned_varint()?.checked_sub(1) else { return Ok(None) };
+            T::try_from(length).map_err(|_| Malformed("a length is too large"))?
+        } else {
+            read(self)?
+        };
+        let length: i64 = length.into();
+        if length == -1 {
+            return Ok(None);
+        }
+        usize::try_from(length).map(Some).map_err(|_| Malformed("a length is negative"))
+    }
+
+    #[inline]
+    fn unsigned_varint(&mut self) -> Decoded<u64> {
+        let is_short = self.rest.len() < varint::BYTES_MAX;
+        let reason = if is_short { "the request is truncated" } else { "a varint is too long" };
+        varint::read(&mut self.rest).ok_or(Malformed(reason))
+    }
+
     #[inline]
     fn fixed<const N: usize>(&mut self) -> Decoded<[u8; N]> {
         let (field, rest) = self.rest.split_first_chunk().ok_or(Malformed("the request is truncated"))?;
         self.rest = rest;
         Ok(*field)
     }
-}
-
-/// `None` for null.
-fn length(length: i32) -> Decoded<Option<usize>> {
-    if length == -1 {
-        return Ok(None);
-    }
-    usize::try_from(length).map(Some).map_err(|_| Malformed("a length is negative"))
 }

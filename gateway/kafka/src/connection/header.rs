@@ -21,6 +21,9 @@ impl Header {
         let mut input = Reader::new(frame);
         let (api, version, correlation_id) = (Api::of_key(input.i16()?), input.i16()?, input.i32()?);
         let client_id = input.nullable_string()?.unwrap_or_default().to_owned();
+        // The client's id has the classic layout in every version.
+        let mut input = Reader::with_layout(input.rest(), is_flexible(api, version));
+        input.tags()?;
         Ok(Self { api, version, client_id, body: frame.slice_ref(input.rest()), correlation_id })
     }
 
@@ -31,8 +34,12 @@ impl Header {
 
     /// The start of the response. Its size is filled in when it is sent.
     pub fn response(&self) -> Writer {
-        let mut out = Writer::default();
-        out.i32(0).i32(self.correlation_id);
+        let mut out = Writer { is_flexible: is_flexible(self.api, self.version), ..Writer::default() };
+        out.i32(0).i32(self.correlation_id).tags();
         out
     }
+}
+
+fn is_flexible(api: Option<Api>, version: i16) -> bool {
+    api.is_some_and(|api| api.is_flexible(version))
 }

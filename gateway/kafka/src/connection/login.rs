@@ -32,7 +32,8 @@ pub(super) async fn log_in(shared: &Shared, socket: &mut Socket, peer: SocketAdd
         // The credentials are a bare frame, and an empty frame accepts them.
         0 => {
             let message = socket.input.small_frame().await?;
-            (authenticate(&shared.engine, &message, peer).await?, Writer { buffer: vec![0; 4] })
+            let empty = Writer { buffer: vec![0; 4], ..Writer::default() };
+            (authenticate(&shared.engine, &message, peer).await?, empty)
         }
         _ => sasl_authenticate(shared, socket, peer).await?,
     };

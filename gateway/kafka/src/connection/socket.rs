@@ -154,6 +154,8 @@ impl Output {
     /// Sends a frame that starts with room for its size. Sends nothing for an empty one.
     pub async fn send(&mut self, mut frame: Writer) -> Handled {
         let Some(size) = frame.buffer.len().checked_sub(SIZE_BYTES) else { return Ok(()) };
+        // The size has four bytes in every version.
+        frame.is_flexible = false;
         frame.set_count(0, size);
         timeout(TRANSFER_TIMEOUT, self.write(&frame.buffer)).await?
     }
@@ -185,7 +187,8 @@ mod tests {
         client.write_all(b"\0\0\0\x01a\0\0\0\x02b").await.unwrap();
         assert_eq!(socket.input.small_frame().await.unwrap(), "a");
         assert!(matches!(socket.input.small_frame().await, Err(End::Failed(_))));
-        assert!(matches!(socket.output.send(Writer { buffer: vec![0; 100] }).await, Err(End::Failed(_))));
+        let frame = Writer { buffer: vec![0; 100], ..Writer::default() };
+        assert!(matches!(socket.output.send(frame).await, Err(End::Failed(_))));
     }
 
     #[tokio::test(start_paused = true)]

@@ -260,7 +260,7 @@ fn send(partition: &mut Partition, now_ms: i64, out: &mut Writer) {
 /// Decodes a request without answering it.
 #[cfg(test)]
 pub(crate) fn decode(api: Api, version: i16, body: &[u8]) -> Decoded<()> {
-    let input = &mut Reader::new(body);
+    let input = &mut Reader::with_layout(body, api.is_flexible(version));
     if api == Api::ListOffsets {
         offsets::decode(version, input).map(drop)
     } else {

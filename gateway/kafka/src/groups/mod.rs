@@ -88,7 +88,7 @@ impl Groups {
 /// Decodes a request, and the subscriptions and assignments in it.
 #[cfg(test)]
 pub(crate) fn decode(api: Api, version: i16, body: &[u8]) -> Decoded<()> {
-    match Call::decode(api, version, &mut Reader::new(body))? {
+    match Call::decode(api, version, &mut Reader::with_layout(body, api.is_flexible(version)))? {
         Call::Join(join) => drop(join.topic_names()),
         Call::Sync(sync) => {
             for (_, assignment) in sync.assignments {

@@ -50,6 +50,8 @@ fn run(seed: u64, batches: &[Vec<u8>]) -> Decoded<()> {
     let request = |rng: &mut StdRng, batch: &[u8]| {
         let mut out = Writer::default();
         out.i16(api as i16).i16(version).i32(1).string("client");
+        out.is_flexible = api.is_flexible(version);
+        out.tags();
         generate(layout(api, version).as_bytes(), rng, batch, &mut out);
         out.buffer
     };
@@ -84,7 +86,7 @@ fn decode(frame: Vec<u8>) -> Decoded<()> {
 }
 
 /// The fields of a request: integers of 1, 2, 4 and 8 bytes, `s` a string, `n` a nullable one, `b` bytes, `r` a record
-/// batch, and arrays in brackets.
+/// batch, `t` the tagged fields of a flexible version, and arrays in brackets.
 fn layout(api: Api, version: i16) -> String {
     let between = |first, last, fields| if (first..=last).contains(&version) { fields } else { "" };
     let since = |first, fields| between(first, i16::MAX, fields);
@@ -137,6 +139,8 @@ fn generate<'a>(mut fields: &'a [u8], rng: &mut StdRng, batch: &[u8], out: &mut 
             // A consumer's subscription or assignment.
             b'b' => out.bytes(b"\0\0\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0\xff\xff\xff\xff"),
             b'r' => out.bytes(batch),
+            b't' if out.is_flexible && rng.random_bool(0.5) => out.raw(b"\x01\x07\x02ab"),
+            b't' => out.tags(),
             b'[' => {
                 let element = fields;
                 out.array(0..rng.random_range(1..=2), |out, _| fields = generate(element, rng, batch, out))
