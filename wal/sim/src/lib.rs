@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 pub use state::{Counts, Op, SimFault};
 use state::{DirChange, State};
 
-use wal::disk::{Access, DirEntry, Disk, DiskFile, DiskLock};
+use wal::disk::{Access, DirEntry, DirIdentity, Disk, DiskFile, DiskLock};
 
 /// A simulated disk. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -151,6 +151,10 @@ impl Disk for SimDisk {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         Ok(Box::new(SimLock { disk: self.clone(), path: path.to_path_buf(), epoch: state.epoch }))
+    }
+
+    fn identity(&self, _: &Path) -> io::Result<DirIdentity> {
+        Ok(DirIdentity { dir: 0, cache: Some(self.0.lock().epoch) })
     }
 }
 

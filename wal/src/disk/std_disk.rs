@@ -14,7 +14,7 @@ use bytes::Bytes;
 use rustix::fs::FlockOperation;
 
 use super::mmap::LazyMapping;
-use super::{Access, DirEntry, Disk, DiskFile, DiskLock, ReadBuffer, ReadRange};
+use super::{Access, DirEntry, DirIdentity, Disk, DiskFile, DiskLock, ReadBuffer, ReadRange};
 
 /// The most slices that one `writev` accepts (IOV_MAX on Linux and macOS).
 const IOV_MAX: usize = 1024;
@@ -99,6 +99,10 @@ impl Disk for StdDisk {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
         Ok(Box::new(StdLock(file)))
+    }
+
+    fn identity(&self, dir: &Path) -> io::Result<DirIdentity> {
+        DirIdentity::of(dir)
     }
 }
 
