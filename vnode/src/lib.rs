@@ -18,7 +18,8 @@
 //!    restore the state.
 //! 5. `replica`: the Raft group, state and proposer of a running vnode.
 //! 6. [`propose`]: validates requests and appends them to the WAL.
-//! 7. [`state`], `options`: the deterministic state machine; options for opening a vnode.
+//! 7. [`state`], `options`, `served_rows`, `marker`: the deterministic state machine; options for opening a vnode;
+//!    which row numbers clients hold; small files.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
 //! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
 
@@ -34,11 +35,13 @@ mod flush_trigger;
 mod growth;
 mod held_space;
 mod holds;
+mod marker;
 mod options;
 pub mod propose;
 pub mod record;
 mod replica;
 mod scan;
+mod served_rows;
 pub mod state;
 mod status;
 pub mod store;

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Clock, DatabaseInfo, Error, Result, TableSchema, TableUid, Version, VgroupId, WalHolder};
+use model::{
+    Clock, ClusterLevel, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid, Version, VgroupId,
+    WalHolder,
+};
 use parking_lot::{Mutex, RwLock};
 use query::source::TimeRange;
 use raft::Group;
@@ -15,6 +18,7 @@ use crate::held_space::HeldSpace;
 use crate::options::{OptionsSource, ReaderSource, WalHold};
 use crate::propose::Proposer;
 use crate::record::{OffsetRecord, PassedRange};
+use crate::served_rows::{ServedRows, Standing};
 use crate::state::VnodeState;
 use crate::store::{SchemaSource, VnodeMemory};
 
@@ -31,6 +35,7 @@ pub(crate) struct Replica {
     /// `None` without a cluster.
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     pub(crate) services: Services,
+    pub(crate) served: Arc<ServedRows>,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.
     pub(crate) closing: watch::Sender<bool>,
 }
@@ -59,6 +64,25 @@ impl Replica {
     /// The database, with its current options.
     pub(crate) fn database(&self) -> Arc<DatabaseInfo> {
         self.proposer.database()
+    }
+
+    /// Must return before a client learns of any row number up to `next_row`. See [`ServedRows::cover`].
+    pub(crate) async fn serve_rows(&self, next_row: u64) -> Result<()> {
+        self.served.cover(next_row, self.clock.now_ns()).await
+    }
+
+    /// See [`ServedRows::upkeep`].
+    pub(crate) async fn keep_served_rows(&self) {
+        let level = self.services.source.as_ref().map_or(ClusterLevel::NEWEST, |source| source.level());
+        let standing = if !self.group.is_alone() {
+            Standing::Replicated
+        } else if level.has(Feature::DenseRowNumbers) && self.group.failure().is_none() {
+            // A group without a failure has applied its padding.
+            Standing::Alone { next_row: self.state.read().rows.next() }
+        } else {
+            Standing::Waiting
+        };
+        self.served.upkeep(standing, self.clock.now_ns()).await;
     }
 
     /// What the applied records hold, apart from what is unread.

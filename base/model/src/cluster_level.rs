@@ -47,6 +47,9 @@ pub enum Feature {
     /// The limits are 1,000 topics by default, and 1,000 groups a topic.
     MoreTopicsAndGroups,
 
+    /// A vnode stores which row numbers it has served, and skips only those after a crash.
+    DenseRowNumbers,
+
     /// Old WAL segments are compressed.
     CompressedWal,
 
@@ -77,6 +80,8 @@ impl Feature {
             Self::EmptyGroupRemoval => (11, "removing an empty consumer group"),
 
             Self::MoreTopicsAndGroups => (11, "the higher limits on topics and groups"),
+
+            Self::DenseRowNumbers => (11, "keeping Kafka offsets dense after a crash"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
 

@@ -19,6 +19,7 @@ use crate::options::GroupOptions;
 use crate::proposal::{Proposal, StateMachine};
 use crate::shared::Shared;
 use crate::status::Status;
+use crate::types::MembershipExt;
 
 /// This node's replica of one Raft group: a replicated log, and the state machine that its records have built.
 ///
@@ -148,6 +149,12 @@ impl<S: StateMachine> Group<S> {
     #[must_use]
     pub fn status(&self) -> watch::Receiver<Status> {
         self.erased.replica.status.subscribe()
+    }
+
+    /// Whether this is the only replica, and has applied the change that made it so.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.shared.is_lone_voter() && !self.shared.members().membership().has_others(self.shared.node)
     }
 
     /// See [`Status::serving_term`]. It may be stale: reads also need [`read_barrier`](Self::read_barrier).

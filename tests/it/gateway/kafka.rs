@@ -37,6 +37,12 @@ fn fetching() {
 
 #[test]
 #[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
+fn offsets_across_crashes() {
+    run("test_offsets.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn groups() {
     run("test_groups.py");
 }

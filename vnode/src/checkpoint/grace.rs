@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use wal::disk::Access;
 use wal::{Disk, Retention};
 
-use super::marker;
 use crate::blocking::blocking;
+use crate::marker;
 use crate::store::io_error;
 
 /// A file in the vnode's directory. It is empty, or a [`marker`] with the start. It is removed when the period is over.

@@ -10,9 +10,10 @@ use model::{Result, Version, WalOptions};
 use parking_lot::Mutex;
 use wal::{Disk, Retention, SegmentAge};
 
+use super::Checkpoints;
 use super::retention::{confirmed_hold, note_deleted, update_keep_version};
-use super::{Checkpoints, marker};
 use crate::held_space::Shortage;
+use crate::marker;
 use crate::replica::Replica;
 
 /// A [`marker`] with a [`Held`].

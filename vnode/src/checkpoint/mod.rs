@@ -14,7 +14,6 @@ mod grace;
 mod held;
 mod inspect;
 mod load;
-mod marker;
 mod memory_file;
 mod overlay_file;
 mod rescue;

@@ -90,6 +90,8 @@ pub struct VnodeState {
     pub topics: Topics,
     /// The counter of rows.
     pub rows: RowNumbers,
+    /// The highest row number that a client can have held at opening, if that is known. Only padding uses it.
+    pub(crate) served_bound: Option<u64>,
     pub(crate) store: Store,
     pub(crate) dirty: Dirty,
     pub(crate) split: SplitState,
@@ -126,6 +128,7 @@ impl VnodeState {
             groups: Groups::default(),
             topics: Topics::default(),
             rows: RowNumbers::starting_at(applied.next()),
+            served_bound: None,
             store,
             dirty: Dirty::default(),
             split: SplitState::default(),
@@ -600,9 +603,12 @@ impl raft::StateMachine for VnodeState {
         is_full
     }
 
-    /// A repair can discard earlier jumps, and the new numbers must lie beyond those too.
+    /// Without a bound, the new numbers must also lie beyond any earlier jumps that a repair has discarded.
     fn padding_note(&self, terms: u64) -> Bytes {
-        self.jump_by(JUMP_ROWS.saturating_mul(terms))
+        self.jump_by(match self.served_bound {
+            Some(bound) => bound.saturating_sub(self.rows.next()),
+            None => JUMP_ROWS.saturating_mul(terms),
+        })
     }
 }
 

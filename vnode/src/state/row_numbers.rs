@@ -8,12 +8,12 @@ use model::Version;
 use super::VnodeState;
 use crate::record::JumpRecord;
 
-/// How far the numbers jump after a crash: more rows than an unsynced WAL can hold.
+/// How far the numbers jump after a crash if the served ones are unknown: more rows than an unsynced WAL can hold.
 pub(crate) const JUMP_ROWS: u64 = 1 << 32;
 /// Older gaps are forgotten, and then count as rows.
 const GAPS_MAX: usize = 256;
 
-/// The row numbers that a vgroup has used. No number is used twice, even if its row is lost.
+/// The row numbers that a vgroup has used. No number that a client was told is used twice, even if its row is lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowNumbers {
     pub(crate) next: u64,

@@ -35,6 +35,7 @@ mod retention;
 mod retype;
 mod row_numbers;
 mod row_offsets;
+mod served_rows;
 mod services;
 mod since;
 mod split;

@@ -8,7 +8,7 @@ use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::reading::select_topic;
-use super::row_numbers::kill;
+use super::row_numbers::kill_untracked;
 use super::*;
 use crate::record::DataRecord;
 use crate::subscribe::{NumberedReader, RowBatch, RowBounds, RowRequest, RowSearch};
@@ -230,7 +230,7 @@ async fn expired_and_future_numbers_are_refused_and_a_jump_is_crossed() {
     let (dir, time) = (tempfile::tempdir().unwrap(), clock());
     let vnode = with_database_topic(dir.path(), &time).await;
     write_values(&vnode, 0..5).await;
-    kill(vnode, dir.path()).await;
+    kill_untracked(vnode, dir.path()).await;
     let vnode = open(dir.path(), &time).await;
     let mut reader = vnode.row_reader(T);
     let batch = reader.read(from(0)).await.unwrap();

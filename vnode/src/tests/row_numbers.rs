@@ -9,6 +9,7 @@ use super::cluster::Cluster;
 use super::power_loss::{lose_power, reopen, write_each};
 use super::*;
 use crate::record::DataHeader;
+use crate::served_rows::LIMIT_FILE;
 use crate::state::JUMP_ROWS;
 use crate::subscribe::RowRequest;
 
@@ -46,6 +47,12 @@ pub(super) async fn kill(vnode: Arc<Vnode>, dir: &Path) {
     let reservation = std::fs::read(&path).unwrap();
     crash(vnode).await;
     std::fs::write(path, reservation).unwrap();
+}
+
+/// Like [`kill`], and the served numbers are unknown, as at level 10. The next opening jumps by [`JUMP_ROWS`].
+pub(super) async fn kill_untracked(vnode: Arc<Vnode>, dir: &Path) {
+    kill(vnode, dir).await;
+    std::fs::remove_file(dir.join(LIMIT_FILE)).unwrap();
 }
 
 fn pair(tick: i64) -> WriteRequest {
@@ -154,13 +161,13 @@ async fn numbers_stay_beyond_the_jumps_that_a_repair_discards() {
     write_each(&vnode, 0..3).await;
     let kept = vnode.positions().end();
     for round in 1..=2 {
-        kill(vnode, dir.path()).await;
+        kill_untracked(vnode, dir.path()).await;
         vnode = open(dir.path(), &clock()).await;
         assert_eq!(vnode.next_row(), round * (JUMP_ROWS + 3));
         write_each(&vnode, 0..3).await;
     }
     let served = vnode.next_row();
-    crash(vnode).await;
+    kill_untracked(vnode, dir.path()).await;
     let (log, _) =
         wal::Wal::open(Arc::new(StdDisk), &dir.path().join("wal"), wal::Options::default(), START_NS)
             .unwrap();
@@ -214,7 +221,7 @@ async fn a_reader_at_the_end_survives_a_jump_that_has_expired() {
     with_meter(&vnode).await;
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     write_each(&vnode, 0..3).await;
-    kill(vnode, dir.path()).await;
+    kill_untracked(vnode, dir.path()).await;
     try_open(dir.path(), &time, short.clone()).await.unwrap().close().await.unwrap();
 
     let vnode = try_open(dir.path(), &time, short).await.unwrap();

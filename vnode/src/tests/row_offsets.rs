@@ -4,7 +4,7 @@ use model::{Code, Version};
 
 use super::lag::{commit, foreign, with_two_stables};
 use super::power_loss::write_each;
-use super::row_numbers::{kill, values_from};
+use super::row_numbers::{kill_untracked, values_from};
 use super::*;
 use crate::record::{DataRecord, SnapshotCursor};
 
@@ -55,7 +55,7 @@ async fn a_commit_inside_a_write_outlives_a_dropped_table_a_crash_and_a_checkpoi
         if is_flushed {
             vnode.flush().await.unwrap();
         }
-        kill(vnode, dir.path()).await;
+        kill_untracked(vnode, dir.path()).await;
         vnode = open(dir.path(), &clock()).await;
         let offset = vnode.row_offset(T, "g").await.unwrap();
         assert_eq!(offset, Some(RowOffset { row: 4_000, metadata: "m".into() }));

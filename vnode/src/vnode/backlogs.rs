@@ -7,7 +7,7 @@ use model::{Result, TopicId, UnreadHold, Version};
 
 use super::Vnode;
 use crate::blocking::blocking;
-use crate::subscribe::{Behind, RowSearch, Unread, UnreadSearch};
+use crate::subscribe::{Behind, RowSearch, Unread, UnreadSearch, find_row};
 
 /// How long one call searches the WAL, for all its groups.
 const SEARCH_NS_MAX: i64 = 250_000_000;
@@ -117,7 +117,7 @@ impl Vnode {
         if version < self.replica.state.read().rows.numbered_from() {
             return None;
         }
-        let first = self.find_row(RowSearch::Version(version)).await.ok()?.number;
+        let first = find_row(&self.replica, &self.tracker, RowSearch::Version(version)).await.ok()?.number;
         Some(self.replica.state.read().rows.count_from(first.max(row.unwrap_or_default())))
     }
 

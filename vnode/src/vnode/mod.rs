@@ -45,6 +45,7 @@ use crate::propose::{
 use crate::record::{SnapshotCursor, WriteId};
 use crate::replica::{Replica, Services};
 use crate::scan::ScanPlanner;
+use crate::served_rows::ServedRows;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 use crate::store::{CompactionProgress, CompactionScope};
@@ -89,7 +90,12 @@ impl Vnode {
         Box::pin(async move {
             let wal = options.database.options.wal;
             let loading = Loading::new(&options, &disk);
-            let loaded = blocking(move || loading.load()).await?;
+            let mut loaded = blocking(move || loading.load()).await?;
+            let served = {
+                let (disk, dir, now_ns) = (Arc::clone(&disk), options.dir.clone(), clock.now_ns());
+                blocking(move || ServedRows::load(disk, &dir, now_ns)).await?
+            };
+            loaded.state.served_bound = served.bound();
             let state = Arc::new(RwLock::new(loaded.state));
             let mut group_options = GroupOptions::new(options.vgroup.0, &options.dir).with_wal(&wal);
             group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
@@ -138,8 +144,10 @@ impl Vnode {
                 space,
                 authority,
                 services,
+                served,
                 closing,
             });
+            replica.keep_served_rows().await;
             let checkpoints = Arc::new(loaded.checkpoints);
             checkpoints.remove_orphans(&replica).await;
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
@@ -627,6 +635,7 @@ impl Vnode {
     #[inline(never)]
     pub fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            self.replica.served.release().await;
             self.stop_tasks().await;
             self.replica.proposer.finish().await;
             let flushed = if self.replica.group.failure().is_none() { self.flush().await } else { Ok(()) };
@@ -660,6 +669,7 @@ impl Vnode {
         self.maintenance.stop().await;
         self.compactor.stop().await;
         self.cache_loader.stop().await;
+        self.replica.served.stop().await;
     }
 }
 

@@ -9,7 +9,7 @@ use super::Vnode;
 use crate::subscribe::{self, NumberedReader, RowPosition, RowSearch};
 
 impl Vnode {
-    /// A reader of a topic by row number. It joins no group, writes nothing and does not hold back retention.
+    /// A reader of a topic by row number. It joins no group, appends nothing and does not hold back retention.
     #[must_use]
     pub fn row_reader(&self, topic: TopicId) -> NumberedReader {
         NumberedReader::new(
@@ -20,13 +20,17 @@ impl Vnode {
         )
     }
 
-    /// Finds a row among the records that this replica has applied.
+    /// Finds a row among the records that this replica has applied. Its numbers may be told to a client.
     ///
     /// # Errors
     /// [`Code::OffsetOutOfRange`](model::Code::OffsetOutOfRange) for a number beyond the end;
     /// [`Code::ClockUncertain`](model::Code::ClockUncertain) for a time; I/O errors and WAL corruption.
     #[inline(never)]
     pub fn find_row(&self, search: RowSearch) -> BoxFuture<'_, Result<RowPosition>> {
-        Box::pin(subscribe::find_row(&self.replica, &self.tracker, search))
+        Box::pin(async move {
+            let found = subscribe::find_row(&self.replica, &self.tracker, search).await?;
+            self.replica.serve_rows(found.bounds.next).await?;
+            Ok(found)
+        })
     }
 }

@@ -45,7 +45,13 @@ impl Vnode {
         voters: &'a [DnodeId],
         learners: &'a [DnodeId],
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { self.replica.group.set_members(voters, learners).await })
+        Box::pin(async move {
+            let stays = learners.is_empty() && self.status().borrow().voters == voters;
+            self.replica.served.set_growing(self.replica.group.is_alone() && !stays).await?;
+            self.replica.group.set_members(voters, learners).await?;
+            self.replica.keep_served_rows().await;
+            Ok(())
+        })
     }
 
     /// Hands leadership to `to`, or to the best reachable voter.

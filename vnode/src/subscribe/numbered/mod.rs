@@ -112,6 +112,7 @@ impl NumberedReader {
         if from > next_row {
             return Err(search::out_of_range(&self.replica, from, bounds));
         }
+        self.replica.serve_rows(next_row).await?;
         let (blocks, next) = if !view.has_table && !view.topic.reads_one_table() {
             // If the super table is created again, RELOAD TOPIC shows the rows that were written in the meantime.
             (Vec::new(), from)

@@ -1,6 +1,6 @@
-//! Small files in a vnode's directory that tell retention after a restart what it knew before.
+//! Small files in a vnode's directory that tell it after a restart what it knew before.
 //!
-//! Each holds little-endian 64-bit words and their CRC-32. Without the file, retention only keeps segments for longer.
+//! Each holds little-endian 64-bit words and their CRC-32. The loss of such a file is always safe.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,24 +12,24 @@ use crate::blocking::blocking;
 use crate::store::io_error;
 
 /// `None` if the file is missing, empty or damaged. Blocks.
-pub(super) fn read<const N: usize>(disk: &dyn Disk, path: &Path) -> Option<[i64; N]> {
+pub(crate) fn read<const N: usize>(disk: &dyn Disk, path: &Path) -> Option<[i64; N]> {
     decode(&wal::read_file(disk, path).ok()??)
 }
 
-pub(super) async fn write(disk: &Arc<dyn Disk>, path: &Path, words: &[i64]) -> Result<()> {
+pub(crate) async fn write(disk: &Arc<dyn Disk>, path: &Path, words: &[i64]) -> Result<()> {
     let (disk, path, content) = (Arc::clone(disk), path.to_owned(), encode(words));
     blocking(move || wal::write_file_atomic(&*disk, &path, &content).map_err(|e| io_error("write", &path, e)))
         .await
 }
 
-fn encode(words: &[i64]) -> Vec<u8> {
+pub(crate) fn encode(words: &[i64]) -> Vec<u8> {
     let mut content = Vec::from_iter(words.iter().flat_map(|word| word.to_le_bytes()));
     let checksum = crc32fast::hash(&content);
     content.extend(checksum.to_le_bytes());
     content
 }
 
-fn decode<const N: usize>(content: &[u8]) -> Option<[i64; N]> {
+pub(crate) fn decode<const N: usize>(content: &[u8]) -> Option<[i64; N]> {
     let (words, _) = content.as_chunks::<8>();
     let words = <[[u8; 8]; N]>::try_from(words).ok()?.map(i64::from_le_bytes);
     (encode(&words) == content).then_some(words)
