@@ -60,6 +60,11 @@ impl RowNumbers {
         self.gaps.iter().find(|gap| gap.first < row && row <= gap.next).map_or(row, |gap| gap.first)
     }
 
+    /// The end of the gap that holds `row`, or else `row`.
+    pub(crate) fn skip_forward(&self, row: u64) -> u64 {
+        self.gaps.iter().find(|gap| (gap.first..gap.next).contains(&row)).map_or(row, |gap| gap.next)
+    }
+
     /// How many numbers of `range` were skipped.
     #[must_use]
     pub fn unused_in(&self, range: Range<u64>) -> u64 {
@@ -118,6 +123,7 @@ mod tests {
         rows.add(Version(9), Some(200), 5);
         assert_eq!((rows.next(), rows.numbered_from(), rows.data_end()), (205, Version(4), Version(10)));
         assert_eq!([9, 10, 11, 200, 201].map(|row| rows.skip_back(row)), [9, 10, 10, 10, 201]);
+        assert_eq!([9, 10, 199, 200, 201].map(|row| rows.skip_forward(row)), [9, 200, 200, 200, 201]);
         assert_eq!([0, 10, 150, 203, 205, 900].map(|row| rows.count_from(row)), [15, 5, 5, 2, 0, 0]);
     }
 

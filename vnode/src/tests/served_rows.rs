@@ -8,7 +8,8 @@ use wal_sim::{Op, SimDisk, SimFault};
 
 use super::cluster::{Cluster, NODES, eventually};
 use super::power_loss::{lose_power, reopen, write_each};
-use super::row_numbers::{kill, values_from};
+use super::row_numbers::{kill, kill_untracked, values_from};
+use super::row_offsets::{resumes_at, row_commit};
 use super::*;
 use crate::served_rows::{LIMIT_FILE, QUIET_NS, RESERVED_ROWS_MAX, RESERVED_ROWS_MIN, ServedRows, Standing};
 use crate::state::JUMP_ROWS;
@@ -225,6 +226,23 @@ async fn a_full_disk_stops_no_reader_and_the_limit_returns_afterwards() {
     let vnode = reopen(dir.path(), &disk).await;
     assert_eq!(vnode.next_row(), 3);
     crash(vnode).await;
+}
+
+#[tokio::test]
+async fn a_group_that_has_reached_a_jump_resumes_behind_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_meter(&vnode).await;
+    with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+    write_each(&vnode, 0..3).await;
+    vnode.commit_row(row_commit(1, 2)).await.unwrap();
+    kill_untracked(vnode, dir.path()).await;
+
+    let vnode = open(dir.path(), &clock()).await;
+    assert_eq!(resumes_at(&vnode).await, Some(2));
+    vnode.commit_row(row_commit(2, 3)).await.unwrap();
+    assert_eq!(resumes_at(&vnode).await, Some(JUMP_ROWS + 3));
+    vnode.close().await.unwrap();
 }
 
 #[derive(Debug)]

@@ -33,4 +33,12 @@ impl Vnode {
             Ok(found)
         })
     }
+
+    /// The number to tell a group that resumes at `row`. It is moved past a gap, because some clients list every offset
+    /// between their start and the first message.
+    pub(super) async fn serve_resume_row(&self, row: u64) -> Result<u64> {
+        let row = self.replica.state.read().rows.skip_forward(row);
+        self.replica.serve_rows(row.min(self.next_row())).await?;
+        Ok(row)
+    }
 }

@@ -76,6 +76,8 @@ impl Vnode {
                 Some(row) => self.skip_hidden_rows(topic, group, row).await?,
                 None => self.find_row(RowSearch::Version(version)).await?.number,
             };
+            let is_row_commit = rows.as_ref().is_some_and(|rows| rows.row.is_some());
+            let row = if is_row_commit { self.serve_resume_row(row).await? } else { row };
             Ok(Some(RowOffset { row, metadata: rows.map(|rows| rows.metadata).unwrap_or_default() }))
         })
     }
