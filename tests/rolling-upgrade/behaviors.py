@@ -155,6 +155,23 @@ class AbsentGroup(Behavior):
         backlog.assert_whole(target)
 
 
+class DenseOffsets(Behavior):
+    """The old release would serve rows without raising the limit, so none may exist while the cluster can go back."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE dense VGROUPS 1 REPLICA 1")
+        [self.vgroup] = cluster.vgroup_leaders("dense")
+
+    def assert_old(self) -> None:
+        assert not [file for node in self.cluster.nodes for file in node.data.glob("vnode/*/served*")]
+
+    def assert_new(self) -> None:
+        [node] = self.cluster.vgroup_leaders("dense").values()
+        wait_until("the limit is stored", (node.data / f"vnode/{self.vgroup}/served-limit").exists)
+        self.cluster.sql("DROP DATABASE dense")
+
+
 class DefaultUnreadPeriod(Behavior):
     OPTION = "/*! WAL_UNREAD_PERIOD 604800 */"
 
@@ -296,6 +313,7 @@ BEHAVIORS: list[type[Behavior]] = [
     AbsentGroup,
     Compression,
     Replay,
+    DenseOffsets,
     DefaultUnreadPeriod,
     EmptyGroup,
     TopicLimit,
