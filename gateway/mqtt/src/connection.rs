@@ -97,8 +97,9 @@ impl Connection {
             if has_progressed {
                 continue;
             }
-            let deadline =
-                [self.session.tick(now.instant), self.writes.deadline()].into_iter().flatten().min();
+            let deadlines =
+                [self.session.tick(now.instant), self.session.pings_due(), self.writes.deadline()];
+            let deadline = deadlines.into_iter().flatten().min();
             if let Some(end) = self.session.finished() {
                 return Poll::Ready(Err(end.clone()));
             }
@@ -127,13 +128,8 @@ impl Connection {
             }
         }
         if !effects.to_store.is_empty() {
-            self.writes.submit(
-                &self.state,
-                &self.peer.publisher,
-                std::mem::take(&mut effects.to_store),
-                self.session.output.version == Version::V5,
-                now.instant,
-            );
+            let has_reason_codes = self.session.output.version == Version::V5;
+            self.writes.submit(&self.state, &self.peer, effects, has_reason_codes, now.instant);
         }
         // MQTT 3.1.1 acknowledges a refused message, which must not happen to a client whose login has ended.
         if let Err(refusal) = self.subscriptions.authorize(&self.peer.client) {
@@ -157,7 +153,8 @@ impl Connection {
     }
 
     /// The packets that had these effects are answered from `output_position` on.
-    fn apply(&mut self, effects: Effects, output_position: usize) {
+    fn apply(&mut self, mut effects: Effects, output_position: usize) {
+        self.writes.skip_forwarded(&mut effects.to_forward);
         let (state, peer) = (&self.state, &self.peer);
         if let Some(persistent) = &mut self.persistent {
             persistent.apply(&effects, output_position);
@@ -232,8 +229,17 @@ impl Connection {
     /// A newer connection of the client on this node waits until the registration is dropped.
     async fn finish(self: Box<Self>, end: End) {
         let Self {
-            state, peer, socket, mut session, persistent, mut registration, subscriptions, will, ..
+            state,
+            peer,
+            socket,
+            mut session,
+            persistent,
+            mut registration,
+            subscriptions,
+            writes,
+            will,
         } = *self;
+        writes.remember(&state, &peer, std::mem::take(&mut session.unacknowledged), Instant::now());
         drop(subscriptions);
         // Frees the messages that were never sent.
         registration.mailbox.close(Reason::Failed.because(""));

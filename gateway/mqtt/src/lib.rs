@@ -7,7 +7,7 @@
 //! 1. `server`: accepts sockets. `greeting` reads CONNECT, and `handshake` starts a `connection`, the task that drives a
 //!    session.
 //! 2. `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`, `writes`, `socket`, `websocket`: the parts of a connection that do I/O.
-//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`: what connections share.
+//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
 //! 5. `packet`, `mailbox`, `settings` and the limits.
 
@@ -29,6 +29,7 @@ mod persistent;
 mod presence;
 mod rate;
 mod refusals;
+mod resends;
 mod server;
 mod session;
 mod settings;

@@ -17,6 +17,7 @@ use super::hub::Hub;
 use super::mailbox::Mailbox;
 use super::packet::Refusal;
 use super::refusals::RefusalLog;
+use super::resends::Resends;
 use super::session::Now;
 use super::settings::MqttSettings;
 use super::throttle::{FailedLogins, LogLimit};
@@ -30,6 +31,7 @@ pub(super) struct State {
     pub devices: Arc<Devices>,
     pub failed_logins: Mutex<FailedLogins>,
     pub refusals: RefusalLog,
+    pub resends: Resends,
     /// One permit for each will that may wait for its delay.
     pub delayed_wills: Semaphore,
     pub accepted: Counter,
@@ -42,7 +44,7 @@ pub(super) struct Peer {
     pub client: MqttClient,
     pub publisher: Arc<Publisher>,
     pub address: SocketAddr,
-    /// Names it in the log. It omits an assigned client id, which changes with each connection.
+    /// Names it in the log, and as the sender of a resend. It omits an assigned client id, which changes with each connection.
     pub name: String,
 }
 
@@ -60,6 +62,7 @@ impl State {
             hub,
             failed_logins: Mutex::default(),
             refusals: RefusalLog::default(),
+            resends: Resends::default(),
             delayed_wills: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
             settings: Arc::new(settings),
             accepted: counter!("tidemark_mqtt_accepted_messages_total"),

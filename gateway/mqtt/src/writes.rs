@@ -1,6 +1,6 @@
 //! The batches of one connection that the store has not answered yet, oldest first.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -10,21 +10,27 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use model::Result;
 use model::mqtt::Message;
-use services::{MqttStore, Outcomes, Publisher};
+use services::{Outcomes, Publisher};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::state::State;
+use super::resends::{FirstCopy, store_missing};
+use super::session::{Effects, Unacknowledged};
+use super::state::{Peer, State};
 
 #[derive(Default)]
 pub(super) struct Writes {
     queued: VecDeque<(Outcomes, Batch)>,
-    /// The newest batch, while it waits for room in the store's queue.
+    /// The newest batch, while it waits for room in the store's queue, or for the first copies of its resends.
     waiting: Option<(BoxFuture<'static, Outcomes>, Batch)>,
+    /// For the messages that are resends or have timed out, until they are forwarded.
+    copies: Vec<(Arc<Message>, FirstCopy)>,
 }
 
-#[derive(Clone, Copy)]
 struct Batch {
-    messages: usize,
+    messages: Vec<Arc<Message>>,
+    /// Ends its waiting.
+    stop: Arc<Notify>,
     deadline: Instant,
 }
 
@@ -34,18 +40,37 @@ impl Writes {
         self.waiting.is_some()
     }
 
-    /// Call it only while no batch is waiting. `has_reason_codes` says whether the client can be told of a refusal.
+    /// Takes the messages to store from `effects`. Call it only while no batch is waiting. `has_reason_codes` says whether
+    /// the client can be told of a refusal.
     pub fn submit(
         &mut self,
         state: &State,
-        publisher: &Arc<Publisher>,
-        messages: Vec<Arc<Message>>,
+        peer: &Peer,
+        effects: &mut Effects,
         has_reason_codes: bool,
         now: Instant,
     ) {
-        let batch = Batch { messages: messages.len(), deadline: now + state.settings.timeout() };
-        let submit = if has_reason_codes { MqttStore::submit_refusable } else { MqttStore::submit };
-        self.waiting = Some((submit(&state.store, publisher, messages), batch));
+        let (messages, stop) = (std::mem::take(&mut effects.to_store), Arc::new(Notify::new()));
+        let mut copies = BTreeMap::new();
+        for (index, id) in effects.resent.drain(..) {
+            if let Some(message) = messages.get(index)
+                && let Some(copy) = state.resends.take(&peer.name, id, message, now)
+            {
+                self.copies.push((Arc::clone(message), copy.clone()));
+                copies.insert(index, copy);
+            }
+        }
+        let deadline = now + state.settings.timeout();
+        let batch = Batch { messages: messages.clone(), stop: Arc::clone(&stop), deadline };
+        let queueing = if copies.is_empty() {
+            state.store.submit_until(&peer.publisher, messages, has_reason_codes, stop)
+        } else {
+            let (store, publisher) = (state.store.clone(), Arc::clone(&peer.publisher));
+            store_missing(messages, copies, stop, move |missing, stop| {
+                store.submit_until(&publisher, missing, has_reason_codes, stop)
+            })
+        };
+        self.waiting = Some((queueing, batch));
     }
 
     /// Passes the results of finished batches to `stored`, in order. Returns whether anything has changed.
@@ -57,7 +82,7 @@ impl Writes {
         now: Instant,
         mut stored: impl FnMut(Vec<Result<()>>),
     ) -> bool {
-        let timed_out = |batch: &Batch| vec![Err(state.timed_out()); batch.messages];
+        let timed_out = |batch: &Batch| vec![Err(state.timed_out()); batch.messages.len()];
         let mut has_changed = self.poll_waiting(cx);
         // The timeout is for one step of the store, however many steps the newest batch needs.
         let waiting = self.waiting.as_mut().map(|(_, batch)| batch);
@@ -67,20 +92,59 @@ impl Writes {
             newest.deadline = now + state.settings.timeout();
         }
         while let Some((queued, batch)) = self.queued.front_mut() {
-            match queued.poll_unpin(cx) {
-                Poll::Ready(results) => stored(results),
-                Poll::Pending if now >= batch.deadline => stored(timed_out(batch)),
-                Poll::Pending => return has_changed,
+            let polled = queued.poll_unpin(cx);
+            if polled.is_pending() && now < batch.deadline {
+                return has_changed;
             }
-            self.queued.pop_front();
+            let Some((outcomes, batch)) = self.queued.pop_front() else { break };
+            match polled {
+                Poll::Ready(results) => stored(results),
+                Poll::Pending => {
+                    stored(timed_out(&batch));
+                    self.follow(&batch, outcomes);
+                }
+            }
             has_changed = true;
         }
         self.queued.shrink_to(4);
-        if let Some((_, batch)) = self.waiting.take_if(|(_, batch)| now >= batch.deadline) {
+        if let Some((queueing, batch)) = self.waiting.take_if(|(_, batch)| now >= batch.deadline) {
             stored(timed_out(&batch));
+            batch.stop.notify_one();
+            self.follow(&batch, queueing.flatten().boxed());
             has_changed = true;
         }
         has_changed
+    }
+
+    /// Keeps track of a batch that has timed out. Its queued rows are still stored.
+    fn follow(&mut self, batch: &Batch, outcomes: Outcomes) {
+        for (message, late) in FirstCopy::of_batch(&batch.messages, outcomes) {
+            let earlier = self.take_copy(&message).filter(|copy| !copy.has_failed());
+            self.copies.push((message, earlier.unwrap_or(late)));
+        }
+    }
+
+    fn take_copy(&mut self, message: &Arc<Message>) -> Option<FirstCopy> {
+        let position = self.copies.iter().position(|(known, _)| Arc::ptr_eq(known, message))?;
+        Some(self.copies.swap_remove(position).1)
+    }
+
+    /// Removes the stored `messages` whose first copies have already reached the subscribers.
+    pub fn skip_forwarded(&mut self, messages: &mut Vec<Arc<Message>>) {
+        if !self.copies.is_empty() {
+            messages.retain(|message| !matches!(self.take_copy(message), Some(FirstCopy::Forwarded)));
+            self.copies.shrink_to(self.copies.len() * 2);
+        }
+    }
+
+    /// Lets the client's next connection recognize the resends of these messages.
+    pub fn remember(mut self, state: &State, peer: &Peer, messages: Vec<Unacknowledged>, now: Instant) {
+        for Unacknowledged { id, message, is_stored } in messages {
+            let copy = if is_stored { Some(FirstCopy::Forwarded) } else { self.take_copy(&message) };
+            if let Some(copy) = copy {
+                state.resends.remember(&peer.name, id, message, copy, now);
+            }
+        }
     }
 
     /// Runs `work`, and keeps the waiting batch moving meanwhile. It may hold locks that other connections need.
@@ -95,10 +159,9 @@ impl Writes {
 
     /// Returns whether the waiting batch has joined the store's queue.
     fn poll_waiting(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some((submit, batch)) = &mut self.waiting else { return false };
+        let Some((submit, _)) = &mut self.waiting else { return false };
         let Poll::Ready(queued) = submit.poll_unpin(cx) else { return false };
-        self.queued.push_back((queued, *batch));
-        self.waiting = None;
+        self.queued.extend(self.waiting.take().map(|(_, batch)| (queued, batch)));
         true
     }
 

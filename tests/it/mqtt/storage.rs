@@ -77,6 +77,29 @@ fn publishers_wait_while_the_queue_is_full() {
 }
 
 #[test]
+fn a_message_that_times_out_and_is_resent_is_stored_once() {
+    const ROWS: usize = 1_000;
+    let server = start_with("timeout_ms = 1");
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1 PRECISION 'ns' WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; \
+         CREATE MQTT DEVICE 'a' TOKEN 'token-of-a' INTO d.s",
+    );
+    for n in 1..=3 {
+        let payload = format!("[{}]", vec![format!(r#"{{"n":{n}}}"#); ROWS].join(","));
+        let mut dup = 0;
+        wait_until("the message is acknowledged", || {
+            let connected = Client::try_connect(server.mqtt_address(), V311, &Login::token("token-of-a"));
+            let Ok(mut client) = connected else { return false };
+            let mut packet = client.publish_packet(&Publish::new("v2/t", &payload), 1);
+            packet[0] |= std::mem::replace(&mut dup, 8);
+            client.send(&packet);
+            client.next() == Reply::Puback { id: 1, code: 0 }
+        });
+    }
+    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.a"), [(3 * ROWS).to_string()]);
+}
+
+#[test]
 fn new_topics_are_refused_at_the_limit_and_known_ones_are_not() {
     let mut server = start_with("topics_max = 3");
     let publish = |client: &mut Client, topics: &[&str]| {

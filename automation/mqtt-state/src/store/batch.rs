@@ -2,7 +2,9 @@
 //!
 //! The content of a message never fails it: what cannot be stored goes to the rejected log, and the rest is queued.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::RequestMemory;
 use futures::FutureExt as _;
@@ -13,6 +15,7 @@ use mnode::MqttDevice;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
 use row_writer::{Bound, Receipt, Reservation, Table, is_bad_content};
+use tokio::sync::Notify;
 
 use super::Store;
 use super::attributes::client_attributes;
@@ -55,22 +58,43 @@ impl<'a> Batch<'a> {
         Self { store, publisher, messages, receipt, memory: None, looked_ahead: 0, added_ahead: 0 }
     }
 
-    /// `is_refusable` says whether the publisher takes reason codes.
-    pub async fn queue(mut self, is_refusable: bool) {
+    /// `is_refusable` says whether the publisher takes reason codes. After `stop`, only a message that has queued some of
+    /// its rows goes on, because its resend would double those.
+    pub async fn queue(mut self, is_refusable: bool, stop: &Notify) {
         let (cache, publisher, messages) = (self.store.engine.cache(), self.publisher, self.messages);
         let mut first = 0;
         while let Some(rest @ [message, ..]) = messages.get(first..) {
             let routes = self.store.routes();
             let run = self.store.queued_run(self.publisher, &routes, rest);
             let indexes = first..first + run.len().max(1);
-            let queued = match publisher.device.as_deref().filter(|_| !run.is_empty()) {
-                Some(device) => self.queue_run(&routes, device, run, first).await,
-                None => self.queue_message(&routes, message, first, is_refusable && message.qos > 0).await,
+            let is_begun = AtomicBool::new(false);
+            let step = async {
+                match publisher.device.as_deref().filter(|_| !run.is_empty()) {
+                    Some(device) => self.queue_run(&routes, device, run, first, &is_begun).await,
+                    None => {
+                        let is_refusable = is_refusable && message.qos > 0;
+                        self.queue_message(&routes, message, first, is_refusable, &is_begun).await
+                    }
+                }
+            };
+            let (queued, is_stopped) = {
+                let mut step = pin!(step);
+                tokio::select! {
+                    biased;
+                    queued = &mut step => (queued, false),
+                    () = stop.notified() => {
+                        (if is_begun.load(Ordering::Relaxed) { step.await } else { Err(stopped()) }, true)
+                    }
+                }
             };
             first = indexes.end;
             match queued.map_err(|error| cache.explain_now(error)) {
                 Ok(()) => self.publisher.note_progress(),
                 Err(error) => indexes.for_each(|index| self.receipt.fail(index, error.clone())),
+            }
+            if is_stopped {
+                (first..messages.len()).for_each(|index| self.receipt.fail(index, stopped()));
+                return;
             }
         }
     }
@@ -83,6 +107,7 @@ impl<'a> Batch<'a> {
         device: &MqttDevice,
         run: &[Arc<Message>],
         first: usize,
+        is_begun: &AtomicBool,
     ) -> Result<()> {
         let (store, mut rejected) = (self.store, Rejections::default());
         let Some(message) = run.first() else { return Ok(()) };
@@ -96,6 +121,7 @@ impl<'a> Batch<'a> {
             let (table, ticket) =
                 (store.table(&bound).await?, self.receipt.shared_ticket(first..first + run.len()));
             store.writer.queue(table, bound, message.received_ns, ticket).await?;
+            is_begun.store(true, Ordering::Relaxed);
         }
         self.record(Target::Telemetry, message, &rejected);
         Ok(())
@@ -120,6 +146,7 @@ impl<'a> Batch<'a> {
         message: &Message,
         index: usize,
         is_refusable: bool,
+        is_begun: &AtomicBool,
     ) -> Result<()> {
         let (store, device) = (self.store, self.publisher.device.as_deref());
         let target = routes.target(device, &message.topic);
@@ -173,6 +200,7 @@ impl<'a> Batch<'a> {
         }
         for (table, rows) in all {
             store.writer.queue(table, rows, message.received_ns, self.receipt.ticket(index)).await?;
+            is_begun.store(true, Ordering::Relaxed);
         }
         self.record(target, message, &rejected);
         self.record(Target::None, message, &uncopied);
@@ -342,4 +370,9 @@ impl<'a> Batch<'a> {
             self.store.writer.record(&self.publisher.source(target, message), rejected);
         }
     }
+}
+
+/// The outcome of a message that was still waiting when its batch was stopped. Nothing of it is stored.
+pub(super) fn stopped() -> Error {
+    Error::of(Code::Overloaded)
 }

@@ -34,10 +34,11 @@ use parking_lot::Mutex;
 use routing::relay::MqttRelay;
 use row_writer::{Receipt, RowWriter, is_bad_content};
 use system_logs::SystemLogs;
+use tokio::sync::Notify;
 
 pub use self::activity::MappingCounts;
 pub use self::attributes::KnownAttributes;
-use self::batch::Batch;
+use self::batch::{Batch, stopped};
 use self::gateway::GatewayIndex;
 pub use self::preview::{MappingPreview, PreviewColumn, PreviewRow};
 pub use self::publisher::Publisher;
@@ -129,38 +130,42 @@ impl MqttStore {
         publisher: &Arc<Publisher>,
         messages: Vec<Arc<Message>>,
     ) -> BoxFuture<'static, Outcomes> {
-        self.submit_batch(publisher, messages, false)
+        self.submit_until(publisher, messages, false, Arc::default())
     }
 
-    /// Like [`Self::submit`], for a client that takes reason codes. Past those limits, a message with QoS 1 or 2 fails
-    /// with [`Code::MqttLimit`], and nothing of it is stored.
+    /// Like [`Self::submit`]. `is_refusable` is for a client that takes reason codes: past those limits, a message with
+    /// QoS 1 or 2 fails with [`Code::MqttLimit`], and nothing of it is stored.
+    ///
+    /// [`Notify::notify_one`] on `stop` ends the waiting. The messages that have no rows in a queue yet fail, and the
+    /// others keep their real outcomes.
     #[inline(never)]
-    pub fn submit_refusable(
-        &self,
-        publisher: &Arc<Publisher>,
-        messages: Vec<Arc<Message>>,
-    ) -> BoxFuture<'static, Outcomes> {
-        self.submit_batch(publisher, messages, true)
-    }
-
     #[expect(
         clippy::async_yields_async,
         reason = "the caller queues further messages before it awaits these"
     )]
-    fn submit_batch(
+    pub fn submit_until(
         &self,
         publisher: &Arc<Publisher>,
         messages: Vec<Arc<Message>>,
         is_refusable: bool,
+        stop: Arc<Notify>,
     ) -> BoxFuture<'static, Outcomes> {
         publisher.count(&messages);
         let (store, publisher) = (Arc::clone(&self.0), Arc::clone(publisher));
         Box::pin(async move {
             let (receipt, stored) = Receipt::new(messages.len());
             // An old catalog may lack the mapping that a message is meant for.
-            match store.engine.cache().admit().await.map(drop) {
+            let admit = async { store.engine.cache().admit().await.map(drop) };
+            let admitted = tokio::select! {
+                biased;
+                admitted = admit => admitted,
+                () = stop.notified() => Err(stopped()),
+            };
+            match admitted {
                 Ok(()) => {
-                    Batch::new(&store, &publisher, &messages, Arc::clone(&receipt)).queue(is_refusable).await
+                    Batch::new(&store, &publisher, &messages, Arc::clone(&receipt))
+                        .queue(is_refusable, &stop)
+                        .await
                 }
                 Err(error) => (0..messages.len()).for_each(|index| receipt.fail(index, error.clone())),
             }

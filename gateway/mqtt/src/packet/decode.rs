@@ -146,7 +146,7 @@ impl<'a> Frame<'a> {
         }
         message.payload = payload.to_vec();
         let oversized_bytes = self.is_oversized.then_some(self.bytes + self.bytes_to_skip);
-        Ok(Publish { ack, alias, message, oversized_bytes })
+        Ok(Publish { ack, is_dup: flags & 8 != 0, alias, message, oversized_bytes })
     }
 }
 

@@ -84,6 +84,7 @@ pub(super) enum Packet {
 #[derive(Debug)]
 pub(super) struct Publish {
     pub ack: Ack,
+    pub is_dup: bool,
     pub alias: Alias,
     /// The topic is unchecked, and empty if `alias` names it.
     pub message: Message,
@@ -106,6 +107,16 @@ pub(super) enum Ack {
     None,
     Puback(u16),
     Pubrec(u16),
+}
+
+impl Ack {
+    /// `None` for QoS 0.
+    pub const fn id(self) -> Option<u16> {
+        match self {
+            Self::None => None,
+            Self::Puback(id) | Self::Pubrec(id) => Some(id),
+        }
+    }
 }
 
 /// The options of a subscription.

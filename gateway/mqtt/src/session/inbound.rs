@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use model::mqtt::{check_client_topic, is_system_topic};
+use model::mqtt::{Message, check_client_topic, is_system_topic};
 use model::{Code, Error, Result};
 use services::is_thingsboard_topic;
 
-use super::{Effects, Now, Request, Session, Step, refusal_of};
+use super::{Effects, End, Now, Request, Session, Step, Unacknowledged, refusal_of};
 use crate::device_api;
 use crate::packet::{Ack, Alias, Publish, Reason, Refusal, Version};
 
@@ -14,7 +14,7 @@ impl Session {
     /// An error closes the connection.
     pub(super) fn publish(
         &mut self,
-        Publish { ack, alias, mut message, oversized_bytes }: Publish,
+        Publish { ack, is_dup, alias, mut message, oversized_bytes }: Publish,
         now: Now,
         may_publish: &dyn Fn(&str) -> Result<()>,
         effects: &mut Effects,
@@ -53,6 +53,9 @@ impl Session {
         let message = Arc::new(message);
         if device_api::is_request(&message, self.is_gateway) {
             return Ok(Step::Request(Request::Device { ack, message }));
+        }
+        if is_dup && let Some(id) = ack.id() {
+            effects.resent.push((effects.to_store.len(), id));
         }
         effects.to_store.push(Arc::clone(&message));
         Ok(Step::Store(ack, message))
@@ -141,6 +144,20 @@ impl Session {
         }
         if !self.is_silent {
             self.output.acknowledge(ack, refusal.as_ref());
+        }
+    }
+
+    /// Notes a message that has just been answered, if the client will not learn of that and so may send it again.
+    pub(super) fn note_unacknowledged(&mut self, ack: Ack, message: &Arc<Message>, is_stored: bool) {
+        let has_left = match &self.end {
+            Some(End::Lost) => true,
+            Some(End::Closed(refusal)) => refusal.reason == Reason::TakenOver,
+            Some(End::Disconnected) | None => false,
+        };
+        // The persistent session recognizes this one by its packet id.
+        let is_saved = is_stored && self.is_persistent && matches!(ack, Ack::Pubrec(_));
+        if let Some(id) = ack.id().filter(|_| (self.is_silent || has_left) && !is_saved) {
+            self.unacknowledged.push(Unacknowledged { id, message: Arc::clone(message), is_stored });
         }
     }
 

@@ -1,6 +1,7 @@
 //! The protocol state of one connection: bytes and results in, bytes and effects out. It does no I/O.
 //!
-//! Every packet that needs an answer becomes a step in one queue, so answers leave in the order of their packets.
+//! Every packet that needs an answer becomes a step in one queue, so answers leave in the order of their packets. Only
+//! PINGRESP overtakes, when the store is slow.
 //! `input` splits the bytes into packets, `inbound` handles the client's messages, and `window` those for the client.
 
 #[cfg(test)]
@@ -35,6 +36,8 @@ const OUTPUT_BYTES_MAX: usize = 256 << 10;
 const UNANSWERED_BYTES_MAX: usize = 16 << 20;
 /// The capacity that an empty queue keeps.
 const IDLE_CAPACITY: usize = 8;
+/// PINGRESP waits behind other answers for a quarter of the keep alive, and at most this long.
+const PING_WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Now {
@@ -80,6 +83,8 @@ pub(super) struct Resumed {
 pub(super) struct Effects {
     /// To be stored. [`Session::stored`] takes the results in the same order.
     pub to_store: Vec<Arc<Message>>,
+    /// The index in `to_store` and the packet id of each message with DUP.
+    pub resent: Vec<(usize, u16)>,
     /// Stored, and to be passed to subscribers.
     pub to_forward: Vec<Arc<Message>>,
     /// Refused messages, by topic.
@@ -103,6 +108,14 @@ impl Effects {
         let start = topic.get(..topic.floor_char_boundary(TOPIC_BYTES_LOGGED)).unwrap_or_default();
         self.refused.push((start.to_owned(), refusal.clone()));
     }
+}
+
+/// A message with QoS 1 or 2 whose answer the client does not get.
+#[derive(Debug)]
+pub(super) struct Unacknowledged {
+    pub id: u16,
+    pub message: Arc<Message>,
+    pub is_stored: bool,
 }
 
 /// A packet that the caller has to answer before it calls [`Session::advance`] again.
@@ -146,6 +159,8 @@ impl Step {
 #[derive(Debug)]
 pub(super) struct Session {
     pub output: Output,
+    /// Empty until the session is closed.
+    pub unacknowledged: Vec<Unacknowledged>,
     settings: Arc<MqttSettings>,
     client_id: Arc<str>,
     client_cert_cn: Option<String>,
@@ -174,6 +189,8 @@ pub(super) struct Session {
     rate: Rate,
     idle_max: Option<Duration>,
     active_at: Instant,
+    /// When the PINGRESPs among the steps overtake the others.
+    pings_due: Option<Instant>,
     end: Option<End>,
     /// Set once an answer was withheld. Later ones would be out of order.
     is_silent: bool,
@@ -193,6 +210,7 @@ impl Session {
         Self {
             reader: Reader::new(output.version, settings.max_packet_bytes),
             output,
+            unacknowledged: Vec::new(),
             rate: Rate::parse(&settings.client_rate).unwrap_or_default(),
             settings,
             client_id: terms.client_id,
@@ -214,6 +232,7 @@ impl Session {
             disconnect_expiry_sec: None,
             idle_max: (idle_ms > 0).then(|| Duration::from_millis(idle_ms)),
             active_at: now,
+            pings_due: None,
             end: None,
             is_silent: false,
         }
@@ -297,7 +316,12 @@ impl Session {
             Packet::Unsubscribe { id, filters } => {
                 return Ok(Some(Step::Request(Request::Unsubscribe { id, filters })));
             }
-            Packet::Pingreq => return Ok(Some(Step::Pingresp)),
+            Packet::Pingreq => {
+                // `idle_max` is 1.5 times the keep alive.
+                let due = self.idle_max.map(|idle| now.instant + PING_WAIT_MAX.min(idle / 6));
+                self.pings_due = self.pings_due.or(due);
+                return Ok(Some(Step::Pingresp));
+            }
             Packet::Puback(id) => {
                 effects.acknowledged.extend(self.window.take(id, Awaited::Puback)?.map(|_| id))
             }
@@ -350,6 +374,9 @@ impl Session {
 
     /// Answers all steps up to the first that waits for the store or needs the caller.
     pub fn advance(&mut self, now: Instant, effects: &mut Effects) -> Option<Request> {
+        if self.pings_due.take_if(|due| now >= *due).is_some() {
+            self.answer_pings();
+        }
         loop {
             if matches!(self.steps.front()?, (Step::Store(..), _)) && self.results.is_empty() {
                 return None;
@@ -360,10 +387,12 @@ impl Session {
             self.unanswered_bytes -= bytes;
             self.changes -= usize::from(self.is_persistent && step.changes_subscriptions());
             self.is_publish_paused &= self.changes > 0;
+            self.pings_due = self.pings_due.filter(|_| !self.steps.is_empty());
             match step {
                 Step::Store(ack, message) => {
                     let result = self.results.pop_front()?;
                     self.answer(ack, &message.topic, &result, effects);
+                    self.note_unacknowledged(ack, &message, result.is_ok());
                     effects.to_forward.extend(result.is_ok().then_some(message));
                 }
                 Step::Pubcomp { id, is_known } => {
@@ -379,6 +408,24 @@ impl Session {
                 Step::Request(_) => self.is_silent = true,
             }
         }
+    }
+
+    /// A client that gets no PINGRESP connects again, and resends the messages that are still being stored.
+    fn answer_pings(&mut self) {
+        let Self { steps, output, unanswered_bytes, is_silent, .. } = self;
+        steps.retain(|(step, bytes)| {
+            let Step::Pingresp = step else { return true };
+            *unanswered_bytes -= bytes;
+            if !*is_silent {
+                output.pingresp();
+            }
+            false
+        });
+    }
+
+    /// When [`Self::advance`] needs a call to answer a ping.
+    pub const fn pings_due(&self) -> Option<Instant> {
+        self.pings_due
     }
 
     /// A client may leave without waiting for the answer. Its request still counts if the effect outlasts the connection.

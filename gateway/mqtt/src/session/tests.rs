@@ -152,6 +152,40 @@ fn a_slow_store_pauses_the_input_and_the_keep_alive() {
 }
 
 #[test]
+fn a_ping_overtakes_a_slow_store() {
+    let mut f = Fixture::new(Version::V311, MqttSettings::default());
+    f.receive(&[&publish(1, 1, b'a')[..], &[0xC0, 0]].concat());
+    assert!(f.answers(&[]).is_empty());
+    assert_eq!(f.session.pings_due(), Some(f.now.instant + Duration::from_millis(2_500)));
+    f.now.instant += Duration::from_millis(2_500);
+    assert_eq!((f.answers(&[]), f.session.pings_due()), (vec![[0xD0, 0, 0]], None));
+    assert_eq!((f.answers(&[None]), f.session.unanswered_bytes), (vec![[0x40, 1, 0]], 0));
+}
+
+#[test]
+fn messages_whose_answer_is_withheld_or_too_late_are_noted() {
+    let noted = |f: &Fixture| Vec::from_iter(f.session.unacknowledged.iter().map(|it| (it.id, it.is_stored)));
+    let mut f = Fixture::resumed(Version::V311, Resumed::default());
+    f.receive(&[(1, 1), (1, 2), (1, 3), (2, 4), (0, 5)].map(|(qos, id)| publish(qos, id, b'a')).concat());
+    f.answers(&[None, Some(Code::Overloaded), None, None, None]);
+    assert_eq!(noted(&f), [(2, false), (3, true)]);
+
+    let closed = |reason: Reason| End::Closed(reason.because(""));
+    for (end, count) in [
+        (End::Lost, 1),
+        (closed(Reason::TakenOver), 1),
+        (closed(Reason::ShuttingDown), 0),
+        (End::Disconnected, 0),
+    ] {
+        let mut f = Fixture::new(Version::V311, MqttSettings::default());
+        f.receive(&[&publish(0, 0, b'a')[..], &[0x3A, 6, 0, 1, b'a', 0, 9, 0]].concat());
+        assert_eq!(f.effects.resent, [(1, 9)]);
+        f.session.close(end);
+        assert_eq!((f.answers(&[None; 2]), noted(&f).len()), (vec![[0x40, 9, 0]], count));
+    }
+}
+
+#[test]
 fn the_rate_limit_pauses_mqtt_3() {
     let mut f =
         Fixture::new(Version::V311, MqttSettings { client_rate: "2:60".into(), ..Default::default() });
