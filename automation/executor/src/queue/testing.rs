@@ -64,7 +64,7 @@ pub(super) fn message(database: &str, table: &str, data: &str) -> Message {
 
 type Answer = Box<dyn FnMut(&[String]) -> Result<Vec<Result<Reply>>> + Send>;
 
-/// Answers each batch after 10 ms. A request is known by the data that it saves.
+/// Answers each batch after 10 ms, or after 15 minutes if it is only `slow`. A request is known by the data that it saves.
 pub(super) struct Server {
     pub(super) answer: Mutex<Answer>,
     pub(super) batches: Mutex<Vec<Vec<String>>>,
@@ -120,7 +120,7 @@ impl Host for Server {
             }
         }
         self.batches.lock().push(batch.clone());
-        sleep(Duration::from_millis(10)).await;
+        sleep(Duration::from_millis(if batch == ["slow"] { 900_000 } else { 10 })).await;
         self.answer.lock()(&batch)
     }
 

@@ -1,6 +1,7 @@
 //! A server that a test scripts, for the sources' tests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use model::dead_letter::{RetryCall, RetryPage};
@@ -21,7 +22,8 @@ use crate::{Host, Settings};
 
 pub(super) const ID: IntegrationId = IntegrationId([7; 16]);
 
-/// It refuses the payload `bad`, and fails `late` while the disk is full.
+/// It refuses the payload `bad`, and fails `late` while the disk is full. It stores `slow` at once, and answers after 15
+/// minutes.
 #[derive(Debug, Default)]
 pub(super) struct Server(pub(super) Mutex<State>);
 
@@ -93,16 +95,23 @@ impl Host for Server {
     }
 
     async fn ingest(&self, pack: Pack) -> Result<Vec<Outcome>> {
-        let mut state = self.0.lock();
-        let outcomes = pack.messages.iter().map(|message| match message.payload {
-            b"bad" => Outcome::Refused(Error::of(Code::MqttPayload)),
-            b"late" if state.is_disk_full => Outcome::Failed(Error::of(Code::NoDiskSpace)),
-            payload => {
-                state.stored.push(String::from_utf8_lossy(payload).into_owned());
-                Outcome::Stored
+        let outcome = |payload: &[u8]| {
+            let mut state = self.0.lock();
+            match payload {
+                b"bad" => Outcome::Refused(Error::of(Code::MqttPayload)),
+                b"late" if state.is_disk_full => Outcome::Failed(Error::of(Code::NoDiskSpace)),
+                payload => {
+                    state.stored.push(String::from_utf8_lossy(payload).into_owned());
+                    Outcome::Stored
+                }
             }
-        });
-        Ok(outcomes.collect())
+        };
+        let outcomes = Vec::from_iter(pack.messages.iter().map(|message| outcome(message.payload)));
+        let is_slow = pack.messages.iter().any(|message| message.payload == b"slow");
+        if is_slow {
+            tokio::time::sleep(Duration::from_secs(900)).await;
+        }
+        Ok(outcomes)
     }
 
     async fn make_durable(&self, _: IntegrationId) -> Result<WalEpoch> {

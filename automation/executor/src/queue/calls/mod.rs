@@ -19,18 +19,19 @@ use model::rules::{AlarmAction, Call, CallId, HeldCall, Originator, Queued, Repl
 use model::{Code, Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use rules::Services;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use self::alarm_order::AlarmOrder;
 use super::Shared;
 use crate::backoff::backoff;
 use crate::managed::on_workers;
+use crate::slow_call::await_reporting;
 
 const BATCH_REQUESTS_MAX: usize = 1_024;
 /// A batch takes no further request once it has this size.
 const BATCH_BYTES_MAX: usize = 2 << 20;
-/// A batch without an answer is sent again after this time.
-const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// A batch without an answer counts as an outage after this time.
+const SLOW_CALL: Duration = Duration::from_secs(60);
 const RETRY_PAUSE_FIRST: Duration = Duration::from_millis(10);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -50,7 +51,7 @@ struct State {
     last_sequence: u64,
     /// Whether a task is sending batches. It ends when no caller waits any more.
     is_sending: bool,
-    /// Why requests are being repeated.
+    /// Why requests are being repeated, or are slow.
     outage: Option<Error>,
 }
 
@@ -197,13 +198,14 @@ impl Lane {
         let requests = batch.iter().map(|waiting| waiting.request.clone()).collect();
         let ids = batch.iter().map(|waiting| waiting.id).collect();
         let call = AssertUnwindSafe(self.shared.context.host.call(requests, ids)).catch_unwind();
-        match timeout(CALL_TIMEOUT, call).await {
-            Ok(Ok(Ok(results))) if results.len() == batch.len() => Ok(results),
-            Ok(Ok(Err(error))) => Err(error),
-            Ok(_) => Err(no_reply()),
-            Err(_) => {
-                Err(Error::with(Code::Unreachable, "the calls of rule nodes were not answered in time"))
-            }
+        let report = || {
+            let error = Error::with(Code::Unreachable, "the calls of rule nodes were not answered in time");
+            self.state.lock().outage = Some(error);
+        };
+        match await_reporting(call, SLOW_CALL, report).await {
+            Ok(Ok(results)) if results.len() == batch.len() => Ok(results),
+            Ok(Err(error)) => Err(error),
+            _ => Err(no_reply()),
         }
     }
 }

@@ -1,5 +1,6 @@
 use futures::future::join_all;
 use model::rules::{AlarmCall, Severity};
+use tokio::time::timeout;
 
 use super::*;
 use crate::queue::testing::{Server, message};
@@ -44,6 +45,17 @@ async fn a_retryable_failure_is_repeated_with_the_later_changes_of_its_originato
     let ids = server.ids.lock();
     assert_eq!(Vec::from_iter(ids[0].iter().map(|id| id.sequence)), [1, 2, 3, 4, 5]);
     assert_eq!(ids[1], [ids[0][1], ids[0][3]], "a resend keeps its id");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_batch_is_reported_and_not_sent_again() {
+    let (server, shared) = Server::start();
+    let calls = Calls::new(shared);
+    let mut call = calls.call(save("slow"));
+    assert!(timeout(2 * SLOW_CALL, &mut call).await.is_err());
+    assert_eq!(calls.outage().map(|error| error.code()), Some(Code::Unreachable));
+    assert!(timeout(100 * SLOW_CALL, call).await.unwrap().is_ok());
+    assert_eq!((server.batches.lock().len(), calls.outage().is_some()), (1, false));
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,7 +23,7 @@ use crate::source::Reading;
 use crate::source::health::Problem;
 use crate::source::writer::Writer;
 
-/// How long the packs may take that were read before a stop or a rebalance.
+/// How long the packs may take that were read before a stop.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// A waiting thread looks for a stop at this interval.
 pub(super) const WAIT_STEP: Duration = Duration::from_millis(100);
@@ -139,10 +139,13 @@ impl Member {
     }
 
     /// Stores and commits what has been read. What cannot be stored now is read again from the committed offsets.
+    ///
+    /// A rebalance waits for a slow pack. Its rows would still be stored, and the partition's next owner would double them.
     pub(super) fn finish(&self, consumer: &Consumer) {
         let deadline = Instant::now() + FINISH_TIMEOUT;
         let writer = &mut self.intake.lock().writer;
-        while !writer.is_idle() && !writer.is_failing() && Instant::now() < deadline {
+        let has_time = || Instant::now() < deadline || !self.reading.stop.is_requested();
+        while !writer.is_idle() && !writer.is_failing() && has_time() {
             if self.reading.health.has_ended() || self.progress.lock().end.is_some() {
                 break;
             }

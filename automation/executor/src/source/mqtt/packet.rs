@@ -54,6 +54,7 @@ pub(super) struct Publish<'a> {
     pub(super) ack: Option<(u8, u16)>,
     /// Brokers set it only on the messages that they send because of a SUBSCRIBE.
     pub(super) is_retained: bool,
+    pub(super) is_dup: bool,
 }
 
 impl Header {
@@ -94,7 +95,7 @@ impl Header {
             Err(Invalid) if body.len() < self.body_bytes => &[],
             payload => payload?,
         };
-        Ok(Publish { topic, payload, ack, is_retained: self.first & 1 == 1 })
+        Ok(Publish { topic, payload, ack, is_retained: self.first & 1 == 1, is_dup: self.first & 8 != 0 })
     }
 }
 

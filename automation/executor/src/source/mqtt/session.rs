@@ -1,6 +1,8 @@
 //! The state of one connection of a subscriber: bytes in, messages and bytes out, and no I/O.
 
+use std::collections::HashMap;
 use std::fmt::Display;
+use std::hash::BuildHasher as _;
 use std::time::Duration;
 
 use model::source_pack::{Message, Messages};
@@ -47,6 +49,8 @@ pub(super) struct Session<'a> {
     input: Vec<u8>,
     /// The rest of a packet that is too large.
     bytes_to_skip: usize,
+    /// A digest of the last message with each packet id. Empty in version 5, which forbids resends within a connection.
+    digests: HashMap<u16, u64>,
     keep_alive: Option<Duration>,
     heard_at: Instant,
     pinged_at: Instant,
@@ -88,6 +92,7 @@ impl<'a> Session<'a> {
             unanswered,
             input: Vec::new(),
             bytes_to_skip: 0,
+            digests: HashMap::new(),
             keep_alive,
             heard_at: now,
             pinged_at: now,
@@ -122,6 +127,7 @@ impl<'a> Session<'a> {
             let Some(body) = rest.get(header.bytes..end) else { break };
             self.bytes_to_skip = header.body_bytes - body.len();
             match header.packet(self.version, body)? {
+                Packet::Publish(publish) if self.is_resend(&publish) => {}
                 Packet::Publish(publish) => self.add(&publish, is_cut.then_some(header.body_bytes), batch),
                 Packet::Pubrel(id) => packet::acknowledge(packet::PUBCOMP, id, &mut self.output),
                 Packet::Suback { id, code } => self.answered(id, code)?,
@@ -140,6 +146,14 @@ impl<'a> Session<'a> {
         }
         self.input = input;
         Ok(())
+    }
+
+    /// Some brokers send a message again if its acknowledgement is slow. The first copy's acknowledgement answers both: a
+    /// second one could confirm a new message with the same id.
+    fn is_resend(&mut self, publish: &Publish<'_>) -> bool {
+        let (Version::V3_1_1, Some((_, id))) = (self.version, publish.ack) else { return false };
+        let digest = self.digests.hasher().hash_one((publish.topic, publish.payload));
+        self.digests.insert(id, digest) == Some(digest) && publish.is_dup
     }
 
     fn add(&self, publish: &Publish<'_>, cut_from: Option<usize>, batch: &mut Batch<Acks>) {

@@ -77,6 +77,19 @@ fn new_filters_are_subscribed_before_old_ones_are_removed() {
 }
 
 #[test]
+fn a_resend_within_a_connection_is_stored_and_acknowledged_once() {
+    let subscription = subscription("a", &[]);
+    let mut session = Session::new(Version::V3_1_1, &subscription, None, Instant::now());
+    let mut batch = Batch::new(100);
+    // The first is a resend from an earlier connection. The last two are new messages that reuse the id.
+    let sent = [(0x3A, "x"), (0x3A, "x"), (0x32, "x"), (0x3A, "y")];
+    let bytes = sent.map(|(first, payload)| publish(first, "a", 1, payload)).concat();
+    feed(&mut session, &bytes, &mut batch).unwrap();
+    assert_eq!(payloads(&batch).concat(), b"xxy");
+    assert_eq!(batch.receipt, [0x40_u8, 2, 0, 1].repeat(3));
+}
+
+#[test]
 fn skipped_messages_are_acknowledged_in_order_also_before_suback() {
     let subscription = subscription("$share/g/new/#", &["old/#", "new/+"]);
     let bytes = [

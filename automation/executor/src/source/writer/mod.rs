@@ -135,7 +135,7 @@ impl<R: Default> Writer<R> {
         self.in_flight.is_empty() && self.batch.count == 0
     }
 
-    /// Whether a pack is being retried.
+    /// Whether a pack is being retried, or has taken minutes.
     pub(super) fn is_failing(&self) -> bool {
         self.in_flight.iter().any(|pack| pack.has_failed.load(Ordering::Relaxed))
     }

@@ -9,13 +9,14 @@ use model::executor::EventKind;
 use model::source_pack::{Messages, Outcome, Pack};
 use model::{Code, Error, Result};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::backoff::backoff;
+use crate::slow_call::await_reporting;
 use crate::source::{Counts, Reading};
 
-/// The server may hold a pack for two minutes.
-const CALL_TIMEOUT: Duration = Duration::from_secs(180);
+/// A longer call is reported as a problem. The server may throttle a pack for two minutes.
+const SLOW_CALL: Duration = Duration::from_secs(180);
 const RETRY_PAUSE_FIRST: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
 
@@ -36,7 +37,7 @@ impl Store {
         Self { reading, reader: rand::random_range(0..=u64::MAX), next_sequence: AtomicU64::new(0) }
     }
 
-    /// Returns the task, which ends when all is stored. It sets `has_failed` before its first retry.
+    /// Returns the task, which ends when all is stored. It sets `has_failed` before its first retry, or when a call is slow.
     pub(super) fn start(
         self: &Arc<Self>,
         messages: Messages,
@@ -51,14 +52,14 @@ impl Store {
     }
 
     async fn run(self: Arc<Self>, first: Option<Pack>, mut rest: Rest, has_failed: Arc<AtomicBool>) {
-        let Err(mut error) = self.attempt(first, &mut rest).await else { return };
+        let Err(mut error) = self.attempt(first, &mut rest, &has_failed).await else { return };
         has_failed.store(true, Ordering::Relaxed);
         let (problem, mut pauses) =
             (self.reading.health.problem(), backoff(RETRY_PAUSE_FIRST..=RETRY_PAUSE_MAX));
         loop {
             problem.report(&error);
             sleep(pauses.next_pause()).await;
-            let Err(next) = self.attempt(self.pack(&rest), &mut rest).await else { return };
+            let Err(next) = self.attempt(self.pack(&rest), &mut rest, &has_failed).await else { return };
             error = next;
         }
     }
@@ -74,12 +75,16 @@ impl Store {
     }
 
     /// Takes what it has stored out of `rest`.
-    async fn attempt(&self, pack: Option<Pack>, rest: &mut Rest) -> Result<()> {
+    async fn attempt(&self, pack: Option<Pack>, rest: &mut Rest, has_failed: &AtomicBool) -> Result<()> {
         let (owner, mut counts, mut result) = (&self.reading.owner, Counts::default(), Ok(()));
         if let Some(pack) = pack {
-            let outcomes = timeout(CALL_TIMEOUT, owner.host().ingest(pack)).await;
-            let outcomes =
-                outcomes.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "a write timed out")));
+            let mut slowness = None;
+            let report = || {
+                has_failed.store(true, Ordering::Relaxed);
+                let error = Error::with(Code::Unreachable, "a write is taking minutes");
+                slowness.insert(self.reading.health.problem()).report(&error);
+            };
+            let outcomes = await_reporting(owner.host().ingest(pack), SLOW_CALL, report).await;
             result = outcomes.and_then(|outcomes| self.sort(outcomes, rest, &mut counts));
             counts.to_retry = if result.is_ok() { 0 } else { rest.messages.len() as u64 };
         }

@@ -40,6 +40,21 @@ async fn a_failed_message_alone_is_retried_and_holds_back_later_receipts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_pack_is_reported_and_not_sent_again() {
+    let server = Arc::new(Server::default());
+    let (reading, _running) = reading(&server, 2);
+    let mut writer = Writer::new(&reading);
+    assert!(add(&mut writer, &["slow"]));
+    assert!(is_held_back(&mut writer).await && writer.is_failing());
+    assert_eq!(server.0.lock().problem.as_ref().map(Error::code), Some(Code::Unreachable));
+
+    assert!(!is_held_back(&mut writer).await);
+    let state = server.0.lock();
+    assert_eq!(state.stored, ["slow"]);
+    assert!(state.problem.is_none());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pack_is_acknowledged_only_after_its_dead_letters_are_stored() {
     let server = Arc::new(Server::default());
     let (reading, _running) = reading(&server, 10);
