@@ -1,6 +1,7 @@
 //! The `Writer` service: columnar writes and line protocol.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::{Engine, Session, StartedWrite};
 use futures::StreamExt as _;
@@ -20,6 +21,8 @@ use crate::pause::process_paused;
 
 /// Concurrent writes on one stream. Further ones wait in the HTTP/2 window.
 const WRITES_IN_FLIGHT: usize = 256;
+/// A write that waits less to be queued is stored even if its client has left.
+const WATCH_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct WriterService(pub Arc<Engine>);
@@ -117,7 +120,8 @@ async fn serve_writes(
                 }
                 Some(Ok(request)) => {
                     let (id, vgroup) = (request.id, request.blocks.first().map(|block| VgroupId(block.vgroup)));
-                    let started = start(engine, &session, &mut tables, request).await;
+                    let starting = start(engine, &session, &mut tables, request);
+                    let Some(started) = unless_abandoned(starting, answers).await else { return };
                     in_flight.push(async move {
                         match started {
                             Ok(write) => (id, vgroup, write.finish().await),
@@ -148,6 +152,19 @@ async fn serve_writes(
     }
 }
 
+/// `None` if the client has left while `starting` was waiting. It resends the write, and may send newer rows after it.
+async fn unless_abandoned<T, A>(starting: impl Future<Output = T>, answers: &mpsc::Sender<A>) -> Option<T> {
+    let left = async {
+        tokio::time::sleep(WATCH_AFTER).await;
+        answers.closed().await;
+    };
+    tokio::select! {
+        biased;
+        started = starting => Some(started),
+        () = left => None,
+    }
+}
+
 async fn start(
     engine: &Engine,
     session: &Session,
@@ -157,4 +174,20 @@ async fn start(
     let database = std::mem::take(&mut request.database);
     let blocks = tables.blocks(request)?;
     engine.start_write(session, &database, blocks).await
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_stalled_write_whose_client_has_left_is_dropped() {
+        let (answers, client) = mpsc::channel::<()>(1);
+        assert!(unless_abandoned(sleep(9 * WATCH_AFTER), &answers).await.is_some());
+        drop(client);
+        assert!(unless_abandoned(sleep(WATCH_AFTER / 2), &answers).await.is_some());
+        assert!(unless_abandoned(sleep(9 * WATCH_AFTER), &answers).await.is_none());
+    }
 }
