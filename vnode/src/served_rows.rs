@@ -14,15 +14,16 @@ use std::sync::Arc;
 
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
-use wal::disk::DirIdentity;
+use wal::disk::FileIdentity;
 use wal::{Disk, DiskFile};
 
 use crate::blocking::blocking;
 use crate::marker;
 use crate::store::io_error;
 
-/// Holds the two words of the [`DirIdentity`], the served number when it was written, and the limit.
+/// Holds its own [`file_id`], the id of the page cache, the served number when it was written, and the limit.
 pub(crate) const LIMIT_FILE: &str = "served-limit";
+const LIMIT_TEMP_FILE: &str = "served-limit.tmp";
 /// Holds the served number.
 const EXACT_FILE: &str = "served";
 
@@ -40,7 +41,7 @@ pub(crate) const QUIET_NS: i64 = 60_000_000_000;
 pub(crate) struct ServedRows {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    identity: DirIdentity,
+    identity: FileIdentity,
     /// Whether the vnode is still open. Held while a file is created or removed. Locked before `state`.
     is_open: Mutex<bool>,
     state: Mutex<State>,
@@ -90,23 +91,23 @@ impl ServedRows {
     pub(crate) fn load(disk: Arc<dyn Disk>, dir: &Path, now_ns: i64) -> Result<Arc<Self>> {
         let identity = disk.identity(dir).map_err(|e| io_error("identify", dir, e))?;
         let path = dir.join(LIMIT_FILE);
-        let content = wal::read_file(&*disk, &path).map_err(|e| io_error("read", &path, e))?;
-        let words =
-            content.as_deref().and_then(marker::decode::<4>).map(|words| words.map(i64::cast_unsigned));
         let mut state = State { served_ns: now_ns, ..State::default() };
-        match words {
-            Some([of_dir, cache, floor, limit]) if of_dir == identity.dir => {
-                let exact = marker::read::<1>(&*disk, &dir.join(EXACT_FILE))
-                    .filter(|_| identity.cache == Some(cache));
+        match read_limit(&*disk, identity, &path) {
+            Ok(Some([cache, floor, limit])) => {
+                let exact_path = dir.join(EXACT_FILE);
+                let is_cached = disk.identity(&exact_path).is_ok_and(|exact| exact.cache == Some(cache));
+                let exact = marker::read::<1>(&*disk, &exact_path).filter(|_| is_cached);
                 state.served = exact.map_or(limit, |[exact]| exact.cast_unsigned().max(floor).min(limit));
                 (state.is_tracked, state.limit) = (true, limit);
             }
-            // It is damaged, or in a copy whose original may have served more.
-            _ if content.is_some() => disk.remove(&path).map_err(|e| io_error("remove", &path, e))?,
-            _ => {}
+            // An invalid file stays invalid, so a read-only disk may keep it.
+            Ok(None) => drop(disk.remove(&path)),
+            Err(_) => disk.remove(&path).map_err(|e| io_error("remove", &path, e))?,
         }
-        // The last process may have ended between a change of the file and this sync.
-        disk.sync_dir(dir).map_err(|e| io_error("sync", dir, e))?;
+        // The last process may have ended between a change of the file and its sync. A vnode must open on a read-only disk.
+        if disk.sync_dir(dir).is_err() {
+            state.limit = state.served;
+        }
         let (dir, state) = (dir.to_owned(), Mutex::new(state));
         Ok(Arc::new(Self { disk, dir, identity, is_open: Mutex::new(true), state }))
     }
@@ -205,17 +206,24 @@ impl ServedRows {
             state.served
         };
         let path = self.dir.join(EXACT_FILE);
-        let created = self.disk.create(&path).and_then(|file| write_exact(&*file, served).map(|()| file));
+        let created = self.disk.create(&path).and_then(|file| write_words(&*file, [served]).map(|()| file));
         let file = created.map_err(|e| io_error("write", &path, e))?;
         self.state.lock().exact = Some(file);
         Ok(())
     }
 
     fn store(&self, served: u64, limit: u64) -> Result<()> {
-        let DirIdentity { dir, cache } = self.identity;
-        let content = marker::encode(&[dir, cache.unwrap_or_default(), served, limit].map(u64::cast_signed));
-        let path = self.dir.join(LIMIT_FILE);
-        wal::write_file_atomic(&*self.disk, &path, &content).map_err(|e| io_error("write", &path, e))
+        let (disk, cache) = (&*self.disk, self.identity.cache.unwrap_or_default());
+        let (temp, path) = (self.dir.join(LIMIT_TEMP_FILE), self.dir.join(LIMIT_FILE));
+        // Like `wal::write_file_atomic`, but the content depends on the new file.
+        let replace = || -> io::Result<()> {
+            let file = disk.create(&temp)?;
+            write_words(&*file, [file_id(disk, self.identity, &temp)?, cache, served, limit])?;
+            file.sync()?;
+            disk.rename(&temp, &path)?;
+            disk.sync_dir(&self.dir)
+        };
+        replace().map_err(|e| io_error("write", &path, e))
     }
 
     /// Makes the limit equal to the served number, which is raised to `next_row` first.
@@ -314,7 +322,7 @@ impl State {
         if next_row <= self.served {
             return true;
         }
-        let note = |file: &Arc<dyn DiskFile>| write_exact(&**file, next_row).is_ok();
+        let note = |file: &Arc<dyn DiskFile>| write_words(&**file, [next_row]).is_ok();
         let is_allowed =
             !self.is_tracked || (next_row <= self.limit && self.exact.as_ref().is_some_and(note));
         if is_allowed {
@@ -353,9 +361,22 @@ impl State {
     }
 }
 
+/// Differs in a copy of the limit file, also in one that is put back into the original directory.
+fn file_id(disk: &dyn Disk, dir: FileIdentity, path: &Path) -> io::Result<u64> {
+    Ok(dir.inode.rotate_left(16) ^ disk.identity(path)?.inode)
+}
+
+/// The words after the file's id. `None` if it is missing, damaged, or a copy whose original may have served more.
+fn read_limit(disk: &dyn Disk, dir: FileIdentity, path: &Path) -> io::Result<Option<[u64; 3]>> {
+    let words = wal::read_file(disk, path)?.and_then(|content| marker::decode::<4>(&content));
+    let Some(words) = words else { return Ok(None) };
+    let [id, rest @ ..] = words.map(i64::cast_unsigned);
+    Ok((id == file_id(disk, dir, path)?).then_some(rest))
+}
+
 /// One write to the page cache.
-fn write_exact(file: &dyn DiskFile, served: u64) -> io::Result<()> {
-    let content = marker::encode(&[served.cast_signed()]);
+fn write_words<const N: usize>(file: &dyn DiskFile, words: [u64; N]) -> io::Result<()> {
+    let content = marker::encode(&words.map(u64::cast_signed));
     let written = file.write_at(&[IoSlice::new(&content)], 0)?;
     if written == content.len() { Ok(()) } else { Err(ErrorKind::WriteZero.into()) }
 }

@@ -297,6 +297,38 @@ async fn a_limit_that_is_damaged_or_copied_counts_for_nothing() {
 }
 
 #[tokio::test]
+async fn an_older_limit_that_is_put_back_counts_for_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let load = || ServedRows::load(Arc::new(StdDisk), dir.path(), START_NS).unwrap();
+    let (served, path) = (load(), dir.path().join(LIMIT_FILE));
+    served.upkeep(Standing::Alone { next_row: 7 }, START_NS).await;
+    let older = std::fs::read(&path).unwrap();
+    served.cover(100, START_NS).await.unwrap();
+    served.stop().await;
+
+    std::fs::write(&path, older).unwrap();
+    assert_eq!(load().bound(), None);
+}
+
+#[tokio::test]
+async fn a_failed_sync_at_opening_keeps_the_bound_but_not_the_reservation() {
+    let disk = SimDisk::new();
+    let load = || ServedRows::load(Arc::new(disk.clone()), Path::new("/vnode"), START_NS).unwrap();
+    let served = load();
+    served.upkeep(Standing::Alone { next_row: 0 }, START_NS).await;
+    served.cover(10, START_NS).await.unwrap();
+    served.stop().await;
+
+    disk.fail_nth(Op::SyncDir, 0, SimFault::Errno(30));
+    let served = load();
+    assert_eq!(served.bound(), Some(10));
+    served.cover(20, START_NS).await.unwrap();
+    served.stop().await;
+    disk.crash(1);
+    assert_eq!(load().bound(), Some(20 + RESERVED_ROWS_MIN));
+}
+
+#[tokio::test]
 async fn only_a_replica_without_others_has_a_limit() {
     let cluster = Cluster::start(database(1)).await;
     let (node, leader) = cluster.leader().await;

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 pub use state::{Counts, Op, SimFault};
 use state::{DirChange, State};
 
-use wal::disk::{Access, DirEntry, DirIdentity, Disk, DiskFile, DiskLock};
+use wal::disk::{Access, DirEntry, Disk, DiskFile, DiskLock, FileIdentity};
 
 /// A simulated disk. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -153,8 +153,8 @@ impl Disk for SimDisk {
         Ok(Box::new(SimLock { disk: self.clone(), path: path.to_path_buf(), epoch: state.epoch }))
     }
 
-    fn identity(&self, _: &Path) -> io::Result<DirIdentity> {
-        Ok(DirIdentity { dir: 0, cache: Some(self.0.lock().epoch) })
+    fn identity(&self, _: &Path) -> io::Result<FileIdentity> {
+        Ok(FileIdentity { inode: 0, cache: Some(self.0.lock().epoch) })
     }
 }
 

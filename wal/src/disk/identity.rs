@@ -1,4 +1,4 @@
-//! Tells whether a directory is the one that an earlier process wrote, and whether its unsynced writes are still there.
+//! Tells whether a file is the one that an earlier process wrote, and whether its unsynced writes are still there.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -7,20 +7,24 @@ use std::{fs, io};
 
 /// Numbers that a process stores, and a later one compares with its own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct DirIdentity {
+pub struct FileIdentity {
     /// Differs in a copy of the files, but not in a snapshot of the volume.
-    pub dir: u64,
-    /// Changes with every reboot and remount, which can lose unsynced writes. `None` if the system cannot tell.
+    pub inode: u64,
+    /// Changes with every reboot and remount, which can lose unsynced writes. `None` if the system cannot tell, and
+    /// for a file whose attributes were set after its last write, as `cp -a` and `rsync` do.
     pub cache: Option<u64>,
 }
 
-impl DirIdentity {
-    pub(super) fn of(dir: &Path) -> io::Result<Self> {
-        let meta = fs::metadata(dir)?;
+impl FileIdentity {
+    pub(super) fn of(path: &Path) -> io::Result<Self> {
+        let meta = fs::metadata(path)?;
         // A copy can get the inode number of its deleted original.
         let created = meta.created().ok().and_then(|created| created.duration_since(UNIX_EPOCH).ok());
         let created = created.map_or(0, |age| (age.as_secs() << 32) | u64::from(age.subsec_nanos()));
-        Ok(Self { dir: meta.ino() ^ created.rotate_left(32), cache: cache::id(dir, meta.dev()) })
+        let is_as_written =
+            meta.is_dir() || (meta.mtime(), meta.mtime_nsec()) == (meta.ctime(), meta.ctime_nsec());
+        let cache = cache::id(path, meta.dev()).filter(|_| is_as_written);
+        Ok(Self { inode: meta.ino() ^ created.rotate_left(32), cache })
     }
 }
 
@@ -36,13 +40,13 @@ mod cache {
     /// From Linux 6.8 on. Unlike the plain mount id, it is never reused before a reboot.
     const STATX_MNT_ID_UNIQUE: u32 = 0x4000;
 
-    pub(super) fn id(dir: &Path, device: u64) -> Option<u64> {
+    pub(super) fn id(path: &Path, device: u64) -> Option<u64> {
         let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
         // A restarted container has a new mount of the same superblock, so the mount is the second choice.
         let superblock = superblock(device);
-        let mounted = superblock.or_else(|| mount(dir))?;
+        let mounted = superblock.or_else(|| mount(path))?;
         let mut hasher = DefaultHasher::new();
-        (boot, device, superblock.is_some(), mounted).hash(&mut hasher);
+        (boot, superblock.is_some(), mounted).hash(&mut hasher);
         Some(hasher.finish())
     }
 
@@ -54,16 +58,16 @@ mod cache {
         ["ext4", "xfs"].iter().find_map(entry).map(|entry| entry.ino())
     }
 
-    fn mount(dir: &Path) -> Option<u64> {
+    fn mount(path: &Path) -> Option<u64> {
         let found =
-            statx(CWD, dir, AtFlags::empty(), StatxFlags::from_bits_retain(STATX_MNT_ID_UNIQUE)).ok()?;
+            statx(CWD, path, AtFlags::empty(), StatxFlags::from_bits_retain(STATX_MNT_ID_UNIQUE)).ok()?;
         (found.stx_mask & STATX_MNT_ID_UNIQUE != 0).then_some(found.stx_mnt_id)
     }
 }
 
 #[cfg(not(target_os = "linux"))]
 mod cache {
-    pub(super) fn id(_dir: &std::path::Path, _device: u64) -> Option<u64> {
+    pub(super) fn id(_path: &std::path::Path, _device: u64) -> Option<u64> {
         None
     }
 }
@@ -77,13 +81,23 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let [first, renamed] = ["first", "renamed"].map(|name| root.path().join(name));
         fs::create_dir(&first).unwrap();
-        let identity = DirIdentity::of(&first).unwrap();
+        let identity = FileIdentity::of(&first).unwrap();
         fs::write(first.join("file"), "content").unwrap();
         fs::rename(&first, &renamed).unwrap();
-        assert_eq!(DirIdentity::of(&renamed).unwrap(), identity);
+        assert_eq!(FileIdentity::of(&renamed).unwrap(), identity);
 
         fs::create_dir(&first).unwrap();
-        let other = DirIdentity::of(&first).unwrap();
-        assert!(other.dir != identity.dir && other.cache == identity.cache, "{other:?} {identity:?}");
+        let other = FileIdentity::of(&first).unwrap();
+        assert!(other.inode != identity.inode && other.cache == identity.cache, "{other:?} {identity:?}");
+    }
+
+    #[test]
+    fn a_file_that_was_put_back_is_not_the_cached_one() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("file");
+        fs::write(&path, "content").unwrap();
+        assert_eq!(FileIdentity::of(&path).unwrap().cache, FileIdentity::of(root.path()).unwrap().cache);
+        fs::OpenOptions::new().write(true).open(&path).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        assert_eq!(FileIdentity::of(&path).unwrap().cache, None);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::mmap::{self, LazyMapping, MappingLimit};
 use super::std_disk::StdFile;
-use super::{Access, DirEntry, DirIdentity, Disk, DiskFile, DiskLock, StdDisk};
+use super::{Access, DirEntry, Disk, DiskFile, DiskLock, FileIdentity, StdDisk};
 
 /// Like [`StdDisk`], except that [`DiskFile::read`] serves sealed files from a memory mapping.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ impl Disk for MappedDisk {
         StdDisk.lock(path)
     }
 
-    fn identity(&self, dir: &Path) -> io::Result<DirIdentity> {
-        StdDisk.identity(dir)
+    fn identity(&self, path: &Path) -> io::Result<FileIdentity> {
+        StdDisk.identity(path)
     }
 }

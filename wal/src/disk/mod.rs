@@ -22,7 +22,7 @@ pub use buffer::ReadBuffer;
 pub use descriptor_cache::DescriptorCache;
 pub(crate) use durable::{copy_prefix, temp_path};
 pub use durable::{is_out_of_space, read_file, reserve_replacement, write_file_atomic};
-pub use identity::DirIdentity;
+pub use identity::FileIdentity;
 pub use mapped_disk::MappedDisk;
 pub use read_mode::ReadMode;
 pub use std_disk::StdDisk;
@@ -83,9 +83,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Locks a file exclusively, creating it if necessary. Fails with `WouldBlock` if it is already locked. The lock is
     /// held until the guard is dropped or the process ends.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
-    /// What identifies an existing directory, and the page cache that holds its unsynced writes.
-    fn identity(&self, _dir: &Path) -> io::Result<DirIdentity> {
-        Ok(DirIdentity::default())
+    /// What identifies an existing file or directory, and the page cache that holds its unsynced writes.
+    fn identity(&self, _path: &Path) -> io::Result<FileIdentity> {
+        Ok(FileIdentity::default())
     }
 }
 

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use rustix::fs::FlockOperation;
 
 use super::mmap::LazyMapping;
-use super::{Access, DirEntry, DirIdentity, Disk, DiskFile, DiskLock, ReadBuffer, ReadRange};
+use super::{Access, DirEntry, Disk, DiskFile, DiskLock, FileIdentity, ReadBuffer, ReadRange};
 
 /// The most slices that one `writev` accepts (IOV_MAX on Linux and macOS).
 const IOV_MAX: usize = 1024;
@@ -101,8 +101,8 @@ impl Disk for StdDisk {
         Ok(Box::new(StdLock(file)))
     }
 
-    fn identity(&self, dir: &Path) -> io::Result<DirIdentity> {
-        DirIdentity::of(dir)
+    fn identity(&self, path: &Path) -> io::Result<FileIdentity> {
+        FileIdentity::of(path)
     }
 }
 

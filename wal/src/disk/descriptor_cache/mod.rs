@@ -15,7 +15,7 @@ use std::sync::{Arc, Weak};
 use model::limits::is_out_of_descriptors;
 use parking_lot::{Mutex, RwLock};
 
-use super::{Access, DirEntry, DirIdentity, Disk, DiskFile, DiskLock};
+use super::{Access, DirEntry, Disk, DiskFile, DiskLock, FileIdentity};
 use handle::Handle;
 
 /// Ends the name of a removed file that still has readers.
@@ -222,7 +222,7 @@ impl Disk for DescriptorCache {
         self.0.retrying(|| self.0.disk.lock(path))
     }
 
-    fn identity(&self, dir: &Path) -> io::Result<DirIdentity> {
-        self.0.disk.identity(dir)
+    fn identity(&self, path: &Path) -> io::Result<FileIdentity> {
+        self.0.disk.identity(path)
     }
 }
